@@ -13,6 +13,7 @@ export interface CommandLine {
   readonly cases: ReadonlySet<string> | undefined;
   readonly clients: readonly number[] | undefined;
   readonly minutes: number | undefined;
+  readonly against: string | undefined;
   /** The file for the figures. */
   readonly json: string | undefined;
   /** The folder for data. */
@@ -39,14 +40,16 @@ export function readCommandLine(args: readonly string[]): CommandLine {
       cases: { type: 'string' },
       clients: { type: 'string' },
       minutes: { type: 'string' },
+      against: { type: 'string' },
       json: { type: 'string' },
       data: { type: 'string' },
     },
   });
-  const { quick, json, data } = values;
+  const { quick, against, json, data } = values;
   const [named, ...others] = positionals;
   if (named === undefined || others.length > 0) throw new Error('name one suite, or several with commas between');
   const suites = [...new Set(named.split(','))];
+  if (against !== undefined && !suites.includes('compare')) throw new Error('--against is for the suite compare only');
   const repeat = Number(values.repeat ?? (quick ? repeatDefault.quick : repeatDefault.full));
   if (!Number.isInteger(repeat) || repeat < 1 || repeat > repeatMax) {
     throw new Error(`--repeat is a whole number from 1 to ${repeatMax}`);
@@ -57,7 +60,7 @@ export function readCommandLine(args: readonly string[]): CommandLine {
   }
   const cases = list(values.cases);
   const minutes = minutesOf(values.minutes, cases);
-  return { suites, quick, repeat, systems: list(values.systems), cases, clients, minutes, json, data };
+  return { suites, quick, repeat, systems: list(values.systems), cases, clients, minutes, against, json, data };
 }
 
 function minutesOf(given: string | undefined, cases: ReadonlySet<string> | undefined): number | undefined {

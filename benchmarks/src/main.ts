@@ -12,6 +12,7 @@ import type { Suite, SuiteOptions } from './suite.js';
  */
 const suites: Readonly<Record<string, () => Promise<Suite>>> = {
   commit: async () => (await import('./commit/commit-suite.js')).commitSuite,
+  compare: async () => (await import('./commit/compare-suite.js')).compareSuite,
   budget: async () => (await import('./budget/budget-suite.js')).budgetSuite,
   codec: async () => (await import('./micro/codec-suite.js')).codecSuite,
   store: async () => (await import('./store/store-suite.js')).storeSuite,
@@ -33,7 +34,7 @@ async function usage(): Promise<string> {
     }),
   );
   return [
-    'usage: npm run bench -- SUITE[,SUITE] [--quick] [--repeat N] [--systems A,B] [--cases A,B] [--clients N,M] [--minutes N] [--json FILE] [--data DIR]',
+    'usage: npm run bench -- SUITE[,SUITE] [--quick] [--repeat N] [--systems A,B] [--cases A,B] [--clients N,M] [--minutes N] [--against DIR] [--json FILE] [--data DIR]',
     '',
     ...lines,
     '',
@@ -43,6 +44,7 @@ async function usage(): Promise<string> {
     '  --cases A,B    only these cases of the suite',
     '  --clients N,M  main rows with so many clients (default 1,64,1000; hand-overs: 50)',
     '  --minutes N    for how long the case hour goes on (default 60, 2 with --quick)',
+    '  --against DIR  the other checkout of the suite compare, built',
     '  --json FILE    the figures as JSON as well',
     '  --data DIR     where data goes, so which disk is measured (default: the temporary folder)',
   ].join('\n');
@@ -87,14 +89,14 @@ async function main(args: readonly string[]): Promise<number> {
   const job = await jobOf(args);
   if (job === undefined) return 2;
   const { asked } = job;
-  const { quick, repeat, systems, cases, clients, minutes, json } = asked;
+  const { quick, repeat, systems, cases, clients, minutes, against, json } = asked;
   const folder = fs.mkdtempSync(path.join(asked.data ?? os.tmpdir(), 'coterie-bench-'));
   const signal = interruption();
   try {
     const about = { suite: asked.suites.join(), at: new Date().toISOString(), quick, machine: machine() };
     console.log(Object.values(about.machine).join(', '));
     const print = (line: string): void => console.log(line);
-    const options: SuiteOptions = { quick, repeat, systems, cases, clients, minutes, folder, signal, print };
+    const options: SuiteOptions = { quick, repeat, systems, cases, clients, minutes, against, folder, signal, print };
     const figures: Awaited<ReturnType<Suite['run']>>[] = [];
     for (const suite of job.suites) figures.push(await suite.run(options));
     if (json === undefined) return 0;

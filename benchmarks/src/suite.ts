@@ -16,6 +16,8 @@ export interface SuiteOptions {
   readonly clients: readonly number[] | undefined;
   /** For how long a suite that watches a cluster over time does so; undefined: as long as it thinks right. */
   readonly minutes: number | undefined;
+  /** Another checkout, built, to compare this one with. */
+  readonly against?: string | undefined;
   /** Where suites put their data: the disk that is measured. A fresh folder, removed at the end. */
   readonly folder: string;
   /** Fires on Ctrl-C. A suite then stops what it started and throws. */

@@ -1,6 +1,8 @@
 import { execFileSync } from 'node:child_process';
+import fs from 'node:fs';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { pathToFileURL } from 'node:url';
 import { freePorts } from '../free-ports.js';
 import type { Mark, WorkerStatus } from '../load/worker-messages.js';
 import { startWorkers, Worker } from '../load/worker.js';
@@ -21,6 +23,17 @@ export const coterie: System = {
   unavailable: () => undefined,
   start: (options) => CoterieCluster.start(options),
 };
+
+/** The same as another checkout has built it. */
+export function coterieOf(checkout: string): System {
+  const module = pathToFileURL(path.resolve(checkout, 'benchmarks/dist/systems/coterie-member.js'));
+  return {
+    ...coterie,
+    unavailable: () =>
+      fs.existsSync(module) ? undefined : `${checkout} is not a built checkout: run npm run build there`,
+    start: (options) => CoterieCluster.start(options, undefined, module),
+  };
+}
 
 /** The same with encrypted links, a certificate for both ends of each, and a secret. */
 export const coterieTls: System = {
@@ -79,6 +92,7 @@ class CoterieCluster implements RunningSystem {
   static async start(
     { folder, signal, execArgv }: SystemOptions,
     tls?: CoterieMemberOptions['tls'],
+    module = memberModule,
   ): Promise<CoterieCluster> {
     const ports = await freePorts(names.length);
     const peers = Object.fromEntries(
@@ -86,7 +100,7 @@ class CoterieCluster implements RunningSystem {
     );
     const workers = names.map((name, i) => {
       const options: CoterieMemberOptions = { name, port: ports[i]!, dataDir: path.join(folder, name), peers, tls };
-      return new Worker(name, memberModule, options, execArgv);
+      return new Worker(name, module, options, execArgv);
     });
     return new CoterieCluster(await startWorkers(workers), Object.values(peers), signal);
   }
