@@ -1,6 +1,7 @@
 import { SeededRandom } from '@coterie/raft/testing';
 import { expect, test } from 'vitest';
 import { RecordCache } from '../src/memory/record-cache.js';
+import { ValueSlabs } from '../src/memory/value-slabs.js';
 import type { KeyRecord } from '../src/types.js';
 import { bytes, makeRecord } from './fixture.js';
 
@@ -164,4 +165,38 @@ test('counts the keys that it knows to be there', () => {
   }
   cache.clear();
   expect(cache.live).toBe(0);
+});
+
+test.each(['overwritten', 'deleted'])('values that stay do not keep the slabs of neighbours that are %s', (how) => {
+  const cache = new RecordCache(64 << 20);
+  const slabs = new ValueSlabs();
+  const frame = new Uint8Array(2_000);
+  const keys = Array.from({ length: 2_000 }, (_, at) => at);
+  const busy = record(0);
+  for (const at of keys) {
+    cache.put(`key-${at}`, record(at, slabs.keep(frame.fill(at).subarray(0, 4))));
+    for (let n = 0; n < 16; n++) {
+      cache.put('busy', { ...busy, value: slabs.keep(frame.subarray(0, 1_000)) });
+      if (how === 'deleted') cache.put('busy', undefined);
+    }
+  }
+  const values = keys.map((at) => cache.get(`key-${at}`)!.record!.value);
+  expect(values).toEqual(keys.map((at) => new Uint8Array(4).fill(at)));
+  // Each was written into a slab of its own.
+  expect(new Set(values.map(({ buffer }) => buffer)).size).toBeLessThan(100);
+});
+
+test('keys that come and go do not fill it, and those that stay are all known', () => {
+  const cache = new RecordCache(64 << 20);
+  const keys = Array.from({ length: 50_000 }, (_, at) => at);
+  for (const at of keys) {
+    cache.put(`key-${at}`, record(at));
+    if (at % 100 > 0) cache.put(`key-${at}`, undefined);
+  }
+  const known = keys.filter((at) => cache.get(`key-${at}`) !== undefined);
+  expect(known.length).toBeLessThan(2_000);
+  expect(known.filter((at) => cache.get(`key-${at}`)?.record !== undefined)).toEqual(
+    keys.filter((at) => at % 100 === 0),
+  );
+  expect(cache.live).toBe(500);
 });

@@ -1,33 +1,17 @@
 import type { BinaryKey } from '@coterie/kv/commands';
 import type { KeyRecord } from '../types.js';
 import { SplitMap } from '../split-map.js';
-import { ValueSlabs } from './value-slabs.js';
+import { Generation, type CacheEntry } from './generation.js';
+import { slabValueBytes, ValueSlabs } from './value-slabs.js';
 
 /** What is known of a key; a `record` of undefined: that it is absent. */
 export interface Known {
   readonly record: KeyRecord | undefined;
 }
 
-interface Entry {
-  record: KeyRecord | undefined;
-  /** The generation that it belongs to, by its number. */
-  generation: number;
-}
-
-/** Keys that came into the cache, or were asked for again, at about the same time. */
-interface Generation {
-  readonly number: number;
-  /** Among them keys that have moved on to a later one since. */
-  readonly keys: BinaryKey[];
-  /** How many of them are not its own any more, whatever they say. */
-  taken: number;
-  /** Bytes of entries that came into it. */
-  bytes: number;
-}
-
 /** What an entry costs beside its key and value: record, Map slot, array view. */
 const entryBytes = 250;
-/** The generation of what has not come in yet. */
+/** The generation of what has not come in yet, or has left. */
 const none = -1;
 /** How finely age is told. */
 const generationsMax = 8;
@@ -37,6 +21,10 @@ const renewedAtAge = generationsMax / 2;
 const stepsMax = 1024;
 /** So many at least, while there are more generations than there should be: faster than they come. */
 const stepsLeast = 4;
+/** Less waste than this is not worth a sweep. */
+const wasteBytesMin = 512 * 1024;
+/** Entries that a sweep passes with each put: so many that it ends before the next one is due. */
+const sweptPerPut = 16;
 
 /**
  * The newest records by key, in a bounded number of bytes; keys known to be absent too.
@@ -48,16 +36,24 @@ const stepsLeast = 4;
  * Entries know their generation, and what goes is taken off the oldest one, a little with each entry that comes: as
  * long as what is asked for fits, all of it stays. (Generations that go as a whole hold between half and all of the
  * bytes, and of 100,000 keys that just fit a tenth was always read from the disk again.)
+ *
+ * Writes leave waste: a replaced value is a hole in a slab that its neighbours keep alive, and a deleted key is an
+ * entry that may never be asked for. When there is as much waste as content, a sweep packs the values that stay and
+ * forgets absent keys. So memory follows the data, and the cost of sweeps follows the writes.
  */
 export class RecordCache {
   readonly #limitBytes: number;
-  #entries = new SplitMap<Entry>();
+  #entries = new SplitMap<CacheEntry>();
   /** Oldest first, never empty; the last one is being filled. */
-  #generations: Generation[] = [newGeneration(0)];
+  #generations: Generation[] = [new Generation(0)];
   #bytes = 0;
   #live = 0;
   /** For values that stay longer than those beside which they were written. */
   #slabs = new ValueSlabs();
+  /** Since the last sweep began. */
+  #wasteBytes = 0;
+  /** What the sweep under way has yet to finish. */
+  #sweeping: Generation[] = [];
 
   constructor(limitBytes: number) {
     this.#limitBytes = limitBytes;
@@ -72,34 +68,42 @@ export class RecordCache {
   get(key: BinaryKey): Known | undefined {
     const entry = this.#entries.get(key);
     if (entry === undefined || this.#youngest.number - entry.generation < renewedAtAge) return entry;
-    const known = { record: this.#moved(entry.record) };
-    entry.record = known.record;
-    this.#join(key, entry);
+    const known = { record: entry.record };
+    this.#pack(entry.record);
+    this.#join(entry);
     return known;
   }
 
   put(key: BinaryKey, record: KeyRecord | undefined): void {
+    this.#sweep();
     const entry = this.#entries.get(key);
     if (entry === undefined) {
-      const added: Entry = { record, generation: none };
+      const added: CacheEntry = { key, record, generation: none, fresh: true };
       this.#entries.set(key, added);
       this.#bytes += bytesOf(key, record);
       this.#live += liveKeys(record);
-      this.#join(key, added);
+      this.#join(added);
       return;
     }
-    this.#bytes += valueBytes(record) - valueBytes(entry.record);
+    const replacedBytes = valueBytes(entry.record);
+    if (replacedBytes <= slabValueBytes) this.#wasteBytes += replacedBytes;
+    // Twice, since it also counts as content, against which waste is held.
+    if (record === undefined) this.#wasteBytes += 2 * bytesOf(key, undefined);
+    this.#bytes += valueBytes(record) - replacedBytes;
     this.#live += liveKeys(record) - liveKeys(entry.record);
     entry.record = record;
+    entry.fresh = record !== undefined;
     const old = this.#youngest.number - entry.generation >= renewedAtAge;
     // What grows in its place takes that of others, who are older then.
-    if (old || this.#bytes > this.#limitBytes) this.#join(key, entry);
+    if (old || this.#bytes > this.#limitBytes) this.#join(entry);
   }
 
   clear(): void {
     this.#entries = new SplitMap();
-    this.#generations = [newGeneration(0)];
+    this.#generations = [new Generation(0)];
+    this.#sweeping = [];
     this.#bytes = 0;
+    this.#wasteBytes = 0;
     this.#live = 0;
   }
 
@@ -107,17 +111,16 @@ export class RecordCache {
     return this.#generations[this.#generations.length - 1]!;
   }
 
-  #join(key: BinaryKey, entry: Entry): void {
+  #join(entry: CacheEntry): void {
     let youngest = this.#youngest;
     // A key stands in each generation once, so that it goes from there when that generation does and not before.
     if (youngest.bytes >= this.#limitBytes / generationsMax || entry.generation === youngest.number) {
-      youngest = newGeneration(youngest.number + 1);
+      youngest = new Generation(youngest.number + 1);
       this.#generations.push(youngest);
       this.#slabs = new ValueSlabs();
     }
-    youngest.keys.push(key);
-    youngest.bytes += bytesOf(key, entry.record);
-    entry.generation = youngest.number;
+    youngest.add(entry);
+    youngest.bytes += bytesOf(entry.key, entry.record);
     this.#reap();
   }
 
@@ -130,32 +133,52 @@ export class RecordCache {
       const full = this.#bytes > this.#limitBytes;
       if (!full && (this.#generations.length <= generationsMax || steps >= stepsLeast)) return;
       const [oldest, next] = this.#generations as [Generation, Generation | undefined];
-      const key = oldest.keys[oldest.taken++];
-      if (key === undefined) {
+      const entry = oldest.take();
+      if (entry === undefined) {
         if (next === undefined) return;
         this.#generations.shift();
         continue;
       }
-      const entry = this.#entries.get(key);
-      if (entry?.generation !== oldest.number) continue;
-      if (full || next === undefined) {
-        this.#entries.delete(key);
-        this.#bytes -= bytesOf(key, entry.record);
-        this.#live -= liveKeys(entry.record);
-      } else {
-        entry.generation = next.number;
-        next.keys.push(key);
-      }
+      if (entry.generation !== oldest.number) continue;
+      if (full || next === undefined) this.#evict(entry);
+      else next.add(entry);
     }
   }
 
-  #moved(record: KeyRecord | undefined): KeyRecord | undefined {
-    if (record === undefined || record.value.buffer.byteLength <= 2 * record.value.length + entryBytes) return record;
-    return { ...record, value: this.#slabs.keep(record.value) };
+  #evict(entry: CacheEntry): void {
+    this.#entries.delete(entry.key);
+    this.#bytes -= bytesOf(entry.key, entry.record);
+    this.#live -= liveKeys(entry.record);
+    // Generations may list it for a while yet.
+    entry.record = undefined;
+    entry.generation = none;
+  }
+
+  #sweep(): void {
+    if (this.#sweeping.length === 0) {
+      if (this.#wasteBytes < Math.max(this.#bytes, Math.min(wasteBytesMin, this.#limitBytes))) return;
+      this.#wasteBytes = 0;
+      this.#sweeping = [...this.#generations];
+      for (const generation of this.#sweeping) generation.beginSweep();
+    }
+    for (let steps = 0; steps < sweptPerPut && this.#sweeping.length > 0; steps++) {
+      if (!this.#sweeping.at(-1)!.sweepOne(this.#tidy)) this.#sweeping.pop();
+    }
+  }
+
+  /** A fresh value is likely to be replaced soon, and a key that was just found absent is about to be applied. */
+  readonly #tidy = (entry: CacheEntry): void => {
+    if (entry.fresh) entry.fresh = false;
+    else if (entry.record === undefined) this.#evict(entry);
+    else this.#pack(entry.record);
+  };
+
+  /** In place, so that a memtable lets go of the old slab too. The bytes are equal, and the old ones stay readable. */
+  #pack(record: { value: Uint8Array } | undefined): void {
+    if (record === undefined || record.value.buffer.byteLength <= 2 * record.value.length + entryBytes) return;
+    record.value = this.#slabs.keep(record.value);
   }
 }
-
-const newGeneration = (number: number): Generation => ({ number, keys: [], taken: 0, bytes: 0 });
 
 function bytesOf(key: BinaryKey, record: KeyRecord | undefined): number {
   return entryBytes + key.length + valueBytes(record);

@@ -1,6 +1,6 @@
 const slabBytes = 16 * 1024;
 /** Larger values get a buffer of their own: in a slab one of them would hold back the place of many. */
-const slabValueBytes = 2 * 1024;
+export const slabValueBytes = 2 * 1024;
 
 const nothing = new Uint8Array(0);
 
