@@ -17,6 +17,13 @@ const quietBytesShare = 1 / 64;
 const changesPerKey = 4;
 const repeatedShare = 1 / 20;
 const repeatedBytesShare = 1 / 8;
+/**
+ * A small store at slow work does not wait for that: after so many looks a checkpoint begins where there are this many
+ * changes for each key of the whole store. A large one waits, since the log goes behind checkpoints, and a member that
+ * lacks it needs all keys.
+ */
+const slowAfter = 5;
+const changesPerStoredKey = 1.5;
 
 /** What a look at the store has found. */
 export type Look = 'busy' | 'due' | 'quiet';
@@ -32,7 +39,10 @@ export class Backlog {
   #entries = 0;
   /** The log keeps the entries until the checkpoint, also those that change nothing. */
   #bytes = 0;
+  /** Since the last entry. */
   #looks = 0;
+  /** Looks since the last checkpoint began. */
+  #age = 0;
 
   constructor(limits: StoreLimits) {
     this.#limits = limits;
@@ -57,6 +67,7 @@ export class Backlog {
   frozen(): void {
     this.#entries = 0;
     this.#bytes = 0;
+    this.#age = 0;
   }
 
   /** @param part of the limits that is reached */
@@ -77,13 +88,16 @@ export class Backlog {
    * To be called about once a second, which also keeps checkpoints that come early apart.
    *
    * @param stateBytes what every checkpoint writes besides keys
+   * @param storedKeys how many the whole store has
    */
-  look(active: Memtable, stateBytes: number): Look {
+  look(active: Memtable, stateBytes: number, storedKeys: number): Look {
     const quiet = ++this.#looks > quietAfter;
-    const repeated =
-      active.operations >= changesPerKey * active.keys &&
-      Math.max(active.bytes, this.#bytes) >= changesPerKey * stateBytes;
-    if (repeated && this.holds(active, repeatedShare, repeatedBytesShare)) return 'due';
+    const outgrown = ++this.#age >= slowAfter && active.operations >= changesPerStoredKey * storedKeys;
+    const repeated = active.operations >= changesPerKey * active.keys;
+    if (Math.max(active.bytes, this.#bytes) >= changesPerKey * stateBytes) {
+      if (repeated && this.holds(active, repeatedShare, repeatedBytesShare)) return 'due';
+      if (outgrown && this.isWorth(active)) return 'due';
+    }
     if (!quiet) return 'busy';
     return this.isWorth(active) ? 'due' : 'quiet';
   }

@@ -157,7 +157,8 @@ export class Prefetch {
    */
   async #collect(image: DiskImage, cursor: RecordCursor, range: KeyRange, limit: number): Promise<LoadedRange> {
     const records: KeyedRecord[] = [];
-    let bytes = 0;
+    // An empty range takes memory too.
+    let bytes = recordBytes + range.start.length + (range.end?.length ?? 0);
     for (;;) {
       const page = await completion<readonly KeyedRecord[]>((done) => cursor.next(done));
       this.#steps++;
@@ -182,7 +183,9 @@ export class Prefetch {
     this.#bytes += loaded.bytes;
     for (const [oldest, { image }] of this.#ranges) {
       const outdated = image !== loaded.image;
-      if (outdated || (this.#bytes > this.#limits.prefetchBytes && !needed.has(oldest))) this.#drop(oldest);
+      // In the order of loading, so none behind this one is outdated.
+      if (!outdated && this.#bytes <= this.#limits.prefetchBytes) return;
+      if (outdated || !needed.has(oldest)) this.#drop(oldest);
     }
   }
 

@@ -86,3 +86,19 @@ test('a quiet store keeps fewer of the changes in memory that files have, and al
   }
   expect(found.at(-1)).toBe(writer.revision);
 });
+
+test('a small store at slow work is written once its changes outnumber its keys; a larger one is not', async () => {
+  const { writer, look } = await begin(5);
+  const slowly = async (looks: number): Promise<number> => {
+    for (let at = 0; at < looks; at++) {
+      for (const key of ['a', 'b']) writer.apply([[key, bytes('value')]]);
+      await look();
+    }
+    return look(0);
+  };
+  expect(await slowly(4)).toBe(0);
+  expect(await slowly(1)).toBe(1);
+  expect(await slowly(5)).toBe(2);
+  for (let at = 0; at < 200; at++) writer.apply([[`other-${at}`, bytes('value')]]);
+  expect(await slowly(20)).toBe(2);
+});

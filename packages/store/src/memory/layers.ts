@@ -19,6 +19,11 @@ export class Layers {
     this.#keys = keys;
   }
 
+  /** How many are alive. */
+  get keys(): number {
+    return this.#keys;
+  }
+
   /**
    * What memory knows of a key.
    *
