@@ -6,7 +6,7 @@ export interface EntryPlace {
 }
 
 /** How far apart places of one segment are: what a reader passes over at the most. */
-const betweenBytes = 256 * 1024;
+const betweenBytes = 64 * 1024;
 
 /** Where in its segments a log has its entries, roughly. */
 export class EntryPlaces {

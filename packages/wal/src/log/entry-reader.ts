@@ -24,18 +24,18 @@ export type WrittenSegment = Pick<ReadSegment, 'path' | 'sequence' | 'end'>;
 /**
  * The entries of a segment, checked again as they are read, from a record on. Their bytes are others with the next one.
  *
- * @param windowBytes how much is in memory at a time
+ * @param window memory to read into
  * @throws CoterieError ERR_CORRUPT; Error as a file system throws it
  */
 export function* entryRecords(
   fs: FileSystem,
   { path, sequence, end }: WrittenSegment,
   from: number,
-  windowBytes?: number,
+  window?: Uint8Array,
 ): Generator<LogPosition & Pick<SoundRecord, 'payload' | 'view'>, void> {
   const file = fs.open(path, 'read');
   try {
-    const content = new SegmentBytes(path, end, (into, at) => fs.read(file, into, at), windowBytes);
+    const content = new SegmentBytes(path, end, (into, at) => fs.read(file, into, at), window);
     for (const { at, type, payload, view } of readAgain({ content, path, sequence }, from, end)) {
       if (type !== recordTypes.entry) continue;
       const position = entryPosition(view);

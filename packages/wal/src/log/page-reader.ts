@@ -10,8 +10,14 @@ import { decodeEntry, entryHeadBytes, type LogPosition } from './payloads.js';
 const lengthBytes = 4;
 /** What an entry counts beside its data: whoever is sent a page of small ones has to take each of them. */
 const entryOverheadBytes = 256;
-/** How much of a segment is read at a time, for a page of any size. */
-const windowBytesMin = 64 * 1024;
+/** How much of a segment is read at a time. */
+const windowBytes = 256 * 1024;
+
+/**
+ * Memory for the segment and for the page, made with the first read and shared by all, which are synchronous. Memory of
+ * their own would be thrice of all that is read, and V8 lets tens of megabytes of it gather before it collects.
+ */
+let scratch: { readonly window: Uint8Array; readonly page: Uint8Array } | undefined;
 
 /**
  * Entries one after the other as the log has them, to be handed from thread to thread in one piece. Grows with what is
@@ -21,8 +27,8 @@ class Page {
   #bytes: Uint8Array;
   #length = 0;
 
-  constructor(capacity: number) {
-    this.#bytes = new Uint8Array(capacity);
+  constructor(room: Uint8Array) {
+    this.#bytes = room;
   }
 
   add(payload: Uint8Array): void {
@@ -59,12 +65,13 @@ export function readPage(
   from: LogPosition,
   maxBytes: number,
 ): Uint8Array {
-  const page = new Page(Math.min(maxBytes, windowBytesMin));
+  scratch ??= { window: new Uint8Array(windowBytes), page: new Uint8Array(windowBytes) };
+  const page = new Page(scratch.page);
   let next = from.index;
   let left = maxBytes;
   for (const segment of segments) {
     const start = segment.sequence === place.sequence ? place.offset : 0;
-    for (const { index, term, payload } of entryRecords(fs, segment, start, Math.max(maxBytes, windowBytesMin))) {
+    for (const { index, term, payload } of entryRecords(fs, segment, start, scratch.window)) {
       const isFirst = next === from.index;
       if (isFirst && (index !== from.index || term !== from.term)) continue;
       left -= payload.length - entryHeadBytes + entryOverheadBytes;

@@ -25,12 +25,13 @@ export class SegmentBytes {
   #buffer: Uint8Array = nothing;
   #base = 0;
 
-  /** @param windowBytes default 1 MiB */
-  constructor(path: string, size: number, read: ReadAt, windowBytes = defaultWindowBytes) {
+  /** @param window its size, default 1 MiB; or memory for it that nobody else uses meanwhile */
+  constructor(path: string, size: number, read: ReadAt, window: number | Uint8Array = defaultWindowBytes) {
     this.#path = path;
     this.size = size;
     this.#read = read;
-    this.#window = windowBytes;
+    this.#window = typeof window === 'number' ? window : window.length;
+    if (typeof window !== 'number') this.#buffer = window;
   }
 
   /**

@@ -21,6 +21,12 @@ const threadModule = '@coterie/wal/wal-thread';
 const companyMs = 20;
 
 /**
+ * Nothing that the thread makes outlives a batch or a page. Left alone, V8 grows its young generation to 32 MiB all the
+ * same: within a second when entries are read back, within hours otherwise. This limit never ends a thread.
+ */
+const youngGenerationMiB = 3;
+
+/**
  * Runs the segment writer on a thread of its own.
  *
  * The process stays alive while something is on its way to the disk, and not otherwise. If the thread dies, everything
@@ -63,6 +69,7 @@ export class ThreadWalRunner implements WalRunner {
       // Loaders and hooks of the application have no business on this thread.
       execArgv: [],
       env: {},
+      resourceLimits: { maxYoungGenerationSizeMb: youngGenerationMiB },
     });
     this.#worker = worker;
     this.#blocks = new LentBlocks(port1);
