@@ -11,6 +11,9 @@ import type { CoreState } from './state.js';
 import { traceConf } from './trace.js';
 import { abortTransferToNonVoter } from './transfer.js';
 
+/** Of entries that nobody is known to lack: a new leader finds members that are a moment behind. */
+const tailBytes = 64 * 1024;
+
 /** The state machine has applied everything up to `index`. Late news of entries before a snapshot are no news. */
 export function applied(s: CoreState, index: Index): void {
   const { log } = s;
@@ -19,9 +22,22 @@ export function applied(s: CoreState, index: Index): void {
     releaseQuota(s, log.applied + 1, index);
     log.applyTo(index);
     releaseAnswer(s);
-    if (s.config.memoryBytes !== undefined) log.shorten(s.config.memoryBytes, s.durability.index);
+    if (s.config.memoryBytes !== undefined) shorten(s, s.config.memoryBytes);
   }
   maybeProposeLeave(s);
+}
+
+/**
+ * Applied entries are only ever sent again, so they stay for members that follow this leader and lack them. Whoever is
+ * away is served from the disk. Entries that go at once also die young, which costs a garbage collector nothing.
+ */
+function shorten(s: CoreState, memoryBytes: number): void {
+  let unwanted = s.durability.index;
+  if (s.role === 'leader') {
+    for (const { state, match } of s.members.all) if (state === 'replicate') unwanted = Math.min(unwanted, match);
+  }
+  s.log.shorten(tailBytes, unwanted);
+  s.log.shorten(memoryBytes, s.durability.index);
 }
 
 /**

@@ -18,7 +18,7 @@ export interface LogFront {
   readonly last: Index;
   /** Ascending, the first at or before the first entry. */
   readonly terms: readonly Run[];
-  /** Ascending, some hundred KiB apart; roughly is enough. */
+  /** Ascending, at most some hundred KiB apart; roughly is enough. */
   readonly weights: readonly Mark[];
 }
 

@@ -36,11 +36,12 @@ export class Applier {
   readonly #observer: Observer;
   readonly #clock: Clock;
   readonly #resume: () => void;
-  #queue: Entry[] = [];
+  /** Empty before `#head`: under steady writes the queue of a slow member may never run out. */
+  #queue: (Entry | undefined)[] = [];
   #head = 0;
   #decoded: CommittedEntry | undefined;
-  /** By index. An entry that another leader replaces stays until its index is applied. */
-  readonly #foreseen = new Map<Index, CommittedEntry>();
+  /** Ascending by index. Among them may be entries that another leader has replaced. */
+  #foreseen: CommittedEntry[] = [];
   #preparing = false;
   #prepared = 0;
   #stretch = stretchBytes;
@@ -101,9 +102,10 @@ export class Applier {
     for (const entry of entries) {
       // One that was committed first is being loaded by now, and nobody would take it out again.
       if (entry.kind !== 'normal' || entry.index <= (this.#decoded?.index ?? this.#applied)) continue;
-      if (this.#foreseen.size >= foreseenMax && !this.#foreseen.has(entry.index)) return;
+      while ((this.#foreseen.at(-1)?.index ?? 0) >= entry.index) this.#foreseen.pop();
+      if (this.#foreseen.length >= foreseenMax) return;
       const decoded = decode(entry);
-      this.#foreseen.set(entry.index, decoded);
+      this.#foreseen.push(decoded);
       this.#machine.foresee(decoded);
       if (this.#clock.now() >= endMs) return;
     }
@@ -111,6 +113,7 @@ export class Applier {
 
   /** Applies what is ready, to the end of the stretch. @returns whether anything was applied */
   run(): boolean {
+    if (this.backlog === 0) return false;
     const before = this.#applied;
     let fromMs = this.#clock.now();
     while (this.#head < this.#queue.length && !this.#preparing && !this.#stretchIsOver) {
@@ -120,7 +123,7 @@ export class Applier {
         applied: this.#applied,
       });
       if (!this.#applyOne(entry)) break;
-      this.#head++;
+      this.#queue[this.#head++] = undefined;
       this.#stretch -= entry.data.length + commandWeight * (1 + (this.#decoded?.commands.length ?? 0));
       this.#decoded = undefined;
       this.#applied = entry.index;
@@ -128,8 +131,8 @@ export class Applier {
       if (!this.#core.isLeader) this.#stretchLeftMs -= now - fromMs;
       fromMs = now;
     }
-    if (this.#head === this.#queue.length) {
-      this.#queue = [];
+    if (this.#head >= this.backlog) {
+      this.#queue = this.#queue.slice(this.#head);
       this.#head = 0;
     }
     if (this.#applied === before) return false;
@@ -143,7 +146,7 @@ export class Applier {
     this.#queue = [];
     this.#head = 0;
     this.#decoded = undefined;
-    this.#foreseen.clear();
+    this.#foreseen = [];
     this.#preparing = false;
     this.#applied = index;
     const cluster = this.#machine.cluster();
@@ -158,7 +161,7 @@ export class Applier {
 
   #applyOne(entry: Entry): boolean {
     if (entry.kind === 'conf') {
-      this.#foreseen.delete(entry.index);
+      this.#takeForeseen(entry);
       this.#applyConf(entry);
       return true;
     }
@@ -180,9 +183,8 @@ export class Applier {
   }
 
   #takeForeseen({ index, term }: Entry): CommittedEntry | undefined {
-    const foreseen = this.#foreseen.get(index);
-    if (foreseen === undefined) return undefined;
-    this.#foreseen.delete(index);
+    if (this.#foreseen[0]?.index !== index) return undefined;
+    const foreseen = this.#foreseen.shift()!;
     // Index and term name an entry: one of another term has been replaced by another leader's.
     return foreseen.term === term ? foreseen : undefined;
   }

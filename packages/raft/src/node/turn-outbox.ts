@@ -1,4 +1,4 @@
-import type { Message, NodeId } from '../core/messages.js';
+import type { Message } from '../core/messages.js';
 import type { Transport } from '../ports/transport.js';
 
 /**
@@ -11,16 +11,20 @@ import type { Transport } from '../ports/transport.js';
  */
 export class TurnOutbox {
   readonly #transport: Transport;
-  readonly #waiting = new Map<NodeId, Message[]>();
+  /**
+   * A list for each member, never empty. Not a Map: V8 gives one that lives long a new table in the old generation
+   * whenever it is emptied (`OrderedHashTable::Clear`), and the last table keeps its messages until a full collection.
+   */
+  #waiting: Message[][] = [];
 
   constructor(transport: Transport) {
     this.#transport = transport;
   }
 
   push(message: Message): void {
-    const waiting = this.#waiting.get(message.to);
+    const waiting = this.#waiting.find((messages) => messages[0]!.to === message.to);
     if (waiting === undefined) {
-      this.#waiting.set(message.to, [message]);
+      this.#waiting.push([message]);
       return;
     }
     // The later one of the same leader and term knows at least as much, and messages may be lost at any time.
@@ -31,18 +35,23 @@ export class TurnOutbox {
 
   /** Sends what others wait for. @returns whether something is left for the end of the turn */
   flushUrgent(): boolean {
-    for (const [to, messages] of this.#waiting) {
-      if (messages.every(tellsCommit)) continue;
-      this.#waiting.delete(to);
-      this.#transport.send(to, messages);
+    if (this.#waiting.length === 0) return false;
+    for (const messages of this.#take()) {
+      if (messages.every(tellsCommit)) this.#waiting.push(messages);
+      else this.#transport.send(messages[0]!.to, messages);
     }
-    return this.#waiting.size > 0;
+    return this.#waiting.length > 0;
   }
 
   /** Sends everything. */
   flush(): void {
-    for (const [to, messages] of this.#waiting) this.#transport.send(to, messages);
-    this.#waiting.clear();
+    for (const messages of this.#take()) this.#transport.send(messages[0]!.to, messages);
+  }
+
+  #take(): Message[][] {
+    const waiting = this.#waiting;
+    this.#waiting = [];
+    return waiting;
   }
 }
 

@@ -94,3 +94,24 @@ describe('a member that lacks what only the disk of the leader holds', () => {
     expect(cluster.sentOf('append', before)).toEqual([]);
   });
 });
+
+describe('applied entries in memory', () => {
+  /** @returns how many of 100 entries of 10 KB each of the first two members holds */
+  function held(cluster: ScriptedCluster): number[] {
+    for (let i = 0; i < 100; i++) {
+      cluster.propose(1, 'x'.repeat(10_000));
+      cluster.pump();
+    }
+    return [1, 2].map((id) => logOfMember(cluster, id).filter((at) => cluster.core(id).entryAt(at)).length);
+  }
+
+  test('are few where nobody lacks them, and up to the limit on a leader whose member is slow', () => {
+    const cluster = ScriptedCluster.of(3, { memoryBytes: 50 * 10_256 });
+    cluster.elect(1);
+    expect(held(cluster)).toEqual([6, 6]);
+    cluster.isolate(3);
+    expect(held(cluster)).toEqual([50, 6]);
+    cluster.core(1).reportUnreachable(3);
+    expect(held(cluster)).toEqual([6, 6]);
+  });
+});

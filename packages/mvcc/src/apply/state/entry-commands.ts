@@ -32,7 +32,7 @@ const foreseenMax = 64;
 
 /** The decoded commands of entries between their `prepare` and their `apply`, so that nothing is decoded twice. */
 export class EntryCommands {
-  readonly #prepared = new Map<CommittedEntry, ReadEntry>();
+  #prepared = new Map<CommittedEntry, ReadEntry>();
   readonly #keysOfLease: KeysOfLease;
 
   /** @param keysOfLease the keys that a lease has at present */
@@ -76,6 +76,10 @@ export class EntryCommands {
 
   take(entry: CommittedEntry): readonly EntryCommand[] {
     const { commands } = this.of(entry);
+    if (this.#prepared.size === 1) {
+      this.clear();
+      return commands;
+    }
     this.#prepared.delete(entry);
     // What was foreseen for this index or below was replaced by another leader's: nobody comes for it any more.
     for (const other of this.#prepared.keys()) {
@@ -85,8 +89,9 @@ export class EntryCommands {
     return commands;
   }
 
+  /** A new Map: emptying an old one leaves a table in V8's old generation each time, here with every entry. */
   clear(): void {
-    this.#prepared.clear();
+    this.#prepared = new Map();
   }
 }
 
