@@ -1,6 +1,7 @@
 import type { Socket } from 'node:net';
 import type { RawData, WebSocket } from 'ws';
 import type { CloseCode } from './hello.js';
+import { ReadShare } from './read-share.js';
 
 /** A WebSocket after its hello, and the socket beneath it. */
 export interface OpenSocket {
@@ -32,6 +33,7 @@ export class Connection {
   readonly #ws: WebSocket;
   readonly #socket: Socket;
   readonly #events: ConnectionEvents;
+  readonly #share: ReadShare;
   #fault: string | undefined;
   #ended = false;
   #missed = 0;
@@ -42,6 +44,7 @@ export class Connection {
     this.#socket = socket;
     this.#bytesRead = socket.bytesRead;
     this.#events = events;
+    this.#share = new ReadShare(ws);
     ws.on('message', (data: RawData, isBinary: boolean) => this.#message(data, isBinary));
     ws.on('error', (error) => (this.#fault ??= error.message));
     ws.on('close', (code, reason) => this.#end(code, reason));
@@ -94,8 +97,13 @@ export class Connection {
 
   #message(data: RawData, isBinary: boolean): void {
     if (this.#ended) return;
-    if (isBinary && Buffer.isBuffer(data)) this.#events.message(data);
-    else this.terminate('a text message');
+    if (!isBinary || !Buffer.isBuffer(data)) {
+      this.terminate('a text message');
+      return;
+    }
+    this.#share.begin(data.length);
+    this.#events.message(data);
+    this.#share.end();
   }
 
   #end(code: number, reason: Buffer): void {

@@ -1,0 +1,36 @@
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { expect, test } from 'vitest';
+import { ReadShare } from '../src/read-share.js';
+
+function connection(): { calls: string[]; handle: (bytes: number, ms: number) => void } {
+  const calls: string[] = [];
+  let now = 0;
+  const share = new ReadShare({ pause: () => calls.push('pause'), resume: () => calls.push('resume') }, () => now);
+  const handle = (bytes: number, ms: number): void => {
+    share.begin(bytes);
+    now += ms;
+    share.end();
+  };
+  return { calls, handle };
+}
+
+test('large messages that use up the share pause reading until the next turn, which has a share of its own', async () => {
+  const { calls, handle } = connection();
+  for (let turn = 0; turn < 2; turn++) {
+    handle(100_000, 1);
+    expect(calls).toEqual([]);
+    handle(100_000, 1);
+    // What was read already is still handed on.
+    handle(100, 1);
+    expect(calls).toEqual(['pause']);
+    await nextTurn();
+    expect(calls.splice(0)).toEqual(['pause', 'resume']);
+  }
+});
+
+test('small messages alone never pause it', async () => {
+  const { calls, handle } = connection();
+  for (let n = 0; n < 10; n++) handle(1_000, 5);
+  await nextTurn();
+  expect(calls).toEqual([]);
+});
