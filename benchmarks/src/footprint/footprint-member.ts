@@ -53,7 +53,8 @@ let states: StateChange[] = [];
 void opening.then((peer) => {
   let last: StateChange['state'] | undefined;
   setInterval(() => {
-    const { state } = peer.status();
+    const status = peer.status();
+    const state = status.catchingUp === undefined ? status.state : 'catching up';
     if (state !== last) states.push({ state, atMs: machineMs() });
     last = state;
   }, lookMs);

@@ -9,7 +9,7 @@ export type FootprintOrder =
   /** Answers when its replica has applied this index. */
   | { readonly do: 'apply'; readonly index: number }
   | { readonly do: 'place' }
-  /** Tells what `status().state` was since this was asked last, and when it became so. */
+  /** Tells what `status()` said since this was asked last, and when it became so. */
   | { readonly do: 'states' }
   /** Gives up the leadership, if it has it. */
   | { readonly do: 'follow' }
@@ -32,7 +32,7 @@ export interface Place {
 }
 
 export interface StateChange {
-  readonly state: PeerState;
+  readonly state: PeerState | 'catching up';
   readonly atMs: number;
 }
 

@@ -31,7 +31,7 @@ export async function lagging(options: SuiteOptions): Promise<Figures> {
       line.cut();
       await cluster.mark(leader);
       await sleep(quick ? cutMs.quick : cutMs.full, undefined, { signal });
-      const { puts, ms } = await cluster.mark(leader);
+      const { puts, ms, rssBytes } = await cluster.mark(leader);
       const indexes = [await place(cluster, name), await place(cluster, leader)] as const;
       await cluster.mark(name);
       const begunMs = machineMs();
@@ -44,6 +44,7 @@ export async function lagging(options: SuiteOptions): Promise<Figures> {
       return {
         ...{ case: 'lagging', system: 'coterie', ms: answeredMs - begunMs, sentMiB: sumOf(sentMiB) },
         ...{ stallMs: own.loopStallMs, leaderStallMs: leaders.loopStallMs },
+        ...{ leaderMiB: mebibytes(rssBytes), leaderPeakMiB: mebibytes(leaders.rssBytes) },
         note: [
           `${Math.round((puts * 1000) / ms)} puts a second were made`,
           `values of ${mebibytes((puts + leaders.puts) * cutLoad.valueBytes).toFixed(1)} MiB since the cut`,
