@@ -24,6 +24,11 @@ const repeatedBytesShare = 1 / 8;
  */
 const slowAfter = 5;
 const changesPerStoredKey = 1.5;
+/**
+ * A store with leases is never quiet. A burst is over there when `slowAfter` looks have added less than this part to
+ * what waits.
+ */
+const trickleShare = 1 / 100;
 
 /** What a look at the store has found. */
 export type Look = 'busy' | 'due' | 'quiet';
@@ -43,6 +48,8 @@ export class Backlog {
   #looks = 0;
   /** Looks since the last checkpoint began. */
   #age = 0;
+  /** Changes and entries when the age was last a multiple of `slowAfter`. */
+  #earlier = 0;
 
   constructor(limits: StoreLimits) {
     this.#limits = limits;
@@ -68,6 +75,7 @@ export class Backlog {
     this.#entries = 0;
     this.#bytes = 0;
     this.#age = 0;
+    this.#earlier = 0;
   }
 
   /** @param part of the limits that is reached */
@@ -93,12 +101,19 @@ export class Backlog {
   look(active: Memtable, stateBytes: number, storedKeys: number): Look {
     const quiet = ++this.#looks > quietAfter;
     const outgrown = ++this.#age >= slowAfter && active.operations >= changesPerStoredKey * storedKeys;
+    const calm = this.#age % slowAfter === 0 && this.#trickles(active.operations + this.#entries);
     const repeated = active.operations >= changesPerKey * active.keys;
     if (Math.max(active.bytes, this.#bytes) >= changesPerKey * stateBytes) {
       if (repeated && this.holds(active, repeatedShare, repeatedBytesShare)) return 'due';
-      if (outgrown && this.isWorth(active)) return 'due';
+      if ((outgrown || calm) && this.isWorth(active)) return 'due';
     }
     if (!quiet) return 'busy';
     return this.isWorth(active) ? 'due' : 'quiet';
+  }
+
+  #trickles(waiting: number): boolean {
+    const added = waiting - this.#earlier;
+    this.#earlier = waiting;
+    return added < waiting * trickleShare;
   }
 }

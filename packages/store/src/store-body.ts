@@ -200,6 +200,7 @@ export class StoreBody {
   look(): void {
     const { sessions, leases, revision } = this.#checkpoint.state;
     const found = this.#backlog.look(this.layers.overlay.active, sessions.length + leases.length, this.layers.keys);
+    this.recent.look();
     if (found === 'due') this.checkpointSoon();
     if (found !== 'quiet' || this.#running !== undefined) return;
     this.recent.trim(revision, this.#limits.recentBytes * quietRecentShare);

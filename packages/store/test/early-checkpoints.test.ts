@@ -102,3 +102,14 @@ test('a small store at slow work is written once its changes outnumber its keys;
   for (let at = 0; at < 200; at++) writer.apply([[`other-${at}`, bytes('value')]]);
   expect(await slowly(20)).toBe(2);
 });
+
+test('a burst is written when only a trickle follows it, as of leases that are renewed', async () => {
+  const { writer, look } = await begin(6);
+  for (let at = 0; at < 600; at++) writer.apply([[`key-${at}`, bytes('value')]]);
+  const seen: number[] = [];
+  for (let at = 0; at < 30; at++) {
+    writer.entryApplied();
+    seen.push(await look());
+  }
+  expect([seen[8], seen[9], seen[29]]).toEqual([0, 1, 1]);
+});

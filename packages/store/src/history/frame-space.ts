@@ -3,6 +3,9 @@ import { frameTarget, type FrameTarget } from './event-codec.js';
 /** The first space of a store, which may stay a small one; each later one has twice the size of the last. */
 const firstBytes = 16 * 1024;
 
+/** Looks for which a spare space is kept without being needed. */
+const spareLooks = 10;
+
 /** Memory that frames are written to one behind the other. */
 export class FrameSpace {
   readonly target: FrameTarget;
@@ -28,6 +31,9 @@ export class FrameSpaces {
   readonly #spareMax: number;
   #spare: FrameSpace[] = [];
   #next: number;
+  #looks = 0;
+  /** The fewest spare ones that there have been in these looks. */
+  #unneeded = 0;
 
   /**
    * @param spaceBytes what a space has, once there are several
@@ -43,6 +49,7 @@ export class FrameSpaces {
   take(bytes: number): FrameSpace {
     if (bytes > this.#spaceBytes) return new FrameSpace(bytes);
     const spare = this.#spare.pop();
+    this.#unneeded = Math.min(this.#unneeded, this.#spare.length);
     if (spare !== undefined) return spare;
     const size = Math.max(bytes, this.#next);
     this.#next = Math.min(2 * this.#next, this.#spaceBytes);
@@ -56,7 +63,16 @@ export class FrameSpaces {
     this.#spare.push(space);
   }
 
+  /** About once a second: lets go of what a burst has left, also in a store that is never quiet. */
+  look(): void {
+    if (++this.#looks < spareLooks) return;
+    this.#looks = 0;
+    this.#spare.splice(0, this.#unneeded);
+    this.#unneeded = this.#spare.length;
+  }
+
   clear(): void {
     this.#spare = [];
+    this.#unneeded = 0;
   }
 }

@@ -124,6 +124,11 @@ export class RecentChanges {
     if (this.#runs.length === 0 && this.#space !== undefined) this.#space.used = 0;
   }
 
+  /** @see FrameSpaces.look */
+  look(): void {
+    this.#spaces.look();
+  }
+
   /** Lets go of memory that it would use again. */
   release(): void {
     this.#spaces.clear();
