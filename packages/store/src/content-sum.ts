@@ -3,6 +3,9 @@ import type { KeyEvent } from './types.js';
 /** The sum is kept below this, so that it stays exact. */
 const modulus = 2 ** 48;
 
+/** The remainder of a sum below twice the modulus: `%` of such numbers is a slow division of floats. */
+const wrapped = (sum: number): number => (sum < modulus ? sum : sum - modulus);
+
 /**
  * The sum of the checksums of all live records, and their number: equal for equal contents whatever order they are
  * taken in, and however they came about.
@@ -30,14 +33,14 @@ export class ContentSum {
 
   /** Takes a live record in. */
   add(crc32c: number): void {
-    this.#sum = (this.#sum + crc32c) % modulus;
+    this.#sum = wrapped(this.#sum + crc32c);
     this.#keys++;
   }
 
   /** Takes a change in: the version before it goes, the one after it comes. */
   change({ before, after }: Pick<KeyEvent, 'before' | 'after'>): void {
     if (before !== undefined) {
-      this.#sum = (this.#sum + modulus - before.crc32c) % modulus;
+      this.#sum = wrapped(this.#sum + modulus - before.crc32c);
       this.#keys--;
     }
     if (after !== undefined) this.add(after.crc32c);

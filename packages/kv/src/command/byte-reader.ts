@@ -9,10 +9,13 @@ import { CoterieError } from '@coterie/errors';
  */
 export class ByteReader {
   readonly #bytes: Buffer;
+  /** Of the bytes: asking a view for it is a call into the engine each time. */
+  readonly #buffer: ArrayBufferLike;
   #at = 0;
 
   constructor(bytes: Uint8Array) {
-    this.#bytes = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+    this.#buffer = bytes.buffer;
+    this.#bytes = Buffer.from(this.#buffer, bytes.byteOffset, bytes.byteLength);
   }
 
   get left(): number {
@@ -86,14 +89,14 @@ export class ByteReader {
     this.#need(length);
     const start = this.#at;
     this.#at += length;
-    return new Uint8Array(this.#bytes.buffer, this.#bytes.byteOffset + start, length);
+    return new Uint8Array(this.#buffer, this.#bytes.byteOffset + start, length);
   }
 
   /** A view into everything that is left. */
   rest(): Uint8Array {
     const start = this.#at;
     this.#at += this.left;
-    return new Uint8Array(this.#bytes.buffer, this.#bytes.byteOffset + start, this.#at - start);
+    return new Uint8Array(this.#buffer, this.#bytes.byteOffset + start, this.#at - start);
   }
 
   /** @throws CoterieError ERR_CORRUPT when bytes are left */

@@ -76,6 +76,7 @@ function writeList(bytes: Uint8Array, view: DataView, start: number, items: read
 
 function readList(data: Uint8Array, view: DataView, start: number, count: number): Uint8Array[] {
   const items: Uint8Array[] = [];
+  const { buffer, byteOffset } = view;
   let at = start;
   for (let i = 0; i < count; i++) {
     const length = at + 4 <= data.length ? view.getUint32(at, true) : Infinity;
@@ -84,7 +85,7 @@ function readList(data: Uint8Array, view: DataView, start: number, count: number
         message: `item ${i} of ${count} runs past the end of ${data.length} bytes`,
       });
     }
-    items.push(data.subarray(at + 4, at + 4 + length));
+    items.push(new Uint8Array(buffer, byteOffset + at + 4, length));
     at += 4 + length;
   }
   if (at !== data.length)

@@ -77,7 +77,7 @@ export function writeFrame({ bytes, view }: FrameTarget, start: number, change: 
   let at = start + frameHeadBytes;
   if (after !== undefined) at = writeHead(view, at, after);
   if (before !== undefined) at = writeHead(view, at, before);
-  at += bytes.write(key, at, 'latin1');
+  at = writeKey(bytes, at, key);
   const valuesAt = at;
   if (after !== undefined) at = writeValue(bytes, at, after);
   if (before !== undefined) at = writeValue(bytes, at, before);
@@ -89,6 +89,15 @@ export function writeFrame({ bytes, view }: FrameTarget, start: number, change: 
 function writeHead(view: DataView, at: number, record: KeyRecord): number {
   writeRecordHead(view, at, record);
   return at + recordHeadBytes;
+}
+
+/** A call into Node costs as much as copying this many characters. */
+const shortKeyBytes = 48;
+
+function writeKey(bytes: Buffer, at: number, key: string): number {
+  if (key.length > shortKeyBytes) return at + bytes.write(key, at, 'latin1');
+  for (let i = 0; i < key.length; i++) bytes[at + i] = key.charCodeAt(i);
+  return at + key.length;
 }
 
 function writeValue(bytes: Buffer, at: number, { value }: KeyRecord): number {

@@ -36,10 +36,15 @@ export function checkRecord(key: BinaryKey, record: KeyRecord): void {
   if (recordChecksum(key, record) !== record.crc32c) throw corruptRecord(key, 'its checksum does not match');
 }
 
+/** A view of each record would cost more than copying its head from here. */
+const head = new Uint8Array(recordHeadBytes);
+const headView = new DataView(head.buffer);
+
 /** The value of a key in LevelDB. */
 export function encodeRecord(record: KeyRecord): Uint8Array {
   const bytes = Buffer.allocUnsafe(recordHeadBytes + record.value.length);
-  writeRecordHead(new DataView(bytes.buffer, bytes.byteOffset, recordHeadBytes), 0, record);
+  writeRecordHead(headView, 0, record);
+  bytes.set(head);
   bytes.set(record.value, recordHeadBytes);
   return bytes;
 }

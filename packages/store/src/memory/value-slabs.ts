@@ -11,20 +11,19 @@ const nothing = new Uint8Array(0);
  * 0001). A place in the slab instead of an array view costs a tenth more processor time.
  */
 export class ValueSlabs {
-  #slab = nothing;
-  #used = 0;
+  #slab = nothing.buffer;
+  #used = slabBytes;
 
-  /** @returns `value` itself where it fills its buffer */
+  /** @returns `value` itself where it is large and fills its buffer */
   keep(value: Uint8Array): Uint8Array {
     const { length } = value;
-    if (length === value.buffer.byteLength) return value;
     if (length === 0) return nothing;
-    if (length > slabValueBytes) return ownCopy(value);
-    if (this.#used + length > this.#slab.length) {
-      this.#slab = new Uint8Array(slabBytes);
+    if (length > slabValueBytes) return length === value.buffer.byteLength ? value : ownCopy(value);
+    if (this.#used + length > slabBytes) {
+      this.#slab = new ArrayBuffer(slabBytes);
       this.#used = 0;
     }
-    const copy = this.#slab.subarray(this.#used, this.#used + length);
+    const copy = new Uint8Array(this.#slab, this.#used, length);
     copy.set(value);
     this.#used += length;
     return copy;
