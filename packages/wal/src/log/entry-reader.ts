@@ -2,11 +2,11 @@ import { CoterieError } from '@coterie/errors';
 import type { Entry } from '@coterie/raft';
 import type { FileSystem } from '../files/file-system.js';
 import type { EntryPlaces } from './entry-places.js';
-import { recordTypes } from './format.js';
+import { recordTypes, viewOf } from './format.js';
 import { decodeEntry, entryPosition, type LogPosition } from './payloads.js';
 import { stepBytes, type Steps } from './steps.js';
 import { SegmentBytes } from './segment-bytes.js';
-import { corrupt, readAgain, type SoundRecord } from './segment-reader.js';
+import { corrupt, readAgain } from './segment-reader.js';
 
 /** A segment that was read and found to be sound. */
 export interface ReadSegment {
@@ -32,15 +32,19 @@ export function* entryRecords(
   { path, sequence, end }: WrittenSegment,
   from: number,
   window?: Uint8Array,
-): Generator<LogPosition & Pick<SoundRecord, 'payload' | 'view'>, void> {
+): Generator<LogPosition & { readonly payload: Uint8Array }, void> {
   const file = fs.open(path, 'read');
   try {
     const content = new SegmentBytes(path, end, (into, at) => fs.read(file, into, at), window);
-    for (const { at, type, payload, view } of readAgain({ content, path, sequence }, from, end)) {
+    for (const { at, type, payloadAt, length } of readAgain({ content, path, sequence }, from, end)) {
       if (type !== recordTypes.entry) continue;
-      const position = entryPosition(view);
+      const position = entryPosition(content.view, payloadAt, length);
       if (position === undefined) throw corrupt(path, at, 'an entry cannot be understood');
-      yield { ...position, payload, view };
+      yield {
+        index: position.index,
+        term: position.term,
+        payload: content.bytes.subarray(payloadAt, payloadAt + length),
+      };
     }
   } finally {
     fs.close(file);
@@ -121,6 +125,6 @@ export class EntryReader {
   }
 
   *#read(segment: ReadSegment, from = 0): Generator<Entry, void> {
-    for (const { payload, view } of entryRecords(this.#fs, segment, from)) yield decodeEntry(payload, view)!;
+    for (const { payload } of entryRecords(this.#fs, segment, from)) yield decodeEntry(payload, viewOf(payload))!;
   }
 }

@@ -4,7 +4,7 @@ import type { FileSystem } from '../files/file-system.js';
 import type { EntryPlace } from './entry-places.js';
 import { entryRecords, type WrittenSegment } from './entry-reader.js';
 import { viewOf } from './format.js';
-import { decodeEntry, entryHeadBytes, type LogPosition } from './payloads.js';
+import { entryHeadBytes, entryWith, type LogPosition } from './payloads.js';
 
 /** What stands before each entry of a page: the length of its payload. */
 const lengthBytes = 4;
@@ -25,10 +25,12 @@ let scratch: { readonly window: Uint8Array; readonly page: Uint8Array } | undefi
  */
 class Page {
   #bytes: Uint8Array;
+  #view: DataView;
   #length = 0;
 
   constructor(room: Uint8Array) {
     this.#bytes = room;
+    this.#view = viewOf(room);
   }
 
   add(payload: Uint8Array): void {
@@ -37,8 +39,9 @@ class Page {
       const larger = new Uint8Array(Math.max(length, 2 * this.#bytes.length));
       larger.set(this.#bytes.subarray(0, this.#length));
       this.#bytes = larger;
+      this.#view = viewOf(larger);
     }
-    viewOf(this.#bytes).setUint32(this.#length, payload.length, true);
+    this.#view.setUint32(this.#length, payload.length, true);
     this.#bytes.set(payload, this.#length + lengthBytes);
     this.#length = length;
   }
@@ -89,9 +92,9 @@ export function decodePage(page: Uint8Array): readonly Entry[] {
   const entries: Entry[] = [];
   const view = viewOf(page);
   for (let at = 0; at < page.length;) {
-    const payload = page.subarray(at + lengthBytes, at + lengthBytes + view.getUint32(at, true));
-    entries.push(decodeEntry(payload, viewOf(payload), false)!);
-    at += lengthBytes + payload.length;
+    const payloadAt = at + lengthBytes;
+    at = payloadAt + view.getUint32(at, true);
+    entries.push(entryWith(page.subarray(payloadAt + entryHeadBytes, at), view, payloadAt)!);
   }
   return entries;
 }

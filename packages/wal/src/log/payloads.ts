@@ -159,18 +159,20 @@ export function entryIndexAt(view: DataView, at: number): number {
 }
 
 /** Index and term of an entry; undefined where its payload is none. */
-export function entryPosition(view: DataView): LogPosition | undefined {
-  if (view.byteLength < entryHeadBytes || kinds[view.getUint8(4)] === undefined) return undefined;
-  return { index: integerAt(view, 16), term: integerAt(view, 8) };
+export function entryPosition(view: DataView, at = 0, length = view.byteLength): LogPosition | undefined {
+  if (length < entryHeadBytes || kinds[view.getUint8(at + 4)] === undefined) return undefined;
+  return { index: integerAt(view, at + 16), term: integerAt(view, at + 8) };
 }
 
-/** @param copy whether the data is copied, as an entry that is kept must not keep the segment that it was read from */
-export function decodeEntry(payload: Uint8Array, view: DataView, copy = true): Entry | undefined {
-  if (payload.length < entryHeadBytes) return undefined;
-  const kind = kinds[view.getUint8(4)];
-  if (kind === undefined) return undefined;
-  const data = copy ? payload.slice(entryHeadBytes) : payload.subarray(entryHeadBytes);
-  return { term: integerAt(view, 8), index: integerAt(view, 16), kind, data };
+/** The data is copied, as an entry that is kept must not keep the segment that it was read from. */
+export function decodeEntry(payload: Uint8Array, view: DataView): Entry | undefined {
+  return payload.length < entryHeadBytes ? undefined : entryWith(payload.slice(entryHeadBytes), view, 0);
+}
+
+/** The entry of this data, whose payload begins at `at`. */
+export function entryWith(data: Uint8Array, view: DataView, at: number): Entry | undefined {
+  const kind = kinds[view.getUint8(at + 4)];
+  return kind && { term: integerAt(view, at + 8), index: integerAt(view, at + 16), kind, data };
 }
 
 /** @returns undefined for a payload of another shape, as all that follow */

@@ -252,8 +252,9 @@ export interface SoundRecord {
   readonly at: number;
   readonly next: number;
   readonly type: number;
-  readonly payload: Uint8Array;
-  readonly view: DataView;
+  /** Where its payload stands in the window of the segment: views of each would cost more than checking it. */
+  readonly payloadAt: number;
+  readonly length: number;
 }
 
 /**
@@ -273,11 +274,10 @@ export function* readAgain(
     if (!sound) throw changed(path, at);
     const next = at + recordBytes(lengthAt(content.view, content.at(at, at + headerBytes)));
     const here = content.at(at, next);
-    const { bytes, view } = content;
+    const { view } = content;
     if (next > to || (running !== undefined && previousAt(view, here) !== running)) throw changed(path, at);
     running = runningAt(view, here);
-    const [payload, payloadView] = payloadAt(bytes, view, here);
-    yield { at, next, type: typeAt(view, here), payload, view: payloadView };
+    yield { at, next, type: typeAt(view, here), payloadAt: here + headerBytes, length: lengthAt(view, here) };
     at = next;
   }
 }
