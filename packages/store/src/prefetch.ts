@@ -17,6 +17,8 @@ interface LoadedRange {
 
 /** Keys of one read of the disk. */
 const readKeys = 1_000;
+/** Keys of several entries from which on no further entry joins their read: the first of them waits for all. */
+const gatheredKeys = 64;
 /** Checkpoints that may end while something is loaded; after one more, keys are read when they are looked up. */
 const triesMax = 3;
 /** Starts of ranges of which the first stored keys are known to be gone. */
@@ -43,6 +45,9 @@ export class Prefetch {
   /** Where the first key that is alive may stand; holds for the current image, of which memory only ever hides more. */
   readonly #skips = new Map<BinaryKey, BinaryKey>();
   #skipsOf: DiskImage | undefined;
+  /** Keys that are read together when the running code has ended. */
+  #gathered: BinaryKey[] | undefined;
+  #gatheredLoad = Promise.resolve();
   #bytes = 0;
   #loads = 0;
   #steps = 0;
@@ -69,8 +74,19 @@ export class Prefetch {
       ({ range, limit }) => !this.#isWhole(range) && this.scan(range, limit) === undefined,
     );
     if (keys.length === 0 && ranges.length === 0) return true;
-    this.#load(keys, ranges, wanted).then(ready).catch(this.#failed);
+    const joins = this.loading && ranges.length === 0 && keys.length < gatheredKeys;
+    (joins ? this.#gather(keys) : this.#load(keys, ranges, wanted)).then(ready).catch(this.#failed);
     return false;
+  }
+
+  /** A way through the pool of threads costs more than a dozen keys, and small entries come many at a time. */
+  #gather(more: readonly BinaryKey[]): Promise<void> {
+    if (this.#gathered === undefined || this.#gathered.length >= gatheredKeys) {
+      this.#gathered = [];
+      this.#gatheredLoad = this.#load(this.#gathered, [], { keys: [], ranges: [] });
+    }
+    this.#gathered.push(...more);
+    return this.#gatheredLoad;
   }
 
   /** All that the disk has of it is here, however much a scan will take. */
@@ -120,6 +136,10 @@ export class Prefetch {
     image.hold();
     this.#loads++;
     try {
+      if (keys === this.#gathered) {
+        await Promise.resolve();
+        if (keys === this.#gathered) this.#gathered = undefined;
+      }
       for (let at = 0; at < keys.length; at += readKeys) {
         const group = keys.slice(at, at + readKeys);
         const records = await completion<readonly (KeyedRecord['record'] | undefined)[]>((done) => {

@@ -162,3 +162,17 @@ test('the head of a queue is found without walking over what was taken from it',
   // One page of the disk for about ten keys; over all that were taken it would be some thousand pages.
   expect(reads).toBeLessThan(150);
 });
+
+test('keys that are asked for beside a read share the next one, and one that changes meanwhile stays changed', async () => {
+  const ready: string[] = [];
+  for (const key of ['a', 'b', 'c', 'd']) writer.store.prefetch({ keys: [key], ranges: [] }, () => ready.push(key));
+  await Promise.resolve();
+  const late = world.schedule.take();
+  expect(late).toHaveLength(2);
+  writer.apply([['c', bytes('new c')]]);
+  late.forEach(world.schedule.add);
+  await world.schedule.drain();
+  expect(ready.sort()).toEqual(['a', 'b', 'c', 'd']);
+  expect(writer.store.peek('d')).toMatchObject({ value: bytes('old d') });
+  expect(writer.store.peek('c')).toMatchObject({ value: bytes('new c') });
+});

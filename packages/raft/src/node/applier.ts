@@ -8,8 +8,10 @@ import { decodeEntryBatch } from './entry-batch.js';
 import { decodeMemberChange, nextMembers } from './member-records.js';
 
 const noCommands: readonly Uint8Array[] = [];
-/** Entries that the machine has been told of before they are committed; further ones it hears of when they are. */
+/** How far behind the last applied entry the machine is told of entries; further ones it hears of later. */
 const foreseenMax = 64;
+/** Bytes of waiting entries whose keys are loaded together, lest they drive each other out of the machine's memory. */
+const aheadBytesMax = 256 * 1024;
 
 /**
  * Bytes of entries that are applied at a stretch, with {@link commandWeight} more for each command and each entry: some
@@ -102,8 +104,9 @@ export class Applier {
     for (const entry of entries) {
       // One that was committed first is being loaded by now, and nobody would take it out again.
       if (entry.kind !== 'normal' || entry.index <= (this.#decoded?.index ?? this.#applied)) continue;
+      if (entry.index > this.#applied + foreseenMax) return;
+      if (this.#foreseen.some(({ index, term }) => index === entry.index && term === entry.term)) continue;
       while ((this.#foreseen.at(-1)?.index ?? 0) >= entry.index) this.#foreseen.pop();
-      if (this.#foreseen.length >= foreseenMax) return;
       const decoded = decode(entry);
       this.#foreseen.push(decoded);
       this.#machine.foresee(decoded);
@@ -122,7 +125,10 @@ export class Applier {
         index: entry.index,
         applied: this.#applied,
       });
-      if (!this.#applyOne(entry)) break;
+      if (!this.#applyOne(entry)) {
+        this.#loadAhead();
+        break;
+      }
       this.#queue[this.#head++] = undefined;
       this.#stretch -= entry.data.length + commandWeight * (1 + (this.#decoded?.commands.length ?? 0));
       this.#decoded = undefined;
@@ -182,6 +188,14 @@ export class Applier {
     return true;
   }
 
+  /** An entry waits for the disk. In a member that was just started, each one behind it would do so in its turn. */
+  #loadAhead(): void {
+    const told = this.#foreseen.at(-1)?.index ?? 0;
+    const waiting = this.#queue.slice(this.#head + 1, this.#head + foreseenMax) as Entry[];
+    let bytes = 0;
+    this.foresee(waiting.filter(({ index, data }) => (bytes += data.length) <= aheadBytesMax && index > told));
+  }
+
   #takeForeseen({ index, term }: Entry): CommittedEntry | undefined {
     if (this.#foreseen[0]?.index !== index) return undefined;
     const foreseen = this.#foreseen.shift()!;
@@ -201,5 +215,6 @@ export class Applier {
 function decode(entry: Entry): CommittedEntry {
   const { index, term } = entry;
   if (entry.kind === 'empty') return { index, term, stampMs: 0, wallMs: 0, commands: noCommands };
-  return { index, term, ...decodeEntryBatch(entry.data) };
+  const { stampMs, wallMs, commands } = decodeEntryBatch(entry.data);
+  return { index, term, stampMs, wallMs, commands };
 }

@@ -108,6 +108,24 @@ describe('what a machine is told of before it is committed', () => {
     expect(foreseen).toEqual([2]);
   });
 
+  it('includes what waits behind an entry that is being loaded, once, and nothing far behind it', () => {
+    const { applier, foreseen, loaded } = world();
+    const entries = Array.from({ length: 200 }, (_, i) => entry(i + 1));
+    applier.push(entries);
+    applier.run();
+    applier.foresee(entries);
+    expect(foreseen).toEqual(entries.slice(1, 64).map(({ index }) => index));
+    loaded();
+    expect(foreseen.slice(63)).toEqual([65]);
+  });
+
+  it('includes an entry by which another leader replaces one', () => {
+    const { applier, foreseen } = world();
+    applier.foresee([entry(1), entry(2), entry(3)]);
+    applier.foresee([{ ...entry(2), term: 2 }]);
+    expect(foreseen).toEqual([1, 2, 3, 2]);
+  });
+
   it('is no more than some milliseconds of work', () => {
     const { applier, foreseen } = world(1);
     applier.foresee(Array.from({ length: 20 }, (_, i) => entry(i + 1)));
