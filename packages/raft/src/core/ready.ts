@@ -196,8 +196,8 @@ export interface CoreConfig {
   /** How much this member is preferred as leader: 0, the default, to 100. Takes effect where `checkQuorum` is on. */
   readonly leaderPriority?: number;
   /**
-   * Bytes of applied entries that stay in memory at most, an entry counting 256 more than its data; the others are read back
-   * for members that lag. Left out: all stay, to the last snapshot, and nothing is ever read back.
+   * Bytes of applied entries that stay in memory at most, an entry counting 256 more than its data; the others are read
+   * back for members that lag. Left out: all stay, to the last snapshot, and nothing is ever read back.
    */
   readonly memoryBytes?: number;
   /**

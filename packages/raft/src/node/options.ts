@@ -22,8 +22,9 @@ export interface NodeOptions {
   /** Bytes that those entries may take; beyond it fewer stay. Default 16 MiB. */
   readonly trailingBytes: number;
   /**
-   * Bytes of applied entries that stay in memory at most, an entry counting 256 more than its data. Others are read back from a
-   * log that can do that, for members that lag further. Default 4 MiB; where nobody has filled in defaults, all stay.
+   * Bytes of applied entries that stay in memory at most, an entry counting 256 more than its data. Others are read
+   * back from a log that can do that, for members that lag further. Default 4 MiB; where nobody has filled in defaults,
+   * all stay.
    */
   readonly logMemoryBytes?: number;
   /**
