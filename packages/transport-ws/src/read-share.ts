@@ -1,7 +1,9 @@
 import { monotonicNow, setImmediate } from '@coterie/system';
 
-/** How long one connection is read in a turn of the event loop, from its first large message on. */
+/** How long the large messages of one connection are handled in a turn of the event loop. */
 const shareMs = 2;
+/** Or this part of the last turn, where that was cut short: a member has to keep up beside long turns too. */
+const turnShare = 1 / 4;
 /** Smaller messages are those of a cluster at ordinary work, and are not worth a look at the clock. */
 const largeBytes = 32 * 1024;
 
@@ -19,8 +21,12 @@ interface Reading {
 export class ReadShare {
   readonly #reading: Reading;
   readonly #now: () => number;
-  #beganMs: number | undefined;
-  #paused = false;
+  /** Of this turn; undefined before its first large message. */
+  #leftMs: number | undefined;
+  #turnBeganMs = 0;
+  #messageBeganMs: number | undefined;
+  /** In this turn, or in the last one until the next large message. */
+  #usedUp = false;
 
   constructor(reading: Reading, now: () => number = monotonicNow) {
     this.#reading = reading;
@@ -29,22 +35,27 @@ export class ReadShare {
 
   /** A message of so many bytes has come. */
   begin(bytes: number): void {
-    if (bytes < largeBytes || this.#beganMs !== undefined) return;
-    this.#beganMs = this.#now();
+    if (bytes < largeBytes) return;
+    const now = (this.#messageBeganMs = this.#now());
+    if (this.#leftMs !== undefined) return;
+    this.#leftMs = Math.max(shareMs, this.#usedUp ? (now - this.#turnBeganMs) * turnShare : 0);
+    this.#turnBeganMs = now;
+    this.#usedUp = false;
     setImmediate(() => this.#nextTurn());
   }
 
   /** It was handled. */
   end(): void {
-    if (this.#beganMs === undefined || this.#paused || this.#now() - this.#beganMs < shareMs) return;
-    this.#paused = true;
+    if (this.#messageBeganMs === undefined || this.#leftMs === undefined) return;
+    this.#leftMs -= this.#now() - this.#messageBeganMs;
+    this.#messageBeganMs = undefined;
+    if (this.#usedUp || this.#leftMs > 0) return;
+    this.#usedUp = true;
     this.#reading.pause();
   }
 
   #nextTurn(): void {
-    this.#beganMs = undefined;
-    if (!this.#paused) return;
-    this.#paused = false;
-    this.#reading.resume();
+    this.#leftMs = undefined;
+    if (this.#usedUp) this.#reading.resume();
   }
 }

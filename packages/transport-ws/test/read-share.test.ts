@@ -28,6 +28,17 @@ test('large messages that use up the share pause reading until the next turn, wh
   }
 });
 
+test('the share grows with the turns of a busy application', async () => {
+  const { calls, handle } = connection();
+  handle(100_000, 2);
+  await nextTurn();
+  handle(0, 98);
+  handle(100_000, 24);
+  expect(calls).toEqual(['pause', 'resume']);
+  handle(100_000, 1);
+  expect(calls).toEqual(['pause', 'resume', 'pause']);
+});
+
 test('small messages alone never pause it', async () => {
   const { calls, handle } = connection();
   for (let n = 0; n < 10; n++) handle(1_000, 5);

@@ -23,6 +23,12 @@ const stretchBytes = 1024 * 1024;
  * not held to it: its clients are answered together and write together again, in one append.
  */
 const stretchMs = 4;
+/**
+ * Beside an application with long turns such stretches would be too few to keep up. So a stretch grows to this part of
+ * the time for which entries have waited for it, up to `stretchMsMax`.
+ */
+const waitedShare = 1 / 4;
+const stretchMsMax = 250;
 /** What a command costs beside its bytes. */
 const commandWeight = 512;
 
@@ -48,6 +54,8 @@ export class Applier {
   #prepared = 0;
   #stretch = stretchBytes;
   #stretchLeftMs = stretchMs;
+  /** When the last stretch ended, if it left entries waiting. */
+  #pausedAtMs: number | undefined;
   #applied: Index;
   #cluster: ClusterState;
 
@@ -89,8 +97,10 @@ export class Applier {
 
   /** Others have had the event loop. */
   beginStretch(): void {
-    this.#stretch = stretchBytes;
-    this.#stretchLeftMs = stretchMs;
+    const waitedMs = this.#pausedAtMs === undefined ? 0 : this.#clock.now() - this.#pausedAtMs;
+    this.#pausedAtMs = undefined;
+    this.#stretchLeftMs = Math.min(stretchMsMax, Math.max(stretchMs, waitedMs * waitedShare));
+    this.#stretch = (stretchBytes * this.#stretchLeftMs) / stretchMs;
   }
 
   push(entries: readonly Entry[]): void {
@@ -142,6 +152,7 @@ export class Applier {
       this.#head = 0;
     }
     if (this.#applied === before) return false;
+    this.#pausedAtMs = this.paused ? fromMs : undefined;
     this.#core.applied(this.#applied);
     this.#observer({ type: 'applied', index: this.#applied });
     return true;

@@ -76,7 +76,7 @@ it('gives it back after some milliseconds too, where entries take long, and not 
   applier.push(Array.from({ length: 20 }, (_, i) => entry(i + 1)));
   const seen: number[] = [];
   while (applier.backlog > 0) {
-    wait(1_000);
+    wait(10);
     applier.beginStretch();
     wait(1_000);
     applier.run();
@@ -84,6 +84,22 @@ it('gives it back after some milliseconds too, where entries take long, and not 
     seen.push(applier.applied);
   }
   expect(seen).toEqual([4, 8, 12, 16, 20]);
+});
+
+it.each([
+  [100, 25],
+  [60_000, 250],
+])('beside turns of %i ms a stretch takes %i, so that a member keeps up', (turnMs, stretchMs) => {
+  const { applier, loaded, wait } = world(1);
+  applier.push(Array.from({ length: 1_000 }, (_, i) => entry(i + 1)));
+  const seen = [1, 2, 3].map(() => {
+    wait(turnMs);
+    applier.beginStretch();
+    applier.run();
+    for (let i = 0; i < 300; i++) loaded();
+    return applier.applied;
+  });
+  expect(seen).toEqual([4, 4 + stretchMs, 4 + 2 * stretchMs]);
 });
 
 describe('what a machine is told of before it is committed', () => {
