@@ -201,6 +201,7 @@ export class StoreBody {
     const { sessions, leases, revision } = this.#checkpoint.state;
     const found = this.#backlog.look(this.layers.overlay.active, sessions.length + leases.length, this.layers.keys);
     this.recent.look();
+    this.layers.cache.look();
     if (found === 'due') this.checkpointSoon();
     if (found !== 'quiet' || this.#running !== undefined) return;
     this.recent.trim(revision, this.#limits.recentBytes * quietRecentShare);

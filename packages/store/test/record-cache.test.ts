@@ -200,3 +200,15 @@ test('keys that come and go do not fill it, and those that stay are all known', 
   );
   expect(cache.live).toBe(500);
 });
+
+test('a sweep that deletions have begun ends without further writes', () => {
+  const cache = new RecordCache(64 << 20);
+  const keys = Array.from({ length: 20_000 }, (_, at) => at);
+  for (const at of keys) cache.put(`key-${at}`, record(at));
+  const deleted = keys.slice(0, 10_200);
+  for (const at of deleted) cache.put(`key-${at}`, undefined);
+  const known = (): number => deleted.filter((at) => cache.get(`key-${at}`) !== undefined).length;
+  expect(known()).toBeGreaterThan(9_000);
+  for (let looks = 0; looks < 3; looks++) cache.look();
+  expect(known()).toBe(0);
+});

@@ -25,6 +25,8 @@ const stepsLeast = 4;
 const wasteBytesMin = 512 * 1024;
 /** Entries that a sweep passes with each put: so many that it ends before the next one is due. */
 const sweptPerPut = 16;
+/** And with each look: some milliseconds. */
+const sweptPerLook = 8_192;
 
 /**
  * The newest records by key, in a bounded number of bytes; keys known to be absent too.
@@ -75,7 +77,7 @@ export class RecordCache {
   }
 
   put(key: BinaryKey, record: KeyRecord | undefined): void {
-    this.#sweep();
+    this.#sweep(sweptPerPut);
     const entry = this.#entries.get(key);
     if (entry === undefined) {
       const added: CacheEntry = { key, record, generation: none, fresh: true };
@@ -96,6 +98,11 @@ export class RecordCache {
     const old = this.#youngest.number - entry.generation >= renewedAtAge;
     // What grows in its place takes that of others, who are older then.
     if (old || this.#bytes > this.#limitBytes) this.#join(entry);
+  }
+
+  /** About once a second: a sweep also ends where the writes have. */
+  look(): void {
+    this.#sweep(sweptPerLook);
   }
 
   clear(): void {
@@ -154,14 +161,14 @@ export class RecordCache {
     entry.generation = none;
   }
 
-  #sweep(): void {
+  #sweep(entries: number): void {
     if (this.#sweeping.length === 0) {
       if (this.#wasteBytes < Math.max(this.#bytes, Math.min(wasteBytesMin, this.#limitBytes))) return;
       this.#wasteBytes = 0;
       this.#sweeping = [...this.#generations];
       for (const generation of this.#sweeping) generation.beginSweep();
     }
-    for (let steps = 0; steps < sweptPerPut && this.#sweeping.length > 0; steps++) {
+    for (let steps = 0; steps < entries && this.#sweeping.length > 0; steps++) {
       if (!this.#sweeping.at(-1)!.sweepOne(this.#tidy)) this.#sweeping.pop();
     }
   }
