@@ -25,3 +25,19 @@ test('a peer that was away says how much it lacks until it has caught up', async
   expect(lacked).toEqual([...lacked].sort((a, b) => b - a));
   expect(late.status().catchingUp).toBeUndefined();
 });
+
+test('so does one that lacks few entries with large values', async () => {
+  await using network = await CutNetwork.open(['a', 'b', 'c']);
+  const leader = network.peers.find((peer) => peer.status().role === 'leader')!;
+  const late = network.peers.find((peer) => peer !== leader)!;
+  network.cutOff(late);
+  for (let i = 0; i < 50; i++) await leader.put('large', 'x'.repeat(900_000));
+  network.heal();
+  let said = false;
+  for await (const { catchingUp, revision } of late.statusChanges()) {
+    said ||= catchingUp !== undefined;
+    if (revision === leader.status().revision) break;
+  }
+  expect(said).toBe(true);
+  expect(late.status().catchingUp).toBeUndefined();
+});

@@ -7,10 +7,12 @@ import type { Surroundings } from './surroundings.js';
 
 /** So many entries may be on their way to a member that keeps up: those of a moment in which it stood still. */
 const keepsUpEntries = 200;
+/** Or so many bytes: twice what a leader sends without an answer. */
+const keepsUpBytes = 8 * 1024 * 1024;
 
 /** What a member lacks of what it knows to be committed, where that is more than a moment's. */
-export function catchingUp({ behind }: Replica['node']): Pick<PeerStatus, 'catchingUp'> {
-  return behind > keepsUpEntries ? { catchingUp: { entries: behind } } : {};
+export function catchingUp({ behind, behindBytes }: Replica['node']): Pick<PeerStatus, 'catchingUp'> {
+  return behind > keepsUpEntries || behindBytes > keepsUpBytes ? { catchingUp: { entries: behind } } : {};
 }
 
 /** What a peer tells of its inside. */

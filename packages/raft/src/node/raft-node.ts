@@ -12,6 +12,9 @@ import type { NodeParts } from './node-parts.js';
 import type { ReadPolicy, ReadWaiter } from './reads.js';
 import { TurnLoop } from './turn-loop.js';
 
+/** Entries by which the size of others is judged. */
+const weighedEntries = 16;
+
 /** What became of a membership change that a {@link RaftNode} was asked for; `closed`: the member has stopped. */
 export type ChangeResult = ProposeResult | { readonly ok: false; readonly reason: 'closed'; readonly leader?: never };
 
@@ -179,6 +182,19 @@ export class RaftNode {
   /** Committed entries that this member knows of and that its state machine does not hold yet. */
   get behind(): number {
     return Math.max(0, this.#loop.core.heardCommit - this.appliedIndex);
+  }
+
+  /** Their bytes, judged by the newest entries in memory: a member cannot weigh what it has not been sent. */
+  get behindBytes(): number {
+    const { core } = this.#loop;
+    const { behind } = this;
+    let [count, bytes] = [0, 0];
+    for (; count < Math.min(behind, weighedEntries); count++) {
+      const entry = core.entryAt(core.lastIndex - count);
+      if (entry === undefined) break;
+      bytes += entry.data.length;
+    }
+    return count === 0 ? 0 : (behind * bytes) / count;
   }
 
   /** The last entry that is known to be committed. */
