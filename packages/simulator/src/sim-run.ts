@@ -90,6 +90,7 @@ export async function runSeed(seed: number, options: SimOptions = {}): Promise<S
     world.counts.add('sector lost', machine.lostSectors);
     world.counts.add('log stalled for 5 s', machine.longStalls);
     world.counts.add('log read back', machine.pagesRead);
+    world.counts.add('damaged entry read back', machine.pagesRefused);
   }
   return {
     seed,

@@ -54,6 +54,10 @@ export class SimMachine {
   longStalls = 0;
   /** Pages of the log that a leader has read back for others. */
   pagesRead = 0;
+  /** Those in which it found damage. */
+  pagesRefused = 0;
+  /** May change the bytes that the log reads back. */
+  misread: ((bytes: Uint8Array) => void) | undefined;
   /** Operations of store and history that have ended. */
   storeOperations = 0;
   readonly #logPace: DiskPace;
@@ -268,7 +272,8 @@ export function simStorage(machine: SimMachine, process: Process): { readonly st
   const files = whileAlive(machine.disk.files, dead);
   const newRunner = (): WalRunner => {
     const later = (ms: number, fn: () => void): void => machine.afterLog(ms, () => (dead() ? undefined : fn()));
-    const runner = new InlineWalRunner({ fs: files, schedule: later, latencyMs: (step) => machine.logLatency(step) });
+    const fs = misreading(files, machine);
+    const runner = new InlineWalRunner({ fs, schedule: later, latencyMs: (step) => machine.logLatency(step) });
     runners.push(runner);
     return whileRunning(runner, machine, process.process);
   };
@@ -287,6 +292,16 @@ export function simStorage(machine: SimMachine, process: Process): { readonly st
     process,
   );
   return { storage, abandon: () => runners.forEach((runner) => runner.abandon()) };
+}
+
+/** The files as the log's thread has them, which reads nothing but entries for other members. */
+function misreading(files: DataDirPorts['files'], machine: SimMachine): DataDirPorts['files'] {
+  const read: typeof files.read = (file, into, position) => {
+    const count = files.read(file, into, position);
+    if (count > 0) machine.misread?.(into.subarray(0, count));
+    return count;
+  };
+  return new Proxy(files, { get: (target, name): unknown => (name === 'read' ? read : Reflect.get(target, name)) });
 }
 
 /** The log's thread goes on while its process stands still; what it reports waits. */
@@ -308,6 +323,7 @@ function whileRunning(runner: InlineWalRunner, machine: SimMachine, process: Pro
     read: (from, maxBytes, done) =>
       runner.read(from, maxBytes, (error, page) => {
         if (page !== undefined) machine.pagesRead++;
+        if (error instanceof CoterieError && error.code === 'ERR_CORRUPT') machine.pagesRefused++;
         process.run(() => done(error, page));
       }),
     close: () => runner.close(),

@@ -28,6 +28,19 @@ describe('the whole stack in virtual time', () => {
     expect((await runSeed(seed, world)).problems).toEqual([]);
   });
 
+  it('sends no damaged entry that it reads back, and brings those who lack it up to date', async () => {
+    const families = ['damage', 'network', 'crashes'] as const;
+    const options = { logMemoryBytes: 0, trailingEntries: 50 };
+    const world = { families, options, members: 3, lateMembers: 0, paceMs: 100, leaseClients: 0, remotes: 0 };
+    let damaged = 0;
+    for (const seed of [6, 8]) {
+      const { problems, counts } = await runSeed(seed, { ...world, simulatedMs: 30_000 });
+      expect(problems).toEqual([]);
+      damaged += counts['damaged entry read back'] ?? 0;
+    }
+    expect(damaged).toBeGreaterThan(0);
+  });
+
   // In these a deliberate bug is to show, so that nothing else may.
   it('finds nothing in the drills', async () => {
     const options = { electionTimeoutMs: 300, heartbeatMs: 30 };

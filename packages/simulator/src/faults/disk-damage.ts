@@ -18,6 +18,8 @@ const files: readonly { readonly count: string; readonly of: (path: string) => b
 /** An exported snapshot is there only while it travels: looked for so often. */
 const exportsEveryMs = 200;
 const inSnapshot = 'bit flipped in snapshot';
+/** Of the reads of a log for members that lag. */
+const misreadShare = 0.1;
 const inHead = 'bit flipped in hard state';
 const inStore = 'bit flipped in store';
 const inTable = 'block damaged in store';
@@ -41,6 +43,7 @@ export class DiskDamageFaults extends FaultFamily {
   override readonly counts = [
     ...files.map(({ count }) => count),
     inSnapshot,
+    'damaged entry read back',
     inHead,
     inStore,
     inTable,
@@ -62,6 +65,7 @@ export class DiskDamageFaults extends FaultFamily {
     if (everyMs === 0) return;
     this.strikes(everyMs, () => this.#strike());
     this.strikes(exportsEveryMs, () => this.#flipInSnapshot());
+    for (const machine of this.world.machines.values()) machine.misread = (bytes) => this.#flipInRead(bytes);
   }
 
   /** The core is on sound disks. What was damaged outside stays so until somebody notices; nothing new is. */
@@ -109,6 +113,15 @@ export class DiskDamageFaults extends FaultFamily {
       machine.disk.flipBit(path);
       this.world.counts.add(inSnapshot);
     }
+  }
+
+  /**
+   * Entries are read back while a member lags, when the atlas lets no disk be lost. So the damage is in what this one
+   * read gives: the leader must send none of it, and bring the member up to date all the same.
+   */
+  #flipInRead(bytes: Uint8Array): void {
+    if (this.stopped || this.core !== undefined || !this.random.chance(misreadShare)) return;
+    bytes[this.random.nextInt(bytes.length)]! ^= 1 << this.random.nextInt(8);
   }
 
   /** The head of a segment of the log repeats the hard state. */
