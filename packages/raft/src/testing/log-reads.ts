@@ -1,5 +1,5 @@
 import type { Entry } from '../core/messages.js';
-import { claim, entries, type LogUser, text } from './log-user.js';
+import { claim, entries, type LogUser, markConf, text } from './log-user.js';
 import { needs } from './suite.js';
 import { settles } from './transport-ends.js';
 
@@ -62,6 +62,19 @@ export const logReads: readonly (readonly [string, (user: LogUser) => Promise<vo
         }
         await user.reopen();
       }
+    },
+  ],
+  [
+    'behind a snapshot that ends inside the log, what was written after it is read',
+    async (user) => {
+      await user.append({ entries: entries(1, 60, 1) });
+      const snapshot = { index: 30, term: 2, conf: markConf, size: 1 };
+      await user.append({ snapshot, hardState: { term: 2, vote: 0, commit: 30 } });
+      const written = entries(31, 10, 2);
+      await user.append({ entries: written });
+      await claimReads(user, written);
+      await user.reopen();
+      await claimReads(user, written);
     },
   ],
   [

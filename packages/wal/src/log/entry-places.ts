@@ -37,6 +37,11 @@ export class EntryPlaces {
     return this.#places.findLast((place) => place.index <= index);
   }
 
+  /** A snapshot has replaced all entries: their records stay in the segments, and no place leads to them. */
+  clear(): void {
+    this.#places = [];
+  }
+
   /** A segment and everything before it is removed. */
   removed(sequence: number): void {
     const kept = this.#places.findIndex((place) => place.sequence > sequence);

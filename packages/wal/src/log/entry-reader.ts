@@ -80,10 +80,8 @@ export class EntryReader {
   *end(index: number): Steps<readonly Entry[]> {
     const entries: Entry[] = [];
     let bytes = 0;
-    const place = this.#places.of(index + 1);
-    for (const segment of this.#segments) {
-      if (segment.sequence < (place?.sequence ?? 0)) continue;
-      for (const entry of this.#read(segment, segment.sequence === place?.sequence ? place.offset : 0)) {
+    for (const { segment, offset } of this.#partsBehind(index)) {
+      for (const entry of this.#read(segment, offset)) {
         const at = entry.index - index - 1;
         if (at > entries.length)
           throw corrupt(segment.path, 0, `entry ${entry.index} follows ${index + entries.length}`);
@@ -108,9 +106,9 @@ export class EntryReader {
    */
   *behind(index: number): Generator<Entry, void> {
     let last = index;
-    for (const segment of this.#segments) {
+    for (const { segment, offset } of this.#partsBehind(index)) {
       if (segment.lastIndex <= last) continue;
-      for (const entry of this.#read(segment)) {
+      for (const entry of this.#read(segment, offset)) {
         if (entry.index <= index && last === index) continue;
         if (entry.index !== last + 1) throw corrupt(segment.path, 0, `entry ${entry.index} follows entry ${last}`);
         last = entry.index;
@@ -120,11 +118,23 @@ export class EntryReader {
     if (last < this.#lastIndex) throw this.#lacks(last);
   }
 
+  /**
+   * Where the entries behind an index are. Readers here pass over snapshot marks, which is safe as they begin at a
+   * place: every place lies behind the last mark that replaced entries.
+   */
+  #partsBehind(index: number): { readonly segment: ReadSegment; readonly offset: number }[] {
+    const place = this.#places.of(index + 1);
+    if (place === undefined) return [];
+    return this.#segments
+      .filter(({ sequence }) => sequence >= place.sequence)
+      .map((segment) => ({ segment, offset: segment.sequence === place.sequence ? place.offset : 0 }));
+  }
+
   #lacks(behind: number): Error {
     return new CoterieError('ERR_CORRUPT', { message: `the log lacks entries ${behind + 1} to ${this.#lastIndex}` });
   }
 
-  *#read(segment: ReadSegment, from = 0): Generator<Entry, void> {
+  *#read(segment: ReadSegment, from: number): Generator<Entry, void> {
     for (const { payload } of entryRecords(this.#fs, segment, from)) yield decodeEntry(payload, viewOf(payload))!;
   }
 }

@@ -118,8 +118,7 @@ class Loader {
     const file = fs.open(path, 'read');
     try {
       const bytes = segmentBytes(fs, file, path);
-      const note = (index: number, offset: number): void => this.#places.note(index, sequence, offset);
-      const taker = new SegmentTaker(path, this.#replayed, this.#head, note);
+      const taker = new SegmentTaker({ path, sequence }, this.#replayed, this.#head, this.#places);
       const content = yield* readingSegment({ path, sequence, content: bytes, last }, taker);
       const before = this.#last?.content;
       if (before !== undefined && before.running !== content.carried)
@@ -170,31 +169,37 @@ class SegmentTaker implements RecordTaker {
   lastIndex = 0;
   identified = false;
   readonly #path: string;
+  readonly #sequence: number;
   readonly #log: ReplayedLog;
   readonly #head: HeadState;
-  readonly #note: (index: number, at: number) => void;
+  readonly #places: EntryPlaces;
   #changes: (() => void)[] = [];
 
-  /** @param note told of each entry where it stands */
-  constructor(path: string, log: ReplayedLog, head: HeadState, note: (index: number, at: number) => void) {
-    this.#path = path;
+  constructor(segment: Pick<ReadSegment, 'path' | 'sequence'>, log: ReplayedLog, head: HeadState, places: EntryPlaces) {
+    this.#path = segment.path;
+    this.#sequence = segment.sequence;
     this.#log = log;
     this.#head = head;
-    this.#note = note;
+    this.#places = places;
   }
 
   record(type: number, payload: Uint8Array, view: DataView, at: number): void {
     const change = this.#log.decode(type, payload, view) ?? ((): never => this.#refuse(type));
     if (type !== recordTypes.entry) {
       const copy = payload.slice();
-      this.#changes.push(() => this.#takeState(type, copy), change);
+      this.#changes.push(() => {
+        this.#takeState(type, copy);
+        change();
+        // Not at every snapshot mark: one that a head repeats replaces nothing.
+        if (this.#log.isEmpty) this.#places.clear();
+      });
       return;
     }
     const index = view.byteLength < entryHeadBytes ? 0 : entryIndexAt(view, 0);
     this.#changes.push(() => {
       change();
       this.lastIndex = Math.max(this.lastIndex, index);
-      this.#note(index, at);
+      this.#places.note(index, this.#sequence, at);
     });
   }
 

@@ -38,7 +38,12 @@ export class ReplayedLog {
 
   /** The last entry, or the position that the log starts from. */
   get lastIndex(): number {
-    return this.#runs.first === undefined ? this.#start.index : Math.max(this.#start.index, this.#runs.last);
+    return this.isEmpty ? this.#start.index : Math.max(this.#start.index, this.#runs.last);
+  }
+
+  /** Whether no record of an entry counts: there was none, or a snapshot has replaced them. */
+  get isEmpty(): boolean {
+    return this.#runs.first === undefined;
   }
 
   /** From which entry on the log is of which term. */
