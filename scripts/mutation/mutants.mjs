@@ -71,6 +71,14 @@ const durability = [
     world: practising(['handover']),
   },
   {
+    name: 'tail-outlives-snapshot',
+    place: ['wal/log/entry-places', 'EntryPlaces.clear'],
+    broken: () => () => undefined,
+    why: 'a start finds the entries again that a snapshot has replaced, where they reach beyond it',
+    seed: 1,
+    world: { ...lagging, drills: ['overtaken'], paceMs: 500 },
+  },
+  {
     name: 'older-write-vouches',
     place: ['raft/core/durability', 'Durability.truncated'],
     broken: () =>

@@ -50,6 +50,7 @@ describe('the whole stack in virtual time', () => {
       'stall',
       'changes',
       'lag',
+      'overtaken',
       'backlog',
       'parting',
       'standstill',

@@ -1,8 +1,5 @@
-import type { RaftNode } from '@coterie/raft';
-import type { SeededRandom } from '@coterie/raft/testing';
 import { states } from '../sim-liveness.js';
-import type { SimMember } from '../sim-member.js';
-import type { SimWorld } from '../sim-world.js';
+import { deafen, isolate, mendDisks, nodeOf, restart, wish, writeAt, type Ground } from './drill-steps.js';
 import { FaultFamily, shuffled } from './fault-family.js';
 
 /** Writes that a cut-off leader is given, at most: its log runs ahead of everybody's. */
@@ -12,21 +9,10 @@ const slow = [1, 20, 100];
 const standing = 100_000;
 /** What a sync takes on a healthy disk, about. */
 const syncMs = 0.4;
-/** How often a wish to hand over is repeated, an eighth of an election timeout apart. */
-const wishes = 6;
 
 /** Behind the head of a segment, and before its unused end. */
 const flippedFrom = 300;
 const flippedBytes = 6000;
-
-/** What a drill acts on. */
-interface Ground {
-  readonly world: SimWorld;
-  readonly random: SeededRandom;
-  readonly electionTimeoutMs: number;
-  /** Later, unless the drills are over by then. */
-  readonly after: (ms: number, act: () => void) => void;
-}
 
 /** Begins something, and undoes it. @returns when it is over, in ms from now */
 type Drill = (ground: Ground) => number;
@@ -157,6 +143,31 @@ const drills = {
     }
     ground.after(away + 3 * t, () => mendDisks(world));
     return away + 3 * t;
+  },
+  /**
+   * A leader is cut off with a long tail, while the others write so much in few entries that it needs a snapshot. That
+   * ends inside its tail, and its process is started again before an entry follows.
+   */
+  overtaken: (ground) => {
+    const { world, electionTimeoutMs: t } = ground;
+    const { leader } = world;
+    if (leader === undefined) return t / 4;
+    isolate(ground, leader, 0);
+    for (let ms = 0; ms < t; ms += 2) ground.after(ms, () => writeAt(leader, 1));
+    for (const ms of [3 * t, 3.5 * t, 4 * t]) ground.after(ms, () => world.leader && writeAt(world.leader, tailMax));
+    ground.after(5 * t, () => {
+      const tail = nodeOf(leader)?.status().lastIndex ?? 0;
+      const look = (leftMs: number): void => {
+        if (leftMs <= 0 || world.running.get(leader.name) !== leader) return;
+        if ((nodeOf(leader)?.status().lastIndex ?? tail) >= tail) return ground.after(1, () => look(leftMs - 1));
+        deafen(world, leader);
+        restart(ground, leader);
+      };
+      world.network.heal();
+      look(2 * t);
+    });
+    ground.after(8 * t, () => world.network.heal());
+    return 9 * t;
   },
   /** Applying is slow: what is committed waits for the disk of the store, while leaders change. */
   backlog: (ground) => {
@@ -368,57 +379,5 @@ export class Drills extends FaultFamily {
       const overMs = drills[this.random.pick(chosen)](ground);
       this.#after(overMs, () => this.#next(ground));
     });
-  }
-}
-
-function nodeOf(member: SimMember | undefined): RaftNode | undefined {
-  return member?.engine.replica?.node;
-}
-
-/** In both directions, or in one. */
-function isolate({ world, random }: Ground, member: SimMember, way = random.nextInt(4)): void {
-  for (const other of world.names) {
-    if (other === member.name) continue;
-    if (way !== 1) world.cut(member.name, other);
-    if (way !== 2) world.cut(other, member.name);
-  }
-}
-
-function deafen(world: SimWorld, { name }: SimMember): void {
-  for (const other of world.names) if (other !== name) world.cut(other, name);
-}
-
-/** Writes that nobody waits for. */
-function writeAt(member: SimMember, count: number): void {
-  for (let i = 0; i < count; i++) {
-    const write = { kind: 'put', key: `drill/${i % 10}`, value: Buffer.from(`${i}`), prev: false } as const;
-    member.engine.write(write, {}).catch(() => undefined);
-  }
-}
-
-function wish(ground: Ground, member: SimMember): void {
-  for (let i = 0; i < wishes; i++) {
-    ground.after((i * ground.electionTimeoutMs) / 8, () => {
-      const id = nodeOf(member)?.status().id;
-      const leader = ground.world.leader;
-      if (id !== undefined && leader !== member) nodeOf(leader)?.transferLeadership(id);
-    });
-  }
-}
-
-function restart(ground: Ground, { name }: SimMember): void {
-  const { world, random } = ground;
-  ground.after(random.nextInt(100), () => {
-    world.die(name, random.chance(0.5) ? 'power' : 'kill');
-    ground.after(random.nextInt(100), () => {
-      if (!world.running.has(name)) world.boot(name);
-    });
-  });
-}
-
-function mendDisks(world: SimWorld): void {
-  for (const machine of world.machines.values()) {
-    machine.slowness = 1;
-    machine.storeSlowness = 1;
   }
 }

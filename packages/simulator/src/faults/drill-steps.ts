@@ -1,0 +1,73 @@
+import type { RaftNode } from '@coterie/raft';
+import type { SeededRandom } from '@coterie/raft/testing';
+import type { SimMember } from '../sim-member.js';
+import type { SimWorld } from '../sim-world.js';
+
+/** How often a wish to hand over is repeated, an eighth of an election timeout apart. */
+const wishes = 6;
+
+/** What a drill acts on. */
+export interface Ground {
+  readonly world: SimWorld;
+  readonly random: SeededRandom;
+  readonly electionTimeoutMs: number;
+  /** Later, unless the drills are over by then. */
+  readonly after: (ms: number, act: () => void) => void;
+}
+
+/** Undefined while the member has no replica. */
+export function nodeOf(member: SimMember | undefined): RaftNode | undefined {
+  return member?.engine.replica?.node;
+}
+
+/** In both directions, or in one. */
+export function isolate({ world, random }: Ground, member: SimMember, way = random.nextInt(4)): void {
+  for (const other of world.names) {
+    if (other === member.name) continue;
+    if (way !== 1) world.cut(member.name, other);
+    if (way !== 2) world.cut(other, member.name);
+  }
+}
+
+/** The member still sends, and hears nobody. */
+export function deafen(world: SimWorld, { name }: SimMember): void {
+  for (const other of world.names) if (other !== name) world.cut(other, name);
+}
+
+/** Writes that nobody waits for. */
+export function writeAt(member: SimMember, count: number): void {
+  for (let i = 0; i < count; i++) {
+    const write = { kind: 'put', key: `drill/${i % 10}`, value: Buffer.from(`${i}`), prev: false } as const;
+    member.engine.write(write, {}).catch(() => undefined);
+  }
+}
+
+/** Whoever leads is asked to hand over to this member. */
+export function wish(ground: Ground, member: SimMember): void {
+  for (let i = 0; i < wishes; i++) {
+    ground.after((i * ground.electionTimeoutMs) / 8, () => {
+      const id = nodeOf(member)?.status().id;
+      const leader = ground.world.leader;
+      if (id !== undefined && leader !== member) nodeOf(leader)?.transferLeadership(id);
+    });
+  }
+}
+
+/** Soon the process is killed or loses power, and soon after it is started again. */
+export function restart(ground: Ground, { name }: SimMember): void {
+  const { world, random } = ground;
+  ground.after(random.nextInt(100), () => {
+    world.die(name, random.chance(0.5) ? 'power' : 'kill');
+    ground.after(random.nextInt(100), () => {
+      if (!world.running.has(name)) world.boot(name);
+    });
+  });
+}
+
+/** All disks are as fast as healthy ones again. */
+export function mendDisks(world: SimWorld): void {
+  for (const machine of world.machines.values()) {
+    machine.slowness = 1;
+    machine.storeSlowness = 1;
+  }
+}
