@@ -29,4 +29,15 @@ describe('what a disk is certain of', () => {
     truth.stage(batch(2, 6, 5, 5));
     expect(truth.stableIndex).toBe(5);
   });
+
+  it('is no more than it holds after it was set back, while a leader may count what it had synced', () => {
+    const truth = new DiskTruth('a');
+    truth.durable(truth.stage(batch(1, 1, 9)));
+    truth.stage(batch(2, 10, 12));
+    truth.wentBack = true;
+    const hardState = { term: 1, vote: 0, commit: 0 };
+    truth.load({ start: { index: 0, term: 0 }, hardState, entries: batch(1, 1, 4).entries });
+    expect(truth.stableIndex).toBe(4);
+    expect([truth.hasSynced(9, 1), truth.hasSynced(9, 2), truth.hasSynced(10, 1)]).toEqual([true, false, false]);
+  });
 });

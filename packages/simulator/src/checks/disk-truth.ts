@@ -39,6 +39,8 @@ export class DiskTruth {
   /** The disk is an earlier one again: what it holds is known when it is read. */
   wentBack = false;
   #pending: StagedBatch[] = [];
+  /** What had been synced when the disk went back. */
+  #takenBack: LogImage | undefined;
 
   constructor(readonly name: string) {}
 
@@ -81,6 +83,14 @@ export class DiskTruth {
       this.#toDisk(first);
       if (first === batch) return;
     }
+  }
+
+  /**
+   * Whether a leader may count this member for an entry. It may for one that went with a disk that was set back: the
+   * acknowledgement was true when it left, and may arrive before anybody can know of the loss.
+   */
+  hasSynced(index: number, term: number): boolean {
+    return this.disk.termAt(index) === term || this.#takenBack?.termAt(index) === term;
   }
 
   /** The batch that has waited longest, of those that somebody waits for: the log takes its time with the others. */
@@ -128,6 +138,7 @@ export class DiskTruth {
     this.wentBack = false;
     this.#pending = [];
     this.synced = hardState;
+    this.#takenBack = this.disk;
     this.disk = new LogImage();
     this.disk.restart(start.index, start.term);
     entries.forEach(({ index, term }, i) => this.disk.put(index, term, hashes[i]!));

@@ -225,8 +225,8 @@ export class LogChecks {
 
   /** Nobody has committed so far before. */
   #checkCommitted(truth: DiskTruth, index: number, conf: ConfState): void {
-    const term = truth.staged.termAt(index);
-    const holds = (id: number): boolean => this.#members.get(id)?.disk.termAt(index) === term;
+    const term = truth.staged.termAt(index)!;
+    const holds = (id: number): boolean => this.#members.get(id)?.hasSynced(index, term) === true;
     if (isQuorum(conf, holds)) return;
     const who = conf.voters.concat(conf.votersOutgoing).filter(holds);
     this.#report(
