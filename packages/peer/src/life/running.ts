@@ -5,6 +5,7 @@ import type { Identity } from '../data-dir/identity.js';
 import { Integrity } from '../integrity/integrity.js';
 import { defaultScrubOptions } from '../integrity/scrub-pace.js';
 import { Admission } from '../membership/admission.js';
+import { LogSamples } from '../membership/log-samples.js';
 import { Recall } from '../membership/recall.js';
 import { Replica } from './replica.js';
 import { catchingUp } from './status.js';
@@ -168,7 +169,7 @@ export class Running {
     if (moved || looksOther || status.noSpace?.message !== whyNoSpace(replica)?.message) this.#host.changed();
   }
 
-  #admissionOf({ node, identity, machine }: Replica, upkeep: Upkeep): Admission {
+  #admissionOf({ node, log, identity, machine }: Replica, upkeep: Upkeep): Admission {
     const host = this.#host;
     const { parts, transport } = host;
     const { directory, problems } = host.around;
@@ -184,6 +185,7 @@ export class Running {
       recall: new Recall({
         ...{ ...known, transport, problems, node, random, electionTimeoutMs: parts.options.electionTimeoutMs },
         ...{ forgotten, divided: (error) => host.failed(this, error) },
+        samples: new LogSamples(node, log, (work) => host.during(this, work)),
       }),
       featureLevel: () => machine.featureLevel,
       raiseLevel: (level, members) => upkeep.raiseLevel(level, members),

@@ -1,9 +1,10 @@
 import { CoterieError } from '@coterie/errors';
-import { crc32c, featureLevels } from '@coterie/mvcc';
+import { featureLevels } from '@coterie/mvcc';
 import type { CoreStatus, NodeId, Random, RaftNode } from '@coterie/raft';
 import type { Identity } from '../data-dir/identity.js';
 import { encodeControl, type ControlMessage, type LogSample } from './control-message.js';
 import type { LinkDirectory } from './link-directory.js';
+import { isSame, type LogSamples } from './log-samples.js';
 import type { MemberTransport } from './member-transport.js';
 import type { PeerProblems } from './peer-problems.js';
 import { hasForgotten } from './witness.js';
@@ -14,7 +15,8 @@ export interface RecallHost {
   readonly identity: Identity;
   readonly transport: Pick<MemberTransport, 'witness' | 'floor' | 'held' | 'sendControl'>;
   readonly problems: Pick<PeerProblems, 'list' | 'object'>;
-  readonly node: Pick<RaftNode, 'status' | 'durable' | 'entryAt' | 'termAt'>;
+  readonly node: Pick<RaftNode, 'status' | 'durable' | 'termAt'>;
+  readonly samples: LogSamples;
   readonly random: Random;
   /** The level up to which this member takes part: below the one that knows of this, it is silent. */
   readonly supportedLevel: number;
@@ -32,8 +34,6 @@ type Standing = ControlMessage & { readonly type: 'standing' };
 const recallLevel: number = featureLevels.endings;
 /** Who has not answered is asked again, and what is no news is told again, every so many heartbeats. */
 const againTicks = 10;
-/** What tells two entries of one index and term apart stands at their front: the stamp and the session. */
-const sampledBytes = 512;
 /** Who cannot be reached may be starting too, and is waited for this part of an election timeout. */
 const absentAfter = 0.25;
 /** Election timeouts without a leader after which a member says that the committed entries it lacks are missed. */
@@ -132,24 +132,11 @@ export class Recall {
       this.#say(link, status, { about: directory.memberOfName(directory.nameOfLink(link) ?? '') });
   }
 
-  /**
-   * @param about whose disk is recalled
-   * @param at the last entry that the receiver knows as committed: what is behind it there cannot be compared
-   */
-  #say(
-    link: NodeId,
-    status: CoreStatus,
-    {
-      asks = 0,
-      answers = 0,
-      about,
-      at = status.commit,
-    }: Partial<Omit<Saying, 'about'>> & { about?: NodeId | undefined },
-  ): void {
+  #say(link: NodeId, status: CoreStatus, saying: Saying): void {
+    const { asks = 0, answers = 0, about, committed = this.#host.samples.inMemory(status.commit) } = saying;
     const { transport, directory, identity, node } = this.#host;
     const { name, incarnation, uid } = identity;
     const { term = 0, index = 0, vote = 0 } = about === undefined ? {} : (transport.witness.of(about) ?? {});
-    const committed = this.#sample(Math.min(at, status.commit));
     const { durable } = node;
     const message: Standing = {
       ...{ type: 'standing', state: 'member', name, incarnation, uid: uid!, names: directory.names, asks, answers },
@@ -163,7 +150,7 @@ export class Recall {
   }
 
   #onStanding(link: NodeId, message: Standing): void {
-    const { transport, node, identity } = this.#host;
+    const { transport, node, identity, samples } = this.#host;
     const status = node.status();
     const { recalls } = message;
     if (recalls !== undefined && recalls[0] === identity.memberId) {
@@ -174,12 +161,23 @@ export class Recall {
         return;
       }
     }
-    const why = this.#difference(message, status);
-    if (why === undefined) this.#learn(message);
-    if (message.asks !== 0) {
-      transport.witness.look(status);
-      this.#say(link, status, { answers: message.asks, about: message.memberId, at: message.committed?.[0] });
+    if (message.asks !== 0) transport.witness.look(status);
+    const index = Math.min(message.committed?.[0] ?? Infinity, status.commit);
+    if (!samples.isOnDiskAlone(index)) {
+      this.#compare(link, message, samples.inMemory(index));
+      return;
     }
+    // Who asks waits for an election timeout at most: what is known of its disk must not wait for ours.
+    if (message.asks !== 0) this.#say(link, status, { about: message.memberId });
+    samples.read(index, (own) => this.#compare(link, message, own));
+  }
+
+  /** @param own the last entry that both know as committed */
+  #compare(link: NodeId, message: Standing, own: LogSample | undefined): void {
+    const status = this.#host.node.status();
+    const why = this.#difference(message, status, own);
+    if (why === undefined) this.#learn(message);
+    if (message.asks !== 0) this.#say(link, status, { answers: message.asks, about: message.memberId, committed: own });
     if (why !== undefined) this.#onDifference(message, why);
     else if (message.answers === this.#question) this.#hasAnswered(link);
   }
@@ -193,14 +191,13 @@ export class Recall {
   }
 
   /** What is committed is equal everywhere, for ever, and in the log of every later leader (Raft §5.4). */
-  #difference({ name, term, leads, lastIndex, committed, answers }: Standing, status: CoreStatus): string | undefined {
+  #difference(message: Standing, status: CoreStatus, own: LogSample | undefined): string | undefined {
+    const { name, term, leads, lastIndex, committed, answers } = message;
     // Only an answer to this process, while it is deaf: nothing can have been committed here since the other one spoke.
     const fresh = answers === this.#question && this.#host.transport.held;
     if (fresh && leads && term >= status.term && status.commit > lastIndex)
       return `'${name}' leads with a log up to entry ${lastIndex}, and up to ${status.commit} is committed here`;
-    if (committed === undefined || committed[0] > status.commit) return undefined;
-    const own = this.#sample(committed[0]);
-    if (own === undefined || isSame(own, committed)) return undefined;
+    if (own === undefined || own[0] !== committed?.[0] || isSame(own, committed)) return undefined;
     return `entry ${own[0]} is committed here and at '${name}', and is not the same`;
   }
 
@@ -225,27 +222,16 @@ export class Recall {
       'be elected. Bring it back; if its disk is gone for good, start the others again (docs/recovery.md)';
     problems.object({ name: this.#keeper, reason: 'rolled-back' }, new CoterieError('ERR_NO_LEADER', { message }));
   }
-
-  #sample(index: number): LogSample | undefined {
-    const { node } = this.#host;
-    const entry = node.entryAt(index);
-    if (entry !== undefined)
-      return [index, entry.term, crc32c(entry.data.subarray(0, sampledBytes), entry.data.length)];
-    const term = node.termAt(index);
-    return term === undefined ? undefined : [index, term, 0];
-  }
 }
 
 interface Saying {
   /** Which question it asks, or answers; 0: none. */
-  readonly asks: number;
-  readonly answers: number;
-  readonly about: NodeId;
-  readonly at: number | undefined;
-}
-
-function isSame([, term, digest]: LogSample, [, otherTerm, otherDigest]: LogSample): boolean {
-  return term === otherTerm && (digest === otherDigest || digest === 0 || otherDigest === 0);
+  readonly asks?: number;
+  readonly answers?: number;
+  /** Whose disk is recalled. */
+  readonly about?: NodeId | undefined;
+  /** The entry to compare. Default: the last one that is committed here. */
+  readonly committed?: LogSample | undefined;
 }
 
 function forgottenError(name: string, status: CoreStatus, term: number, index: number): CoterieError {

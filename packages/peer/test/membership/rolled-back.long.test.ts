@@ -1,4 +1,5 @@
 import { newestFeatureLevel } from '@coterie/mvcc';
+import { completeNodeOptions } from '@coterie/raft';
 import { afterEach, expect, test } from 'vitest';
 import { codeOf, Machine, SmallCluster, until } from '../integrity/small-cluster.js';
 
@@ -196,4 +197,36 @@ test('one that holds what a majority has lost stops and says so, instead of givi
   expect(c.status.state).toBe('failed');
   expect(await codeOf(read('c', 'k'))).toBe('ERR_CORRUPT');
   expect([await read('a', 'k'), await read('b', 'k')]).toEqual(['old', 'old']);
+});
+
+// Both histories begin from the disks of one moment, so that their leaders have one term as a rule.
+test.each([
+  { who: 'the majority', lost: 5, since: 30 },
+  { who: 'the one that was away', lost: 30, since: 5 },
+])('two histories are told apart by an entry that $who holds on the disk alone', async ({ lost, since }) => {
+  const options = completeNodeOptions({ electionTimeoutMs: 1000, heartbeatMs: 50, logMemoryBytes: 0 });
+  cluster = new SmallCluster(['a', 'b', 'c'], { featureLevel: newestFeatureLevel, options });
+  await cluster.openAll();
+  await cluster.put('a', 'k', 'old');
+  for (const name of ['b', 'c']) await read(name, 'k');
+  const copies = Object.fromEntries(['a', 'b', 'c'].map((name) => [name, copyOf(cluster.machines[name]!)]));
+  const goOn = async (other: string, writes: number): Promise<void> => {
+    await stop(...cluster.engines.keys());
+    for (const name of ['b', other]) putBack(name, copyOf(copies[name]!));
+    await Promise.all(['b', other].map((name) => cluster.open(name)));
+    await cluster.engine(other).ready(null, { timeoutMs: 20_000 });
+    await cluster.fill(other, writes, other);
+  };
+  await goOn('c', lost);
+  const killed = copyOf(cluster.machines['c']!);
+  await goOn('a', since);
+  if (lost > since) {
+    // The length of a leader's log would tell them apart as well.
+    await stop('b');
+    await until('nobody leads', () => !cluster.engine('a').replica!.node.isLeader);
+  }
+  putBack('c', killed);
+  const c = await cluster.open('c');
+  const refusal = { code: 'ERR_CORRUPT', message: expect.stringContaining('is not the same') };
+  await expect(c.ready(null, { timeoutMs: 20_000 })).rejects.toMatchObject(refusal);
 });
