@@ -26,5 +26,6 @@ function serve(s: CoreState, progress: Progress, entries: readonly Entry[]): voi
   // Released meanwhile: it gets the snapshot as it is sent the next append.
   if (s.log.termAt(progress.next - 1) === undefined) return;
   if (entries.length > 0) sendEntries(s, progress, entries);
-  else sendSnapshot(s, progress);
+  // A silent member gets no snapshot. Nothing more is read for it until it answers a heartbeat: it would fail again.
+  else if (!sendSnapshot(s, progress)) progress.pause();
 }

@@ -64,6 +64,19 @@ describe('a member that lacks what only the disk of the leader holds', () => {
     expect(cluster.of(1).snapshotsTo).toEqual([3]);
   });
 
+  test('is not read for again and again when that cannot be read and it has fallen silent', () => {
+    const { cluster } = lagging(5);
+    const [index] = wanted(cluster) as [number];
+    cluster.isolate(3);
+    cluster.tickAll(25);
+    cluster.core(1).fetched(index, []);
+    cluster.propose(1, 'more');
+    cluster.pump();
+    expect([wanted(cluster), cluster.of(1).snapshotsTo]).toEqual([[], []]);
+    cluster.heal();
+    expect(wanted(cluster)).toEqual([index]);
+  });
+
   test('gets a snapshot when that was released meanwhile', () => {
     const { cluster } = lagging(5);
     const [index] = wanted(cluster) as [number];
