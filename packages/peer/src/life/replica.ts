@@ -102,11 +102,12 @@ export class Replica implements UpkeepHost {
     // Before the proposer: what apply refuses must be forgotten by the time it is sent again.
     machine.listen(taken);
     machine.listen(this.clients);
+    const lent = { ...loaded };
     this.node = new RaftNode({
       id: identity.memberId!,
       options: parts.options,
       core: { ...parts.core, group: identity.uid! },
-      loaded,
+      loaded: lent,
       logTime: parts.storage.notedTime(),
       storage: log,
       machine,
@@ -117,10 +118,16 @@ export class Replica implements UpkeepHost {
       turns: ports.turns,
       random: ports.random,
       observer: (event) => parts.observer(event),
-      unreadable: parts.unreadable,
+      unreadable: (index, error) => {
+        // A snapshot is the last checkpoint. One from before the damage would lead its receiver back to it, for ever.
+        if (machine.checkpointIndex < machine.applied().index) machine.checkpointSoon();
+        parts.unreadable(index, error);
+      },
       overloaded: () => parts.whyPaused() !== undefined || isBehind(this),
       filter: taken,
     });
+    // The core has the entries now. The node keeps its parts, through which they would never leave the memory.
+    lent.entries = [];
     this.#logTime = new LogTimeRequest(this.node, identity.memberId!, machine);
     this.proposer = new Proposer({
       replica: machine,

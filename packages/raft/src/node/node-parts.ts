@@ -17,6 +17,7 @@ export interface NodeParts {
   readonly options: NodeOptions;
   /** Overrides of the core's own defaults. */
   readonly core?: Partial<CoreConfig>;
+  /** The node keeps this object, and reads `entries` only while it is constructed: empty them then to save memory. */
   readonly loaded: LoadedLog;
   /** What {@link RaftNode.logTimeNote} said last in the process before, if somebody kept it. */
   readonly logTime?: LogTimeNote | undefined;
@@ -32,7 +33,8 @@ export interface NodeParts {
   readonly observer: Observer;
   /**
    * Told when the log cannot be read back from an entry on. Whoever lacks it gets a snapshot, and the member goes on;
-   * it would not start again with this log until that part of it has been released.
+   * it would not start again with this log until that part of it has been released. Only a snapshot beyond the
+   * damage helps: where `snapshots` has none of everything applied, have one made.
    */
   readonly unreadable?: (index: number, error: Error) => void;
   /** Told what happens in the core: see `CoreInit.trace`. */
