@@ -5,6 +5,7 @@ import type { NodeId } from '@coterie/raft';
 import type { ProcessTime, SeededRandom, VirtualTime } from '@coterie/raft/testing';
 import { type Identity, type MemberLog, type PeerStorage, PortStorage } from '@coterie/peer/parts';
 import { DiskPace } from './disk-pace.js';
+import { misreading, type Misread } from './misreading.js';
 import { diskPoint, Sabotage } from './sabotage.js';
 import { failingLog, failingStore, type Pass } from './sim-failpoints.js';
 
@@ -56,8 +57,8 @@ export class SimMachine {
   pagesRead = 0;
   /** Those in which it found damage. */
   pagesRefused = 0;
-  /** May change the bytes that the log reads back. */
-  misread: ((bytes: Uint8Array) => void) | undefined;
+  /** Which bit of so many that the log reads back goes bad, if any. */
+  misread: ((bits: number) => Misread | undefined) | undefined;
   /** Operations of store and history that have ended. */
   storeOperations = 0;
   readonly #logPace: DiskPace;
@@ -272,7 +273,7 @@ export function simStorage(machine: SimMachine, process: Process): { readonly st
   const files = whileAlive(machine.disk.files, dead);
   const newRunner = (): WalRunner => {
     const later = (ms: number, fn: () => void): void => machine.afterLog(ms, () => (dead() ? undefined : fn()));
-    const fs = misreading(files, machine);
+    const fs = misreading(files, (bits) => machine.misread?.(bits));
     const runner = new InlineWalRunner({ fs, schedule: later, latencyMs: (step) => machine.logLatency(step) });
     runners.push(runner);
     return whileRunning(runner, machine, process.process);
@@ -292,16 +293,6 @@ export function simStorage(machine: SimMachine, process: Process): { readonly st
     process,
   );
   return { storage, abandon: () => runners.forEach((runner) => runner.abandon()) };
-}
-
-/** The files as the log's thread has them, which reads nothing but entries for other members. */
-function misreading(files: DataDirPorts['files'], machine: SimMachine): DataDirPorts['files'] {
-  const read: typeof files.read = (file, into, position) => {
-    const count = files.read(file, into, position);
-    if (count > 0) machine.misread?.(into.subarray(0, count));
-    return count;
-  };
-  return new Proxy(files, { get: (target, name): unknown => (name === 'read' ? read : Reflect.get(target, name)) });
 }
 
 /** The log's thread goes on while its process stands still; what it reports waits. */

@@ -2,6 +2,7 @@ import type { DiskStrike } from '@coterie/mvcc/testing';
 import type { NodeId } from '@coterie/raft';
 import type { SeededRandom } from '@coterie/raft/testing';
 import type { Plan } from '../sabotage.js';
+import type { Misread } from '../misreading.js';
 import type { SimMember } from '../sim-member.js';
 import type { SimMachine } from '../sim-storage.js';
 import type { SimWorld } from '../sim-world.js';
@@ -65,7 +66,7 @@ export class DiskDamageFaults extends FaultFamily {
     if (everyMs === 0) return;
     this.strikes(everyMs, () => this.#strike());
     this.strikes(exportsEveryMs, () => this.#flipInSnapshot());
-    for (const machine of this.world.machines.values()) machine.misread = (bytes) => this.#flipInRead(bytes);
+    for (const machine of this.world.machines.values()) machine.misread = (bits) => this.#flipInRead(bits);
   }
 
   /** The core is on sound disks. What was damaged outside stays so until somebody notices; nothing new is. */
@@ -116,12 +117,12 @@ export class DiskDamageFaults extends FaultFamily {
   }
 
   /**
-   * Entries are read back while a member lags, when the atlas lets no disk be lost. So the damage is in what this one
-   * read gives: the leader must send none of it, and bring the member up to date all the same.
+   * Entries are read back while a member lags, when the atlas lets no disk be lost. So the damage is in what this
+   * process reads, once or for good: the leader must send none of it, and bring the member up to date all the same.
    */
-  #flipInRead(bytes: Uint8Array): void {
-    if (this.stopped || this.core !== undefined || !this.random.chance(misreadShare)) return;
-    bytes[this.random.nextInt(bytes.length)]! ^= 1 << this.random.nextInt(8);
+  #flipInRead(bits: number): Misread | undefined {
+    if (this.stopped || this.core !== undefined || !this.random.chance(misreadShare)) return undefined;
+    return { bit: this.random.nextInt(bits), lasts: this.random.chance(0.5) };
   }
 
   /** The head of a segment of the log repeats the hard state. */

@@ -159,7 +159,10 @@ const drills = {
       const tail = nodeOf(leader)?.status().lastIndex ?? 0;
       const look = (leftMs: number): void => {
         if (leftMs <= 0 || world.running.get(leader.name) !== leader) return;
-        if ((nodeOf(leader)?.status().lastIndex ?? tail) >= tail) return ground.after(1, () => look(leftMs - 1));
+        if ((nodeOf(leader)?.status().lastIndex ?? tail) >= tail) {
+          ground.after(1, () => look(leftMs - 1));
+          return;
+        }
         deafen(world, leader);
         restart(ground, leader);
       };

@@ -1,0 +1,37 @@
+import type { DataDirPorts } from '@coterie/mvcc';
+import { through } from './through.js';
+
+type Files = DataDirPorts['files'];
+
+/** A bit that is wrong in one read, or in all that this process makes of its place. */
+export interface Misread {
+  readonly bit: number;
+  readonly lasts: boolean;
+}
+
+/**
+ * The files as the log's thread has them, which reads nothing but entries that have left the memory.
+ *
+ * @param misread asked with each read of so many bits
+ */
+export function misreading(files: Files, misread: (bits: number) => Misread | undefined): Files {
+  const paths = new Map<ReturnType<Files['open']>, string>();
+  /** One bad bit a file. */
+  const badBits = new Map<string, number>();
+  return through(files, {
+    open: (path, mode) => {
+      const file = files.open(path, mode);
+      paths.set(file, path);
+      return file;
+    },
+    read: (file, into, position) => {
+      const count = files.read(file, into, position);
+      const path = paths.get(file)!;
+      const found = count === 0 || badBits.has(path) ? undefined : misread(8 * count);
+      if (found?.lasts === true) badBits.set(path, 8 * position + found.bit);
+      const bit = found?.bit ?? (badBits.get(path) ?? -1) - 8 * position;
+      if (bit >= 0 && bit < 8 * count) into[bit >> 3]! ^= 1 << (bit & 7);
+      return count;
+    },
+  });
+}
