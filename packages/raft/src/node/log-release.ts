@@ -57,8 +57,9 @@ export class LogRelease {
     const larger = this.#core.windowBefore(through, entries, bytes);
     let slowest = window;
     this.#core.visitProgress((_id, _state, match) => {
-      // 0: nothing is known of it yet.
-      if (match > 0 && match >= larger && match < slowest) slowest = match;
+      // 0: it has been away since before this leader, as the last leader often has. It may lack any of the window.
+      const reached = match === 0 ? larger : match;
+      if (reached >= larger && reached < slowest) slowest = reached;
     });
     return slowest;
   }
@@ -67,13 +68,18 @@ export class LogRelease {
     if (this.#previous === undefined || this.#previous.index < this.#core.firstIndex) return;
     const { trailingEntries, trailingBytes, heldLogBytes } = this.#options;
     const window = this.#core.windowBefore(this.#previous.index, trailingEntries, trailingBytes);
-    let through = this.#holds.limit(Math.min(window, this.#lagging(this.#previous.index, window)));
-    if (through < window && this.#core.entriesBytes > heldLogBytes) {
-      // Whoever lags so far costs less as a snapshot.
+    const held = this.#holds.limit(window);
+    this.#cut(Math.min(held, this.#lagging(this.#previous.index, window)));
+    // Whoever lags so far costs less as a snapshot; one that is on its way is given up last.
+    if (this.#core.entriesBytes > heldLogBytes) this.#cut(held);
+    if (held < window && this.#core.entriesBytes > heldLogBytes) {
       this.#holds.clear();
-      through = window;
+      this.#cut(window);
     }
-    this.#held = through < window;
+    this.#held = this.#core.firstIndex <= window;
+  }
+
+  #cut(through: Index): void {
     const term = this.#core.termAt(through);
     if (through < this.#core.firstIndex || term === undefined) return;
     this.#storage.release({ index: through, term });

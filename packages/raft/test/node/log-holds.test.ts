@@ -76,6 +76,24 @@ describe('for a member that lags', () => {
     expect(leader.released).toEqual([60, 75, 88]);
   });
 
+  it('a leader keeps all of that until it has heard how far the member is', () => {
+    const leader = new Leader({ trailingEntries: 2, trailingBytes: 1 << 20 });
+    leader.checkpoints(80, 90, 100);
+    expect(leader.released).toEqual([40, 50]);
+    leader.answers(3, 100);
+    leader.release.sweep();
+    expect(leader.released).toEqual([40, 50, 88]);
+  });
+
+  it('a log that is too large gives that up before what a snapshot on its way needs', () => {
+    const leader = new Leader({ trailingEntries: 2, trailingBytes: 1 << 20, heldLogBytes: 400 });
+    leader.holds.begun(3);
+    leader.holds.opened(3, 70);
+    leader.checkpoints(90, 100);
+    leader.release.sweep();
+    expect(leader.released.at(-1)).toBe(70);
+  });
+
   it('a leader keeps nothing when that would not be enough', () => {
     const leader = new Leader({ trailingEntries: 2, trailingBytes: 1 << 20 });
     leader.answers(3, 40);
@@ -99,9 +117,11 @@ describe('the log goes', () => {
 
   it('but for a window of so many entries, and of them no more than so many bytes', () => {
     const entries = new Leader({ trailingEntries: 15, trailingBytes: 1 << 20 });
+    entries.answers(3, 100);
     entries.checkpoints(40, 60);
     expect(entries.released).toEqual([25]);
     const bytes = new Leader({ trailingEntries: 15, trailingBytes: 75 });
+    bytes.answers(3, 100);
     bytes.checkpoints(40, 60);
     expect(bytes.released).toEqual([33]);
     const all = new Leader({ trailingEntries: 50, trailingBytes: 1 << 20 });
@@ -173,7 +193,7 @@ describe('a snapshot on its way holds the log', () => {
     leader.holds.begun(3);
     leader.holds.opened(3, 30);
     leader.checkpoints(40, 60);
-    expect(leader.released).toEqual([40]);
+    expect(leader.released.at(-1)).toBe(40);
     expect(leader.holds.limit(Infinity)).toBe(Infinity);
   });
 });
