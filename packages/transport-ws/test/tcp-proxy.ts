@@ -54,6 +54,8 @@ export class TcpProxy {
 
   #pass(from: Socket, to: Socket, counted: boolean): void {
     from.on('error', () => undefined);
+    // A wire holds nothing back. With Nagle's algorithm a ping may wait 40 ms for a delayed acknowledgement.
+    to.setNoDelay(true);
     if (this.#frozen) from.pause();
     from.on('data', (chunk: Buffer) => {
       if (counted) this.forwarded += chunk.length;
