@@ -7,6 +7,7 @@ import { sleep } from './waiting.js';
 
 /** Entries that are removed by one write. */
 const removalsAtOnce = 64;
+const ended = 'its session was not renewed in time, or ended';
 
 /** Something that ends with its session: who waits, or who holds. */
 export interface Tenant {
@@ -78,8 +79,10 @@ export class Session {
     this.lease.close().catch(() => undefined);
   }
 
+  /** Whoever comes when it has ended is told so at once: it would wait for that word for ever. */
   enter(id: string, tenant: Tenant): void {
-    this.#tenants.set(id, tenant);
+    if (this.lease.signal.aborted) tenant.lost(ended);
+    else this.#tenants.set(id, tenant);
   }
 
   leave(id: string): void {
@@ -165,7 +168,7 @@ export class Session {
     const tenants = [...this.#tenants.values()];
     this.#tenants.clear();
     this.#removals.length = 0;
-    for (const tenant of tenants) tenant.lost('its session was not renewed in time, or ended');
+    for (const tenant of tenants) tenant.lost(ended);
   }
 }
 

@@ -1,6 +1,7 @@
+import type { CoterieError } from '@coterie/errors';
 import { describe, expect, it } from 'vitest';
-import { createLocks } from '../../src/index.js';
-import { failure, World } from '../world.js';
+import { createLocks, createRegistry, createSingletons } from '../../src/index.js';
+import { failure, threeProcesses, World, type Process } from '../world.js';
 
 describe('a session', () => {
   it('leaves no timer behind when it is granted to a store that has closed meanwhile', async () => {
@@ -19,5 +20,48 @@ describe('a session', () => {
     }
     expect((await acquired).code).toBe('ERR_CLOSED');
     expect(process.clock.timers.size).toBe(0);
+  });
+});
+
+describe('a session that is over for its process when it begins, and not yet for the store', () => {
+  const ttlMs = 1_000;
+
+  /**
+   * Each grant takes longer than a lease lives, by the clock of the process.
+   * @returns the code that a call ended with
+   */
+  async function grantedLate(world: World, process: Process, call: () => PromiseLike<unknown>) {
+    let code: string | undefined;
+    process.fates.push('answer-late', 'answer-late', 'answer-late');
+    call().then(undefined, (error: unknown) => (code = (error as CoterieError).code));
+    await world.settle();
+    while (process.cut) {
+      process.clock.ms += 2 * ttlMs;
+      process.cut = false;
+      await world.settle();
+    }
+    return code;
+  }
+
+  it('ends the call of a service', async () => {
+    const { world, a } = threeProcesses();
+    const desk = createSingletons(a.kv, { ttlMs, clock: a.clock }).singleton('desk');
+    expect(await grantedLate(world, a, () => desk.call('serve'))).toBe('ERR_SESSION_EXPIRED');
+  });
+
+  it('ends the wait for a lock', async () => {
+    const { world, a, b } = threeProcesses();
+    await createLocks(b.kv, { ttlMs, clock: b.clock }).mutex('orders').acquire();
+    const mutex = createLocks(a.kv, { ttlMs, clock: a.clock }).mutex('orders');
+    expect(await grantedLate(world, a, () => mutex.acquire())).toBe('ERR_LOCK_LOST');
+  });
+
+  it('does not take an instance with it for good', async () => {
+    const { world, a } = threeProcesses();
+    const registry = createRegistry(a.kv, { ttlMs, clock: a.clock });
+    const register = () => registry.register({ name: 'api', id: 'one', address: '127.0.0.1', port: 80 });
+    expect(await grantedLate(world, a, register)).toBeUndefined();
+    await world.pass(5 * ttlMs);
+    expect(await world.keys()).toEqual(['~recipes/service/api/one']);
   });
 });
