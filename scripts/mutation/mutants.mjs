@@ -251,7 +251,7 @@ const state = [
         return new SoundCursor(range, unchecked, ...more);
       },
     why: 'a page of a range lacks the keys of a damaged block, and nobody says so (iterators of LevelDB)',
-    seed: 1,
+    seed: 181441159,
     // Nobody else looks for damage.
     world: practising(['block'], {
       ...{ simulatedMs: 12_000, checkpointBytes: 4 * kib },
@@ -278,7 +278,7 @@ const recipes = [
     place: ['recipes/kernel/fenced-kv', 'fencedKv'],
     broken: () => (kv) => kv,
     why: 'the store does not see to it that only the holder of a lock writes',
-    seed: 400442974,
+    seed: 181441125,
     world: contended(['mutex', 'read-write lock']),
   },
   {
@@ -286,7 +286,7 @@ const recipes = [
     place: ['recipes/kernel/until', 'until'],
     broken: () => () => Promise.resolve(),
     why: 'an instance leaves before all who pick instances know of it: requests go to who has left',
-    seed: 31003,
+    seed: 181441126,
     world: { ...contended(['registry']), members: 5, recipeClients: 15, drills: ['deposed'], drillEveryMs: 200 },
   },
 ];

@@ -23,6 +23,8 @@ export class SimMember implements ClientHost {
   readonly engine: PeerEngine;
   readonly process: ProcessTime;
   readonly transport: SimTransport;
+  /** It keeps the cluster at the first feature level, for as long as this process lives. */
+  readonly holdsLevel: boolean;
   readonly #abandonDisks: () => void;
   #dead = false;
 
@@ -54,7 +56,7 @@ export class SimMember implements ClientHost {
     const { checkpointBytes, checkpointBatchBytes, segmentBytes, watchBytes, watchSteps, options, core } =
       world.parameters;
     const { leaderPriorities, integrity, heldMs } = world.parameters;
-    const holds = name === Object.keys(world.peers).at(-1) && world.time.now < heldMs;
+    this.holdsLevel = name === Object.keys(world.peers).at(-1) && world.time.now < heldMs;
     const disks = simStorage(machine, {
       process,
       dead,
@@ -93,7 +95,7 @@ export class SimMember implements ClientHost {
       integrity,
       history: { revisions: 1_000_000, ms: 1e9, bytes: 1e9 },
       featureLevel: newestFeatureLevel,
-      ...(holds ? { featureLevelMax: firstFeatureLevel } : {}),
+      ...(this.holdsLevel ? { featureLevelMax: firstFeatureLevel } : {}),
       requestTimeoutMs: 10_000,
       closeTimeoutMs: 5000,
       logger: silent,

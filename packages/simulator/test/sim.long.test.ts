@@ -5,9 +5,12 @@ import { runSeed } from '../src/index.js';
 // never ended (700130).
 const keptSeeds = [26, 700_130];
 
+/** CI names one by its commit, so that a run can be repeated. */
+const anySeed = (): number => Number(process.env['SIM_SEED'] ?? 1 + Math.floor(Math.random() * 1e9));
+
 describe('the whole stack in virtual time', () => {
   it('survives faults, comes together again and loses nothing', async () => {
-    const first = 1 + Math.floor(Math.random() * 1e9);
+    const first = anySeed();
     for (let seed = first; seed < first + 4; seed++) {
       const report = await runSeed(seed, { simulatedMs: 20_000 });
       expect(report.problems, `replay: npm run sim -- --seed ${seed} --seconds 20`).toEqual([]);
@@ -41,8 +44,8 @@ describe('the whole stack in virtual time', () => {
     expect(damaged).toBeGreaterThan(0);
   });
 
-  // In these a deliberate bug is to show, so that nothing else may.
-  it('finds nothing in the drills', async () => {
+  // In these a deliberate bug is to show, so that nothing else may. In 23 a leader still holds the feature level.
+  it.each([anySeed(), 23])('finds nothing in the drills of seed %i', async (seed) => {
     const options = { electionTimeoutMs: 300, heartbeatMs: 30 };
     const drills = [
       'deposed',
@@ -56,7 +59,6 @@ describe('the whole stack in virtual time', () => {
       'standstill',
       'setBack',
     ] as const;
-    const seed = 1 + Math.floor(Math.random() * 1e9);
     const world = { simulatedMs: 10_000, paceMs: 50, families: [], drills, drillEveryMs: 200, options } as const;
     expect((await runSeed(seed, world)).problems, `seed ${seed}`).toEqual([]);
   });
@@ -78,14 +80,14 @@ describe('the whole stack in virtual time', () => {
   });
 
   it('keeps the promises of locks, elections, barriers and jobs', async () => {
-    const seed = 1 + Math.floor(Math.random() * 1e9);
+    const seed = anySeed();
     const report = await runSeed(seed, { simulatedMs: 20_000, recipes: true });
     expect(report.problems, `replay: npm run sim -- --seed ${seed} --seconds 20 --recipes`).toEqual([]);
     expect((await runSeed(seed, { simulatedMs: 20_000, recipes: true })).eventHash).toBe(report.eventHash);
   });
 
   it('keeps the promises of clients without a replica, event for event', async () => {
-    const seed = 1 + Math.floor(Math.random() * 1e9);
+    const seed = anySeed();
     const world = { simulatedMs: 10_000, paceMs: 60, remotes: 4 };
     const report = await runSeed(seed, world);
     expect(report.problems, `seed ${seed}`).toEqual([]);

@@ -289,8 +289,8 @@ const drills = {
       world.alive.filter((member) => member !== leader),
     );
     if (leader === undefined || away === undefined || back === undefined || world.alive.length > 3) return t / 4;
-    // One that holds the feature level is not told.
-    const told = world.time.now >= world.parameters.heldMs;
+    // One that holds the feature level neither tells nor is told.
+    const told = world.time.now >= world.parameters.heldMs && !world.alive.some((member) => member.holdsLevel);
     if (!told || back.machine.setBack !== undefined || !world.atlas.mayLose(back)) return t / 4;
     const copy = back.machine.copyDisks();
     const { id } = nodeOf(back)!.status();
