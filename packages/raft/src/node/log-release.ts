@@ -50,18 +50,18 @@ export class LogRelease {
     if (this.#held) this.#release();
   }
 
-  /** Up to where the slowest member has got that the larger window reaches; `window` where nobody lags. */
-  #lagging(through: Index, window: Index): Index {
+  /** How far those have got who are before `window` and within the larger one, the slowest first. */
+  #lagging(through: Index, window: Index): Index[] {
     const { trailingEntries, trailingBytes } = this.#options;
     const [entries, bytes] = [laggingTimes.entries * trailingEntries, laggingTimes.bytes * trailingBytes];
     const larger = this.#core.windowBefore(through, entries, bytes);
-    let slowest = window;
+    const lagging: Index[] = [];
     this.#core.visitProgress((_id, _state, match) => {
       // 0: it has been away since before this leader, as the last leader often has. It may lack any of the window.
       const reached = match === 0 ? larger : match;
-      if (reached >= larger && reached < slowest) slowest = reached;
+      if (reached >= larger && reached < window) lagging.push(reached);
     });
-    return slowest;
+    return lagging.sort((a, b) => a - b);
   }
 
   #release(): void {
@@ -69,9 +69,11 @@ export class LogRelease {
     const { trailingEntries, trailingBytes, heldLogBytes } = this.#options;
     const window = this.#core.windowBefore(this.#previous.index, trailingEntries, trailingBytes);
     const held = this.#holds.limit(window);
-    this.#cut(Math.min(held, this.#lagging(this.#previous.index, window)));
     // Whoever lags so far costs less as a snapshot; one that is on its way is given up last.
-    if (this.#core.entriesBytes > heldLogBytes) this.#cut(held);
+    for (const reached of [...this.#lagging(this.#previous.index, window), window]) {
+      this.#cut(Math.min(held, reached));
+      if (this.#core.entriesBytes <= heldLogBytes) break;
+    }
     if (held < window && this.#core.entriesBytes > heldLogBytes) {
       this.#holds.clear();
       this.#cut(window);

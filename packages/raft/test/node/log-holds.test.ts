@@ -8,14 +8,14 @@ const passMs = 1000;
 
 /** A leader of three with 100 applied entries of 10 bytes; members 2 and 3 answer as the test says. */
 class Leader {
-  readonly core = new RaftCore(initOf(1, confOf([1, 2, 3])));
+  readonly core: RaftCore;
   readonly released: number[] = [];
   readonly holds: SnapshotHolds;
   readonly release: LogRelease;
   now = 0;
 
-  constructor(options: Partial<NodeOptions> = {}) {
-    const { core } = this;
+  constructor(options: Partial<NodeOptions> = {}, learners: number[] = []) {
+    const core = (this.core = new RaftCore(initOf(1, { ...confOf([1, 2, 3]), learners })));
     core.campaign();
     for (const type of ['preVoteResponse', 'voteResponse'] as const) {
       this.turn();
@@ -91,6 +91,13 @@ describe('for a member that lags', () => {
     leader.holds.opened(3, 70);
     leader.checkpoints(90, 100);
     leader.release.sweep();
+    expect(leader.released.at(-1)).toBe(70);
+  });
+
+  it('a log that is too large gives up the slowest member alone, if that is enough', () => {
+    const leader = new Leader({ trailingEntries: 2, trailingBytes: 1 << 20, heldLogBytes: 400 }, [4]);
+    leader.answers(3, 70);
+    leader.checkpoints(90, 100);
     expect(leader.released.at(-1)).toBe(70);
   });
 
