@@ -41,6 +41,12 @@ export async function callLeader(service: Service, request: Request, call: Call)
   const { kv, sessions, name } = service;
   for (let attempt = 1; ; attempt++) {
     const session = await call.wait(sessions.open());
+    if (!session.held) {
+      // The store may still take the request, and the method would run for a caller who was told that it failed.
+      if (attempt < sessionsMax) continue;
+      const message = `${name}: '${request.method}': the store takes longer to answer than a session lives (ttlMs)`;
+      throw new CoterieError('ERR_SESSION_EXPIRED', { message, outcome: 'not-applied' });
+    }
     const id = session.nextId();
     const waiting = new Waiting(`${name}: '${request.method}'`);
     session.enter(id, waiting);

@@ -30,9 +30,9 @@ describe('a session that is over for its process when it begins, and not yet for
    * Each grant takes longer than a lease lives, by the clock of the process.
    * @returns the code that a call ended with
    */
-  async function grantedLate(world: World, process: Process, call: () => PromiseLike<unknown>) {
+  async function grantedLate(world: World, process: Process, call: () => PromiseLike<unknown>, grants = 3) {
     let code: string | undefined;
-    process.fates.push('answer-late', 'answer-late', 'answer-late');
+    for (let grant = 0; grant < grants; grant++) process.fates.push('answer-late');
     call().then(undefined, (error: unknown) => (code = (error as CoterieError).code));
     await world.settle();
     while (process.cut) {
@@ -43,10 +43,22 @@ describe('a session that is over for its process when it begins, and not yet for
     return code;
   }
 
-  it('ends the call of a service', async () => {
+  it('leaves the call of a service to the next session', async () => {
+    const { world, a, b } = threeProcesses();
+    let runs = 0;
+    createSingletons(b.kv, { ttlMs, clock: b.clock }).singleton('desk', { serve: () => ++runs });
+    const desk = createSingletons(a.kv, { ttlMs, clock: a.clock }).singleton('desk');
+    let answer: unknown;
+    await grantedLate(world, a, async () => (answer = await desk.call('serve')));
+    await world.settle();
+    expect({ answer, runs }).toEqual({ answer: 1, runs: 1 });
+  });
+
+  it('ends the call of a service unsent when the next ones are no better', async () => {
     const { world, a } = threeProcesses();
     const desk = createSingletons(a.kv, { ttlMs, clock: a.clock }).singleton('desk');
-    expect(await grantedLate(world, a, () => desk.call('serve'))).toBe('ERR_SESSION_EXPIRED');
+    expect(await grantedLate(world, a, () => desk.call('serve'), 9)).toBe('ERR_SESSION_EXPIRED');
+    expect(await world.keys()).toEqual([]);
   });
 
   it('ends the wait for a lock', async () => {
