@@ -46,7 +46,7 @@ const borders = {
   recipes: {
     values: ['@coterie/errors', '@coterie/system', '@coterie/kv'],
     types: [],
-    external: ['cockatiel', 'croner'],
+    external: ['@humanwhocodes/momoa', 'cockatiel', 'croner', 'dotenv', 'properties-file', 'yaml'],
   },
   peer: { values: [...below, '@coterie/raft', '@coterie/mvcc', '@coterie/transport-ws'], types: [], external: [] },
   simulator: {
