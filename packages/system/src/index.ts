@@ -14,6 +14,7 @@
  * clock.clearInterval(timer);
  * ```
  */
+export { startInterval, timerMsMax } from './long-timers.js';
 export { SystemClock, systemRandom, systemTurns, systemWall } from './system-ports.js';
 export {
   clearInterval,
@@ -22,5 +23,6 @@ export {
   setImmediate,
   setInterval,
   setTimeout,
+  timeoutSignal,
   wallNow,
 } from './system-timers.js';

@@ -1,16 +1,40 @@
 import timers from 'node:timers';
+import { startInterval, timerMsMax } from './long-timers.js';
 
-// All as they are when Coterie is loaded: a test that fakes timers means those of its own code, and what it takes away
-// from here would not come back when they are real again.
+// Captured when Coterie is loaded. An application's test that fakes timers later affects only its own code: a timer of
+// ours that was started on the fake would never fire once the real timers are back.
+const { setTimeout: nodeSetTimeout, setInterval: nodeSetInterval } = timers;
 
-/** `setTimeout` of the running process. */
-export const setTimeout = timers.setTimeout;
 /** `clearTimeout` of the running process. */
 export const clearTimeout = timers.clearTimeout;
-/** `setInterval` of the running process. */
-export const setInterval = timers.setInterval;
 /** `clearInterval` of the running process. */
 export const clearInterval = timers.clearInterval;
+
+/** `setTimeout` of the running process, for any duration. `Infinity` never fires. */
+export function setTimeout(fn: (value: void) => void, ms: number): NodeJS.Timeout {
+  if (!(ms > timerMsMax)) return nodeSetTimeout(fn, ms);
+  const timer = setInterval(() => {
+    clearInterval(timer);
+    fn();
+  }, ms);
+  return timer;
+}
+
+/** `setInterval` of the running process, for any duration. `Infinity` never fires. */
+export function setInterval(fn: () => void, ms: number): NodeJS.Timeout {
+  return startInterval<NodeJS.Timeout>(nodeSetInterval, fn, ms);
+}
+
+/** `AbortSignal.timeout` for any duration, including fractions and `Infinity`. Does not keep the process alive. */
+export function timeoutSignal(ms: number): AbortSignal {
+  if (ms <= timerMsMax) return AbortSignal.timeout(Math.ceil(ms));
+  const controller = new AbortController();
+  if (ms === Infinity) return controller.signal;
+  const timedOut = () => controller.abort(new DOMException('The operation was aborted due to timeout', 'TimeoutError'));
+  setTimeout(timedOut, ms).unref();
+  return controller.signal;
+}
+
 /** `setImmediate` of the running process. */
 export const setImmediate = timers.setImmediate;
 /** `performance.now` of the running process. */
