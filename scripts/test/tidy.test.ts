@@ -91,12 +91,12 @@ describe('the rules find what breaks them', () => {
     const text = '[a](there.md) [b](gone.md#x) [c](https://x.test/gone.md) `[d](gone.md)`';
     expect(deadLinks({ file: 'docs/x.md', text }, (file) => file === 'docs/there.md')).toHaveLength(1);
     const page =
-      '## ERR_A\n**Meaning** **When** **Outcome** **Cure**\n## ERR_B\n**Meaning** **When** **Outcome**\n## ERR_GONE\n';
+      '## ERR_A\n**Meaning** **When** **Outcome** **Remedy**\n## ERR_B\n**Meaning** **When** **Outcome**\n## ERR_GONE\n';
     expect(describedCodes(page)).toEqual(['ERR_A', 'ERR_B', 'ERR_GONE']);
     expect(errorPageFaults(page, ['ERR_A', 'ERR_B', 'ERR_C'])).toEqual([
       'docs/errors.md has no entry for ERR_C',
       'docs/errors.md describes ERR_GONE, which does not exist',
-      'docs/errors.md: ERR_B lacks Cure',
+      'docs/errors.md: ERR_B lacks Remedy',
     ]);
     expect(unknownCodes({ file: inSrc, text: `'ERR_A' 'ERR_AA' 'ERR_SOCKET_CLOSED'` }, ['ERR_A'])).toHaveLength(1);
   });

@@ -25,7 +25,7 @@ export const describedCodes = (page: string): string[] =>
   [...page.matchAll(/^#{2,3} .*?\b(ERR_[A-Z_]+)/gm)].map((match) => match[1] ?? '');
 
 /** What each entry of docs/errors.md says, in this order. */
-const parts = ['Meaning', 'When', 'Outcome', 'Cure'];
+const parts = ['Meaning', 'When', 'Outcome', 'Remedy'];
 
 export function errorPageFaults(page: string, codes: readonly string[]): string[] {
   const described = describedCodes(page);
