@@ -5,7 +5,7 @@ import { typesOf } from '../../packages/coterie/test/released/exported-names.mjs
 
 /**
  * @typedef {{ readonly name: string; readonly exports?: Record<string, string | Record<string, string>>; readonly bin?:
- *   Record<string, string> }} Manifest
+ *   Record<string, string>; readonly imports?: Record<string, Record<string, string>> }} Manifest
  */
 
 /** What a module leads to inside its package. @param {string} text */
@@ -37,12 +37,14 @@ export function buildFiles(folder) {
   // Whoever asks for sources, as our tests do, is to get what was built.
   const text = JSON.stringify(manifest, (key, value) => (key === '@coterie/source' ? undefined : value), 2);
   const found = new Map([['package.json', Buffer.from(text)]]);
-  const waiting = [...Object.values(manifest.bin ?? {})];
+  const internal = Object.values(manifest.imports ?? {}).flatMap((targets) => Object.values(targets));
+  const waiting = [...Object.values(manifest.bin ?? {}), ...internal.filter((file) => file.startsWith('./dist/'))];
   for (const [entry, target] of Object.entries(manifest.exports ?? {})) {
     const types = typesOf(target);
     const code = typeof target === 'string' ? target : target['default'];
     if (types !== undefined && fs.existsSync(path.join(folder, types))) waiting.push(types);
-    if (code !== undefined && entry !== './testing') waiting.push(code);
+    // The store of 0.2.0 imports the simulated disk from the log's testing entry.
+    if (code !== undefined && (entry !== './testing' || manifest.name === '@coterie/wal')) waiting.push(code);
   }
   for (let next = waiting.pop(); next !== undefined; next = waiting.pop()) {
     const file = path.posix.normalize(next);

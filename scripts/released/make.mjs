@@ -1,4 +1,4 @@
-// `node scripts/released/make.mjs COMMIT`: makes the fixtures of a release, by which the tests know that what it
+// `node scripts/released/make.mjs COMMIT [VERSION]`: makes the fixtures of a release, by which the tests know that what it
 // stored, exported and said to its peers still works. It builds that commit in a temporary folder, where it
 // takes the third-party packages of this checkout or, where its lock file names others, installs its own, and writes to
 // packages/coterie/test/released/COMMIT/:
@@ -21,7 +21,10 @@ function build(commit, folder) {
     execFileSync('git', args, { stdio: ['ignore', 'ignore', 'inherit'] });
   git('clone', '--quiet', '--shared', '--no-checkout', checkout, folder);
   git('-C', folder, 'checkout', '--quiet', commit);
-  linkModules(path.join(checkout, 'node_modules'), path.join(folder, 'node_modules'));
+  const lockFile = (/** @type {string} */ root) => fs.readFileSync(path.join(root, 'package-lock.json'), 'utf8');
+  // An install through these links would replace the packages of this checkout.
+  if (lockFile(folder) === lockFile(checkout))
+    linkModules(path.join(checkout, 'node_modules'), path.join(folder, 'node_modules'));
   execFileSync(process.execPath, ['scripts/run.mjs', 'build'], { cwd: folder, stdio: 'inherit' });
 }
 
@@ -43,15 +46,15 @@ function linkModules(from, to) {
 
 /** Writes the data on the build that was packed, so that this is tried too. @param {string} folder */
 function writeData(folder) {
-  for (const program of ['write-data.mjs', 'content.mjs'])
+  for (const program of ['write-data.mjs', 'content.mjs', 'recipe-state.mjs'])
     fs.copyFileSync(path.join(checkout, 'packages/coterie/test/released', program), path.join(folder, program));
   const data = path.join(folder, 'data');
-  for (const kind of ['store', 'solo', 'killed', 'cluster']) {
+  for (const kind of ['store', 'solo', 'killed', 'cluster', 'recipes']) {
     const { status, signal } = spawnSync(process.execPath, ['write-data.mjs', kind, data], {
       cwd: folder,
       stdio: 'inherit',
     });
-    const killed = kind === 'killed' || kind === 'cluster';
+    const killed = kind !== 'store' && kind !== 'solo';
     if (killed ? signal !== 'SIGKILL' : status !== 0) throw new Error(`${kind}: it ended with ${signal ?? status}`);
   }
   return data;
@@ -65,8 +68,8 @@ async function numbersOf(folder) {
   return { newestFeatureLevel };
 }
 
-/** @param {string} given */
-async function make(given) {
+/** @param {string} given @param {string | undefined} name its version, if package.json has another */
+async function make(given, name) {
   const git = (/** @type {string[]} */ ...args) =>
     execFileSync('git', ['-C', checkout, ...args], { encoding: 'utf8' }).trim();
   const commit = git('rev-parse', '--verify', `${given}^{commit}`);
@@ -90,7 +93,7 @@ async function make(given) {
     const { version } = JSON.parse(fs.readFileSync(path.join(source, 'package.json'), 'utf8'));
     const manifest = {
       commit,
-      version,
+      version: name ?? version,
       committed: git('show', '-s', '--format=%cI', commit),
       ...(await numbersOf(installed)),
     };
@@ -106,8 +109,8 @@ async function make(given) {
   }
 }
 
-const [commit, ...rest] = process.argv.slice(2);
+const [commit, version, ...rest] = process.argv.slice(2);
 if (commit === undefined || rest.length > 0) {
-  console.error('usage: node scripts/released/make.mjs COMMIT');
+  console.error('usage: node scripts/released/make.mjs COMMIT [VERSION]');
   process.exitCode = 2;
-} else await make(commit);
+} else await make(commit, version);

@@ -41,10 +41,11 @@ describe.each(releases)('programs written for %s', (release) => {
     expect(compileFaults(released, was, today)).toEqual([]);
 
     // It would notice an option that takes less than it took.
-    const changed = [...filesBelow(path.join(released, 'coterie/dist'))].filter(([file, text]) => {
+    const changed = [...filesBelow(released)].filter(([file, text]) => {
+      if (!/^(coterie|@coterie.peer).dist.*\.d\.ts$/.test(file)) return false;
       const option = 'leaseReads?: boolean';
       const more = String(text).replace(option, `${option} | 'more'`);
-      fs.writeFileSync(path.join(released, 'coterie/dist', file), more);
+      fs.writeFileSync(path.join(released, file), more);
       return more !== String(text);
     });
     expect(changed).toHaveLength(1);

@@ -16,6 +16,9 @@ export const releases = fs
   .map((entry) => entry.name)
   .sort((a, b) => madeAt(a) - madeAt(b));
 
+/** The releases that have `connect()` and the recipes with sessions: all but the first. */
+export const releasesWithClients = releases.slice(1);
+
 /** @param {string} release */
 function madeAt(release) {
   return Date.parse(JSON.parse(fs.readFileSync(fixture(release, 'manifest.json'), 'utf8')).committed);

@@ -1,13 +1,15 @@
 // Runs on the released build, which its folder holds: writes one kind of data directory and, beside it, what was read
-// of it last. `node write-data.mjs store|solo|killed|cluster FOLDER`
+// of it last. `node write-data.mjs store|solo|killed|cluster|recipes FOLDER`
 import { openStore } from '@coterie/mvcc';
-import { openPeer } from 'coterie';
+import * as coterie from 'coterie';
 import { once } from 'node:events';
 import fs from 'node:fs';
 import net from 'node:net';
 import path from 'node:path';
 import { describe, fill, goOn } from './content.mjs';
+import { holdRecipes } from './recipe-state.mjs';
 
+const { openPeer } = coterie;
 const [kind = '', folder = ''] = process.argv.slice(2);
 const at = (/** @type {string} */ name) => path.join(folder, name);
 
@@ -32,6 +34,15 @@ const describePeer = async (peer) => ({ ...(await describe(peer)), quotas: await
 
 /** @param {string} name */
 const solo = (name) => openPeer({ name, dataDir: at(name), cluster: { id: 'released', solo: true } });
+
+/** @param {number} count */
+async function freePorts(count) {
+  const servers = Array.from({ length: count }, () => net.createServer().listen(0, '127.0.0.1'));
+  await Promise.all(servers.map((server) => once(server, 'listening')));
+  const ports = servers.map((server) => /** @type {net.AddressInfo} */ (server.address()).port);
+  await Promise.all(servers.map((server) => once(server.close(), 'close')));
+  return ports;
+}
 
 /** @type {Record<string, () => Promise<unknown>>} */
 const kinds = {
@@ -60,15 +71,7 @@ const kinds = {
   },
   /** One member closed in order, two killed while they were at different places. */
   async cluster() {
-    const servers = await Promise.all(
-      ['a', 'b', 'c'].map(async () => {
-        const server = net.createServer().listen(0, '127.0.0.1');
-        await once(server, 'listening');
-        return server;
-      }),
-    );
-    const ports = servers.map((server) => /** @type {net.AddressInfo} */ (server.address()).port);
-    await Promise.all(servers.map((server) => once(server.close(), 'close')));
+    const ports = await freePorts(3);
     const peers = Object.fromEntries(['a', 'b', 'c'].map((name, i) => [name, `ws://127.0.0.1:${ports[i]}`]));
     const open = await Promise.all(
       Object.keys(peers).map((name, i) =>
@@ -88,6 +91,17 @@ const kinds = {
     await goOn(c, 'without-b/');
     await a.backup(fs.createWriteStream(at('cluster.backup')));
     keep('cluster', await describePeer(a));
+    die();
+  },
+  /** A member and a remote client, killed while the client has a session, locks, a leadership and a registration. */
+  async recipes() {
+    const [port = 0] = await freePorts(1);
+    const url = `ws://127.0.0.1:${port}`;
+    const cluster = { id: 'released', peers: { a: url } };
+    const peer = await openPeer({ name: 'a', dataDir: at('recipes'), listen: { port }, cluster });
+    await peer.ready();
+    const client = await coterie.connect({ urls: [url], cluster: { id: 'released' } });
+    keep('recipes', await holdRecipes(coterie, client));
     die();
   },
 };

@@ -1,0 +1,65 @@
+import fs from 'node:fs';
+import os from 'node:os';
+import path from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { freePorts } from '../../../peer/test/e2e/processes/free-ports.js';
+import * as current from '../../src/index.js';
+import { unpack } from './archive.mjs';
+import { holdRecipes, seeRecipes } from './recipe-state.mjs';
+import { fixture, installRelease, releasesWithClients } from './released-build.mjs';
+
+const held = {
+  ...{ mutex: false, read: true, write: false, permit: false },
+  ...{ leader: 'the first leader', ports: [8080], latch: 1, users: 41 },
+};
+const secret = 'the secret of this test';
+
+describe.each(releasesWithClients)('recipes and remote clients of %s', (release) => {
+  const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-recipes-'));
+  const builds = { current, released: current };
+  beforeAll(async () => {
+    installRelease(release, folder);
+    unpack(fixture(release, 'data.br'), path.join(folder, 'data'));
+    const main = pathToFileURL(path.join(folder, 'node_modules/coterie/dist/index.js'));
+    builds.released = await import(/* @vite-ignore */ main.href);
+  });
+  afterAll(() => fs.rmSync(folder, { recursive: true, force: true }));
+
+  async function serve(build: typeof current, dataDir?: string) {
+    const [port] = await freePorts(1);
+    const url = `ws://127.0.0.1:${port!}`;
+    const cluster = { id: 'released', secret };
+    const peer = await build.openPeer({
+      ...{ name: 'a', dataDir, listen: { port: port! } },
+      cluster: { ...cluster, peers: { a: url } },
+    });
+    await peer.ready();
+    return { peer, client: { urls: [url], cluster } };
+  }
+
+  test('what a killed client held stays held until its leases end', async () => {
+    const { token, runId } = JSON.parse(fs.readFileSync(path.join(folder, 'data/recipes.json'), 'utf8'));
+    await using peer = (await serve(current, path.join(folder, 'data/recipes'))).peer;
+    const leases = await peer.leases();
+    expect(await seeRecipes(current, peer)).toEqual({ ...held, runId });
+
+    for (const { id } of leases) await (await peer.attachLease(id)).revoke();
+    const lock = await current.createLocks(peer).mutex('orders/42').acquire({ timeoutMs: 10_000 });
+    expect(lock.token).toBeGreaterThan(token);
+  });
+
+  test.each([
+    ['current', 'released', 'current'],
+    ['current', 'current', 'released'],
+    ['released', 'released', 'current'],
+    ['released', 'current', 'released'],
+  ] as const)('on a %s member, what a %s client holds is seen by a %s client', async (member, holder, other) => {
+    const served = await serve(builds[member]);
+    await using _peer = served.peer;
+    await using first = await builds[holder].connect(served.client);
+    await using second = await builds[other].connect(served.client);
+    const { runId } = await holdRecipes(builds[holder], first);
+    expect(await seeRecipes(builds[other], second)).toEqual({ ...held, runId });
+  });
+});
