@@ -1,4 +1,4 @@
-import { transportSuite } from '@coterie/raft/testing';
+import { transportSuite } from 'coterie/raft/testing';
 import { execFile } from 'node:child_process';
 import fs from 'node:fs';
 import { fileURLToPath } from 'node:url';

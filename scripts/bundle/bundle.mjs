@@ -109,14 +109,15 @@ const start = ({ from, entries, whole }) =>
   });
 
 /**
- * The modules of which a client without a replica runs anything.
+ * The modules of which an entry runs anything; none if the package has no such entry.
  *
  * @param {Order} order
+ * @param {string} entry
  * @returns {Promise<ReadonlySet<string>>}
  */
-async function clientModules(order) {
-  if (!order.entries.includes('client')) return new Set();
-  const bundle = await start({ ...order, entries: ['client'] });
+async function modulesOf(order, entry) {
+  if (!order.entries.includes(entry)) return new Set();
+  const bundle = await start({ ...order, entries: [entry] });
   const { output } = await bundle.generate({ format: 'esm' });
   await bundle.close();
   const modules = output.flatMap((file) => (file.type === 'chunk' ? Object.entries(file.modules) : []));
@@ -126,7 +127,7 @@ async function clientModules(order) {
 /** @param {Order} order */
 async function bundleCode(order) {
   const { to } = order;
-  const ofClient = await clientModules(order);
+  const [ofClient, ofRecipes] = await Promise.all([modulesOf(order, 'client'), modulesOf(order, 'recipes')]);
   const bundle = await start(order);
   await bundle.write({
     dir: to,
@@ -141,8 +142,9 @@ async function bundleCode(order) {
       includeDependenciesRecursively: false,
       groups: [
         // What the command line and a client without a replica need: they start often, and must not load a store.
-        { name: 'command-line', test: /[\\/]coterie[\\/]build[\\/]cli[\\/]/, minShareCount: 2, priority: 2 },
-        { name: 'common', test: (id) => ofClient.has(id), minShareCount: 2, priority: 1 },
+        { name: 'command-line', test: /[\\/]coterie[\\/]build[\\/]cli[\\/]/, minShareCount: 2, priority: 3 },
+        { name: 'common', test: (id) => ofClient.has(id), minShareCount: 2, priority: 2 },
+        { name: 'recipe-code', test: (id) => ofRecipes.has(id), minShareCount: 2, priority: 1 },
         { name: 'shared', minShareCount: 2 },
       ],
     },

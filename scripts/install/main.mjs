@@ -5,6 +5,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { bundled } from './bundled.mjs';
+import { customTransport } from './custom-transport.mjs';
 import { Folder, thisRuntime } from './folder.mjs';
 import { freePorts } from './free-ports.mjs';
 import { threeProcesses } from './three-processes.mjs';
@@ -108,6 +109,7 @@ async function tryOut(how, folder, specs) {
   say('the quick start runs');
   fs.rmSync(path.join(folder.path, 'data'), { recursive: true, force: true });
   say(await threeProcesses(folder, node));
+  say(customTransport(folder, tsc));
 }
 
 /** Whether `npm ci` takes what the lock file has from git, with a line in `.npmrc`. @param {Folder} folder */

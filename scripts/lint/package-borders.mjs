@@ -67,6 +67,7 @@ const borders = {
       ...below,
       '@coterie/raft',
       '@coterie/mvcc',
+      '@coterie/transport-ws',
       '@coterie/recipes',
       '@coterie/peer',
       '@coterie/simulator',

@@ -1,4 +1,4 @@
-import type { NodeId, SnapshotMeta } from '@coterie/raft';
+import type { NodeId, SnapshotMeta } from 'coterie/raft';
 import type net from 'node:net';
 
 /** What goes over a socket: u32 length of the body, u8 kind, body. */

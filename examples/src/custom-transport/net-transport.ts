@@ -1,7 +1,7 @@
 // A transport over node:net: each member dials a socket to each other one for what it sends, and one for a snapshot.
-import { CoterieError } from '@coterie/errors';
-import type * as raft from '@coterie/raft';
-import { decodeMessages, encodeMessages } from '@coterie/transport-ws';
+import { CoterieError } from 'coterie';
+import type * as raft from 'coterie/raft';
+import { decodeMessages, encodeMessages } from 'coterie/transport-ws';
 import { once } from 'node:events';
 import net from 'node:net';
 import { placeOf } from './address.js';

@@ -1,0 +1,6 @@
+/**
+ * The Raft core, its driver and their ports: the types that a custom transport, log or state machine implements.
+ *
+ * @packageDocumentation
+ */
+export * from '@coterie/raft';
