@@ -1,6 +1,7 @@
 import { createHash, createHmac, scrypt, timingSafeEqual } from 'node:crypto';
 import type { Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
+import { legacySpellings, normalizeSecret } from './secret-text.js';
 
 /** Secrets that count at a time: the one in use and, during a rotation, the one before or after it. */
 export const secretsMax = 2;
@@ -23,43 +24,70 @@ export interface Transcript {
 }
 
 /**
- * The secret of a cluster, which each end of a connection proves to know and never sends.
+ * The secret of a cluster. Each end of a connection proves that it knows it, and never sends it.
  *
- * A proof is an HMAC-SHA-256 over the transcript, so it is worth nothing on another connection. Its key is made with
- * scrypt and the cluster's id: who plays the listener gets the dialler's proof and may try secrets on it, each for tens
- * of milliseconds (RFC 7914 §2).
+ * A proof is an HMAC-SHA-256 over the transcript, so it is useless on another connection. The key is derived with
+ * scrypt and the cluster id: a fake listener receives the dialler's proof and can test guesses against it, at tens of
+ * milliseconds each (RFC 7914 §2).
+ *
+ * Keys are derived from normalized secrets. Release 0.2.0 used the text as given, so its keys are derived too, but only
+ * once a proof has failed: most processes never need them.
  */
 export class ClusterSecret {
   readonly #keys: readonly Buffer[];
+  readonly #deriveLegacy: () => Promise<readonly Buffer[]>;
+  #legacyKeys: readonly Buffer[] = [];
 
-  private constructor(keys: readonly Buffer[]) {
+  private constructor(keys: readonly Buffer[], deriveLegacy = (): Promise<Buffer[]> => Promise.resolve([])) {
     this.#keys = keys;
+    this.#deriveLegacy = deriveLegacy;
   }
 
-  /** @param secrets each of which is enough; none: nothing is proved */
+  /** @param secrets each of them is sufficient; none: no authentication */
   static async of(secrets: readonly string[], clusterId: string): Promise<ClusterSecret> {
-    return new ClusterSecret(await Promise.all(secrets.map((secret) => keyOf(secret, clusterId))));
+    const derive = (texts: readonly string[]): Promise<Buffer[]> =>
+      Promise.all(texts.map((text) => keyOf(text, clusterId)));
+    let legacy: Promise<Buffer[]> | undefined;
+    return new ClusterSecret(
+      await derive(secrets.map(normalizeSecret)),
+      () => (legacy ??= derive(legacySpellings(secrets))),
+    );
   }
 
   get isSet(): boolean {
     return this.#keys.length > 0;
   }
 
-  /** With all secrets: the other end may know one of them alone. Empty where there is none. */
+  /**
+   * Makes `match` accept the legacy spellings from now on.
+   * @returns the same spellings for a dialler to try, as many in each as one hello can carry
+   */
+  async loadLegacy(): Promise<ClusterSecret[]> {
+    const keys = (this.#legacyKeys = await this.#deriveLegacy());
+    const groups: ClusterSecret[] = [];
+    for (let at = 0; at < keys.length; at += secretsMax)
+      groups.push(new ClusterSecret(keys.slice(at, at + secretsMax)));
+    return groups;
+  }
+
+  /** One proof per secret, because the other end may know only one of them. Empty if there is no secret. */
   prove(prover: Prover, transcript: Transcript): Uint8Array {
     return Buffer.concat(this.#keys.map((key) => sign(key, prover, transcript)));
   }
 
-  /** Whether one of the proofs is by one of our secrets. */
-  verify(proof: Uint8Array, prover: Prover, transcript: Transcript): boolean {
-    if (proof.length === 0 || proof.length % proofBytes !== 0 || proof.length > secretsMax * proofBytes) return false;
-    let known = false;
-    for (const key of this.#keys) {
+  /** @returns the secret to answer with, or undefined if none of the proofs is valid */
+  match(proof: Uint8Array, prover: Prover, transcript: Transcript): ClusterSecret | undefined {
+    if (proof.length % proofBytes !== 0 || proof.length > secretsMax * proofBytes) return undefined;
+    const made = (key: Buffer): boolean => {
       const expected = sign(key, prover, transcript);
+      let known = false;
       for (let at = 0; at < proof.length; at += proofBytes)
         known = timingSafeEqual(expected, proof.subarray(at, at + proofBytes)) || known;
-    }
-    return known;
+      return known;
+    };
+    if (this.#keys.some(made)) return this;
+    const legacy = this.#legacyKeys.find(made);
+    return legacy === undefined ? undefined : new ClusterSecret([legacy]);
   }
 }
 

@@ -1,8 +1,7 @@
-import { X509Certificate } from 'node:crypto';
 import { readFileSync, statSync } from 'node:fs';
-import { PassThrough } from 'node:stream';
-import { createSecureContext, TLSSocket, type SecureContext, type SecureContextOptions } from 'node:tls';
+import type { SecureContext, SecureContextOptions } from 'node:tls';
 import { CoterieError } from '@coterie/errors';
+import { checkCertificates, type CheckedCertificates } from './certificate-check.js';
 import type { Logger } from './options.js';
 
 /** Certificates as files: they are read again, so that a renewed one counts without a restart. */
@@ -31,7 +30,7 @@ export class Credentials<Given extends SecureContextOptions = SecureContextOptio
   #files: Texts;
   /** The last ones that did not fit: they do not fit the next time either. */
   #refused: Texts | undefined;
-  #checked: Checked;
+  #checked: CheckedCertificates;
   #fault: string | undefined;
 
   /** @throws CoterieError ERR_INVALID_ARGUMENT where a file cannot be read, or key and certificate do not fit */
@@ -40,7 +39,7 @@ export class Credentials<Given extends SecureContextOptions = SecureContextOptio
     this.#logger = logger;
     try {
       this.#files = this.#read();
-      this.#checked = check(this.options);
+      this.#checked = checkCertificates(this.options);
     } catch (cause) {
       const message = `${argument} cannot be used: ${(cause as Error).message}`;
       throw new CoterieError('ERR_INVALID_ARGUMENT', { message, argument, cause });
@@ -70,7 +69,7 @@ export class Credentials<Given extends SecureContextOptions = SecureContextOptio
         return false;
       }
       this.#refused = files;
-      this.#checked = check({ ...this.#given, ...files });
+      this.#checked = checkCertificates({ ...this.#given, ...files });
       this.#files = files;
       this.#refused = this.#fault = undefined;
       this.#logger.info({ expires: this.#checked.certificate?.validTo }, 'the certificate was renewed');
@@ -94,6 +93,17 @@ export class Credentials<Given extends SecureContextOptions = SecureContextOptio
     return `its certificate ${wallMs > to ? 'has expired' : 'expires'} on ${new Date(to).toISOString()}`;
   }
 
+  /** Why the other end is likely to reject this end's certificate. Undefined: no reason is known. */
+  whyRejected(wallMs: number): string | undefined {
+    const { certificate, ofOwnAuthority } = this.#checked;
+    if (certificate === undefined) return undefined;
+    const [from, to] = [new Date(certificate.validFrom), new Date(certificate.validTo)];
+    if (wallMs > to.getTime()) return `it expired on ${to.toISOString()}`;
+    if (wallMs < from.getTime()) return `it is not valid before ${from.toISOString()}`;
+    if (ofOwnAuthority) return undefined;
+    return `it was issued by ${JSON.stringify(certificate.issuer)}, which is not the configured CA`;
+  }
+
   #read(): Texts {
     const files: { -readonly [K in keyof Texts]: Texts[K] } = {};
     for (const [name, field] of Object.entries(fields) as [keyof typeof fields, 'cert' | 'key' | 'ca'][]) {
@@ -113,48 +123,22 @@ export function ofSameFiles(a: CertificateFiles, b: CertificateFiles): boolean {
   return (Object.keys(fields) as (keyof typeof fields)[]).every((name) => a[name] === b[name]);
 }
 
-/** Certificates as they are used, and the one that is shown, if there is one. */
-interface Checked {
-  readonly secureContext: SecureContext;
-  readonly certificate: X509Certificate | undefined;
-}
-
-/**
- * With a bundle of a system's authorities this takes a tenth of a second, in which nothing else happens.
- * @throws where something cannot be read, or does not fit
- */
-function check(options: SecureContextOptions): Checked {
-  const secureContext = createSecureContext(options);
-  checkAuthorities(options.ca);
-  const [first] = [options.cert].flat();
-  if (first !== undefined) return { secureContext, certificate: new X509Certificate(first) };
-  if (options.pfx === undefined) return { secureContext, certificate: undefined };
-  // Only a socket tells what is in a PKCS #12 archive; this one leads nowhere.
-  const socket = new TLSSocket(new PassThrough(), { secureContext });
-  const { raw } = (socket.getCertificate() ?? {}) as { readonly raw?: Buffer };
-  socket.destroy();
-  return { secureContext, certificate: raw === undefined ? undefined : new X509Certificate(raw) };
-}
-
 /**
  * An empty file would be taken for one that was not given: for a certificate none, for authorities all that are known.
  */
 function pemOf(path: string, field: 'cert' | 'key' | 'ca'): string {
   // Reading a pipe would wait for whoever writes to it, and everything else with it.
-  if (!statSync(path).isFile()) throw new Error(`${path} is no file`);
-  const text = readFileSync(path, 'utf8');
+  if (!statSync(path).isFile()) throw new Error(`${path} is not a file`);
+  const text = decode(readFileSync(path));
   if (!(field === 'key' ? /-----BEGIN [A-Z ]*PRIVATE KEY-----/ : /-----BEGIN [A-Z ]*CERTIFICATE-----/).test(text))
     throw new Error(`${path} has no ${field === 'key' ? 'key' : 'certificate'} in it`);
   return text;
 }
 
-/** Node ignores what it cannot read of them, and trusts its own list where the text is empty. */
-function checkAuthorities(ca: SecureContextOptions['ca']): void {
-  for (const each of ca === undefined ? [] : [ca].flat()) {
-    const text = each.toString();
-    const whole = text.match(/-----BEGIN [A-Z ]*CERTIFICATE-----[^-]+-----END [A-Z ]*CERTIFICATE-----/g) ?? [];
-    if (whole.length === 0 || whole.length !== text.match(/-----BEGIN [A-Z ]*CERTIFICATE-----/g)?.length)
-      throw new Error('the certificates of the authorities are not whole');
-    for (const certificate of whole) new X509Certificate(certificate);
-  }
+/** Windows tools save PEM with a byte order mark, or as UTF-16. */
+function decode(bytes: Buffer): string {
+  if (bytes[0] === 0xff && bytes[1] === 0xfe) return bytes.toString('utf16le', 2);
+  if (bytes[0] === 0xfe && bytes[1] === 0xff && bytes.length % 2 === 0) return bytes.swap16().toString('utf16le', 2);
+  // Concatenated files have one mark each.
+  return bytes.toString('utf8').replaceAll('\ufeff', '');
 }

@@ -13,6 +13,24 @@ export const sharedPortHint = cluster.isWorker
 const lookupCodes = new Set(['ENOTFOUND', 'EAI_AGAIN', 'EAI_NONAME', 'EAI_NODATA', 'EAI_FAIL']);
 const routeCodes = new Set(['EHOSTUNREACH', 'ENETUNREACH', 'EHOSTDOWN', 'ENETDOWN', 'ETIMEDOUT']);
 
+/** Gives a socket error a message that names its cause. Node's own is empty or cryptic for the cases below. */
+export function explainDialError(error: NodeJS.ErrnoException): NodeJS.ErrnoException {
+  const reworded = (message: string, code = error.code): NodeJS.ErrnoException =>
+    Object.assign(new Error(message, { cause: error }), code === undefined ? {} : { code });
+  if (error instanceof AggregateError) {
+    // One error per address of the host. An address family without a route says nothing about the listener.
+    const all = error.errors as NodeJS.ErrnoException[];
+    const telling = all.find(({ code }) => code === 'ETIMEDOUT') ?? all.find(({ code }) => code === 'ECONNREFUSED');
+    return reworded(all.map(({ message }) => message).join('; '), telling?.code);
+  }
+  if (error.code === 'ERR_TLS_CERT_ALTNAME_INVALID') {
+    const { host, cert } = error as { host?: string; cert?: { subjectaltname?: string } };
+    const names = clipped(cert?.subjectaltname ?? 'no name');
+    return reworded(`its certificate is for ${names}, not for ${host}: add that host to its subjectAltName`);
+  }
+  return error.message === '' ? reworded(error.code ?? error.name) : error;
+}
+
 /** What an error of a socket or of the WebSocket handshake says about a dial. */
 export function faultOfError(error: Error, peer: TransportPeer): LinkFault {
   const { code = '' } = error as NodeJS.ErrnoException;
@@ -22,7 +40,7 @@ export function faultOfError(error: Error, peer: TransportPeer): LinkFault {
     return { reason: 'unresolved', detail: `the host name ${quoted(url.hostname)} is not known (${code})` };
   if (routeCodes.has(code)) return { reason: 'no-answer', detail: `there is no way to that host (${code})` };
   if (code === 'ERR_SSL_TLSV13_ALERT_CERTIFICATE_REQUIRED')
-    return { reason: 'not-admitted', detail: 'it talks to nobody without a certificate, and was shown none' };
+    return { reason: 'not-admitted', detail: 'it requires a client certificate, and none was presented' };
   // OpenSSL's own codes, and those of Node's checks of a certificate (https://nodejs.org/api/tls.html).
   if (url.protocol === 'wss:' && !/^(ECONNRESET|EPIPE|HPE_.*)$/.test(code) && code !== '')
     return { reason: 'tls', detail: `no TLS connection came about (${code})` };

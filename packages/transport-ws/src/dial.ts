@@ -4,8 +4,8 @@ import { checkServerIdentity, connect as connectTls, type ConnectionOptions as T
 import type { LinkFault, TransportPeer, UnreachableReason } from '@coterie/raft';
 import type { ClientOptions, RawData } from 'ws';
 import { ws as library } from '#libraries';
-import { faultOfClose, faultOfError, faultOfSilence, faultOfStatus } from './dial-fault.js';
-import { Handshake, type HandshakeRules } from './handshake.js';
+import { explainDialError, faultOfClose, faultOfError, faultOfSilence, faultOfStatus } from './dial-fault.js';
+import { Handshake, legacyWrongSecret, type HandshakeRules } from './handshake.js';
 import { decodeWelcome, judgeWelcome, type Hello, type HelloJudge, type Lane, type Welcome } from './hello.js';
 import { pendingPongsMax, type OpenSocket } from './connection.js';
 import { formatOffer, newestOffer, parseOffer, protocolHeader } from './protocol-header.js';
@@ -16,6 +16,8 @@ export interface DialHost {
   readonly judge: HelloJudge;
   readonly rules: HandshakeRules;
   readonly tls: TlsClientOptions;
+  /** Why a listener is likely to reject the certificate in `tls`, if a reason is known. */
+  whyRejected(): string | undefined;
   readonly incarnation: Uint8Array;
   readonly sockets: Sockets;
   readonly maxFrameBytes: number;
@@ -31,6 +33,10 @@ export class DialError extends Error {
   readonly fault: LinkFault | undefined;
   /** Of the error of the socket, if there was one. */
   readonly code: string | undefined;
+  /** The reason in the listener's close frame, if it sent one. */
+  closeReason: string | undefined;
+  /** The listener hung up on a certificate that is known to be invalid. */
+  certificateRejected = false;
 
   constructor(message: string, reason: UnreachableReason, fault?: LinkFault, code?: string) {
     super(message);
@@ -55,7 +61,26 @@ const noMask = (mask: Buffer): void => void mask.fill(0);
  *
  * @throws DialError
  */
-export function dial(host: DialHost, peer: TransportPeer, lane: Lane, signal: AbortSignal): Promise<OpenSocket> {
+export async function dial(host: DialHost, peer: TransportPeer, lane: Lane, signal: AbortSignal): Promise<OpenSocket> {
+  const refusedByLegacy = (error: unknown): boolean =>
+    error instanceof DialError && error.closeReason === legacyWrongSecret;
+  try {
+    return await dialOnce(host, peer, lane, signal);
+  } catch (refusal) {
+    if (!refusedByLegacy(refusal)) throw refusal;
+    // The listener may have the same secret with the line break of its file.
+    for (const secret of await host.rules.secret.loadLegacy()) {
+      try {
+        return await dialOnce({ ...host, rules: { ...host.rules, secret } }, peer, lane, signal);
+      } catch (error) {
+        if (!refusedByLegacy(error)) throw error;
+      }
+    }
+    throw refusal;
+  }
+}
+
+function dialOnce(host: DialHost, peer: TransportPeer, lane: Lane, signal: AbortSignal): Promise<OpenSocket> {
   return new Promise((resolve, reject) => {
     if (signal.aborted) {
       reject(new DialError('given up', 'unreachable'));
@@ -64,6 +89,8 @@ export function dial(host: DialHost, peer: TransportPeer, lane: Lane, signal: Ab
     const socket = openSocket(host, peer);
     let namePending = isIP(hostOf(new URL(peer.address))) === 0;
     socket.once('lookup', () => (namePending = false));
+    let secured = false;
+    socket.once('secureConnect', () => (secured = true));
     const offer = newestOffer();
     const headers = { [protocolHeader]: formatOffer(offer) };
     const ws = new (library().WebSocket)(peer.address, { ...clientOptions(host, socket), headers });
@@ -97,15 +124,16 @@ export function dial(host: DialHost, peer: TransportPeer, lane: Lane, signal: Ab
       settle();
       const text = reason.toString();
       const said = text === '' ? `closed: ${code}` : `refused: ${code} ${text}`;
-      reject(failure ?? new DialError(said, 'unreachable', faultOfClose(code, text, peer, host.judge.clusterId)));
+      failure ??= new DialError(said, 'unreachable', faultOfClose(code, text, peer, host.judge.clusterId));
+      failure.closeReason = text;
+      reject(failure);
     };
     signal.addEventListener('abort', give, { once: true });
     ws.on('message', answer);
     ws.on('close', closed);
     // Stays for the life of the socket: an 'error' nobody hears would end the process.
     ws.on('error', (error) => {
-      const { code } = error as NodeJS.ErrnoException;
-      failure ??= new DialError(error.message || String(error), dialReason(error), faultOfError(error, peer), code);
+      failure ??= socketFailure(error, peer, host, secured && handshake === undefined);
     });
     ws.on('unexpected-response', (_request, { statusCode = 0 }) => {
       fail(`Unexpected server response: ${statusCode}`, faultOfStatus(statusCode, peer));
@@ -143,9 +171,29 @@ function helloOf({ judge, incarnation }: DialHost, { id, name }: TransportPeer, 
   return { lane, clusterId, from, to: { id, name }, incarnation, proof: new Uint8Array() };
 }
 
-/** Only the kernel's word that the port is closed counts as refused: a driver takes it as the death of the process. */
-function dialReason(error: Error): UnreachableReason {
-  return (error as NodeJS.ErrnoException).code === 'ECONNREFUSED' ? 'refused' : 'unreachable';
+/** @param beforeUpgrade our side of the TLS handshake had finished, and the listener had not answered since */
+function socketFailure(given: Error, peer: TransportPeer, host: DialHost, beforeUpgrade: boolean): DialError {
+  const error = explainDialError(given);
+  const { code } = error;
+  // A Node server hangs up without an alert on a client certificate that it does not trust.
+  const { cert, pfx } = host.tls;
+  if (beforeUpgrade && (code === 'ECONNRESET' || code === 'EPIPE') && (cert ?? pfx) !== undefined) {
+    const why = host.whyRejected();
+    const detail =
+      why === undefined
+        ? 'it closed the connection after the TLS handshake: it is stopping, or does not trust the certificate presented to it'
+        : `it rejects the certificate presented to it: ${why}`;
+    const failure = new DialError(detail, 'unreachable', { reason: 'tls', detail }, code);
+    failure.certificateRejected = why !== undefined;
+    return failure;
+  }
+  // Only a closed port counts as refused: the Raft driver concludes from it that the process has died.
+  return new DialError(
+    error.message,
+    code === 'ECONNREFUSED' ? 'refused' : 'unreachable',
+    faultOfError(error, peer),
+    code,
+  );
 }
 
 function hostOf({ hostname }: URL): string {

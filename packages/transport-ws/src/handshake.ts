@@ -14,6 +14,10 @@ export interface HandshakeRules {
   readonly mutual: boolean;
 }
 
+/** The close reason of release 0.2.0 for a wrong proof. Such a listener compares secrets exactly as they were given. */
+export const legacyWrongSecret = 'cluster.secret differs';
+const wrongSecret = `${legacyWrongSecret} (ignoring surrounding white space)`;
+
 /** What is proved on one connection, by both ends. */
 export class Handshake {
   readonly version: number;
@@ -21,6 +25,8 @@ export class Handshake {
   readonly #socket: Socket;
   readonly #offers: readonly [dialler: Offer, listener: Offer] | undefined;
   readonly #transcript: Pick<Transcript, 'channel' | 'nonces'>;
+  /** The spelling of the secret that the other end used, once that is known. */
+  #matched: ClusterSecret | undefined;
 
   /** @param offers undefined where one end knows of none: then nothing can be proved */
   constructor(rules: HandshakeRules, socket: Socket, offers: readonly [dialler: Offer, listener: Offer] | undefined) {
@@ -48,8 +54,14 @@ export class Handshake {
     return encodeWelcome({ ...bare, proof: this.#prove('listener', [hello, encodeWelcome(bare)]) });
   }
 
+  /** Call before a hello is judged: its proof may need keys that have not been derived yet. */
+  async prepareFor(hello: Hello): Promise<void> {
+    if (this.#whyUnproven(hello.proof, 'dialler', [withoutProof(hello)]) === wrongSecret)
+      await this.#rules.secret.loadLegacy();
+  }
+
   ofHello(hello: Hello): Credibility {
-    const messages = [encodeHello({ ...hello, proof: new Uint8Array() })];
+    const messages = [withoutProof(hello)];
     return {
       version: this.version,
       whyNot: (peer) => this.#whyUnproven(hello.proof, 'dialler', messages) ?? this.#whyUncertified(peer),
@@ -62,7 +74,7 @@ export class Handshake {
    * @param peers whose certificates are enough for a client without a name, where nobody has a secret
    */
   whyNotClient(hello: Hello, certified: boolean, peers: Iterable<TransportPeer>): string | undefined {
-    const messages = [encodeHello({ ...hello, proof: new Uint8Array() })];
+    const messages = [withoutProof(hello)];
     const unproven = certified ? undefined : this.#whyUnproven(hello.proof, 'dialler', messages);
     const { mutual, lenient, secret } = this.#rules;
     if (unproven !== undefined || (!certified && (!mutual || lenient))) return unproven;
@@ -81,7 +93,7 @@ export class Handshake {
 
   #prove(prover: Prover, messages: readonly Uint8Array[]): Uint8Array {
     if (this.version === protocolVersion) return new Uint8Array();
-    return this.#rules.secret.prove(prover, { ...this.#transcript, messages });
+    return (this.#matched ?? this.#rules.secret).prove(prover, { ...this.#transcript, messages });
   }
 
   #whyUnproven(proof: Uint8Array, prover: Prover, messages: readonly Uint8Array[]): string | undefined {
@@ -95,7 +107,8 @@ export class Handshake {
     // Two sessions of an older TLS may have one master secret, and a proof would count on both (RFC 9266 §5).
     const socket = this.#socket;
     if (socket instanceof TLSSocket && socket.getProtocol() !== 'TLSv1.3') return 'a proof needs TLS 1.3';
-    return secret.verify(proof, prover, { ...this.#transcript, messages }) ? undefined : 'cluster.secret differs';
+    this.#matched = secret.match(proof, prover, { ...this.#transcript, messages });
+    return this.#matched === undefined ? wrongSecret : undefined;
   }
 
   #whyUncertified(peer: TransportPeer): string | undefined {
@@ -105,6 +118,10 @@ export class Handshake {
     if (!(socket instanceof TLSSocket) || !socket.authorized) return 'a certificate that is trusted here is missing';
     return isNamed(socket, peer) ? undefined : 'the certificate is for another name';
   }
+}
+
+function withoutProof(hello: Hello): Uint8Array {
+  return encodeHello({ ...hello, proof: new Uint8Array() });
 }
 
 /** Whether the certificate of the far end is that of a peer: for the host of its address, or for its name. */

@@ -44,4 +44,5 @@ export type {
 } from './options.js';
 export type { LinkState } from './peer-link.js';
 export type { LinkStatus } from './peer-links.js';
+export { normalizeSecret } from './secret-text.js';
 export { WsTransport } from './ws-transport.js';

@@ -237,23 +237,23 @@ export class PeerServer {
     ws.on('error', (error) => this.#host.options.logger.debug({ error: error.message }, 'connection fault'));
     ws.once('message', (data: RawData, isBinary: boolean) => {
       const hello = isBinary && Buffer.isBuffer(data) ? data : Buffer.alloc(0);
-      const verdict = this.#judge(hello, handshake, socket, reachedAt);
       const letIn = (proving: Handshake): void => {
         socket.off('data', count);
         this.#lobby.leave(socket);
         ws.send(this.#welcome(proving, hello));
       };
-      if (verdict === 'client') {
-        void this.#awaitClient(decodeHello(hello), ws, socket, handshake, letIn);
-        return;
-      }
-      if (!verdict.ok) {
-        // The lobby's timer still runs: whoever does not take the close is cut off.
-        ws.close(verdict.code, verdict.reason);
-        return;
-      }
-      letIn(handshake);
-      this.#host.accepted({ ws, socket }, verdict);
+      void this.#judge(hello, handshake, socket.remoteAddress, reachedAt).then((verdict) => {
+        if (ws.readyState !== ws.OPEN) return;
+        if (verdict === 'client') {
+          void this.#awaitClient(decodeHello(hello), ws, socket, handshake, letIn);
+        } else if (verdict.ok) {
+          letIn(handshake);
+          this.#host.accepted({ ws, socket }, verdict);
+        } else {
+          // The lobby's timer is still running: it destroys a connection that ignores the close.
+          ws.close(verdict.code, verdict.reason);
+        }
+      });
     });
   }
 
@@ -280,16 +280,12 @@ export class PeerServer {
     this.#host.acceptedClient({ ws, socket }, hello.from.name);
   }
 
-  #judge(
-    data: Buffer,
-    handshake: Handshake,
-    { remoteAddress: remote }: Socket,
-    reachedAt?: string,
-  ): Verdict | 'client' {
+  async #judge(data: Buffer, handshake: Handshake, remote?: string, reachedAt?: string): Promise<Verdict | 'client'> {
     const { judge, options } = this.#host;
     try {
       const hello = decodeHello(data);
       if (hello.lane === 'client') return 'client';
+      await handshake.prepareFor(hello);
       const credibility = handshake.ofHello(hello);
       const verdict = judgeHello(hello, judge, credibility);
       if (!verdict.ok) this.#refused(hello, verdict, credibility, remote, reachedAt);

@@ -8,6 +8,7 @@ import type {
   TransportHandler,
   TransportPeer,
 } from '@coterie/raft';
+import { wallNow } from '@coterie/system';
 import { parsePeerAddress } from './address.js';
 import { ClientGate } from './clients/client-gate.js';
 import { ClientPorts } from './clients/client-ports.js';
@@ -285,7 +286,9 @@ export class WsTransport implements Transport {
   ): Promise<OpenSocket> {
     const { limits, incarnation, lenient } = this.#options;
     const tls = this.#dialling.dialOptions;
-    const host: DialHost = { ...limits, judge: this.#judge(handler), rules, tls, incarnation, sockets: this.#sockets };
+    const whyRejected = (): string | undefined => this.#dialling.whyRejected(wallNow());
+    const judge = this.#judge(handler);
+    const host: DialHost = { ...limits, judge, rules, tls, whyRejected, incarnation, sockets: this.#sockets };
     const dialAt = (address: string): Promise<OpenSocket> => dial(host, { ...peer, address }, lane, signal);
     if (!lenient) return dialAt(peer.address);
     return dialEitherWay(peer.address, dialAt, ({ detail }) => {

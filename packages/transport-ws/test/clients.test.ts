@@ -1,4 +1,5 @@
-import { expect, it } from 'vitest';
+import dns from 'node:dns';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { lastingFault, MemberDialler, type MemberDiallerOptions } from '../src/clients/member-dialler.js';
 import { closeAfterwards, Journal, open, type End } from './ends.js';
 
@@ -31,6 +32,43 @@ it('takes the certificate of any peer for that of a client without a name, its o
   const error: unknown = await dialFrom(end, { tls: trusted })().catch((each: unknown) => each);
   expect(lastingFault(error, 'URL', 'c')).toMatchObject({
     code: 'ERR_UNAUTHENTICATED',
-    message: 'URL refuses this client: it talks to nobody without a certificate, and was shown none',
+    message: 'URL refuses this client: it requires a client certificate, and none was presented',
+  });
+});
+
+it.each([
+  ['n2-expired', /rejects the certificate presented to it: it expired on \d{4}/],
+  ['n2-foreign', /rejects the certificate presented to it: it was issued by "CN=other-ca"/],
+])('tells a client why its certificate %s is rejected', async (name, message) => {
+  const tls = { ...ofHost, caFile: file('ca.crt'), requestCert: true };
+  const end = await open(1, { clients, listen: { port: 0, tls }, tls, checkNames: true });
+  const own = { certFile: file(`${name}.crt`), keyFile: file(`${name}.key`), caFile: ofHost.certFile };
+  const error: unknown = await dialFrom(end, { tls: own })().catch((each: unknown) => each);
+  expect(lastingFault(error, 'URL', 'c')).toMatchObject({
+    code: 'ERR_UNAUTHENTICATED',
+    message: expect.stringMatching(message),
+  });
+});
+
+it('names the hosts of a certificate that is not for the dialled address', async () => {
+  const end = await open(1, { clients, listen: { port: 0, tls: ofPeer } });
+  await expect(dialFrom(end, { tls: { caFile: file('ca.crt') } })()).rejects.toThrow(
+    'its certificate is for DNS:n1, not for 127.0.0.1',
+  );
+});
+
+it('reports every address of a host that has several', async () => {
+  const end = await open(1, { clients });
+  const { port } = new URL(end.peer.address);
+  await end.transport.close();
+  const addresses = ['127.0.0.1', '127.0.0.2'].map((address) => ({ address, family: 4 }));
+  const lookup = vi.spyOn(dns, 'lookup').mockImplementation(((...args: unknown[]) => {
+    setImmediate(args.at(-1) as (error: null, found: object[]) => void, null, addresses);
+  }) as typeof dns.lookup);
+  onTestFinished(() => lookup.mockRestore());
+  const twice = { ...end, peer: { ...end.peer, address: `ws://localhost:${port}` } } as End;
+  await expect(dialFrom(twice)()).rejects.toMatchObject({
+    message: `connect ECONNREFUSED 127.0.0.1:${port}; connect ECONNREFUSED 127.0.0.2:${port}`,
+    reason: 'refused',
   });
 });

@@ -1,3 +1,4 @@
+import { generateKeyPairSync } from 'node:crypto';
 import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
@@ -87,4 +88,25 @@ it('an archive with certificate and key counts as a certificate, and its end is 
   const listen = { port: 0, host: '0.0.0.0', tls: { ...tls, requestCert: true } };
   expect(() => new WsTransport({ listen, tls, checkNames: true })).not.toThrow();
   expect(new Credentials(tls, 'tls', new Journal()).whyRenew(Date.now())).toContain('its certificate has expired on');
+});
+
+it('refuses a key of another type than the certificate, at the start and as a renewal', () => {
+  const { tls } = files('n2');
+  const credentials = new Credentials(tls, 'tls', new Journal());
+  const { privateKey } = generateKeyPairSync('ed25519');
+  writeFileSync(tls.keyFile, privateKey.export({ type: 'pkcs8', format: 'pem' }));
+  expect(credentials.refresh()).toBe(false);
+  expect(() => new Credentials(tls, 'tls', new Journal())).toThrow(
+    'the private key does not match the certificate (the key is ed25519, the certificate is ec)',
+  );
+});
+
+it.each<[string, (text: string) => Buffer]>([
+  ['a BOM and CRLF', (text) => Buffer.from(`\ufeff${text.replaceAll('\n', '\r\n')}`)],
+  ['UTF-16LE', (text) => Buffer.from(`\ufeff${text}`, 'utf16le')],
+  ['UTF-16BE', (text) => Buffer.from(`\ufeff${text}`, 'utf16le').swap16()],
+])('reads PEM files saved with %s', (_, save) => {
+  const { tls } = files('n2-expired');
+  for (const name of Object.values(tls)) writeFileSync(name, save(readFileSync(name, 'utf8')));
+  expect(new Credentials(tls, 'tls', new Journal()).whyRejected(Date.now())).toContain('it expired on');
 });

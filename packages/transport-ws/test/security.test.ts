@@ -53,6 +53,12 @@ describe('a cluster secret', () => {
     await talk(await pair(certified('n1', { secrets: [secret] }), certified('n2', { secrets: [secret] })));
   });
 
+  it('is the same with the white space and byte order mark of its file', async () => {
+    const utf16 = Buffer.from(`\ufeff${secret}\r\n`, 'utf16le').toString();
+    await talk(await pair({ secrets: [`${secret}\n`] }, { secrets: [`\ufeff ${secret} \r\n\r\n`] }));
+    await talk(await pair({ secrets: [secret] }, { secrets: [utf16] }));
+  });
+
   it('keeps out who knows another one, or none', async () => {
     await refuse(await pair({ secrets: [secret] }, { secrets: [other] }), /cluster\.secret differs/);
     await refuse(await pair({ secrets: [secret] }, {}), /a proof of cluster\.secret is missing/);
@@ -206,7 +212,7 @@ describe('certificates', () => {
     ['half of one', text('ca.crt').slice(0, 300)],
   ])('are refused with %s: Node would trust others, or nobody', (_, ca) => {
     const tls = { cert: text('n1.crt'), key: text('n1.key'), ca };
-    expect(() => new WsTransport({ listen: { port: 0, tls }, tls })).toThrow(/not whole/);
+    expect(() => new WsTransport({ listen: { port: 0, tls }, tls })).toThrow(/incomplete/);
   });
 
   it('that have expired, or are about to, are told of', async () => {

@@ -1,3 +1,4 @@
+import { normalizeSecret } from '@coterie/transport-ws';
 import { invalid } from '@coterie/errors';
 import { nearestName, shown } from '@coterie/kv';
 import { replicatedLimits } from '@coterie/kv/commands';
@@ -47,7 +48,10 @@ function checkSecrets(argument: string, given: unknown, clusterSecret: unknown):
     throw invalid(argument, `must be one, or a list of the new and the old one, not of ${secrets.length}`);
   if (secrets.some((secret) => typeof secret !== 'string' || secret.length < 16))
     throw invalid(argument, 'must be a text of 16 characters or more, such as `openssl rand -base64 32` prints');
-  if ([clusterSecret].flat().some((secret) => secret !== undefined && secrets.includes(secret)))
+  const normalized = (secrets as readonly string[]).map(normalizeSecret);
+  if (
+    [clusterSecret].flat().some((secret) => typeof secret === 'string' && normalized.includes(normalizeSecret(secret)))
+  )
     throw invalid(argument, 'must not be cluster.secret: whoever knows that one is a peer, with all rights');
 }
 

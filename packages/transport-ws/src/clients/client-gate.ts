@@ -55,6 +55,7 @@ export class ClientGate {
     const own = Array.isArray(proof)
       ? handshake.withSecret(await this.#keyOf(name, proof as readonly string[]))
       : handshake;
+    await own.prepareFor(hello);
     const doubt = own.whyNotClient(hello, proof === 'certificate', this.#peers());
     return doubt === undefined ? own : { code: closeCodes.notAdmitted, reason: doubt };
   }

@@ -1,5 +1,5 @@
 import { CoterieError } from '@coterie/errors';
-import { clearTimeout, setTimeout } from '@coterie/system';
+import { clearTimeout, setTimeout, wallNow } from '@coterie/system';
 import type { Socket } from 'node:net';
 import type { SecureContextOptions } from 'node:tls';
 import { msgpackr, ws } from '#libraries';
@@ -89,6 +89,7 @@ export class MemberDialler {
         rules: { secret, lenient: false, mutual: false },
         // The authorities of the system take a while to read, which a program that starts often need not wait for.
         tls: /^wss:/i.test(url) ? (this.#credentials ??= this.#read()).dialOptions : {},
+        whyRejected: () => this.#credentials?.whyRejected(wallNow()),
         incarnation: new Uint8Array(),
         sockets: this.#sockets,
         ...{ maxFrameBytes, connectTimeoutMs: dialTimeoutMs, closeGraceMs },
@@ -138,7 +139,7 @@ export function lastingFault(error: unknown, url: string, clusterId: string): Co
       message: `cluster.id '${clusterId}' is wrong: ${message}`,
       argument: 'cluster.id',
     });
-  if (reason === 'not-admitted' || reason === 'other-list')
+  if (reason === 'not-admitted' || reason === 'other-list' || error.certificateRejected)
     return new CoterieError('ERR_UNAUTHENTICATED', { message, cause: error });
   if (reason === 'other-version') return new CoterieError('ERR_PROTOCOL', { message, cause: error });
   return undefined;
