@@ -109,7 +109,7 @@ export function packagePageFaults(): string[] {
     .filter((folder) => exists(`${folder}/src/index.ts`))
     .flatMap((folder) => {
       if (!exists(`${folder}/README.md`)) return [`${folder} has no README.md`];
-      return read(`${folder}/README.md`).text.includes('```ts') ? [] : [`${folder}/README.md shows no TypeScript`];
+      return /^```[jt]s/m.test(read(`${folder}/README.md`).text) ? [] : [`${folder}/README.md has no example`];
     });
 }
 
