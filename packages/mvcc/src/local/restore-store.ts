@@ -12,7 +12,7 @@ import { systemRandom } from '@coterie/system';
 export interface RestoreStoreOptions extends CallOptions {
   /** A directory that holds no data yet; made when it is missing. */
   readonly dir: string;
-  /** How far revisions go on behind those of the backup. Default 1,000,000,000; `docs/backup-format.md` says why. */
+  /** How far revisions go on behind those of the backup. Default 1,000,000,000; `docs/backup.md` says why. */
   readonly bumpRevisions?: number | undefined;
 }
 

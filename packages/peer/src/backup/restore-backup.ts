@@ -35,7 +35,7 @@ export interface RestoreOptions extends CallOptions {
     readonly peers?: Readonly<Record<string, string>> | undefined;
     readonly solo?: true | undefined;
   };
-  /** How far revisions go on behind those of the backup. Default 1,000,000,000; `docs/backup-format.md` says why. */
+  /** How far revisions go on behind those of the backup. Default 1,000,000,000; `docs/backup.md` says why. */
   readonly bumpRevisions?: number | undefined;
 }
 
