@@ -17,16 +17,17 @@ async function setUp(ids: readonly string[], settings = resilience.standard) {
   return { registry, service };
 }
 
-const refused = () => Object.assign(new Error('refused'), { code: 'ECONNREFUSED' });
+const refused = ({ address, port }: Instance<unknown>) =>
+  Object.assign(new Error('refused'), { code: 'ECONNREFUSED', address, port });
 
 describe('calls of a service', () => {
   test('go on with another instance where the request was not sent', async () => {
     const { service } = await setUp(['a', 'b']);
     const asked: [string, number][] = [];
-    const result = await service.call(({ id }, { attempt }) => {
-      asked.push([id, attempt]);
-      if (asked.length === 1) throw refused();
-      return id;
+    const result = await service.call((instance, { attempt }) => {
+      asked.push([instance.id, attempt]);
+      if (asked.length === 1) throw refused(instance);
+      return instance.id;
     });
     expect(asked.map(([, attempt]) => attempt)).toEqual([1, 2]);
     expect(new Set(asked.map(([id]) => id)).size).toBe(2);
@@ -47,7 +48,8 @@ describe('calls of a service', () => {
     expect(await service.call(fail, { fallback: (error) => String(error) })).toBe('Error: broken');
   });
 
-  const system = (code: string, syscall: string) => Object.assign(new Error(code), { code, syscall });
+  const system = (code: string, syscall: string) =>
+    Object.assign(new Error(code), { code, syscall, address: 'h', port: 1 });
   test.each([
     [system('ETIMEDOUT', 'connect'), 2],
     [new TypeError('fetch failed', { cause: system('EHOSTUNREACH', 'connect') }), 2],
@@ -55,7 +57,7 @@ describe('calls of a service', () => {
     [system('ECONNRESET', 'read'), 1],
     ['no error at all', 1],
   ])('are made again only where no connection was made: %s', async (error, times) => {
-    const { service } = await setUp(['a', 'b'], { ...resilience.standard, attempts: 2, pauseMs: [1, 1] });
+    const { service } = await setUp(['a'], { ...resilience.standard, attempts: 2, pauseMs: [1, 1] });
     const asked: string[] = [];
     const fail = ({ id }: { readonly id: string }) => {
       asked.push(id);
@@ -85,9 +87,10 @@ describe('calls of a service', () => {
     const { service } = await setUp(['a', 'b'], { ...resilience.standard, pauseMs: [1, 2], breaker, retryShare: 1 });
     let bad = true;
     const asked: string[] = [];
-    const serve = ({ id }: Instance<unknown>) => {
+    const serve = (instance: Instance<unknown>) => {
+      const { id } = instance;
       asked.push(id);
-      if (bad && id === 'a') throw refused();
+      if (bad && id === 'a') throw refused(instance);
       return id;
     };
     for (let n = 0; n < 40; n++) expect(await service.call(serve)).toBe('b');
@@ -146,9 +149,9 @@ describe('calls that are left', () => {
     await world.settle();
     const leaving = new AbortController();
     let times = 0;
-    const fail = () => {
+    const fail = (instance: Instance<unknown>) => {
       times++;
-      throw refused();
+      throw refused(instance);
     };
     const call = service.call(fail, { signal: leaving.signal, fallback: () => 'else' });
     await vi.waitFor(() => expect(times).toBe(1));

@@ -1,74 +1,99 @@
-import type { CircuitBreakerPolicy } from 'cockatiel';
 import { RecentCalls } from './recent-calls.js';
 import type { Resilience } from './resilience.js';
 
-type Library = typeof import('cockatiel');
+/** Reports how an attempt ended. `undefined`: its caller aborted it, which is neither a success nor a failure. */
+export type EndAttempt = (ok: boolean | undefined) => void;
 
-/** The caller left in the middle: that says nothing of the instance. */
-export class GivenUp extends Error {}
-
-interface InstanceBreaker {
-  readonly policy: CircuitBreakerPolicy;
+/**
+ * The circuit breaker of one instance. It opens when too many calls fail. After `restMs` it admits one trial call, and
+ * only a successful trial closes it.
+ *
+ * cockatiel's breaker does not fit: it closes after a trial without a result, and it measures time by the wall clock.
+ */
+class Breaker {
   readonly incarnation: number | undefined;
-  restsUntilMs: number;
+  readonly #settings: Resilience['breaker'];
+  readonly #now: () => number;
+  /** Replaced when the breaker opens, so that calls which began earlier are not counted again. */
+  #recent: RecentCalls;
+  /** `undefined` while the breaker is closed. */
+  #openUntilMs: number | undefined;
+  #inTrial = false;
+
+  constructor(settings: Resilience['breaker'], now: () => number, incarnation: number | undefined) {
+    this.#settings = settings;
+    this.#now = now;
+    this.incarnation = incarnation;
+    this.#recent = new RecentCalls(settings, now);
+  }
+
+  blocks(nowMs: number): boolean {
+    return this.#inTrial || (this.#openUntilMs ?? -Infinity) > nowMs;
+  }
+
+  begin(): EndAttempt {
+    if (this.#openUntilMs !== undefined) return this.#beginTrial();
+    const recent = this.#recent;
+    return (ok) => {
+      if (ok === undefined || recent !== this.#recent) return;
+      recent.add(ok);
+      if (!ok && recent.tooManyFailed()) this.#open();
+    };
+  }
+
+  #beginTrial(): EndAttempt {
+    this.#inTrial = true;
+    return (ok) => {
+      this.#inTrial = false;
+      if (ok === true) this.#openUntilMs = undefined;
+      else if (ok === false) this.#open();
+    };
+  }
+
+  #open(): void {
+    this.#openUntilMs = this.#now() + this.#settings.restMs;
+    this.#recent = new RecentCalls(this.#settings, this.#now);
+  }
 }
 
-/** What breakers know of the world. */
+/** What the breakers need from their service. */
 export interface BreakerWorld {
   readonly now: () => number;
-  /** Tells whether an id is still that of the same process; undefined: of none. */
+  /** Changes when another process takes over the id; `undefined` if the id is not registered. */
   readonly incarnationOf: (id: string) => number | undefined;
 }
 
-/** A circuit breaker for each instance. */
+/** One circuit breaker per instance. */
 export class Breakers {
-  readonly #library: Library;
   readonly #settings: Resilience['breaker'];
-  readonly #now: () => number;
-  readonly #incarnationOf: (id: string) => number | undefined;
-  readonly #breakers = new Map<string, InstanceBreaker>();
+  readonly #world: BreakerWorld;
+  readonly #breakers = new Map<string, Breaker>();
 
-  constructor(library: Library, settings: Resilience['breaker'], { now, incarnationOf }: BreakerWorld) {
-    this.#library = library;
+  constructor(settings: Resilience['breaker'], world: BreakerWorld) {
     this.#settings = settings;
-    this.#now = now;
-    this.#incarnationOf = incarnationOf;
+    this.#world = world;
   }
 
-  of(id: string): CircuitBreakerPolicy {
-    const incarnation = this.#incarnationOf(id);
+  /** Starts an attempt on an instance that is not `blocked()`. */
+  begin(id: string): EndAttempt {
     const known = this.#breakers.get(id);
-    if (known !== undefined && known.incarnation === incarnation) return known.policy;
-    // Whoever comes may come for somebody who is gone.
-    for (const other of this.#breakers.keys()) if (!this.#isThere(other)) this.#breakers.delete(other);
-    const { circuitBreaker, handleWhen, CircuitState } = this.#library;
-    const policy = circuitBreaker(
-      handleWhen((error) => !(error instanceof GivenUp)),
-      {
-        // The library would count the rest by the calendar: after a step back it would not end. `resting` does it here.
-        halfOpenAfter: -Infinity,
-        breaker: new RecentCalls(this.#settings, this.#now, CircuitState.Closed),
-      },
-    );
-    const breaker = { policy, incarnation, restsUntilMs: -Infinity };
-    policy.onBreak(() => (breaker.restsUntilMs = this.#now() + this.#settings.restMs));
+    if (known !== undefined && this.#isCurrent(id, known)) return known.begin();
+    // A new instance often replaces an old one, so this is the time to drop stale breakers.
+    for (const [other, breaker] of this.#breakers) if (!this.#isCurrent(other, breaker)) this.#breakers.delete(other);
+    const breaker = new Breaker(this.#settings, this.#world.now, this.#world.incarnationOf(id));
     this.#breakers.set(id, breaker);
-    return policy;
+    return breaker.begin();
   }
 
-  /** Instances that are not to be asked. One whose rest is over is, by one call, and by others when that went well. */
-  resting(): readonly string[] {
-    const now = this.#now();
-    const { HalfOpen } = this.#library.CircuitState;
-    return [...this.#breakers]
-      .filter(([id, { policy, restsUntilMs }]) => {
-        return (restsUntilMs > now || policy.state === HalfOpen) && this.#isThere(id);
-      })
-      .map(([id]) => id);
+  /** Ids of the instances that must not be called now. */
+  blocked(): readonly string[] {
+    const nowMs = this.#world.now();
+    const ids: string[] = [];
+    for (const [id, breaker] of this.#breakers) if (breaker.blocks(nowMs) && this.#isCurrent(id, breaker)) ids.push(id);
+    return ids;
   }
 
-  /** The same process as before. */
-  #isThere(id: string): boolean {
-    return this.#breakers.get(id)!.incarnation === this.#incarnationOf(id);
+  #isCurrent(id: string, { incarnation }: Breaker): boolean {
+    return incarnation === this.#world.incarnationOf(id);
   }
 }

@@ -1,3 +1,4 @@
+import { AsyncResource } from 'node:async_hooks';
 import { CoterieError } from '@coterie/errors';
 import type { CallOptions } from '@coterie/kv';
 import { Call } from '../../kernel/call.js';
@@ -5,80 +6,87 @@ import type { RecipeClock } from '../../kernel/system-clock.js';
 import { sleep } from '../../kernel/waiting.js';
 import type { Instance } from '../instance.js';
 import type { Pick } from '../service.js';
-import { Breakers, GivenUp } from './breakers.js';
+import { Breakers } from './breakers.js';
 import { inTime, TooLate } from './in-time.js';
+import { wasNotSent } from './not-sent.js';
 import type { Resilience } from './resilience.js';
 import { RetryBudget } from './retry-budget.js';
 
 type Library = typeof import('cockatiel');
 
-/** How a call is made. */
+/** Options of {@link Service.call}. */
 export interface CallServiceOptions<R> extends CallOptions {
   /**
-   * It may be done twice: tried again after any error, and not only where the request certainly was not sent. Default
-   * false.
+   * Whether the request is safe to run twice. If true, it is retried after any error. If false, it is retried only when
+   * it was certainly not sent: the connection to the instance's own address and port failed. Default: false.
    */
   idempotent?: boolean | undefined;
-  /** As of a pick. */
+  /** Routing key for the balancer, as in {@link PickOptions.hashKey}. */
   hashKey?: string | undefined;
-  /** What is given instead when nothing has helped. */
+  /** Supplies the result when the call fails, and receives the error. Not used after the caller's `signal` aborts. */
   fallback?: ((error: unknown) => R | PromiseLike<R>) | undefined;
 }
 
-/** What a call is told. */
+/** The second argument of the function passed to {@link Service.call}. */
 export interface CallAttempt {
-  /** Fires when nobody waits for this try any more. */
+  /** Aborts when this attempt fails or times out, or the caller aborts. It does not abort after a success. */
   readonly signal: AbortSignal;
-  /** 1 for the first. */
+  /** The number of this attempt, starting at 1. */
   readonly attempt: number;
 }
 
-/** What a caller needs of its service. */
+/** What a caller needs from its service. */
 export interface Callable<M> {
   readonly name: string;
   readonly clock: RecipeClock;
-  /** Tells whether an id is still that of the same process; undefined: of none. */
+  /** Changes when another process takes over the id; `undefined` if the id is not registered. */
   incarnationOf(id: string): number | undefined;
-  /** Resolves when its instances are known. */
+  /** Resolves when the instances have been loaded. */
   known(): Promise<void>;
   pick(opts: { hashKey?: string | undefined; exclude: readonly string[] }): Pick<M>;
 }
 
-/** What the library does of a call. */
-interface Parts {
+/** The policies that come from cockatiel, which is loaded on the first call. */
+interface Policies {
   readonly library: Library;
-  readonly breakers: Breakers;
   readonly bulkhead: ReturnType<Library['bulkhead']>;
   readonly backoff: InstanceType<Library['ExponentialBackoff']>;
 }
 
 type Work<M, R> = (instance: Instance<M>, ctx: CallAttempt) => PromiseLike<R> | R;
 
-interface Manner extends Parts {
+/** One call, across its attempts. */
+interface Attempts {
+  readonly backoff: Policies['backoff'];
   readonly idempotent: boolean;
   readonly hashKey: string | undefined;
-  /** Fires when the caller has left, with a `TooLate` or a `GivenUp`. */
+  /** The caller's own signal. */
+  readonly signal: AbortSignal | undefined;
+  /** Aborts when the call has timed out (`TooLate`) or was aborted (`GivenUp`). */
   readonly over: AbortSignal;
 }
 
+/** The caller stopped waiting. */
+class GivenUp extends Error {}
+
 let library: Promise<Library> | undefined;
 
-/** Errors of system calls and of `fetch` after which no request has left this process. */
-const notSent: ReadonlySet<unknown> = new Set([
-  ...['ECONNREFUSED', 'ENOTFOUND', 'EAI_AGAIN', 'EHOSTUNREACH', 'ENETUNREACH', 'EHOSTDOWN', 'UND_ERR_CONNECT_TIMEOUT'],
-]);
-
-/** Calls instances of one service, with everything that keeps one of them in trouble from being everybody's. */
+/** Calls the instances of one service, with retries, circuit breakers and a concurrency limit. */
 export class Caller<M> {
   readonly #service: Callable<M>;
   readonly #settings: Resilience;
   readonly #budget: RetryBudget;
-  #parts: Parts | undefined;
+  readonly #breakers: Breakers;
+  #policies: Policies | undefined;
 
   constructor(service: Callable<M>, settings: Resilience) {
     this.#service = service;
     this.#settings = settings;
     this.#budget = new RetryBudget(settings.retryShare);
+    this.#breakers = new Breakers(settings.breaker, {
+      now: () => service.clock.now(),
+      incarnationOf: (id) => service.incarnationOf(id),
+    });
   }
 
   async call<R>(fn: Work<M, R>, { idempotent = false, hashKey, fallback, ...opts }: CallServiceOptions<R>): Promise<R> {
@@ -86,13 +94,15 @@ export class Caller<M> {
     const gone = new AbortController();
     try {
       await call.wait(this.#service.known());
-      const parts = await this.#load();
+      const { bulkhead, backoff } = await this.#load();
       this.#budget.earn();
-      const manner = { ...parts, idempotent, hashKey, over: gone.signal };
-      // Without the signal, for which the library would leave those who wait behind this call where they are.
-      return await call.wait(parts.bulkhead.execute(() => this.#tryAll(fn, manner)));
+      const attempts = { backoff, idempotent, hashKey, signal: opts.signal, over: gone.signal };
+      // The bulkhead starts a queued call from the call that just ended, in that call's AsyncLocalStorage context.
+      const context = new AsyncResource('coterie.call');
+      // The bulkhead gets no signal: after an aborted call it would not start the calls queued behind it.
+      return await call.wait(bulkhead.execute(() => context.runInAsyncScope(() => this.#tryAll(fn, attempts))));
     } catch (error) {
-      // Whoever is still asked has not answered in the time that there was, or is not waited for any more.
+      // Ends the attempt that may still be running.
       gone.abort(isTimeout(error) ? new TooLate() : new GivenUp());
       const named = this.#named(error);
       if (fallback === undefined || opts.signal?.aborted === true) throw named;
@@ -100,85 +110,86 @@ export class Caller<M> {
     }
   }
 
-  /** One instance after the other, until one has done it. */
-  async #tryAll<R>(fn: Work<M, R>, manner: Manner): Promise<R> {
-    const { over, idempotent, backoff } = manner;
-    const asked: string[] = [];
+  /** Tries one instance after another until an attempt succeeds or must not be retried. */
+  async #tryAll<R>(fn: Work<M, R>, attempts: Attempts): Promise<R> {
+    const { over, idempotent, hashKey, backoff } = attempts;
+    const { clock } = this.#service;
+    const tried: string[] = [];
     let pause = backoff.next();
     for (let attempt = 1; ; attempt++) {
       if (over.aborted) throw over.reason;
+      let instance: Instance<M> | undefined;
       try {
-        return await this.#try((instance, signal) => fn(instance, { signal, attempt }), manner, asked);
+        const picked = this.#pick(hashKey, tried);
+        instance = picked.instance;
+        if (!tried.includes(instance.id)) tried.push(instance.id);
+        return await this.#try(picked, (signal) => fn(picked.instance, { signal, attempt }), attempts);
       } catch (error) {
         if (attempt >= this.#settings.attempts || over.aborted) throw error;
-        if (!wasNotSent(error) && !(mayTryAgain(error, idempotent) && this.#budget.spend())) throw error;
+        const notSent = instance !== undefined && (await wasNotSent(error, instance, clock));
+        if (!notSent && !(mayTryAgain(error, idempotent) && this.#budget.spend())) throw error;
       }
-      await sleep(pause.duration, this.#service.clock, over);
+      // The jitter multiplies the first pause, which gives NaN for 0 * Infinity.
+      await sleep(Number.isNaN(pause.duration) ? Infinity : pause.duration, clock, over);
       pause = pause.next(undefined);
     }
   }
 
-  /** @param asked ids of instances that were asked before, and this one from now on */
+  /** Makes one attempt, and reports its outcome to the breaker and the balancer. */
   async #try<R>(
-    fn: (instance: Instance<M>, signal: AbortSignal) => PromiseLike<R> | R,
-    { over, hashKey, breakers }: Manner,
-    asked: string[],
+    picked: Pick<M>,
+    fn: (signal: AbortSignal) => PromiseLike<R> | R,
+    { over, signal }: Attempts,
   ): Promise<R> {
-    const picked = this.#pick(hashKey, breakers, asked);
-    const { instance } = picked;
-    asked.push(instance.id);
-    const { attemptTimeoutMs } = this.#settings;
-    const work = () => inTime((signal) => fn(instance, signal), attemptTimeoutMs, this.#service.clock, over);
-    let result: R;
+    const endAttempt = this.#breakers.begin(picked.instance.id);
+    let ok = false;
     try {
-      result = await breakers.of(instance.id).execute(work);
-    } catch (error) {
-      // Whoever left has not seen it fail.
-      if (error instanceof GivenUp) picked[Symbol.dispose]();
-      else picked.done({ ok: false });
-      throw error;
+      const result = await inTime(fn, this.#settings.attemptTimeoutMs, this.#service.clock, over);
+      ok = true;
+      return result;
+    } finally {
+      // `fn` may react to the caller's signal before `over` aborts, by rejecting or by returning early.
+      const aborted = over.aborted ? over.reason instanceof GivenUp : signal?.aborted === true;
+      endAttempt(aborted ? undefined : ok);
+      if (aborted) picked[Symbol.dispose]();
+      else picked.done({ ok });
     }
-    picked.done({ ok: true });
-    return result;
   }
 
-  async #load(): Promise<Parts> {
-    if (this.#parts !== undefined) return this.#parts;
+  async #load(): Promise<Policies> {
+    if (this.#policies !== undefined) return this.#policies;
     const loaded = await (library ??= import('cockatiel'));
-    const { pauseMs, breaker, concurrency } = this.#settings;
-    return (this.#parts ??= {
+    const { pauseMs, concurrency } = this.#settings;
+    return (this.#policies ??= {
       library: loaded,
-      breakers: new Breakers(loaded, breaker, {
-        now: () => this.#service.clock.now(),
-        incarnationOf: (id) => this.#service.incarnationOf(id),
-      }),
       bulkhead: loaded.bulkhead(...concurrency),
       backoff: new loaded.ExponentialBackoff({ initialDelay: pauseMs[0], maxDelay: pauseMs[1] }),
     });
   }
 
-  /** Another one than before, if there is one that is well. */
-  #pick(hashKey: string | undefined, breakers: Breakers, asked: readonly string[]): Pick<M> {
-    const resting = breakers.resting();
+  /** Prefers an instance that this call has not tried yet. */
+  #pick(hashKey: string | undefined, tried: readonly string[]): Pick<M> {
+    const blocked = this.#breakers.blocked();
     try {
-      return this.#service.pick({ hashKey, exclude: [...resting, ...asked] });
+      return this.#service.pick({ hashKey, exclude: [...blocked, ...tried] });
     } catch (error) {
-      if (asked.length === 0 || !isNone(error)) throw error;
-      return this.#service.pick({ hashKey, exclude: resting });
+      if (tried.length === 0 || !isNone(error)) throw error;
+      return this.#service.pick({ hashKey, exclude: blocked });
     }
   }
 
-  /** Errors of the library under the codes that callers know. */
+  /** Translates internal errors into documented codes. */
   #named(error: unknown): unknown {
-    if (!(error instanceof Error) || this.#parts === undefined) return error;
-    const { BulkheadRejectedError } = this.#parts.library;
+    if (!(error instanceof Error) || this.#policies === undefined) return error;
     const { name } = this.#service;
-    if (error instanceof BulkheadRejectedError) {
-      const message = `the service '${name}': too many calls are under way, and wait`;
+    const { concurrency, attemptTimeoutMs } = this.#settings;
+    if (error instanceof this.#policies.library.BulkheadRejectedError) {
+      const limit = `${concurrency[0]} running and ${concurrency[1]} queued calls`;
+      const message = `service '${name}' has reached its limit of ${limit} (resilience.concurrency)`;
       return new CoterieError('ERR_OVERLOADED', { message, outcome: 'not-applied', cause: error });
     }
     if (error instanceof TooLate) {
-      const message = `the service '${name}': no answer within ${this.#settings.attemptTimeoutMs} ms`;
+      const message = `service '${name}' did not respond within ${attemptTimeoutMs} ms (resilience.attemptTimeoutMs)`;
       return new CoterieError('ERR_TIMEOUT', { message, outcome: 'unknown', cause: error });
     }
     return error;
@@ -192,14 +203,4 @@ const isNone = (error: unknown): boolean => error instanceof CoterieError && err
 function mayTryAgain(error: unknown, idempotent: boolean): boolean {
   if (!(error instanceof CoterieError)) return idempotent;
   return error.outcome === 'unknown' ? idempotent : error.retryable && (idempotent || error.outcome === 'not-applied');
-}
-
-/** No instance has received anything: to ask another one costs nobody twice. */
-function wasNotSent(error: unknown): boolean {
-  const { cause } = (error ?? {}) as { readonly cause?: unknown };
-  return [error, cause].some((each) => {
-    const { code, syscall } = (each ?? {}) as { readonly code?: unknown; readonly syscall?: unknown };
-    // A route may also go away under a connection that there is.
-    return syscall === undefined ? notSent.has(code) : syscall === 'connect' || syscall === 'getaddrinfo';
-  });
 }

@@ -4,9 +4,6 @@ import type { RecipeClock } from '../../kernel/system-clock.js';
 /** An instance has not answered in the time that a try has. */
 export class TooLate extends Error {}
 
-/** Longer timers fire at once in Node: what is longer is no limit. */
-const timerMaxMs = 2 ** 31 - 1;
-
 /**
  * Makes a try, for so long at the most.
  *
@@ -26,7 +23,7 @@ export async function inTime<R>(
   const ended = new Promise<never>((_resolve, reject) => onceAborted(signal, () => reject(signal.reason as Error)));
   ended.catch(() => undefined);
   const unlisten = onceAborted(over, () => ending.abort(over.reason));
-  const timer = timeoutMs > timerMaxMs ? undefined : clock.setInterval(() => ending.abort(new TooLate()), timeoutMs);
+  const timer = timeoutMs === Infinity ? undefined : clock.setInterval(() => ending.abort(new TooLate()), timeoutMs);
   try {
     return await Promise.race([ended, fn(signal)]);
   } catch (error) {
