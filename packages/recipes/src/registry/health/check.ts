@@ -1,106 +1,110 @@
 import { invalidWrite } from '@coterie/errors';
+import { type HttpTarget, httpTarget } from './http-check.js';
 
-/** How often a probe is made, and how many of them change what is thought of an instance. */
+/** Timing and thresholds of an `http`, `tcp` or `fn` check. A probe is one run of the check. */
 export interface ProbeOptions {
-  /** From the end of a probe to the next one, in ms. Default 5,000. */
+  /** Time from the end of one probe to the start of the next, in ms. Default: 5,000. */
   intervalMs?: number | undefined;
-  /** After which it has failed, in ms. Default 1,000. */
+  /** A probe that takes longer than this fails, in ms. Default: 1,000. */
   timeoutMs?: number | undefined;
-  /** So many good ones in a row make it pass again. Default 2; the first one of all counts at once. */
+  /** Consecutive better results that improve the status, 1 to 1,000. The first result counts at once. Default: 2. */
   rise?: number | undefined;
-  /** So many bad ones in a row make it fail. Default 3. */
+  /** Consecutive worse results that lower the status, 1 to 1,000. Default: 3. */
   fall?: number | undefined;
 }
 
 /**
- * What an instance is asked, by its own process.
+ * A health check. The process that registered the instance runs it.
  *
- * `http`: passes with a status from 200 to 299, warns with 429; the URL may be a path of the instance. `tcp`: passes
- * when the port takes a connection. `fn`: passes unless it throws or gives `false` or `'critical'`, warns with
- * `'warning'`. `ttl`: passes for so long after the registration and after each `setStatus('passing')`.
+ * - `http` sends a GET request. Status 200 to 299 passes, 429 is a warning, and any other status is critical. Redirects
+ *   are not followed, the body is not read, and no proxy is used.
+ * - `tcp` passes when `port` on the instance's address accepts a connection.
+ * - `fn` is critical if the function throws or returns `false` or `'critical'`, and a warning if it returns
+ *   `'warning'`. Any other result passes.
+ * - `ttl` passes for `ttlMs` after registration and after each `setStatus('passing')`.
  */
 export type Check =
-  | ({ type: 'http'; url: string } & ProbeOptions)
+  | ({
+      type: 'http';
+      /** An http or https URL, or a path on the instance. `user:password@` is sent as basic authentication. */
+      url: string;
+      /** For https: the PEM certificates to trust instead of the default CAs of Node.js. */
+      ca?: string | Uint8Array | readonly (string | Uint8Array)[] | undefined;
+    } & ProbeOptions)
   | ({ type: 'tcp'; port: number } & ProbeOptions)
   | ({ type: 'fn'; fn: (opts: { signal: AbortSignal }) => unknown } & ProbeOptions)
   | { type: 'ttl'; ttlMs: number };
 
-/** What a probe says. */
+/** The result of a probe. */
 export type Verdict = 'passing' | 'warning' | 'critical';
 
-/** A check that is asked now and then. */
+/** A check that runs periodically. */
 export interface Probe {
   readonly intervalMs: number;
   readonly timeoutMs: number;
   readonly rise: number;
   readonly fall: number;
   readonly how:
-    | { readonly type: 'http'; readonly url: string }
+    | HttpTarget
     | { readonly type: 'tcp'; readonly port: number }
     | { readonly type: 'fn'; readonly fn: (opts: { signal: AbortSignal }) => unknown };
 }
 
-/** A check that waits for signs of life. */
+/** A check that expects heartbeats. */
 export interface SignOfLife {
   readonly ttlMs: number;
 }
 
-/** A check with all that it needs. */
+/** A validated check with its defaults filled in. */
 export type ReadyCheck = Probe | SignOfLife;
 
 const probeNames = ['type', 'intervalMs', 'timeoutMs', 'rise', 'fall'];
-/** What there is to say of a check, by its type. */
-const namesOf: Readonly<Record<string, readonly string[] | undefined>> = {
-  ...{ ttl: ['type', 'ttlMs'], http: [...probeNames, 'url'], tcp: [...probeNames, 'port'], fn: [...probeNames, 'fn'] },
-};
+/** The options of each type of check. */
+const namesOf: ReadonlyMap<unknown, readonly string[]> = new Map([
+  ['http', [...probeNames, 'url', 'ca']],
+  ['tcp', [...probeNames, 'port']],
+  ['fn', [...probeNames, 'fn']],
+  ['ttl', ['type', 'ttlMs']],
+]);
 const checksMax = 16;
-const timerMaxMs = 2 ** 31 - 1;
 
 /** @throws CoterieError ERR_INVALID_ARGUMENT */
 export function checksOf(checks: readonly Check[], base: string): readonly ReadyCheck[] {
   if (!Array.isArray(checks) || checks.length > checksMax)
-    throw invalidWrite('checks', `must be an array of ${checksMax} at most`);
+    throw invalidWrite('checks', `must be an array of at most ${checksMax} checks`);
   return checks.map((check: Check, at) => checkOf(check, `checks[${at}]`, base));
 }
 
 function checkOf(check: Check, argument: string, base: string): ReadyCheck {
-  const count = (name: string, value: unknown, least: number, most: number): number => {
-    if (Number.isInteger(value) && (value as number) >= least && (value as number) <= most) return value as number;
-    throw invalidWrite(`${argument}.${name}`, `must be an integer from ${least} to ${most}`);
+  const count = (name: string, value: number, most: number): number => {
+    if (Number.isInteger(value) && value >= 1 && value <= most) return value;
+    throw invalidWrite(`${argument}.${name}`, `must be an integer from 1 to ${most}`);
+  };
+  const duration = (name: string, value: number): number => {
+    if (value === Infinity || (Number.isInteger(value) && value >= 1)) return value;
+    throw invalidWrite(`${argument}.${name}`, 'must be a positive integer or Infinity');
   };
   if (typeof check !== 'object' || check === null) throw invalidWrite(argument, 'must be an object');
-  const names = namesOf[check.type as string] ?? [];
+  const names = namesOf.get(check.type);
+  if (names === undefined) throw invalidWrite(`${argument}.type`, "must be 'http', 'tcp', 'ttl' or 'fn'");
   for (const name in check)
-    if (names.length > 0 && !names.includes(name))
-      throw invalidWrite(`${argument}.${name}`, `is nothing that such a check has`);
-  if (check.type === 'ttl') return { ttlMs: count('ttlMs', check.ttlMs, 1, timerMaxMs) };
+    if (!names.includes(name))
+      throw invalidWrite(`${argument}.${name}`, `is not an option of ${check.type} checks: use ${names.join(', ')}`);
+  if (check.type === 'ttl') return { ttlMs: duration('ttlMs', check.ttlMs) };
   const { intervalMs = 5_000, timeoutMs = 1_000, rise = 2, fall = 3 } = check;
-  const often = {
-    intervalMs: count('intervalMs', intervalMs, 1, timerMaxMs),
-    timeoutMs: count('timeoutMs', timeoutMs, 1, timerMaxMs),
-    rise: count('rise', rise, 1, 1_000),
-    fall: count('fall', fall, 1, 1_000),
+  const timing = {
+    intervalMs: duration('intervalMs', intervalMs),
+    timeoutMs: duration('timeoutMs', timeoutMs),
+    rise: count('rise', rise, 1_000),
+    fall: count('fall', fall, 1_000),
   };
   switch (check.type) {
     case 'http':
-      return { ...often, how: { type: 'http', url: httpUrl(check.url, `${argument}.url`, base) } };
+      return { ...timing, how: httpTarget(check, argument, base) };
     case 'tcp':
-      return { ...often, how: { type: 'tcp', port: count('port', check.port, 1, 65_535) } };
+      return { ...timing, how: { type: 'tcp', port: count('port', check.port, 65_535) } };
     case 'fn':
       if (typeof check.fn !== 'function') throw invalidWrite(`${argument}.fn`, 'must be a function');
-      return { ...often, how: { type: 'fn', fn: check.fn } };
-    default:
-      throw invalidWrite(`${argument}.type`, "must be 'http', 'tcp', 'ttl' or 'fn'");
+      return { ...timing, how: { type: 'fn', fn: check.fn } };
   }
-}
-
-function httpUrl(url: string, argument: string, base: string): string {
-  let found: URL | undefined;
-  try {
-    if (typeof url === 'string') found = new URL(url, base);
-  } catch {
-    // Said below.
-  }
-  if (found?.protocol === 'http:' || found?.protocol === 'https:') return found.href;
-  throw invalidWrite(argument, 'must be an http or https URL, or a path of an instance that has one');
 }

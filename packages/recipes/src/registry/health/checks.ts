@@ -4,15 +4,18 @@ import type { Probe, ReadyCheck, SignOfLife, Verdict } from './check.js';
 import { Health, worst } from './health.js';
 import { probe } from './probe.js';
 
-/** Who is told of checks. */
+/** Different reasons that are logged for one check until it passes again. */
+const reasonsMax = 8;
+
+/** Receives the results of checks. */
 export interface CheckListener {
-  /** The verdict of all together is another one. */
+  /** The combined verdict has changed. */
   changed(): void;
-  /** A check is not well any more, or was not from the beginning. */
+  /** A check has started to fail, or fails for a new reason. */
   failed(check: string, verdict: Verdict, why: unknown): void;
 }
 
-/** All checks of one instance, made until it is closed. */
+/** Runs the checks of one instance until it is closed. */
 export class Checks {
   readonly #clock: RecipeClock;
   readonly #address: string;
@@ -21,14 +24,16 @@ export class Checks {
   readonly #verdicts: Verdict[];
   readonly #signs: { readonly at: number; readonly check: SignOfLife; timer: unknown }[] = [];
   #verdict: Verdict;
+  #hasPassed: boolean;
 
   constructor(checks: readonly ReadyCheck[], address: string, clock: RecipeClock, listener: CheckListener) {
     this.#clock = clock;
     this.#address = address;
     this.#listener = listener;
-    // A registration is a sign of life.
+    // Registering counts as the first heartbeat.
     this.#verdicts = checks.map((check) => ('ttlMs' in check ? 'passing' : 'critical'));
     this.#verdict = worst(this.#verdicts);
+    this.#hasPassed = this.#verdict !== 'critical';
     for (const [at, check] of checks.entries()) {
       if ('ttlMs' in check) this.#signs.push({ at, check, timer: undefined });
       else void this.#repeat(at, check);
@@ -40,14 +45,19 @@ export class Checks {
     return this.#verdict;
   }
 
-  /** A sign of life, for the checks that wait for one. */
+  /** Whether the combined verdict has ever been `passing` or `warning`. */
+  get hasPassed(): boolean {
+    return this.#hasPassed;
+  }
+
+  /** Records a heartbeat for the `ttl` checks. */
   alive(): void {
     if (this.#over.signal.aborted) return;
     for (const sign of this.#signs) {
       this.#clock.clearInterval(sign.timer);
       sign.timer = this.#clock.setInterval(() => {
         this.#clock.clearInterval(sign.timer);
-        this.#listener.failed('ttl', 'critical', `no sign of life within ${sign.check.ttlMs} ms`);
+        this.#listener.failed('ttl', 'critical', `setStatus('passing') was not called within ${sign.check.ttlMs} ms`);
         this.#set(sign.at, 'critical');
       }, sign.check.ttlMs);
       (sign.timer as { unref?: () => void } | undefined)?.unref?.();
@@ -63,11 +73,19 @@ export class Checks {
   async #repeat(at: number, check: Probe): Promise<void> {
     const { signal } = this.#over;
     const health = new Health(check);
+    const reasons = new Set<unknown>();
     while (!signal.aborted) {
       const answer = await probe(check, this.#address, this.#clock, signal);
       if (signal.aborted) return;
       const isNew = health.take(answer.verdict);
-      if (isNew && answer.verdict !== 'passing') this.#listener.failed(check.how.type, answer.verdict, answer.why);
+      // A server that refused connections while it started may then fail for a reason that needs a fix, such as its
+      // certificate. Errors of an `fn` check cannot be compared.
+      const isNewReason = check.how.type !== 'fn' && !reasons.has(answer.why) && reasons.size < reasonsMax;
+      if (health.verdict === 'passing') reasons.clear();
+      else if (answer.verdict === health.verdict && (isNew || isNewReason)) {
+        if (check.how.type !== 'fn' && reasons.size < reasonsMax) reasons.add(answer.why);
+        this.#listener.failed(check.how.type, answer.verdict, answer.why);
+      }
       this.#set(at, health.verdict);
       await sleep(check.intervalMs, this.#clock, signal);
     }
@@ -78,6 +96,7 @@ export class Checks {
     const all = worst(this.#verdicts);
     if (all === this.#verdict) return;
     this.#verdict = all;
+    this.#hasPassed ||= all !== 'critical';
     this.#listener.changed();
   }
 }
