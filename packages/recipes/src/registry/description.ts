@@ -31,7 +31,7 @@ export interface InstanceDescription<M extends object> {
 export interface ReadyDescription {
   readonly name: string;
   readonly id: string | undefined;
-  readonly record: Omit<InstanceRecord, 'id' | 'status' | 'epoch'>;
+  readonly record: Omit<InstanceRecord, 'id' | 'status' | 'epoch' | 'hasPassed'>;
   readonly checks: readonly ReadyCheck[];
 }
 
@@ -58,7 +58,9 @@ export function described(what: InstanceDescription<object>): ReadyDescription {
   for (const [argument, text] of Object.entries({ id, zone, version }))
     if (text !== undefined) wellFormed(argument, text);
   if (typeof meta !== 'object' || meta === null || Array.isArray(meta)) throw invalidWrite('meta', 'must be an object');
-  const record = { address, port, protocol, zone, version, weight, slowStartMs, meta };
+  // JSON would store Infinity as null, which readers take for no slow start.
+  const rampMs = slowStartMs === undefined ? undefined : Math.min(slowStartMs, Number.MAX_SAFE_INTEGER);
+  const record = { address, port, protocol, zone, version, weight, slowStartMs: rampMs, meta };
   if (!URL.canParse(urlOf(record))) throw invalidWrite('address', 'must be one that a URL can have');
   return {
     name,

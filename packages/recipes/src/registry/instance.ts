@@ -33,8 +33,25 @@ export interface InstanceRecord {
   readonly slowStartMs?: number | undefined;
   readonly status: InstanceStatus;
   readonly meta: object;
-  /** How often its process has had to register it. */
+  /** The number of sessions under which its process has registered it. */
   readonly epoch: number;
+  /** Whether its checks have ever passed. Release 0.2.0 does not write this field. */
+  readonly hasPassed?: boolean;
+}
+
+/** An instance, and what this process has seen of it. */
+export interface Known {
+  readonly instance: Instance;
+  readonly slowStartMs: number;
+  /** When it was first seen to pass; `-Infinity`: it did so before this process looked. */
+  readonly passingSinceMs: number;
+  /** Whether its checks have ever passed. */
+  readonly hasPassed: boolean;
+  /** Another number is another process that has taken the id. */
+  readonly incarnation: number;
+  readonly lease: number | undefined;
+  /** When its lease was seen to end without a word from its owner. */
+  readonly expiredAtMs?: number;
 }
 
 /** Where an instance is reached. */

@@ -143,7 +143,8 @@ export class Presence implements Tenant {
         if (this.#over.signal.aborted) return;
         this.#lost = new AbortController();
         session.enter(this.key, this);
-        await this.#tell(session, this.#lost.signal, pauses);
+        // Until a deleted key is written again, draining instances do not wait for this process.
+        if ((await this.#announce(session, this.#lost.signal, pauses)) === 'deleted') continue;
       } catch (error) {
         if (storeIsClosed(error)) this.#over.abort();
         // It is present again as soon as that is possible; who may not be is told so.
@@ -154,40 +155,53 @@ export class Presence implements Tenant {
     }
   }
 
-  /** Says how far this process knows, for as long as its session lives. */
-  async #tell(session: Session, signal: AbortSignal, pauses: Pauses): Promise<void> {
+  /** Writes this process's key and keeps it up to date, until the session ends or the key is deleted. */
+  async #announce(session: Session, signal: AbortSignal, pauses: Pauses): Promise<'deleted' | 'ended'> {
     const { lease } = session;
     const { revision } = await this.#kv.put(this.key, { seen: 0 }, { lease });
     await Promise.all([...this.#followers.values()].map((follower) => follower.reached(revision)));
-    if (signal.aborted) return;
+    if (signal.aborted) return 'ended';
     await this.#kv.put(this.key, { seen: revision }, { lease });
     const present = { session, seen: revision };
     this.#present = present;
     this.#refusal = undefined;
     this.#wake();
-    await this.#follow(present, signal, pauses);
+    const end = await this.#acknowledge(present, signal, pauses);
+    if (end === 'deleted') {
+      // An instance may have drained meanwhile, so `ready()` has to wait for the views again.
+      this.#listen(this.#sessions.clock.now());
+      this.#present = undefined;
+    }
+    return end;
   }
 
-  async #follow(present: Present, signal: AbortSignal, pauses: Pauses): Promise<void> {
+  /** Acknowledges each draining instance as soon as the view of its service shows it. */
+  async #acknowledge(present: Present, signal: AbortSignal, pauses: Pauses): Promise<'deleted' | 'ended'> {
     const { lease } = present.session;
+    const announcedAt = present.seen;
     let { seen } = present;
-    for await (const { kind, events } of this.#kv.watch(
-      { prefix: leavingArea },
-      { initial: true, only: 'put', signal },
-    )) {
+    let exists = false;
+    const ranges = { anyOf: [{ prefix: leavingArea }, this.key] };
+    for await (const { kind, revision, events } of this.#kv.watch(ranges, { initial: true, signal })) {
       for (const event of events) {
-        if (event.type !== 'put') continue;
-        const { value, modRevision } = event.entry;
-        await this.#followers.get((value as Leaving).service)?.reached(modRevision);
-        seen = Math.max(seen, modRevision);
+        if (event.entry.key === this.key) exists = event.type === 'put';
+        else if (event.type === 'put') {
+          const { value, modRevision } = event.entry;
+          await this.#followers.get((value as Leaving).service)?.reached(modRevision);
+          seen = Math.max(seen, modRevision);
+        }
       }
       pauses.reset();
-      // The initial state comes in the order of keys: an earlier one may still be to come.
-      if (kind === 'initial' || seen === present.seen) continue;
-      // Written behind its removal, it would keep all who leave waiting.
-      if (signal.aborted) return;
+      // The initial state arrives in key order, so an earlier revision may still follow.
+      if (kind === 'initial') continue;
+      // A write after `close()` would leave a key that blocks every drain.
+      if (signal.aborted) break;
+      // A lagging replica may not have the key yet.
+      if (!exists && revision > announcedAt) return 'deleted';
+      if (seen === present.seen) continue;
       await this.#kv.put(this.key, { seen }, { lease });
       present.seen = seen;
     }
+    return 'ended';
   }
 }

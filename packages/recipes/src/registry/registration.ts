@@ -1,5 +1,14 @@
+import { AsyncResource } from 'node:async_hooks';
 import { CoterieError, invalidWrite } from '@coterie/errors';
-import { type CallOptions, type Closable, type Entry, type Kv, type Logger, op as nested } from '@coterie/kv';
+import {
+  type CallOptions,
+  type Closable,
+  type Entry,
+  type Kv,
+  type Logger,
+  onceAborted,
+  op as nested,
+} from '@coterie/kv';
 import { callOptions, checkFlag, isDuration } from '../kernel/arguments.js';
 import { Call } from '../kernel/call.js';
 import { leaseIsGone } from '../kernel/lock-lost.js';
@@ -13,8 +22,8 @@ import type { ReadyDescription } from './description.js';
 import { Checks } from './health/checks.js';
 import type { InstanceStatus } from './instance.js';
 import { instanceKeys, readersArea, type InstanceKeys } from './keys.js';
+import { putIfOwn, watchUntilReplaced } from './own-keys.js';
 import type { Reader, RegistryRecord } from './records.js';
-import { isReplaced } from './successor.js';
 
 /** How an instance leaves. */
 export interface DrainOptions extends CallOptions {
@@ -52,7 +61,7 @@ export interface RegistrationParts {
   readonly logger: Logger | undefined;
 }
 
-const taken = 'somebody else has registered the same id';
+const taken = 'another registration has taken over its id';
 
 /** Counts registrations of this process. */
 let count = 0;
@@ -68,6 +77,7 @@ interface Settling {
 interface Written {
   readonly session: Session;
   readonly status: InstanceStatus;
+  readonly hasPassed: boolean;
   readonly revision: number;
 }
 
@@ -87,6 +97,10 @@ export class StoredRegistration implements Registration, Tenant {
   /** Its keys would not do: views of one store have the same ones, and share a session. */
   readonly #tenancy = `registration ${++count}`;
   readonly #checks: Checks;
+  /** The AsyncLocalStorage context of `register()`, in which the logger is called. */
+  readonly #context = new AsyncResource('coterie.registration');
+  /** For each of its keys, the last revision at which the key was missing. */
+  readonly #missingAt = new Map<string, number>();
   readonly #over = new AbortController();
   readonly #kept: Promise<void>;
   readonly #settling = new Set<Settling>();
@@ -99,10 +113,14 @@ export class StoredRegistration implements Registration, Tenant {
   #want = 1;
   #wake: () => void = () => undefined;
   #written: Written | undefined;
+  /** The last write failed, but may have been applied. */
+  #uncertain = false;
   #epoch = 0;
   /** Of its sessions: what is written with another one is not its own. */
   readonly #leases = new Set<number>();
   #replaced = false;
+  /** A successor took over the id during `drain()`. The drain runs to its end, but writes nothing more. */
+  #superseded = false;
   /** Why it cannot be kept. */
   #failure: Error | undefined;
   #closed: Promise<void> | undefined;
@@ -116,8 +134,7 @@ export class StoredRegistration implements Registration, Tenant {
     this.#keys = instanceKeys(what.name, id);
     this.#checks = new Checks(what.checks, what.record.address, sessions.clock, {
       changed: () => this.#change(),
-      failed: (check, verdict, why) =>
-        report(logger, `the instance '${id}' of '${what.name}' is ${verdict} by its check of type ${check}`, why),
+      failed: (check, verdict, why) => this.#log(`has a ${verdict} ${check} check`, why),
     });
     this.gone = new Promise((resolve) => (this.#leave = resolve));
     this.#kept = this.#keep();
@@ -136,7 +153,7 @@ export class StoredRegistration implements Registration, Tenant {
       throw invalidWrite('status', "must be 'passing' or 'maintenance': the rest is up to checks and drain()");
     const call = new Call(callOptions(opts), this.#sessions.clock);
     if (this.#replaced) throw this.#why();
-    if (this.#said === 'draining') throw this.#conflict('it is leaving');
+    if (this.#said === 'draining') throw this.#conflict('its status cannot be changed after drain()');
     this.#said = status === 'maintenance' ? status : undefined;
     if (status === 'passing') this.#checks.alive();
     await call.wait(this.settled());
@@ -153,7 +170,15 @@ export class StoredRegistration implements Registration, Tenant {
     await call.wait(this.settled());
     const { revision } = this.#written!;
     if (awaitPeers) await until(this.#kv, { prefix: readersArea }, allHaveSeen(revision), call, clock);
-    await call.wait(sleep(graceMs, clock, this.#over.signal));
+    const grace = new AbortController();
+    const unlisten = onceAborted(this.#over.signal, () => grace.abort());
+    try {
+      if (!this.#over.signal.aborted) await call.wait(sleep(graceMs, clock, grace.signal));
+    } finally {
+      // After a timeout or an abort, the timer would keep the process alive.
+      grace.abort();
+      unlisten();
+    }
     await this.close();
   }
 
@@ -209,42 +234,60 @@ export class StoredRegistration implements Registration, Tenant {
   async #write(session: Session): Promise<void> {
     const written = this.#written;
     const status = this.#wanted;
+    const { hasPassed } = this.#checks;
     const same = written?.session === session;
-    if (same && written.status === status) return;
-    const { op, cmp } = this.#kv;
+    const deleted = same && this.#wasDeleted(written);
+    const unchanged = same && written.status === status && written.hasPassed === hasPassed;
+    if (this.#superseded || (unchanged && !deleted && !this.#uncertain)) return;
+    const { op } = this.#kv;
     const { instance, leaving } = this.#keys;
     const { lease } = session;
     if (!same) this.#epoch++;
     session.enter(this.#tenancy, this);
     this.#leases.add(lease.id);
-    const record = { ...this.#what.record, id: this.id, status, epoch: this.#epoch };
+    const record = { ...this.#what.record, id: this.id, status, epoch: this.#epoch, hasPassed };
     const puts = [
       op.put(instance, record, { lease }),
       ...(status === 'draining' ? [op.put(leaving, { service: this.#what.name }, { lease })] : []),
     ];
-    const isOwn = written === undefined ? [] : [cmp.lease(instance, '==', written.session.lease.id)];
-    const ifAbsent = nested.txn({ compare: [cmp.version(instance, '==', 0)], success: puts });
+    let revision: number | undefined;
     try {
-      const done = await this.#kv.txn({ compare: isOwn, success: puts, failure: [ifAbsent] });
-      if (!done.succeeded && !(done.results[0] as { readonly succeeded: boolean }).succeeded)
-        throw this.#conflict(taken);
-      this.#written = { session, status, revision: done.revision };
-      if (written === undefined) void this.#heed();
+      revision = await putIfOwn(this.#kv, instance, { last: written?.session.lease.id, all: this.#leases }, puts);
+      this.#uncertain = false;
     } catch (error) {
-      // The store knew before this process did.
+      this.#uncertain = true;
+      // The store noticed the expiry before this process did.
       if (leaseIsGone(error)) session.expire();
       throw error;
     }
+    if (revision === undefined) {
+      if (written?.status !== 'draining') throw this.#conflict(taken);
+      this.#superseded = true;
+      return;
+    }
+    this.#written = { session, status, hasPassed, revision };
+    if (deleted) this.#log('was registered again', 'its key was deleted; use close() or drain() to remove an instance');
+    if (written === undefined) void this.#watchKeys();
   }
 
-  async #heed(): Promise<void> {
-    const { clock } = this.#sessions;
+  /** Whether a key has been deleted since this write. */
+  #wasDeleted({ status, revision }: Written): boolean {
+    const isMissing = (key: string): boolean => (this.#missingAt.get(key) ?? 0) > revision;
+    return isMissing(this.#keys.instance) || (status === 'draining' && isMissing(this.#keys.leaving));
+  }
+
+  async #watchKeys(): Promise<void> {
     const isForeign = ({ lease, modRevision }: Entry<string, RegistryRecord>): boolean =>
-      // A replica that is behind may still show whoever had the id before.
+      // A lagging replica may still show the previous owner of the id.
       modRevision > this.#written!.revision && !(lease !== undefined && this.#leases.has(lease));
-    const own = { kv: this.#kv, key: this.#keys.instance, clock, isForeign };
-    // Whoever is leaving does so in its own time.
-    if ((await isReplaced(own, this.#over.signal)) && this.#said !== 'draining') await this.#giveWay();
+    const missing = (key: string, revision: number): void => {
+      this.#missingAt.set(key, revision);
+      this.#change();
+    };
+    const own = { kv: this.#kv, keys: this.#keys, clock: this.#sessions.clock, isForeign, missing };
+    if (!(await watchUntilReplaced(own, this.#over.signal))) return;
+    if (this.#said !== 'draining') await this.#giveWay();
+    else if (this.#written!.status === 'draining') this.#superseded = true;
   }
 
   /** Somebody else has its id from now on. */
@@ -259,7 +302,15 @@ export class StoredRegistration implements Registration, Tenant {
     this.#replaced = true;
     const error = this.#conflict(taken);
     this.#end(error);
-    report(this.#logger, `the instance '${this.id}' of '${this.#what.name}' was replaced`, error);
+    this.#log('was replaced', error);
+  }
+
+  #log(what: string, why: unknown): void {
+    this.#context.runInAsyncScope(report, undefined, this.#logger, `${this.#label} ${what}`, why);
+  }
+
+  get #label(): string {
+    return `instance '${this.id}' of '${this.#what.name}'`;
   }
 
   /** The session is over: it is registered again with the next one. */
@@ -275,7 +326,7 @@ export class StoredRegistration implements Registration, Tenant {
     return (
       this.#failure ??
       new CoterieError('ERR_CLOSED', {
-        message: `${this.#what.name}: it is registered no more`,
+        message: `${this.#label} is no longer registered`,
         outcome: 'not-applied',
       })
     );
@@ -283,7 +334,7 @@ export class StoredRegistration implements Registration, Tenant {
 
   #conflict(why: string): CoterieError {
     return new CoterieError('ERR_CONFLICT', {
-      message: `the instance '${this.id}' of '${this.#what.name}': ${why}`,
+      message: `${this.#label}: ${why}`,
       outcome: 'not-applied',
     });
   }
@@ -320,11 +371,10 @@ export class StoredRegistration implements Registration, Tenant {
     if (current === undefined) return;
     current.leave(this.#tenancy);
     const { op, cmp } = this.#kv;
-    const { instance, leaving } = this.#keys;
-    const parts = {
-      compare: [cmp.lease(instance, '==', current.lease.id)],
-      success: [op.delete(instance), op.delete(leaving)],
-    };
+    // Each key on its own: the other one may be deleted, or belong to a successor.
+    const deleteIfOwn = (key: string) =>
+      nested.txn({ compare: [cmp.lease(key, '==', current.lease.id)], success: [op.delete(key)] });
+    const parts = { success: [deleteIfOwn(this.#keys.instance), deleteIfOwn(this.#keys.leaving)] };
     try {
       await this.#kv.txn(parts);
     } catch {

@@ -1,6 +1,5 @@
-import type { Instance } from './instance.js';
+import type { Instance, Known } from './instance.js';
 import type { Outliers } from './outliers.js';
-import type { Known } from './service-view.js';
 
 /** Who can be picked at a moment. */
 export interface Selection {
@@ -21,7 +20,7 @@ export interface Field {
 /** Fewer than these say nothing of what tells: one that fails alone has failed. */
 const panicLeast = 3;
 /** For how long all are taken. What still fails then has failed. */
-const panicMs = 60_000;
+export const panicMs = 60_000;
 /** In so many steps an instance comes to its whole weight, beginning with the first. */
 const slowSteps = 10;
 const warningShare = 0.5;
@@ -42,7 +41,8 @@ export class Selector {
     let untilMs = Infinity;
     for (const each of known) {
       const { status, id } = each.instance;
-      if (status === 'draining' || status === 'maintenance') continue;
+      // An instance that is still starting neither triggers panic mode nor receives calls in it.
+      if (status === 'draining' || status === 'maintenance' || !each.hasPassed) continue;
       const { instance, nextMs } = weighed(each, now);
       all.push(instance);
       const outMs = outliers.untilMs(id);

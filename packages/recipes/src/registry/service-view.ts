@@ -4,23 +4,11 @@ import { escaped } from '../kernel/names.js';
 import { Pauses } from '../kernel/pauses.js';
 import type { RecipeClock } from '../kernel/system-clock.js';
 import { sleep } from '../kernel/waiting.js';
-import { instanceOf, type Instance, type InstanceRecord } from './instance.js';
+import { instanceOf, type InstanceRecord, type Known } from './instance.js';
 import { instancesOf } from './keys.js';
 import type { Follower, Presence } from './presence.js';
 import type { RegistryRecord } from './records.js';
-
-/** An instance, and what this process has seen of it. */
-export interface Known {
-  readonly instance: Instance;
-  readonly slowStartMs: number;
-  /** When it was first seen to pass; `-Infinity`: it did so before this process looked. */
-  readonly passingSinceMs: number;
-  /** Another number is another process that has taken the id. */
-  readonly incarnation: number;
-  readonly lease: number | undefined;
-  /** When its lease was seen to end without a word from its owner. */
-  readonly expiredAtMs?: number;
-}
+import { panicMs } from './selection.js';
 
 /** Somebody who waits until the view has come to a revision. */
 interface Awaited {
@@ -185,15 +173,19 @@ export class ServiceView implements Follower {
     if (isNew) this.#tell();
   }
 
-  #knownOf({ value, modRevision, lease }: Entry<string, InstanceRecord>, last: Known | undefined, now: number): Known {
+  #knownOf(entry: Entry<string, InstanceRecord>, last: Known | undefined, now: number): Known {
+    const { value, modRevision, lease, version } = entry;
     const instance = instanceOf(this.name, value);
     const passes = instance.status === 'passing' || instance.status === 'warning';
     // One whose session was lost is the same process as before, and has counted on.
     const before = lease === last?.lease || value.epoch > 1 ? last : undefined;
     // What this process finds when it begins to look has served others before.
     const since = this.#revision === 0 ? -Infinity : (before?.passingSinceMs ?? Infinity);
+    // Release 0.2.0 does not store `hasPassed`. An instance that it wrote only once has not passed yet, unless it does now.
+    const passedEarlier = before?.hasPassed ?? (last === undefined && (version > 1 || value.epoch > 1));
     return {
       instance,
+      hasPassed: passes || (value.hasPassed ?? passedEarlier),
       slowStartMs: value.slowStartMs ?? 0,
       passingSinceMs: passes ? Math.min(since, now) : Infinity,
       incarnation: before?.incarnation ?? modRevision,
@@ -203,8 +195,13 @@ export class ServiceView implements Follower {
 
   #remember(key: string, known: Known, now: number): void {
     const { status } = known.instance;
-    if (status === 'draining' || status === 'maintenance' || this.#expired.size >= expiredMax) return;
-    this.#expired.set(key, { ...known, expiredAtMs: now });
+    if (status === 'draining' || status === 'maintenance' || !known.hasPassed) return;
+    // The map is in order of expiry.
+    for (const [old, { expiredAtMs }] of this.#expired) {
+      if (expiredAtMs! + panicMs > now) break;
+      this.#expired.delete(old);
+    }
+    if (this.#expired.size < expiredMax) this.#expired.set(key, { ...known, expiredAtMs: now });
   }
 
   #come(revision: number): void {

@@ -3,7 +3,7 @@ import { type Process, threeProcesses, type World } from '../world.js';
 
 export const ttlMs = 10_000;
 
-export const registryOf = ({ kv, clock }: Process) => createRegistry(kv, { clock, ttlMs });
+export const registryOf = ({ kv, clock }: Pick<Process, 'kv' | 'clock'>) => createRegistry(kv, { clock, ttlMs });
 
 /** An instance of `pay` by its id. */
 export const payment = (id: string, more: Partial<InstanceDescription<object>> = {}): InstanceDescription<object> => ({

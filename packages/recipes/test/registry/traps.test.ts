@@ -84,7 +84,7 @@ describe('traps of registries', () => {
     const service = of(c).service('pay', { balancer: { ...random(), ended } });
     await world.pass(10_000);
     expect(asked).toBeLessThanOrEqual(11);
-    expect(told).toEqual([expect.stringContaining("'a' of 'pay' is critical by its check of type fn")]);
+    expect(told).toEqual([expect.stringContaining("'a' of 'pay' has a critical fn check")]);
     let times = 0;
     expect(await service.call(({ id }) => `${id}${++times}`, { idempotent: true })).toBe('b1');
     expect(told.at(-1)).toBe("the balancer of the service 'pay' failed");
@@ -109,9 +109,8 @@ describe('traps of registries', () => {
     for (const registration of leaving) await registration.close();
     await world.settle();
     expect(picked(service)).toEqual(['b']);
-    const failing = ['6', '7', '8'].map((id) => register(a, id, { checks: [{ type: 'fn', fn: () => false }] }));
-    await Promise.all(failing);
-    await world.settle();
+    await Promise.all(['6', '7', '8'].map((id) => register(a, id, { checks: [{ type: 'ttl', ttlMs: 100 }] })));
+    await world.pass(200);
     expect(picked(service, 200)).toEqual(['6', '7', '8', 'b']);
     await world.pass(60_000);
     expect(picked(service)).toEqual(['b']);

@@ -62,7 +62,9 @@ export function peakEwma(chance: Chance = systemRandom): Balancer {
     began: ({ id }) => pending.began(id),
     ended({ id }, outcome) {
       pending.ended(id);
-      const latencyMs = outcome.ok === false ? Math.max(failureMs, outcome.latencyMs) : outcome.latencyMs;
+      // An infinite latency would turn the average into NaN for good.
+      const measuredMs = Math.min(outcome.latencyMs, Number.MAX_SAFE_INTEGER);
+      const latencyMs = outcome.ok === false ? Math.max(failureMs, measuredMs) : measuredMs;
       const before = latencies.get(id) ?? latencyMs;
       latencies.set(id, latencyMs > before ? latencyMs : before + (latencyMs - before) * newShare);
     },

@@ -1,0 +1,61 @@
+import { describe, expect, test } from 'vitest';
+import { picked, register, registryOf, setUp, ttlMs } from './scene.js';
+
+const checkedBy = (fn: () => boolean) => ({ checks: [{ type: 'fn', fn, intervalMs: 100, fall: 1 } as const] });
+
+describe('panic mode', () => {
+  test('is not triggered by instances that are still starting, even after they expire', async () => {
+    const { world, a, b, service } = await setUp();
+    await register(b, 'old');
+    for (const id of ['1', '2', '3'])
+      await register(
+        a,
+        id,
+        checkedBy(() => false),
+      );
+    await world.settle();
+    expect([picked(service), service.pick().panic]).toEqual([['old'], false]);
+    a.blocked = a.cut = true;
+    await world.pass(ttlMs + 1_000);
+    expect([picked(service), service.pick().panic]).toEqual([['old'], false]);
+  });
+
+  test('picks only instances that have passed, also in a process that starts later', async () => {
+    const { world, a, b, service } = await setUp();
+    let healthy = true;
+    for (const id of ['1', '2', '3', 'replaced'])
+      await register(
+        a,
+        id,
+        checkedBy(() => healthy),
+      );
+    await world.settle();
+    healthy = false;
+    const starting = await register(
+      b,
+      'replaced',
+      checkedBy(() => false),
+    );
+    await starting.setStatus('maintenance');
+    await starting.setStatus('passing');
+    await world.pass(200);
+    const late = registryOf(b).service('pay');
+    await late.ready();
+    for (const each of [service, late]) expect([picked(each, 200), each.pick().panic]).toEqual([['1', '2', '3'], true]);
+  });
+
+  test('infers from records of release 0.2.0 whether an instance has passed', async () => {
+    const { world, a, b, service } = await setUp();
+    const lease = await a.kv.lease({ ttlMs });
+    const write = (id: string, status: string) => {
+      const record = { id, address: 'h', port: 1, protocol: 'http', weight: 1, meta: {}, epoch: 1, status };
+      return a.kv.put(`~recipes/service/pay/${id}`, JSON.stringify(record), { lease });
+    };
+    for (const id of ['1', '2', '3']) for (const status of ['critical', 'passing', 'critical']) await write(id, status);
+    await write('starting', 'critical');
+    const late = registryOf(b).service('pay');
+    await late.ready();
+    await world.settle();
+    for (const each of [service, late]) expect(picked(each, 200)).toEqual(['1', '2', '3']);
+  });
+});
