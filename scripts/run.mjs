@@ -38,6 +38,7 @@ const tasks = {
     await program('scripts/tidy/wrap-comments.mjs')([]);
     return program('node_modules/prettier/bin/prettier.cjs', '--write', '--log-level=warn', '.')([]);
   },
+  docs: program('node_modules/typedoc/bin/typedoc'),
   demo: program('examples/dist/demo/main.js'),
   chaos: program('examples/dist/chaos/main.js'),
   sim: (args) =>

@@ -2,6 +2,7 @@
  * `connect` alone, for programs that start often or are bundled: no native part, and nothing that a peer needs.
  *
  * @packageDocumentation
+ * @module coterie/client
  * @example
  * ```ts
  * import { connect } from 'coterie/client';

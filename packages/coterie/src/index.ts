@@ -3,6 +3,7 @@
  * cluster.
  *
  * @packageDocumentation
+ * @module coterie
  * @example
  * ```ts
  * import { openPeer } from 'coterie';

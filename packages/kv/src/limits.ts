@@ -68,7 +68,7 @@ export const replicatedLimits = {
 } as const;
 
 /**
- * Limits of one process. Lower them freely; those that stand in {@link replicatedLimits} too cannot be raised above it.
+ * Limits of one process. Lower them freely; those that stand in `replicatedLimits` too cannot be raised above it.
  */
 export interface MvccLimits {
   readonly keyBytes: number;

@@ -2,6 +2,7 @@
  * The whole stack in virtual time: clusters of real peers on simulated disks, networks and clocks, one seed a run.
  *
  * @packageDocumentation
+ * @module coterie/testing
  * @example
  * ```ts
  * import { runSeed } from 'coterie/testing';

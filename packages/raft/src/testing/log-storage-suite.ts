@@ -5,7 +5,7 @@ import { type LogPlace, LogUser } from './log-user.js';
 import { suiteOf, type Register, type Suite } from './suite.js';
 
 /**
- * The conformance suite for a {@link LogStorage}: what raft relies on, tried on the author's own.
+ * The conformance suite for a `LogStorage`: what raft relies on, tried on the author's own.
  *
  * @param make a new, empty place
  * @param register a runner's `test(name, run)`; left out, the caller runs `suite.tests`

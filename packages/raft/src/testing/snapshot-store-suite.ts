@@ -344,7 +344,7 @@ const cases: readonly (readonly [string, (users: Users) => Promise<void>])[] = [
 ];
 
 /**
- * The conformance suite for a {@link SnapshotStore} with its state machine: what raft relies on, tried on the author's
+ * The conformance suite for a `SnapshotStore` with its state machine: what raft relies on, tried on the author's
  * own.
  *
  * @param maker as for {@link stateMachineSuite}

@@ -189,7 +189,7 @@ export class Wal implements LogStorage {
   }
 
   /**
-   * Beyond the contract: throws before anything is taken when an entry is larger than {@link entryDataBytesMax}.
+   * Beyond the contract: throws before anything is taken when an entry is larger than `entryDataBytesMax`.
    *
    * @throws CoterieError ERR_TOO_LARGE
    */
@@ -226,7 +226,7 @@ export class Wal implements LogStorage {
     return this.#runner.syncCount;
   }
 
-  /** Bytes that were given and are not done: refuse proposals before this comes near {@link backlogBytesMax}. */
+  /** Bytes that were given and are not done: refuse proposals before this comes near `backlogBytesMax`. */
   get backlogBytes(): number {
     return this.#backlogBytes;
   }
