@@ -12,18 +12,16 @@ export class Region {
   readonly lock: string;
   readonly store: object;
   readonly holding: Hold;
-  readonly #outer: Region | undefined;
   #open = true;
   /** The end of the last one that went in from here. */
   #last: Promise<unknown> = Promise.resolve();
   /** Ends the stay of a handle that nobody has given back. */
   #dismiss: (() => void) | undefined;
 
-  private constructor(store: object, lock: string, holding: Hold, outer: Region | undefined) {
+  private constructor(store: object, lock: string, holding: Hold) {
     this.store = store;
     this.lock = lock;
     this.holding = holding;
-    this.#outer = outer;
   }
 
   /** Runs a function inside. @returns when it has ended, and all that went in from it */
@@ -31,10 +29,13 @@ export class Region {
     { store, lock, holding }: Pick<Region, 'store' | 'lock' | 'holding'>,
     fn: () => R | PromiseLike<R>,
   ): Promise<R> {
-    const region = new Region(store, lock, holding, current.getStore());
+    const region = new Region(store, lock, holding);
+    const frame: Frame = { region, outer: firstOpen(current.getStore()) };
     try {
-      return await current.run(region, async () => fn());
+      return await current.run(frame, async () => fn());
     } finally {
+      frame.region = undefined;
+      frame.outer = firstOpen(frame.outer);
       region.#open = false;
       region.#dismiss?.();
       await region.#last;
@@ -53,9 +54,10 @@ export class Region {
 
   /** From the innermost one on. */
   static *#all(store: object, lock: string): Generator<Region, undefined> {
-    for (let region = current.getStore(); region !== undefined; region = region.#outer) {
-      // A task that outlived its region has it as its context still, and one that gave the lock back is outside.
-      const inside = region.#open && !region.holding.released;
+    for (let frame = current.getStore(); frame !== undefined; frame = frame.outer) {
+      const { region } = frame;
+      // A task that has outlived its region, or has released the lock, is outside.
+      const inside = region !== undefined && !region.holding.released;
       if (inside && region.store === store && region.lock === lock) yield region;
     }
     return undefined;
@@ -90,7 +92,22 @@ export class Region {
   }
 }
 
-const current = new AsyncLocalStorage<Region>();
+/**
+ * The async context of a region. Every timer and promise created inside keeps it alive, so it is emptied and unlinked
+ * when the region ends. Otherwise a poller that schedules its next round inside `run` would retain all earlier rounds.
+ */
+interface Frame {
+  region: Region | undefined;
+  outer: Frame | undefined;
+}
+
+const current = new AsyncLocalStorage<Frame>();
+
+function firstOpen(innermost: Frame | undefined): Frame | undefined {
+  let frame = innermost;
+  while (frame !== undefined && frame.region === undefined) frame = frame.outer;
+  return frame;
+}
 
 /** The error of whoever would wait for itself, or may. */
 export function deadlock(
