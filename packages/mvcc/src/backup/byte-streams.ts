@@ -2,6 +2,7 @@ import { CoterieError, invalid } from '@coterie/errors';
 import type { Readable, Writable } from 'node:stream';
 import type { ReadableStream, WritableStream } from 'node:stream/web';
 import { isBytes, onceAborted, throwIfAborted } from '@coterie/kv';
+import { timeoutSignal } from '@coterie/system';
 
 /** How long a stream of the caller may take nothing or give nothing. */
 export const stallMs = 60_000;
@@ -161,7 +162,7 @@ class Patience {
   }) {
     this.#signal = signal;
     this.#timeoutMs = timeoutMs;
-    this.#limit = timeoutMs === 0 ? undefined : AbortSignal.timeout(Math.ceil(timeoutMs));
+    this.#limit = timeoutMs === 0 ? undefined : timeoutSignal(timeoutMs);
     const ends = [this.#signal, this.#limit].filter((each) => each !== undefined);
     this.#unlisten = ends.map((each) => onceAborted(each, () => this.#give?.(this.#error())));
   }

@@ -11,6 +11,8 @@ export interface RunCoordinator {
 
 /** A run is asked for by all processes within this: their clocks differ, and some are slow. */
 const leastMs = 60_000;
+/** The longest TTL of a lease, about 285 years. */
+const mostMs = 9_000_000_000_000;
 
 /**
  * Lets tasks of `node-cron` run on one process of the cluster: `setRunCoordinator(createRunCoordinator(peer))`.
@@ -25,7 +27,7 @@ export function createRunCoordinator(kv: AnyKv): RunCoordinator {
   return {
     async shouldRun(key, ttlMs) {
       if (!isDuration(ttlMs)) throw invalidWrite('ttlMs', 'must be a number from 0 on');
-      const ttl = Math.max(leastMs, Math.ceil(ttlMs));
+      const ttl = Math.min(mostMs, Math.max(leastMs, Math.ceil(ttlMs)));
       const { ok } = await texts.put(keyOf('node-cron', key), member, { ifRevision: 0, ttlMs: ttl });
       return ok;
     },

@@ -1,4 +1,4 @@
-import { clearInterval, monotonicNow, setInterval } from '@coterie/system';
+import { clearInterval, monotonicNow, setInterval, startInterval } from '@coterie/system';
 
 /** Time for waits; the shape of the driver's clock. Monotonic, in ms. */
 export interface RecipeClock {
@@ -15,3 +15,8 @@ export const systemClock: RecipeClock = {
   setInterval: (fn, ms) => setInterval(fn, ms),
   clearInterval: (handle) => clearInterval(handle as NodeJS.Timeout),
 };
+
+/** `clock.setInterval` for any duration, also on an application's own clock that is built on the timers of Node.js. */
+export function startTimer(clock: RecipeClock, fn: () => void, ms: number): unknown {
+  return startInterval((step, stepMs) => clock.setInterval(step, stepMs), fn, ms);
+}

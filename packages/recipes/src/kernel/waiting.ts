@@ -1,9 +1,6 @@
 import { CoterieError, invalidWrite } from '@coterie/errors';
 import { type CallOptions, onceAborted } from '@coterie/kv';
-import type { RecipeClock } from './system-clock.js';
-
-/** Longer timers fire at once in Node: what is longer is no limit. */
-const timerMaxMs = 2 ** 31 - 1;
+import { startTimer, type RecipeClock } from './system-clock.js';
 
 /** A wait that its caller may end. */
 export interface Patience {
@@ -22,7 +19,7 @@ export function patience(opts: CallOptions = {}): Patience {
     throw invalidWrite('timeoutMs', 'must be a number from 0 on');
   }
   if (signal?.aborted === true) throw aborted(signal);
-  return { signal, timeoutMs: timeoutMs === undefined || timeoutMs > timerMaxMs ? undefined : timeoutMs };
+  return { signal, timeoutMs: timeoutMs === Infinity ? undefined : timeoutMs };
 }
 
 function aborted(signal: AbortSignal): CoterieError<'ERR_ABORTED'> {
@@ -47,7 +44,7 @@ export async function within<T>(
   let timer: unknown;
   const givenUp = new Promise<never>((_resolve, reject) => {
     if (signal !== undefined) unlisten = onceAborted(signal, () => reject(aborted(signal)));
-    if (timeoutMs !== undefined) timer = clock.setInterval(() => reject(timedOut(wholeMs!)), timeoutMs);
+    if (timeoutMs !== undefined) timer = startTimer(clock, () => reject(timedOut(wholeMs!)), timeoutMs);
   });
   try {
     return await Promise.race([work, givenUp]);
@@ -70,7 +67,7 @@ export function sleep(ms: number, clock: RecipeClock, signal: AbortSignal): Prom
       unlisten();
       resolve();
     };
-    const timer = clock.setInterval(done, ms);
+    const timer = startTimer(clock, done, ms);
     const unlisten = onceAborted(signal, done);
     if (signal.aborted) done();
   });

@@ -1,7 +1,7 @@
 import { onceAborted } from '@coterie/kv';
 import type { Call } from '../kernel/call.js';
 import type { Sessions } from '../kernel/sessions.js';
-import type { RecipeClock } from '../kernel/system-clock.js';
+import { startTimer, type RecipeClock } from '../kernel/system-clock.js';
 
 /** Steps in which the time passes that a call waits for a sign of the cluster. */
 const silentSteps = 10;
@@ -28,7 +28,7 @@ export class Patience {
     let steps = 0;
     // Counted and not measured: a process that was stopped has not listened in the meantime.
     const step = () => ++steps < silentSteps || this.#end('silent');
-    this.#timer = clock.setInterval(step, (timeoutMs === Infinity ? ttlMs : timeoutMs) / silentSteps);
+    this.#timer = startTimer(clock, step, (timeoutMs === Infinity ? ttlMs : timeoutMs) / silentSteps);
   }
 
   get signal(): AbortSignal {
@@ -41,7 +41,7 @@ export class Patience {
     this.#timer = undefined;
     if (this.timeoutMs === Infinity) return;
     const untilMs = this.#startMs + this.timeoutMs;
-    this.#timer = this.#clock.setInterval(() => this.#end('busy'), Math.max(1, untilMs - this.#clock.now()));
+    this.#timer = startTimer(this.#clock, () => this.#end('busy'), Math.max(1, untilMs - this.#clock.now()));
   }
 
   #end(how: 'silent' | 'busy'): void {
