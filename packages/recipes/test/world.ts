@@ -74,6 +74,8 @@ export class Process {
   nextAnswerTurns = 0;
   writes = 0;
   watchBatches = 0;
+  openWatches = 0;
+  watchesOpened = 0;
   /** Its timers do not fire: the event loop is blocked, or the process was stopped. */
   blocked = false;
 
@@ -103,6 +105,8 @@ export class Process {
       iterate: (...args) => engine.iterate(...args),
       watch: (request) => {
         const stream = engine.watch(request);
+        this.openWatches++;
+        this.watchesOpened++;
         const next = async () => {
           const page = await stream.next();
           while (this.cut) await turn();
@@ -114,7 +118,11 @@ export class Process {
           this.watchBatches += page?.filter(({ kind }) => kind === 'change').length ?? 0;
           return this.watchesMerge && page !== undefined ? merged(page) : page;
         };
-        return { next, close: () => stream.close() };
+        const close = () => {
+          this.openWatches--;
+          stream.close();
+        };
+        return { next, close };
       },
     };
     this.kv = createKv(own, { lifecycle: this.lifecycle, clock: this.clock, member: name });

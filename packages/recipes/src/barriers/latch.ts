@@ -3,7 +3,7 @@ import type { CallOptions, Kv } from '@coterie/kv';
 import { callOptions, checkText } from '../kernel/arguments.js';
 import { Call } from '../kernel/call.js';
 import type { RecipeClock } from '../kernel/system-clock.js';
-import { until } from '../kernel/until.js';
+import { until, type Entries } from '../kernel/until.js';
 
 /** Opens once so many parties have said that they are done, and stays open. */
 export interface Latch {
@@ -21,7 +21,12 @@ export interface Latch {
    * @throws CoterieError ERR_CONFLICT before `init`
    */
   countDown(party: string, opts?: CallOptions): Promise<number>;
-  /** Waits until it is open; before `init`, too. @throws CoterieError ERR_TIMEOUT, ERR_ABORTED, ERR_CLOSED */
+  /**
+   * Waits until it is open. May be called before `init`.
+   *
+   * @throws CoterieError ERR_CONFLICT when the latch is deleted during the wait and not created again within 2 s;
+   *   ERR_TIMEOUT, ERR_ABORTED, ERR_CLOSED
+   */
   wait(opts?: CallOptions): Promise<void>;
   /** Forgets it. @returns false when there was none */
   delete(opts?: CallOptions): Promise<boolean>;
@@ -36,6 +41,8 @@ export interface LatchState {
 /** All parties stand in one value. */
 const partiesMax = 1_000;
 const partyLengthMax = 256;
+/** How long waiters outlast a deletion, so that `delete` followed by `init` resets a latch without failing them. */
+const recreateMs = 2_000;
 
 /** Makes the latch of a key. */
 export function latchAt(kv: Kv<string, LatchState>, name: string, key: string, clock: RecipeClock): Latch {
@@ -70,16 +77,34 @@ export function latchAt(kv: Kv<string, LatchState>, name: string, key: string, c
       return missing(value!);
     },
     async wait(opts) {
-      const open = (state: LatchState | undefined) => (state !== undefined && missing(state) === 0 ? true : undefined);
-      await until(
-        kv,
-        { gte: key, lte: key },
-        (entries) => open(entries.get(key)?.value),
-        new Call(callOptions(opts), clock),
-        clock,
+      const call = new Call(callOptions(opts), clock);
+      let fail!: () => void;
+      const lost = new Promise<never>((_resolve, reject) => {
+        fail = () => reject(conflict('was deleted before it opened'));
+      });
+      let existed = false;
+      let timer: unknown;
+      const isOpen = (entries: Entries<LatchState>): true | undefined => {
+        const state = entries.get(key)?.value;
+        if (state === undefined) {
+          if (existed) timer ??= clock.setInterval(fail, recreateMs);
+          return undefined;
+        }
+        existed = true;
+        stopTimer();
+        return missing(state) === 0 ? true : undefined;
+      };
+      const stopTimer = (): void => {
+        if (timer !== undefined) clock.clearInterval(timer);
+        timer = undefined;
+      };
+      try {
         // An old state may be that of the round before, whose latch was deleted.
-        { since: 'now' },
-      );
+        await until(kv, { gte: key, lte: key }, isOpen, call, clock, { since: 'now', lost });
+      } finally {
+        existed = false;
+        stopTimer();
+      }
     },
     async delete(opts) {
       const { deleted } = await kv.delete(key, callOptions(opts));

@@ -81,6 +81,8 @@ export class CounterIdBlock implements IdBlock {
   readonly #spans: Span[] = [];
   #fetching: Promise<void> | undefined;
   #exhausted = false;
+  /** The last id of the latest block. */
+  #highest = 0;
   #onStoreClose: Disposable | undefined;
 
   constructor(kv: Kv, settings: Settings, clock: RecipeClock) {
@@ -151,6 +153,7 @@ export class CounterIdBlock implements IdBlock {
       throw error;
     }
     this.#assertOpen();
+    this.#highest = span.last;
     this.#spans.push(span);
   }
 
@@ -160,8 +163,13 @@ export class CounterIdBlock implements IdBlock {
     for (let attempt = 0; attempt < remainderAttempts; attempt++) {
       // Whatever goes wrong with it, these ids are not used: the next attempt counts on from where the store stands.
       const { ok, value } = await this.#kv.add(key, want, { max, signal });
-      if (ok) return { next: value - want + 1, last: value };
-      if (value >= max) {
+      if (ok && value > this.#highest) return { next: Math.max(value - want, this.#highest) + 1, last: value };
+      if (ok) {
+        // The counter was deleted and has restarted. Move it past the ids that this block has handed out.
+        want = Math.min(this.#highest + size, max) - value;
+        if (this.#highest < max) continue;
+      }
+      if (Math.max(value, this.#highest) >= max) {
         this.#exhausted = true;
         throw this.#end();
       }

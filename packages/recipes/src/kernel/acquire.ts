@@ -57,7 +57,7 @@ interface Entered {
 export async function acquire(wanted: Wanted, call: Call): Promise<Holding> {
   for (;;) {
     const entered = (await enter(wanted, call, false))!;
-    const ready = (waiting: Waiting) => entered.alone || turn(wanted, entered.entries, waiting, call);
+    const ready = (waiting: Waiting) => entered.alone || turn(wanted, entered, waiting, call);
     const holding = await occupy(wanted, entered, call, ready);
     if (holding !== undefined) return holding;
     // Ends: each round somebody else has moved it, and was the leader then.
@@ -90,13 +90,25 @@ export async function stand(
   ready: (entries: Entries, lost: Promise<never>) => Promise<boolean>,
 ): Promise<Holding | undefined> {
   const entered = (await enter(wanted, call, false))!;
-  return occupy(wanted, entered, call, (waiting) => ready(entered.entries, waiting.end));
+  return occupy(wanted, entered, call, (waiting) => {
+    guardWait(wanted, entered);
+    return ready(entered.entries, waiting.end);
+  });
+}
+
+/** Ends a wait when one of its keys is deleted, in the cases where no queue view would report that. */
+function guardWait({ kv }: Wanted, { session, entries }: Entered): void {
+  session.guard(kv, { id: entries.id, keys: entries.keys, revision: entries.token });
 }
 
 /** Somebody who waits, as the session sees it. */
 class Waiting implements Tenant {
   /** Rejects when the wait is over for reasons of the session. */
   readonly end: Promise<never>;
+  /** The revision at which its turn came, if it had to wait. */
+  admittedAt: number | undefined;
+  /** Why the session ended the wait. */
+  lostBecause: string | undefined;
   readonly #name: string;
   #reject!: (error: CoterieError) => void;
 
@@ -107,6 +119,7 @@ class Waiting implements Tenant {
   }
 
   lost(why: string): void {
+    this.lostBecause = why;
     this.#reject(lockLost(this.#name, why));
   }
 
@@ -139,7 +152,9 @@ async function occupy(
         await call.wait(Promise.race([waiting.end, renewed]));
         if (!session.held) throw lost();
       }
-      return new Holding(kv, session, name, entries);
+      // The turn and the loss may have come together.
+      if (waiting.lostBecause !== undefined && session.held) throw lockLost(name, waiting.lostBecause);
+      return new Holding(kv, session, name, entries, waiting.admittedAt);
     }
   } catch (error) {
     withdraw(wanted, session, entries);
@@ -205,17 +220,18 @@ async function enterWith(wanted: Wanted, session: Session, call: Call, ifFree: b
 }
 
 /** Waits for the turn in all queues: once it has come in one, it stays. @returns false when an entry is gone */
-async function turn(
-  { kv, queues, sessions }: Wanted,
-  entries: Entries,
-  waiting: Waiting,
-  call: Call,
-): Promise<boolean> {
+async function turn(wanted: Wanted, entered: Entered, waiting: Waiting, call: Call): Promise<boolean> {
+  const { kv, queues, sessions } = wanted;
+  const { entries } = entered;
+  // A view stops reporting on an entry once it is admitted, while the wait for the other queues goes on.
+  if (queues.length > 1) guardWait(wanted, entered);
   const views = queues.map((queue) => viewOf(kv, queue, sessions.clock));
   const turns = views.map((view, at) => view.admitted(entries.keys[at]!, entries.token));
   try {
-    const there = await call.wait(Promise.race([waiting.end, Promise.all(turns)]));
-    return there.every(Boolean);
+    const revisions = await call.wait(Promise.race([waiting.end, Promise.all(turns)]));
+    if (!revisions.every((revision) => revision !== undefined)) return false;
+    waiting.admittedAt = Math.min(...revisions);
+    return true;
   } finally {
     for (const [at, view] of views.entries()) view.leave(entries.keys[at]!);
   }

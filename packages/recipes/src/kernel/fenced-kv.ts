@@ -74,7 +74,8 @@ class Fenced {
     this.#holding.assertHeld();
     let done: Done;
     try {
-      done = await this.#kv.txn({ compare: [this.#holding.cmp()], success: [op.txn(parts)] }, { signal, timeoutMs });
+      const compare = this.#holding.fence?.() ?? [this.#holding.cmp()];
+      done = await this.#kv.txn({ compare, success: [op.txn(parts)] }, { signal, timeoutMs });
     } catch (error) {
       throw asNamed(error, depth);
     }

@@ -20,6 +20,8 @@ export interface Hold {
   assertHeld(): void;
   /** @throws CoterieError ERR_DEGRADED where the store knows nothing of it */
   cmp(): Compare<string, Ticket>;
+  /** One comparison per key, where `cmp` covers only the first. Absent if there is never more than one key. */
+  fence?(): Compare<string, Ticket>[];
   lost(why: string): void;
   /** Asks whoever works under it to stop. It is held until that has happened. */
   stopWork(reason: unknown): void;

@@ -10,7 +10,7 @@ import type { RecipeClock } from './system-clock.js';
 /** Entries that one acquisition has made, in one revision. */
 export interface Entries {
   readonly id: string;
-  /** The first one stands for all: they come and go together. */
+  /** They are created and released together. If one is deleted, the acquisition is lost. */
   readonly keys: readonly string[];
   /** The revision that made them, and so larger than that of everybody who held before. */
   readonly token: number;
@@ -24,6 +24,7 @@ export class Holding implements Hold, Tenant {
   readonly name: string;
   readonly session: Session;
   readonly #kv: Kv<string, Ticket>;
+  readonly #seenAt: number;
   readonly #abort = new LateSignal();
   /** Why it is over. */
   #over: string | undefined;
@@ -33,13 +34,21 @@ export class Holding implements Hold, Tenant {
   #work: Promise<unknown> | undefined;
   #onOver: (() => void) | undefined;
 
-  constructor(kv: Kv<string, Ticket>, session: Session, name: string, entries: Entries) {
+  /** @param seenAt the latest revision at which the entries are known to have existed */
+  constructor(kv: Kv<string, Ticket>, session: Session, name: string, entries: Entries, seenAt = entries.token) {
     this.#kv = kv;
     this.session = session;
     this.name = name;
     this.entries = entries;
     this.token = entries.token;
     session.enter(entries.id, this);
+    this.#seenAt = seenAt;
+    this.#guard();
+  }
+
+  #guard(): void {
+    const { id, keys } = this.entries;
+    if (this.#over === undefined) this.session.guard(this.#kv, { id, keys, revision: this.#seenAt });
   }
 
   get clock(): RecipeClock {
@@ -82,7 +91,17 @@ export class Holding implements Hold, Tenant {
     return this.#kv.cmp.createRevision(this.entries.keys[0]!, '==', this.token);
   }
 
+  fence(): Compare<string, Ticket>[] {
+    return this.entries.keys.map((key) => this.#kv.cmp.createRevision(key, '==', this.token));
+  }
+
   lost(why: string): void {
+    // If only some of its keys were deleted, the others would block their queues for as long as the session lives.
+    if (this.#over === undefined && this.entries.keys.length > 1) this.#giveUp(why);
+    else this.#end(why);
+  }
+
+  #end(why: string): void {
     if (this.#over !== undefined) return;
     this.#over = why;
     this.session.leave(this.entries.id);
@@ -120,6 +139,8 @@ export class Holding implements Hold, Tenant {
    */
   async giveAway(ask: () => Promise<void>): Promise<void> {
     this.#giving = true;
+    // The deletion that `ask` causes is not a loss.
+    this.session.unguard(this.entries.id);
     try {
       await ask();
     } catch (error) {
@@ -127,12 +148,13 @@ export class Holding implements Hold, Tenant {
       throw error;
     } finally {
       this.#giving = false;
+      this.#guard();
     }
   }
 
   /** Its entries are removed in the background, however often that has to be tried. */
   #giveUp(why: string): void {
-    this.lost(why);
+    this.#end(why);
     this.session.remove(...this.#removals());
   }
 
@@ -153,11 +175,11 @@ export class Holding implements Hold, Tenant {
       this.lost('its session was not renewed in time');
       return false;
     }
-    this.lost('it was released');
+    this.#end('it was released');
     const removals = this.#removals();
     try {
       const { results } = await this.#kv.txn({ success: removals }, opts);
-      return results[0]!.deleted > 0;
+      return results.every(({ deleted }) => deleted > 0);
     } catch (error) {
       this.session.remove(...removals);
       if (error instanceof CoterieError && error.code === 'ERR_CLOSED') return false;

@@ -47,10 +47,10 @@ export class QueueView {
    * Resolves when an entry holds.
    *
    * @param revision that made the entry: what is seen of an earlier one says nothing of it
-   * @returns false when it is gone
+   * @returns the revision at which it was seen to hold; undefined when it is gone
    * @throws CoterieError ERR_CLOSED
    */
-  admitted(key: string, revision: number): Promise<boolean> {
+  admitted(key: string, revision: number): Promise<number | undefined> {
     return new Promise((resolve, reject) => {
       const settle = (how: () => void) => () => {
         this.leave(key);
@@ -58,8 +58,8 @@ export class QueueView {
       };
       const waiter: Waiter = {
         revision,
-        admit: settle(() => resolve(true)),
-        gone: settle(() => resolve(false)),
+        admit: settle(() => resolve(this.#revision)),
+        gone: settle(() => resolve(undefined)),
         fail: (error) => settle(() => reject(error))(),
       };
       this.#waiting.set(key, waiter);

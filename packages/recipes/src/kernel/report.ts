@@ -8,3 +8,12 @@ export function report(logger: Logger | undefined, what: string, error: unknown)
     // There is nobody left to tell.
   }
 }
+
+/** Logs a warning. As with `report`, an error of the logger is ignored. */
+export function warn(logger: Logger | undefined, fields: Record<string, unknown>, message: string): void {
+  try {
+    logger?.warn(fields, message);
+  } catch {
+    // There is nowhere else to log it.
+  }
+}

@@ -1,4 +1,6 @@
 import type { AnyKv, AnyOp, Kv, Lease } from '@coterie/kv';
+import { EntryGuard } from './entry-guard.js';
+import type { Guarded } from './entry-watch.js';
 import { keyOf } from './names.js';
 import { Pauses } from './pauses.js';
 import type { RecipeClock } from './system-clock.js';
@@ -7,6 +9,9 @@ import { sleep } from './waiting.js';
 
 /** Entries that are removed by one write. */
 const removalsAtOnce = 64;
+/** Namespaces in which a session keeps a watch for notices. In further ones only the guard's watches report them. */
+const listenedMax = 4;
+const deleted = 'its key was deleted from the store';
 const ended = 'its session was not renewed in time, or ended';
 
 /** Something that ends with its session: who waits, or who holds. */
@@ -31,7 +36,8 @@ export class Session {
   readonly #tenants = new Map<string, Tenant>();
   /** Operations that remove entries which may or may not be there. */
   readonly #removals: AnyOp[] = [];
-  readonly #noticed = new Set<string>();
+  readonly #listened = new Set<string>();
+  readonly #guard: EntryGuard;
   readonly #timer: unknown;
   readonly #onStoreClose: Disposable;
   #closing = false;
@@ -44,6 +50,13 @@ export class Session {
     this.#kv = kv;
     this.lease = lease;
     this.clock = clock;
+    this.#guard = new EntryGuard({
+      clock,
+      noticePrefix: noticeKey(lease.id, ''),
+      noticed: (view, id, why) => this.#noticed(view, id, why),
+      deleted: (id) => this.#evict(id, deleted),
+      expired: () => this.expire(),
+    });
     // Throws when the store has closed meanwhile, so it comes before what would have to be cleaned up.
     this.#onStoreClose = kv.onClose(() => this.#stop());
     this.#timer = clock.setInterval(() => this.#closeIfIdle(), lease.ttlMs);
@@ -88,6 +101,26 @@ export class Session {
   leave(id: string): void {
     this.#used = true;
     this.#tenants.delete(id);
+    this.#guard.delete(id);
+  }
+
+  /** Reports the tenant of this id as lost when one of these keys is deleted, until it leaves. */
+  guard(view: AnyKv, entry: Guarded): void {
+    if (this.#tenants.has(entry.id)) this.#guard.add(view, entry);
+  }
+
+  unguard(id: string): void {
+    this.#guard.delete(id);
+  }
+
+  #evict(id: string, why: string): void {
+    this.#tenants.get(id)?.lost(why);
+    this.leave(id);
+  }
+
+  #noticed(kv: Kv, id: string, why: string): void {
+    this.#evict(id, why);
+    this.remove(kv.op.delete(noticeKey(this.lease.id, id)));
   }
 
   /**
@@ -122,8 +155,8 @@ export class Session {
   /** Hears of what is taken from this session by somebody else, in the place of a view. */
   listen(view: AnyKv): void {
     const { namespace } = placeIn(view);
-    if (this.#noticed.has(namespace)) return;
-    this.#noticed.add(namespace);
+    if (this.#listened.has(namespace) || this.#listened.size >= listenedMax) return;
+    this.#listened.add(namespace);
     void this.#hear(unfenced(view).withEncoding({ key: 'utf8', value: 'utf8' }));
   }
 
@@ -136,11 +169,7 @@ export class Session {
         for await (const { events } of kv.watch({ prefix }, { initial: true, only: 'put', signal })) {
           for (const event of events) {
             if (event.type !== 'put') continue;
-            const { entry } = event;
-            const id = entry.key.slice(prefix.length);
-            this.#tenants.get(id)?.lost(entry.value);
-            this.leave(id);
-            this.remove(kv.op.delete(entry.key));
+            this.#noticed(kv, event.entry.key.slice(prefix.length), event.entry.value);
           }
         }
         // It ends by itself only with the store.
@@ -167,6 +196,7 @@ export class Session {
     this.#onStoreClose[Symbol.dispose]();
     const tenants = [...this.#tenants.values()];
     this.#tenants.clear();
+    this.#guard.clear();
     this.#removals.length = 0;
     for (const tenant of tenants) tenant.lost(ended);
   }

@@ -13,6 +13,7 @@ export type Since = 'now' | 'replica';
 /**
  * A range revision by revision, one after the other. Ends when the signal fires or the store closes.
  *
+ * @param minRevision watched states older than this are skipped
  * @throws CoterieError as a read and a watch
  */
 export async function* statesOf<V>(
@@ -20,6 +21,7 @@ export async function* statesOf<V>(
   range: Range,
   since: Since,
   signal: AbortSignal,
+  minRevision = 0,
 ): AsyncGenerator<Entries<V>, undefined> {
   const state = new Map<string, Entry<string, V>>();
   let from: { readonly initial: true } | { readonly fromRevision: number } = { initial: true };
@@ -29,12 +31,12 @@ export async function* statesOf<V>(
     from = { fromRevision: revision + 1 };
     yield state;
   }
-  for await (const { kind, events } of kv.watch(range, { ...from, signal })) {
+  for await (const { kind, revision, events } of kv.watch(range, { ...from, signal })) {
     for (const { type, entry } of events) {
       if (type === 'put') state.set(entry.key, entry);
       else state.delete(entry.key);
     }
-    if (kind !== 'initial') yield state;
+    if (kind !== 'initial' && revision >= minRevision) yield state;
   }
   return undefined;
 }

@@ -15,6 +15,8 @@ export interface UntilOptions {
   readonly lost?: Promise<never>;
   /** Default `'replica'`: for whoever knows what an old state looks like. */
   readonly since?: Since;
+  /** Older states are skipped, so that a key which this revision wrote is missing only if it was deleted. */
+  readonly minRevision?: number;
 }
 
 /**
@@ -29,10 +31,10 @@ export async function until<V, R extends object | boolean>(
   look: (entries: Entries<V>) => R | undefined,
   call: Call,
   clock: RecipeClock,
-  { lost, since = 'replica' }: UntilOptions = {},
+  { lost, since = 'replica', minRevision }: UntilOptions = {},
 ): Promise<R> {
   const over = new AbortController();
-  const states = () => statesOf(kv, range, since, over.signal);
+  const states = () => statesOf(kv, range, since, over.signal, minRevision);
   const found = follow(states, look, clock, over.signal);
   try {
     return await call.wait(lost === undefined ? found : Promise.race([lost, found]));

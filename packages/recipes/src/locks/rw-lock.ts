@@ -65,9 +65,11 @@ class HeldWriteLock<T extends AnyKv> extends HeldLock<T> implements WriteLock<T>
     const reads: Ticket = { member: this.#member, mode: 'read' };
     // Its place in the order stays as it is: that is the revision which made the entry.
     const success = [kv.op.put(entries.keys[0]!, reads, { lease: 'keep' })];
+    let seenAt = entries.token;
     await this.#holding.giveAway(async () => {
-      const { succeeded } = await kv.txn({ compare: [this.#holding.cmp()], success }, call);
+      const { succeeded, revision } = await kv.txn({ compare: [this.#holding.cmp()], success }, call);
       if (succeeded) {
+        seenAt = revision;
         this.#holding.lost('it was changed into a read lock');
         return;
       }
@@ -75,6 +77,6 @@ class HeldWriteLock<T extends AnyKv> extends HeldLock<T> implements WriteLock<T>
       throw lockLost(name, 'it was lost before it could be changed');
     });
     if (this.#holding.released) throw lockLost(name, 'it was given back while it was changed');
-    return new HeldLock(this.#view, new Holding(kv, session, name, entries));
+    return new HeldLock(this.#view, new Holding(kv, session, name, entries, seenAt));
   }
 }

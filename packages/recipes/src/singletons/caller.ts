@@ -2,7 +2,7 @@ import { CoterieError } from '@coterie/errors';
 import type { Call } from '../kernel/call.js';
 import { leaseIsGone, mayBeApplied } from '../kernel/lock-lost.js';
 import type { Session, Tenant } from '../kernel/session.js';
-import { until, type Entries } from '../kernel/until.js';
+import { until, type Entries, type UntilOptions } from '../kernel/until.js';
 import type { Answer } from './answer.js';
 import { asUnknown, keysOf, leaderLost, type CallRecord, type Request, type Service } from './service.js';
 
@@ -52,9 +52,9 @@ export async function callLeader(service: Service, request: Request, call: Call)
     session.enter(id, waiting);
     let sent = false;
     try {
-      await kv.put(keysOf(service, id).request, request, { ...call.rest(), lease: session.lease });
+      const put = await kv.put(keysOf(service, id).request, request, { ...call.rest(), lease: session.lease });
       sent = true;
-      return await answered(service, id, request.method, waiting.end, call);
+      return await answered(service, id, request.method, { lost: waiting.end, minRevision: put.revision }, call);
     } catch (error) {
       sent ||= mayBeApplied(error);
       if (leaseIsGone(error) && attempt < sessionsMax) {
@@ -78,22 +78,19 @@ async function answered(
   service: Service,
   id: string,
   method: string,
-  lost: Promise<never>,
+  following: UntilOptions,
   call: Call,
 ): Promise<Answer> {
   const keys = keysOf(service, id);
-  let seen = false;
   const look = (entries: Entries<CallRecord>): { answer: Answer | undefined } | undefined => {
     const answer = entries.get(keys.answer);
     if (answer !== undefined) return { answer: answer.value as Answer };
     const request = entries.get(keys.request)?.value as Request | undefined;
-    // What is seen first may be older than the request.
-    if (request === undefined) return seen ? { answer: undefined } : undefined;
-    seen = true;
+    if (request === undefined) return { answer: undefined };
     return request.begun !== undefined && !entries.has(keys.serving) ? { answer: undefined } : undefined;
   };
   const { kv, sessions, name } = service;
-  const { answer } = await until(kv, { prefix: keys.all }, look, call, sessions.clock, { lost });
+  const { answer } = await until(kv, { prefix: keys.all }, look, call, sessions.clock, following);
   if (answer === undefined) throw leaderLost(name, method);
   return answer;
 }
