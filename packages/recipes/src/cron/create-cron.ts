@@ -2,7 +2,7 @@ import type { AnyKv, CallOptions } from '@coterie/kv';
 import { callOptions, checkFunction } from '../kernel/arguments.js';
 import { Call } from '../kernel/call.js';
 import { keyOf } from '../kernel/names.js';
-import { report } from '../kernel/report.js';
+import { report, warn } from '../kernel/report.js';
 import { sessionsOf, type SessionOptions } from '../kernel/sessions.js';
 import { wallNow } from '@coterie/system';
 import { jobOptions, policyOf, type JobOptions } from './job-options.js';
@@ -14,8 +14,9 @@ import { timesOf } from './times.js';
 /** Jobs at times of day, each of which one process runs. */
 export interface Cron<T extends AnyKv> {
   /**
-   * Takes part in a job: of all processes that do, one runs each time. Whoever schedules a name last with another
-   * expression or time zone sets it for all; the others stand by.
+   * Takes part in a job: of all processes that do, one runs each time. The live process that scheduled the name
+   * last sets the expression and time zone for all; processes with another schedule stand by. A schedule that is
+   * deleted from the store other than by `remove` is restored.
    *
    * @param expression five fields as in a crontab, with one more in front for seconds if need be
    * @throws CoterieError ERR_INVALID_ARGUMENT; and as every write
@@ -73,6 +74,7 @@ export function createCron<T extends AnyKv>(kv: T, opts?: SessionOptions): Cron<
         wallNow: () => clock.wallNow?.() ?? wallNow(),
         run: (run) => fn(run),
         report: (error) => report(opts?.logger, `job '${name}'`, error),
+        warn: (message) => warn(opts?.logger, { job: name }, `job '${name}': ${message}`),
       });
       await job.begin(call);
       return job;

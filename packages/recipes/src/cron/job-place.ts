@@ -8,6 +8,11 @@ export interface JobPlace {
   readonly stateKey: string;
   /** Runs that have not ended. */
   readonly runs: Queue;
+  /**
+   * The prefix of the keys of processes that have scheduled it. It is outside `prefix`, where release 0.2.0 takes every
+   * key but the state for a run. No escaped name contains `%p`.
+   */
+  readonly participants: string;
 }
 
 /** @throws CoterieError ERR_INVALID_ARGUMENT */
@@ -15,5 +20,5 @@ export function placeOfJob(name: string): JobPlace {
   const prefix = `${keyOf('cron', name)}/`;
   // Whoever was let in runs: who that is was decided when the entry was made.
   const runs: Queue = { name: `job '${name}'`, prefix: `${prefix}run/`, rule: ({ entries }) => entries };
-  return { prefix, stateKey: `${prefix}state`, runs };
+  return { prefix, stateKey: `${prefix}state`, runs, participants: `${keyOf('cron', name)}%participants/` };
 }

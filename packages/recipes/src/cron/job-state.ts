@@ -8,14 +8,28 @@ export interface RunningRun {
   readonly by: string;
 }
 
-/** What the store has of a job. */
-export interface JobState {
+/** When a job is due. */
+export interface Schedule {
   readonly expression: string;
   readonly tz?: string | undefined;
+}
+
+export function sameSchedule(a: Schedule, b: Schedule): boolean {
+  return a.expression === b.expression && a.tz === b.tz;
+}
+
+/** What the store has of a job. */
+export interface JobState extends Schedule {
   /** Up to here all runs were begun, or were left out. */
   readonly last: number;
   readonly running: readonly RunningRun[];
+  /** The schedule was set by a process with a participant key. Release 0.2.0 writes neither. */
+  readonly announced?: true;
+  readonly removed?: true;
 }
+
+/** The last value of a state before `remove()` deletes it. No process has this expression, so none starts a run. */
+export const removedState: JobState = { expression: '', last: 0, running: [], removed: true };
 
 /** What is to be done for a job. */
 export type Due =

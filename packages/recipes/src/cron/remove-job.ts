@@ -1,9 +1,11 @@
+import { CoterieError } from '@coterie/errors';
 import type { AnyKv, CallOptions } from '@coterie/kv';
 import { Call } from '../kernel/call.js';
 import { readQueue, ticketsOf } from '../kernel/queue.js';
 import type { Sessions } from '../kernel/sessions.js';
 import { takeAway } from '../locks/release.js';
 import { placeOfJob } from './job-place.js';
+import { removedState, type JobState } from './job-state.js';
 import { RunHistory } from './run-history.js';
 
 /** Runs that one write stops. */
@@ -23,8 +25,7 @@ export async function removeJob(
   const { stateKey, runs } = placeOfJob(name);
   const call = new Call(opts, sessions.clock);
   const tickets = ticketsOf(kv);
-  const { deleted } = await tickets.delete(stateKey, call.rest());
-  let found = deleted > 0;
+  let found = await removeState(kv, stateKey, call);
   const why = `${runs.name} was removed by ${sessions.member}`;
   for (;;) {
     const some = [...(await readQueue(tickets, runs, call.rest())).entries].slice(0, stoppedAtOnce);
@@ -36,4 +37,25 @@ export async function removeJob(
   }
   await new RunHistory(kv, name).clear(call.rest());
   return found;
+}
+
+/**
+ * Marks the state as removed and then deletes it. Participants see the mark and do not restore the job.
+ *
+ * @returns whether there was a job
+ */
+async function removeState(kv: AnyKv, key: string, call: Call): Promise<boolean> {
+  const states = kv.withEncoding<JobState>({ value: 'json' }).withEncoding({ key: 'utf8' });
+  let marked;
+  try {
+    marked = await states.put(key, removedState, { ...call.rest(), prev: true });
+  } catch (error) {
+    // A full store accepts only deletions. Participants then recognize the removal by the cleared history.
+    if (!(error instanceof CoterieError && error.code === 'ERR_NO_SPACE')) throw error;
+    return (await states.delete(key, call.rest())).deleted > 0;
+  }
+  // A `schedule()` in between has created the job again, and that one stays.
+  const { op, cmp } = states;
+  await states.txn({ compare: [cmp.value(key, '==', removedState)], success: [op.delete(key)] }, call.rest());
+  return marked.prev !== undefined && marked.prev.value.removed !== true;
 }

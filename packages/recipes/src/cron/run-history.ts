@@ -1,4 +1,5 @@
-import type { AnyKv, CallOptions, Kv } from '@coterie/kv';
+import { CoterieError } from '@coterie/errors';
+import type { AnyKv, CallOptions, Compare, Kv } from '@coterie/kv';
 import { keyOf } from '../kernel/names.js';
 
 /** A run that has ended, or failed. */
@@ -35,8 +36,37 @@ export class RunHistory {
   putOf(record: RunRecord): ReturnType<Kv<string, RunRecord>['op']['put']> {
     const { error } = record;
     const short = error === undefined ? record : { ...record, error: error.slice(0, errorMax) };
-    // Texts of one length are in the order of their times.
-    return this.#kv.op.put(this.#prefix + new Date(record.at).toISOString(), short);
+    return this.#kv.op.put(this.#keyOf(record.at), short);
+  }
+
+  /** Keys of one length sort by time. */
+  #keyOf(at: number): string {
+    return this.#prefix + new Date(at).toISOString();
+  }
+
+  /** Passes while the run that was due at this time has no record. */
+  isUnrecorded(at: number): Compare<string, RunRecord> {
+    return this.#kv.cmp.version(this.#keyOf(at), '==', 0);
+  }
+
+  /** Those of the runs that have no record. */
+  async unrecorded<R extends { readonly at: number }>(runs: readonly R[], opts: CallOptions): Promise<R[]> {
+    const records = await Promise.all(runs.map(({ at }) => this.#kv.get(this.#keyOf(at), opts)));
+    return runs.filter((_run, index) => records[index] === undefined);
+  }
+
+  /** Whether there were records at a revision and are none now; false if the store no longer has that revision. */
+  async clearedSince(revision: number, opts: CallOptions): Promise<boolean> {
+    const isEmpty = async (at?: number): Promise<boolean> => {
+      const read = { ...opts, revision: at, keysOnly: true, limit: 1 } as const;
+      return (await this.#kv.range({ prefix: this.#prefix }, read)).entries.length === 0;
+    };
+    try {
+      return (await isEmpty()) && !(await isEmpty(revision));
+    } catch (error) {
+      if (error instanceof CoterieError && ['ERR_COMPACTED', 'ERR_FUTURE_REVISION'].includes(error.code)) return false;
+      throw error;
+    }
   }
 
   /** Forgets all but the latest. */

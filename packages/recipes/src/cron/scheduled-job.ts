@@ -16,6 +16,7 @@ import type { JobPolicy } from './job-options.js';
 import { placeOfJob, type JobPlace } from './job-place.js';
 import { dueOf, type Due, type JobState, type RunningRun } from './job-state.js';
 import type { EndedRun, RunHistory } from './run-history.js';
+import { ScheduleKeeper } from './schedule-keeper.js';
 import type { Times } from './times.js';
 
 /** One run of a job, as its function sees it. */
@@ -58,6 +59,7 @@ export interface JobParts<T extends AnyKv> {
   readonly run: (run: CronRun<T>) => unknown;
   /** What goes wrong while nobody waits for it. */
   readonly report: (error: unknown) => void;
+  readonly warn: (message: string) => void;
 }
 
 /** A timer is looked at this often at least: a machine that slept wakes up in the middle of one. */
@@ -78,6 +80,7 @@ export class ScheduledJob<T extends AnyKv> implements CronJob {
   readonly #parts: JobParts<T>;
   readonly #kv: Kv<string, Ticket | JobState>;
   readonly #place: JobPlace;
+  readonly #keeper: ScheduleKeeper;
   readonly #closing = new AbortController();
   readonly #running = new Map<Holding, Promise<void>>();
   #looking: Promise<void> | undefined;
@@ -87,6 +90,9 @@ export class ScheduledJob<T extends AnyKv> implements CronJob {
     this.#parts = parts;
     this.#kv = parts.kv.withEncoding<Ticket | JobState>({ value: 'json' }).withEncoding({ key: 'utf8' });
     this.#place = placeOfJob(parts.name);
+    const { expression, tz } = parts;
+    const kv = parts.kv.withEncoding<unknown>({ value: 'json' }).withEncoding({ key: 'utf8' });
+    this.#keeper = new ScheduleKeeper({ ...parts, kv, place: this.#place, schedule: { expression, tz } });
   }
 
   #idOf(at: number): string {
@@ -95,16 +101,7 @@ export class ScheduledJob<T extends AnyKv> implements CronJob {
 
   /** Takes over the job: from here on it is due as this process says. @throws CoterieError as every write */
   async begin(call: Call): Promise<void> {
-    const { expression, tz, wallNow } = this.#parts;
-    await this.#kv.update(
-      this.#place.stateKey,
-      (value) => {
-        const state = value as JobState | undefined;
-        if (state?.expression === expression && state.tz === tz) return undefined;
-        return { expression, tz, last: wallNow(), running: state?.running ?? [] };
-      },
-      call.rest(),
-    );
+    await this.#keeper.begin(call);
     this.#looking = this.#look();
   }
 
@@ -288,7 +285,7 @@ export class ScheduledJob<T extends AnyKv> implements CronJob {
     this.#closing.abort();
     const reason = new CoterieError('ERR_CLOSED', { message: `${this.#place.runs.name} is closed here` });
     for (const holding of this.#running.keys()) holding.stopWork(reason);
-    await Promise.allSettled([...this.#running.values(), this.#looking]);
+    await Promise.allSettled([...this.#running.values(), this.#looking, this.#keeper.close()]);
   }
 
   [Symbol.asyncDispose](): Promise<void> {

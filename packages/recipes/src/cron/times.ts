@@ -13,7 +13,9 @@ let library: Promise<typeof import('croner')> | undefined;
 /**
  * Reads a cron expression. The library comes with the first one: most applications that import recipes have no jobs.
  *
- * A time of day that a change of clocks leaves out is due right after the gap, one that comes twice is due once.
+ * Daylight saving time: an expression that names its times of day, by values, lists or ranges, is due right after the
+ * gap for a skipped time, and once for a repeated time. An expression with `*` in its second, minute or hour, or with a
+ * step in its second or minute, is an interval and follows elapsed time.
  *
  * @throws CoterieError ERR_INVALID_ARGUMENT
  */
@@ -22,11 +24,16 @@ export async function timesOf(expression: string, tz: string | undefined): Promi
   if (tz !== undefined && !isTimeZone(tz))
     throw invalidWrite('tz', 'must be the name of a time zone, as Europe/Berlin');
   const { Cron } = await (library ??= import('croner'));
-  const options = tz === undefined ? { paused: true } : { paused: true, timezone: tz };
+  const options = {
+    paused: true,
+    fixedTimeRule: 'no-wildcard',
+    ...(tz === undefined ? {} : { timezone: tz }),
+  } as const;
   let cron: InstanceType<typeof Cron>;
   try {
-    cron = new Cron(expression, options);
-    cron.nextRun();
+    // As written first, so that an error quotes the caller's text.
+    new Cron(expression, options).nextRun();
+    cron = new Cron(withHoursListed(expression), options);
   } catch (error) {
     throw invalidWrite('expression', `cannot be read: ${String(error)}`);
   }
@@ -35,6 +42,18 @@ export async function timesOf(expression: string, tz: string | undefined): Promi
     // The reference itself does not count there.
     latest: (count, untilMs) => cron.previousRuns(count, new Date(untilMs + 1)).map((date) => date.getTime()),
   };
+}
+
+/** Rewrites hours such as `2-8/3` as `2,5,8`: croner treats any step as an interval. */
+function withHoursListed(expression: string): string {
+  const fields = expression.trim().split(/\s+/);
+  if (fields.length < 5) return expression;
+  const hour = fields.length === 5 ? 1 : 2;
+  fields[hour] = fields[hour]!.replace(/(\d+)-(\d+)\/(\d+)/g, (_range, from: string, to: string, step: string) => {
+    const length = Math.floor((Number(to) - Number(from)) / Number(step)) + 1;
+    return Array.from({ length }, (_, index) => Number(from) + index * Number(step)).join(',');
+  });
+  return fields.join(' ');
 }
 
 function isTimeZone(tz: unknown): boolean {

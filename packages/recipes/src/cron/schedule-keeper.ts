@@ -1,0 +1,208 @@
+import { CoterieError } from '@coterie/errors';
+import { type Kv, onceAborted } from '@coterie/kv';
+import { Call } from '../kernel/call.js';
+import { storeIsClosed } from '../kernel/lasting-faults.js';
+import { Pauses } from '../kernel/pauses.js';
+import type { Sessions } from '../kernel/sessions.js';
+import { sleep } from '../kernel/waiting.js';
+import type { JobPlace } from './job-place.js';
+import { sameSchedule, type JobState, type Schedule } from './job-state.js';
+import { followJob, type JobSnapshot } from './job-view.js';
+import { Participation } from './participation.js';
+import type { RunHistory } from './run-history.js';
+import { timesOf } from './times.js';
+
+/** What the keeper of a job needs. */
+export interface KeeperParts {
+  readonly kv: Kv<string, unknown>;
+  readonly sessions: Sessions;
+  readonly place: JobPlace;
+  readonly schedule: Schedule;
+  readonly history: RunHistory;
+  readonly wallNow: () => number;
+  readonly report: (error: unknown) => void;
+  readonly warn: (message: string) => void;
+}
+
+/**
+ * How long a missing or abandoned schedule is left alone. In that time the other participants write their keys again,
+ * and a `remove()` of release 0.2.0 clears the history.
+ */
+const settleMs = 2_000;
+/** The longest sleep: a deadline on the system clock moves when that clock is set. */
+const lookMs = 60_000;
+
+/** The job's state was deleted. */
+interface Deletion {
+  readonly revision: number;
+  readonly wallMs: number;
+  readonly previous: JobState | undefined;
+  /** The keys of all participants went with it, which no `remove()` does. */
+  readonly wiped: boolean;
+}
+
+/**
+ * Keeps the stored schedule of a job equal to that of the live participant that called `schedule()` last. It restores
+ * a state that was deleted, unless `remove()` did that, and replaces a schedule whose processes are gone.
+ *
+ * Processes of release 0.2.0 have no participant key. A schedule that one of them has set counts as abandoned only
+ * when it misses a run.
+ */
+export class ScheduleKeeper {
+  readonly #parts: KeeperParts;
+  readonly #participation: Participation;
+  readonly #closing = new AbortController();
+  #changed = new AbortController();
+  #snapshot: JobSnapshot | undefined;
+  #deletion: Deletion | undefined;
+  #removed = false;
+  /** When the state was last seen to change, by the system clock. */
+  #stateWallMs = 0;
+  /** Since when no participant has had the stored schedule. */
+  #abandonedWallMs: number | undefined;
+  /** Since when the stored schedule has differed from this one, by the monotonic clock. */
+  #differsSinceMs: number | undefined;
+  #keeping: Promise<void> | undefined;
+
+  constructor(parts: KeeperParts) {
+    this.#parts = parts;
+    const { kv, sessions, place, schedule } = parts;
+    this.#participation = new Participation(kv, sessions, place.participants, schedule, () => this.#changed.abort());
+  }
+
+  /** Sets this process's schedule for all. @throws CoterieError as every write */
+  async begin(call: Call): Promise<void> {
+    const { kv, place, schedule, sessions, wallNow } = this.#parts;
+    const stateOf = (value: unknown): JobState | undefined => {
+      const state = value as JobState | undefined;
+      if (state !== undefined && sameSchedule(state, schedule))
+        return state.announced === true ? undefined : { ...state, announced: true };
+      return { ...schedule, last: wallNow(), running: state?.running ?? [], announced: true };
+    };
+    await this.#participation.announce(call);
+    try {
+      const { revision } = await kv.update(place.stateKey, stateOf, call.rest());
+      const followed = { kv, place, clock: sessions.clock, signal: this.#closing.signal };
+      void followJob(followed, revision, (snapshot) => this.#see(snapshot)).then(() => this.#closing.abort());
+    } catch (error) {
+      this.#participation.withdraw();
+      throw error;
+    }
+    this.#keeping = this.#keep();
+  }
+
+  async close(): Promise<void> {
+    this.#closing.abort();
+    await this.#keeping;
+  }
+
+  #see(snapshot: JobSnapshot): void {
+    const { schedule, wallNow } = this.#parts;
+    const { revision, state, participants } = snapshot;
+    const before = this.#snapshot?.state;
+    this.#snapshot = snapshot;
+    this.#changed.abort();
+    if (state === undefined) {
+      if (this.#deletion !== undefined) return;
+      this.#deletion = { revision, wallMs: wallNow(), previous: before?.value, wiped: participants.size === 0 };
+      this.#differsSinceMs = undefined;
+      return;
+    }
+    if (this.#deletion !== undefined) this.#differsSinceMs = undefined;
+    this.#deletion = undefined;
+    if (state.modRevision !== before?.modRevision) this.#stateWallMs = wallNow();
+    if (state.value.removed === true) this.#removed = true;
+    else if (sameSchedule(state.value, schedule)) this.#removed = false;
+    const served = [...participants.values()].some((participant) => sameSchedule(participant, state.value));
+    this.#abandonedWallMs = served ? undefined : (this.#abandonedWallMs ?? wallNow());
+  }
+
+  async #keep(): Promise<void> {
+    const { sessions, report } = this.#parts;
+    const { signal } = this.#closing;
+    const unlisten = onceAborted(signal, () => this.#changed.abort());
+    const pauses = new Pauses();
+    while (!signal.aborted) {
+      const changed = (this.#changed = new AbortController());
+      try {
+        const waitMs = await this.#reconcile(new Call({ signal }, sessions.clock));
+        pauses.reset();
+        await sleep(Math.min(waitMs, lookMs), sessions.clock, changed.signal);
+      } catch (error) {
+        if (storeIsClosed(error) || signal.aborted) break;
+        if (!(error instanceof CoterieError && error.retryable)) report(error);
+        await sleep(pauses.next(), sessions.clock, signal);
+      }
+    }
+    unlisten();
+    this.#participation.withdraw();
+  }
+
+  /** Takes the next step. @returns the time until another one is due, unless the job changes first */
+  async #reconcile(call: Call): Promise<number> {
+    const snapshot = this.#snapshot;
+    if (snapshot === undefined) return Infinity;
+    if (this.#removed) {
+      this.#participation.withdraw();
+      return Infinity;
+    }
+    const standing = this.#participation.standing(snapshot);
+    if (standing === 'missing') await this.#participation.announce(call);
+    // Once its new key is in the snapshot, this process has also seen any removal that came before.
+    if (standing === 'missing' || standing === 'pending') return Infinity;
+    if (this.#deletion !== undefined) return this.#restore(this.#deletion, standing === 'leading', call);
+    if (standing === 'leading' && !sameSchedule(snapshot.state!.value, this.#parts.schedule))
+      return this.#takeOver(snapshot, call);
+    this.#differsSinceMs = undefined;
+    return Infinity;
+  }
+
+  #unsettledMs(): number {
+    const nowMs = this.#parts.sessions.clock.now();
+    this.#differsSinceMs ??= nowMs;
+    return this.#differsSinceMs + settleMs - nowMs;
+  }
+
+  async #restore({ revision, wallMs, previous, wiped }: Deletion, leading: boolean, call: Call): Promise<number> {
+    const { kv, place, schedule, history, warn } = this.#parts;
+    const certain = wiped && previous !== undefined && sameSchedule(previous, schedule);
+    const waitMs = certain ? 0 : this.#unsettledMs();
+    if (waitMs > 0) return waitMs;
+    // The `remove()` of release 0.2.0 leaves no mark. It deletes the state and then the history.
+    if (await history.clearedSince(revision, call.rest())) {
+      if (this.#deletion?.revision === revision) this.#removed = true;
+      return 0;
+    }
+    if (!leading) return Infinity;
+    // Interrupted runs are recorded or repeated as `claim` says, but not those that have ended since.
+    const running = await history.unrecorded(previous?.running ?? [], call.rest());
+    if (this.#removed || this.#deletion?.revision !== revision) return 0;
+    const state: JobState = { ...schedule, last: Math.max(wallMs, previous?.last ?? 0), running, announced: true };
+    const compare = [kv.cmp.version(place.stateKey, '==', 0), ...running.map(({ at }) => history.isUnrecorded(at))];
+    const { succeeded } = await kv.txn({ compare, success: [kv.op.put(place.stateKey, state)] }, call.rest());
+    if (succeeded) warn('its schedule was deleted from the store and has been restored; use remove() to end a job');
+    return settleMs;
+  }
+
+  async #takeOver(snapshot: JobSnapshot, call: Call): Promise<number> {
+    const { kv, place, schedule, sessions, wallNow, warn } = this.#parts;
+    const { value, modRevision } = snapshot.state!;
+    const waitMs = value.announced === true ? this.#unsettledMs() : await this.#untilOverdueMs(value, snapshot.hasRuns);
+    if (waitMs > 0) return waitMs;
+    // A run that came due while the job was abandoned still starts. A crash shows only one TTL after it happened.
+    const last = Math.max(value.last, (this.#abandonedWallMs ?? wallNow()) - sessions.ttlMs);
+    const state: JobState = { ...schedule, last, running: value.running, announced: true };
+    const { ok } = await kv.put(place.stateKey, state, { ...call.rest(), ifRevision: modRevision });
+    if (ok) warn(`its schedule changes from '${value.expression}' to '${schedule.expression}', the latest live one`);
+    return settleMs;
+  }
+
+  /** The time until the next run of a schedule is overdue by one session TTL. */
+  async #untilOverdueMs({ expression, tz, last }: JobState, hasRuns: boolean): Promise<number> {
+    const { sessions, wallNow } = this.#parts;
+    if (hasRuns) return Infinity;
+    // `last` is the later one if the clock of the process that runs the job is ahead.
+    const dueMs = (await timesOf(expression, tz)).next(Math.max(this.#stateWallMs, last)) ?? Infinity;
+    return dueMs + Math.max(settleMs, sessions.ttlMs) - wallNow();
+  }
+}
