@@ -21,7 +21,7 @@ function fromReadme(what, pattern) {
 }
 
 /** The first program of the README, as a reader would copy it. */
-const quickStart = () => fromReadme('quick start', /^```ts run\n([\s\S]*?)^```/m);
+const quickStart = () => fromReadme('quick start', /^```[jt]s run\n([\s\S]*?)^```/m);
 
 /** What the README gives `npm install` beside the address of the repository. */
 const gitFlags = () => fromReadme('npm install', /^npm install (.*?) ?git\+/m).split(' ');

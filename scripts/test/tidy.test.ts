@@ -1,6 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { fileRules, limits } from '../tidy/file-rules.js';
 import {
+  anchorsOf,
+  deadAnchors,
   deadLinks,
   decisionFaults,
   declaredCodes,
@@ -101,6 +103,22 @@ describe('the rules find what breaks them', () => {
     expect(unknownCodes({ file: inSrc, text: `'ERR_A' 'ERR_AA' 'ERR_SOCKET_CLOSED'` }, ['ERR_A'])).toHaveLength(1);
   });
 
+  it('links to headings that do not exist', () => {
+    const text = '# A `b()`: [c](x.md)\n## ERR_X\n## ERR_X\n```sh\n# comment\n```\n';
+    expect([...anchorsOf(text)]).toEqual(['a-b-c', 'err_x', 'err_x-1']);
+    const links = '# Own\n[a](#own) [b](#gone) [c](../p#err_x) [`d`](../p/README.md#comment) [e](../p/a.ts#L1)';
+    expect(
+      deadAnchors([
+        { file: 'p/README.md', text },
+        { file: 'docs/x.md', text: `${links} [f](../p#gone) [g](https://x.test/#gone)` },
+      ]),
+    ).toEqual(
+      ['#gone', '../p/README.md#comment', '../p#gone'].map(
+        (link) => `docs/x.md links to ${link}, but there is no such heading`,
+      ),
+    );
+  });
+
   it('limits without a row, and a declaration that is gone', () => {
     const text = 'const a = { x: 1, y: 2 } as const; interface B extends A { readonly z: number; }';
     expect([memberNames({ file: inSrc, text }, 'a'), memberNames({ file: inSrc, text }, 'B')]).toEqual([
@@ -141,7 +159,7 @@ describe('the tree keeps the rules', () => {
   });
 
   it('has no dead link', () => {
-    expect(pages().flatMap((page) => deadLinks(page))).toEqual([]);
+    expect([...pages().flatMap((page) => deadLinks(page)), ...deadAnchors(pages())]).toEqual([]);
   });
 
   it('numbers and lists its decisions', () => {

@@ -4,19 +4,21 @@ import { exists, filesBelow, packageFolders, pages, read, root, type SourceText 
 
 /** A program in the documentation. */
 export interface Example {
-  /** Where it stands: `README.md:12`. */
+  /** Its location: `README.md:12`. */
   readonly at: string;
+  readonly language: 'js' | 'ts';
   readonly code: string;
-  /** What stands behind `ts` on the fence: `run`, `no-run`. */
+  /** The words after the language on the fence: `run`, `no-run`. */
   readonly words: readonly string[];
 }
 
-/** The TypeScript blocks of a page. */
+/** The JavaScript and TypeScript blocks of a page. */
 export function examplesOfPage({ file, text }: SourceText): Example[] {
-  return [...text.matchAll(/^```ts( [^\n]*)?\n([\s\S]*?)^```/gm)].map((match) => ({
+  return [...text.matchAll(/^```([jt]s)( [^\n]*)?\n([\s\S]*?)^```/gm)].map((match) => ({
     at: `${file}:${text.slice(0, match.index).split('\n').length}`,
-    code: match[2] ?? '',
-    words: (match[1] ?? '').split(' ').filter((word) => word !== ''),
+    language: match[1] === 'js' ? 'js' : 'ts',
+    code: match[3] ?? '',
+    words: (match[2] ?? '').split(' ').filter((word) => word !== ''),
   }));
 }
 
@@ -33,9 +35,33 @@ export function examplesOfSource({ file, text }: SourceText): Example[] {
   return examplesOfPage({ file, text: lines.join('\n') });
 }
 
+/** The examples to type-check. A `js` block without `run` may be a fragment, so it is left out. */
 export function allExamples(): Example[] {
   const sources = packageFolders().flatMap((folder) => filesBelow(`${folder}/src`, ['.ts']));
-  return [...pages().flatMap(examplesOfPage), ...sources.map(read).flatMap(examplesOfSource)];
+  return [...pages().flatMap(examplesOfPage), ...sources.map(read).flatMap(examplesOfSource)].filter(
+    ({ language, words }) => language === 'ts' || words.includes('run'),
+  );
+}
+
+/** The pages that must open with a program that a reader can paste into an `.mjs` file. */
+export const guides = (): SourceText[] =>
+  pages().filter(({ file }) =>
+    /^docs\/(getting-started|keys|clients|backup|implementing-ports|recipes\/.*)\.md$/.test(file),
+  );
+
+/** Checks that the first example of a guide is plain JavaScript that runs with only `coterie` installed. */
+export function firstExampleFaults(guide: SourceText): string[] {
+  const [first] = examplesOfPage(guide);
+  if (first === undefined) return [`${guide.file} has no example`];
+  const { at, language, words, code } = first;
+  if (language !== 'js' || !words.includes('run')) return [`${at} is the first example, so its fence must be "js run"`];
+  const faults = ts
+    .preProcessFile(code)
+    .importedFiles.filter(({ fileName }) => !/^(coterie($|\/)|node:)/.test(fileName))
+    .map(({ fileName }) => `${at} imports ${fileName}, which installing coterie does not provide`);
+  // Running the example would not reveal this on newer versions of Node.
+  if (/^\s*(await )?using \w/m.test(code)) faults.push(`${at} has a using declaration, which Node 20 cannot parse`);
+  return faults;
 }
 
 const options: ts.CompilerOptions = {
@@ -44,6 +70,8 @@ const options: ts.CompilerOptions = {
     ts.sys,
     root,
   ).options,
+  allowJs: true,
+  checkJs: true,
   composite: false,
   declaration: false,
   declarationMap: false,
@@ -55,7 +83,8 @@ const options: ts.CompilerOptions = {
 };
 
 /** Where an example would live: beside the programs in examples/, which see what an application sees. */
-const placeOf = (i: number): string => path.posix.join(root, 'examples', 'src', `documentation-example-${i}.ts`);
+const placeOf = ({ language }: Example, i: number): string =>
+  path.posix.join(root, 'examples', 'src', `documentation-example-${i}.${language}`);
 
 // The programs below read the same files of the same packages, with equal options: each is parsed once.
 const disk = ts.createCompilerHost(options, true);
@@ -66,8 +95,8 @@ function sourceFileOf(...args: Parameters<ts.CompilerHost['getSourceFile']>): ts
 }
 
 /** One program over the sources of all packages and these texts. */
-function programOf(codes: readonly string[], more: readonly string[]): ts.Program {
-  const texts = new Map(codes.map((code, i) => [placeOf(i), code]));
+function programOf(examples: readonly Example[], more: readonly string[]): ts.Program {
+  const texts = new Map(examples.map((example, i) => [placeOf(example, i), example.code]));
   const host: ts.CompilerHost = {
     ...disk,
     fileExists: (file) => texts.has(file) || disk.fileExists(file),
@@ -84,16 +113,19 @@ function programOf(codes: readonly string[], more: readonly string[]): ts.Progra
 
 const textOf = (diagnostic: ts.Diagnostic): string => ts.flattenDiagnosticMessageText(diagnostic.messageText, ' ');
 
+/** Diagnostics that ask for a type annotation, which plain JavaScript cannot have. */
+const implicitAnyCodes = [7005, 7006, 7031, 7034];
+
 /** What the compiler says of each example, as a module of its own, against the sources of the packages. */
 export function exampleFaults(examples: readonly Example[]): string[] {
-  const program = programOf(
-    examples.map((example) => example.code),
-    [],
-  );
-  return examples.flatMap(({ at }, i) => {
-    const file = program.getSourceFile(placeOf(i));
+  const program = programOf(examples, []);
+  return examples.flatMap((example, i) => {
+    const { at, language } = example;
+    const file = program.getSourceFile(placeOf(example, i));
     if (file === undefined) return [`${at} was not compiled`];
-    const faults = [...program.getSyntacticDiagnostics(file), ...program.getSemanticDiagnostics(file)];
+    const faults = [...program.getSyntacticDiagnostics(file), ...program.getSemanticDiagnostics(file)].filter(
+      ({ code }) => language === 'ts' || !implicitAnyCodes.includes(code),
+    );
     return faults.map((fault) => {
       const line = file.getLineAndCharacterOfPosition(fault.start ?? 0).line + 1;
       return `${at} (line ${line} of the example) ${textOf(fault)}`;
@@ -134,12 +166,12 @@ const emitted: ts.CompilerOptions = {
   verbatimModuleSyntax: false,
 };
 
-/** What to run: JavaScript of the examples that say they can be, and of every `@example` of an index. */
+/** The examples marked `run` and every `@example` of an index. JavaScript runs unchanged; TypeScript is transpiled. */
 export function runnableExamples(): { at: string; code: string }[] {
   return allExamples()
     .filter(({ at, words }) => words.includes('run') || (/\/index\.ts:\d+$/.test(at) && !words.includes('no-run')))
-    .map(({ at, code }) => ({
+    .map(({ at, language, code }) => ({
       at,
-      code: ts.transpileModule(code, { compilerOptions: emitted }).outputText,
+      code: language === 'js' ? code : ts.transpileModule(code, { compilerOptions: emitted }).outputText,
     }));
 }

@@ -2,14 +2,54 @@ import path from 'node:path';
 import ts from 'typescript';
 import { exists, filesBelow, packageFolders, parse, read, type SourceText } from './source-tree.js';
 
-/** Relative links of a page that lead nowhere. */
-export function deadLinks({ file, text }: SourceText, isThere: (file: string) => boolean = exists): string[] {
-  const prose = text.replace(/```[\s\S]*?```/g, '').replace(/`[^`]*`/g, '');
-  return [...prose.matchAll(/\]\(([^)#\s]+)(#[^)]*)?\)/g)]
-    .map((match) => match[1] ?? '')
-    .filter((target) => !/^[a-z]+:/.test(target))
-    .filter((target) => !isThere(path.posix.join(path.posix.dirname(file), target)))
-    .map((target) => `${file} links to ${target}, which does not exist`);
+const withoutCodeBlocks = (text: string): string => text.replace(/```[\s\S]*?```/g, '');
+
+/** The relative links of a page. A link without a path targets the page itself. */
+function linksOf({ file, text }: SourceText): { target: string; linked: string; anchor: string }[] {
+  const prose = withoutCodeBlocks(text).replace(/`[^`]*`/g, '');
+  return [...prose.matchAll(/\]\(([^)#\s]*)(?:#([^)\s]*))?\)/g)]
+    .filter(([, target = '']) => !/^[a-z]+:/.test(target))
+    .map(([, target = '', anchor = '']) => ({
+      target,
+      linked: target === '' ? file : path.posix.join(path.posix.dirname(file), target),
+      anchor,
+    }));
+}
+
+/** Relative links to files that do not exist. */
+export function deadLinks(page: SourceText, isThere: (file: string) => boolean = exists): string[] {
+  return linksOf(page)
+    .filter(({ target, linked }) => target !== '' && !isThere(linked))
+    .map(({ target }) => `${page.file} links to ${target}, which does not exist`);
+}
+
+/** The anchors that GitHub generates for a page's headings. Repeated headings get the suffixes -1, -2 and so on. */
+export function anchorsOf(text: string): Set<string> {
+  const anchors = new Set<string>();
+  for (const [, heading = ''] of withoutCodeBlocks(text).matchAll(/^#{1,6} +(.*\S)/gm)) {
+    const slug = heading
+      .replace(/\]\([^)]*\)/g, '')
+      .toLowerCase()
+      .replace(/[^\p{L}\p{N} _-]/gu, '')
+      .replaceAll(' ', '-');
+    let anchor = slug;
+    for (let repeat = 1; anchors.has(anchor); repeat++) anchor = `${slug}-${repeat}`;
+    anchors.add(anchor);
+  }
+  return anchors;
+}
+
+/** Links to headings that do not exist. A link to a folder targets its README. */
+export function deadAnchors(all: readonly SourceText[]): string[] {
+  const anchors = new Map(all.map(({ file, text }) => [file, anchorsOf(text)]));
+  return all.flatMap((page) =>
+    linksOf(page)
+      .filter(({ linked, anchor }) => {
+        const known = anchors.get(linked) ?? anchors.get(path.posix.join(linked, 'README.md'));
+        return anchor !== '' && known !== undefined && !known.has(anchor);
+      })
+      .map(({ target, anchor }) => `${page.file} links to ${target}#${anchor}, but there is no such heading`),
+  );
 }
 
 /** The codes that the source knows: the members of `ErrorFields`. */

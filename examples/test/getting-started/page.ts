@@ -47,7 +47,7 @@ export function readPage(text: string): Page {
 
 /** The first program of the README, with which a reader of the guide begins. */
 export async function quickStart(readme: URL): Promise<string> {
-  const program = /^```ts run\n([\s\S]*?)^```/m.exec(await withFreePorts(readme))?.[1];
+  const program = /^```[jt]s run\n([\s\S]*?)^```/m.exec(await withFreePorts(readme))?.[1];
   if (program === undefined) throw new Error(`${readme.pathname} has no quick start`);
   return program;
 }
