@@ -14,7 +14,11 @@ export interface PeerTrouble {
  * each.
  */
 export interface ErrorFields {
-  ERR_INVALID_ARGUMENT: { readonly argument: string };
+  /** `issues`: why configuration does not match its schema. */
+  ERR_INVALID_ARGUMENT: {
+    readonly argument: string;
+    readonly issues?: readonly { readonly path: readonly string[]; readonly message: string }[];
+  };
   /** `problems`: what keeps the other peers away, as far as the one that was asked knows. */
   ERR_NO_LEADER: { readonly problems?: readonly PeerTrouble[] };
   ERR_TIMEOUT: object;
@@ -43,7 +47,17 @@ export interface ErrorFields {
   ERR_DEGRADED: object;
   ERR_LEADER_LOST: object;
   ERR_DEADLOCK: object;
-  ERR_CONFLICT: object;
+  /** For configuration: the version of the main release, and the changes that the caller has not seen. */
+  ERR_CONFLICT: {
+    readonly currentVersion?: number;
+    readonly diff?: readonly {
+      readonly key: string;
+      readonly type: 'added' | 'changed' | 'deleted';
+      readonly secret: boolean;
+      readonly from?: unknown;
+      readonly to?: unknown;
+    }[];
+  };
   ERR_NO_INSTANCE: object;
   ERR_SESSION_EXPIRED: object;
   ERR_RESULT_GONE: object;

@@ -22,6 +22,35 @@ export type { Barrier } from './barriers/barrier.js';
 export { createBarriers, type Barriers } from './barriers/create-barriers.js';
 export type { DoubleBarrier, Round } from './barriers/double-barrier.js';
 export type { Latch } from './barriers/latch.js';
+export type { AuditAnchor, AuditOptions, AuditVerification } from './config/audit.js';
+export type { ConfigClient } from './config/client/client.js';
+export type { ConfigInstance } from './config/client/instances.js';
+export type { ConfigSubscription } from './config/client/listeners.js';
+export type { Assignment } from './config/client/live-state.js';
+export type { ConfigClientOptions } from './config/client/open-client.js';
+export type { ConfigView } from './config/client/view.js';
+export type { ConfigChange } from './config/content.js';
+export {
+  createConfig,
+  type ConfigCentre,
+  type ConfigNamespaceOptions,
+  type ConfigOptions,
+  type ConfigPolicyOptions,
+} from './config/create-config.js';
+export type { Draft, PublishOptions } from './config/draft.js';
+export type { AutoRollback, AutoRollbackOptions } from './config/gray/auto-rollback.js';
+export type { Gray, GrayCallOptions, GrayInfo } from './config/gray/gray.js';
+export type { GrayOptions, Grays } from './config/gray/grays.js';
+export type { ConfigTarget, GrayRule } from './config/gray/rules.js';
+export { configLimits } from './config/limits.js';
+export type { ConfigNamespace, HistoryOptions, RollbackOptions, RotateOptions } from './config/namespace.js';
+export type { Authorize, AuthorizeDetails, ConfigAction } from './config/policy.js';
+export type { ConfigItems, Release } from './config/release.js';
+export type { DraftInfo, SavedDrafts } from './config/saved-drafts.js';
+export type { StandardSchema } from './config/schema.js';
+export type { ConfigCipher } from './config/secrets.js';
+export type { AuditEntry } from './config/storage/audit-entry.js';
+export type { ReleaseInfo } from './config/storage/records.js';
 export {
   createCounters,
   type Counter,

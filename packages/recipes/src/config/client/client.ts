@@ -1,0 +1,213 @@
+import { isDeepStrictEqual } from 'node:util';
+import { onceAborted, type Closable, type EndlessOptions } from '@coterie/kv';
+import { checkFunction } from '../../kernel/arguments.js';
+import { wellFormed } from '../../kernel/names.js';
+import { endless } from '../../kernel/observing.js';
+import type { Context } from '../context.js';
+import type { ConfigTarget } from '../gray/rules.js';
+import { configLimits } from '../limits.js';
+import type { ConfigItems, Release } from '../release.js';
+import type { Feed } from './feed.js';
+import { InstanceReporter, type ConfigInstance } from './instances.js';
+import type { LastGoodFile } from './last-good-file.js';
+import { Listeners, subscriptionOf, type ConfigSubscription } from './listeners.js';
+import type { Accepted } from './live-state.js';
+
+/** The configuration of one instance, kept up to date in memory. After `close()` it keeps its last release. */
+export interface ConfigClient<C = ConfigItems> extends Closable {
+  /** An item of the present release. The fallback replaces a missing item and `null`. */
+  get<P extends keyof C & string>(key: P): C[P] | undefined;
+  get<P extends keyof C & string>(key: P, fallback: NonNullable<C[P]>): NonNullable<C[P]>;
+  /** The present release. Keep it in a variable to read consistent items across an `await`. */
+  readonly release: Release<C> | undefined;
+  /** The release may be outdated: there is no quorum, the client is closed, or it could not use a newer release. */
+  readonly stale: boolean;
+  readonly instanceId: string;
+  /** Why the instance has this release. */
+  readonly reason: string;
+  /** The number of the last audit entry that the client reflects. It orders what a client sees; 0 for a file. */
+  readonly sequence: number;
+  /** Calls `fn` after each change of one item. An error of `fn` is logged and affects nothing else. */
+  on<P extends keyof C & string>(
+    key: P,
+    fn: (value: C[P] | undefined, old: C[P] | undefined, release: Release<C> | undefined) => unknown,
+  ): ConfigSubscription;
+  /**
+   * The present release, then each later one. A slow reader skips to the newest. Ends with the signal or the client.
+   */
+  changes(opts?: EndlessOptions): AsyncIterableIterator<Release<C>>;
+}
+
+/** The validated options of a client. */
+export interface ClientSettings {
+  readonly target: ConfigTarget & { readonly instanceId: string };
+  readonly file: LastGoodFile | undefined;
+}
+
+type KeyListeners = Listeners<[value: unknown, old: unknown, release: unknown]>;
+
+const noValues: ReadonlyMap<string, unknown> = new Map();
+const problemLengthMax = 1_000;
+
+/** The implementation of `ConfigClient`. */
+export class FeedClient<C> implements ConfigClient<C> {
+  readonly feed: Feed;
+  readonly #context: Context;
+  readonly #settings: ClientSettings;
+  readonly #listeners = new Map<string, KeyListeners>();
+  readonly #waiters = new Set<() => void>();
+  readonly #closed = new AbortController();
+  readonly #onStoreClose: Disposable;
+  readonly #unsubscribe: () => void;
+  #reporter: InstanceReporter | undefined;
+  #accepted: Accepted | undefined;
+  #values = noValues;
+  /** The release came from the last-good file, and the store has offered none yet. */
+  #fromFile = false;
+  #gray: string | undefined;
+  #reason = '';
+  #problem: Error | undefined;
+  #sequence = 0;
+
+  constructor(context: Context, feedOf: () => Feed, settings: ClientSettings) {
+    this.#context = context;
+    this.#settings = settings;
+    // First, because it throws if the store is closed.
+    this.#onStoreClose = context.kv.onClose(() => this.close());
+    this.feed = feedOf();
+    this.#unsubscribe = this.feed.subscribe(() => this.#update());
+    this.#update();
+  }
+
+  get release(): Release<C> | undefined {
+    return this.#accepted?.release as Release<C> | undefined;
+  }
+
+  get stale(): boolean {
+    return this.#closed.signal.aborted || !this.feed.connected || this.#fromFile || this.#problem !== undefined;
+  }
+
+  get instanceId(): string {
+    return this.#settings.target.instanceId;
+  }
+
+  get reason(): string {
+    return this.#fromFile ? 'last-good file' : this.#reason;
+  }
+
+  get sequence(): number {
+    return this.#sequence;
+  }
+
+  /** Why the client cannot use the release that it should have. */
+  get problem(): Error | undefined {
+    return this.#problem;
+  }
+
+  get<P extends keyof C & string>(key: P): C[P] | undefined;
+  get<P extends keyof C & string>(key: P, fallback: NonNullable<C[P]>): NonNullable<C[P]>;
+  get(key: string, fallback?: unknown): unknown {
+    const value = this.#values.get(key);
+    return fallback === undefined ? value : (value ?? fallback);
+  }
+
+  on(key: string, fn: (value: never, old: never, release: never) => unknown): ConfigSubscription {
+    wellFormed('key', key, configLimits.keyBytes);
+    checkFunction(fn);
+    const { logger, name } = this.#context;
+    const listeners: KeyListeners =
+      this.#listeners.get(key) ?? new Listeners(logger, `a listener for '${key}' in '${name}'`);
+    this.#listeners.set(key, listeners);
+    const remove = listeners.add(fn as (...args: unknown[]) => unknown);
+    return subscriptionOf(() => {
+      remove();
+      if (listeners.size === 0 && this.#listeners.get(key) === listeners) this.#listeners.delete(key);
+    });
+  }
+
+  changes(opts?: EndlessOptions): AsyncIterableIterator<Release<C>> {
+    return endless(opts, (signal) => this.#releases(signal), this.#closed.signal);
+  }
+
+  /** Uses the release of the last-good file until the store offers one. */
+  startFrom(accepted: Accepted): void {
+    if (this.#accepted !== undefined) return;
+    this.#fromFile = true;
+    this.#switchTo(accepted);
+  }
+
+  /** Lists this client in `instances()`. @returns when the first attempt has ended */
+  async startReporting(): Promise<void> {
+    if (this.#closed.signal.aborted) return;
+    this.#reporter = new InstanceReporter(this.#context, () => this.#describe());
+    await this.#reporter.attempted;
+  }
+
+  async close(): Promise<void> {
+    if (!this.#closed.signal.aborted) {
+      this.#closed.abort();
+      this.#unsubscribe();
+      this.#onStoreClose[Symbol.dispose]();
+      this.#reporter?.close();
+      for (const listeners of this.#listeners.values()) listeners.clear();
+    }
+    await this.#settings.file?.flushed();
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  #update(): void {
+    const { state, stopped } = this.feed;
+    if (stopped) void this.close();
+    if (stopped || state === undefined) return;
+    const { accepted, gray, reason, problem } = state.resolve(this.#settings.target);
+    [this.#gray, this.#reason, this.#problem, this.#sequence] = [gray, reason, problem, state.sequence];
+    this.#reporter?.update();
+    // Without a usable replacement the client keeps what it has. Only the end of a gray can leave it with no release.
+    if (accepted === undefined && (problem !== undefined || this.#fromFile)) return;
+    if (problem !== undefined && this.#fromFile) return;
+    this.#fromFile = false;
+    if (accepted !== undefined) this.#settings.file?.save(accepted.stored);
+    if (accepted?.stored.text !== this.#accepted?.stored.text) this.#switchTo(accepted);
+  }
+
+  #switchTo(accepted: Accepted | undefined): void {
+    const before = this.#values;
+    const after = accepted?.values ?? noValues;
+    this.#accepted = accepted;
+    this.#values = after;
+    // Prepared first: a listener that another one adds has already seen the new release.
+    const calls = [...this.#listeners]
+      .filter(([key]) => !isDeepStrictEqual(after.get(key), before.get(key)))
+      .map(([key, listeners]) => listeners.prepare(after.get(key), before.get(key), accepted?.release));
+    for (const call of calls) call();
+    for (const wake of this.#waiters) wake();
+  }
+
+  async *#releases(signal: AbortSignal): AsyncGenerator<Release<C>, undefined> {
+    let resume: (() => void) | undefined;
+    const wake = (): void => resume?.();
+    const unlisten = onceAborted(signal, wake);
+    this.#waiters.add(wake);
+    try {
+      for (let last: Release<C> | undefined; !signal.aborted;) {
+        const { release } = this;
+        if (release === undefined || release === last) await new Promise<void>((resolve) => (resume = resolve));
+        else yield (last = release);
+      }
+      return undefined;
+    } finally {
+      this.#waiters.delete(wake);
+      unlisten();
+    }
+  }
+
+  #describe(): ConfigInstance {
+    const { instanceId, labels = {} } = this.#settings.target;
+    const { reason, stale, release } = this;
+    const problem = this.#problem?.message.slice(0, problemLengthMax);
+    return { instanceId, labels, version: release?.version, gray: this.#gray, reason, stale, problem };
+  }
+}

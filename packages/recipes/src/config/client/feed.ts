@@ -1,0 +1,201 @@
+import { CoterieError } from '@coterie/errors';
+import type { WatchEvent } from '@coterie/kv';
+import { storeIsClosed } from '../../kernel/lasting-faults.js';
+import { Pauses } from '../../kernel/pauses.js';
+import { sleep } from '../../kernel/waiting.js';
+import type { Context } from '../context.js';
+import { Deadline } from '../deadline.js';
+import { decodeHead, decodeRelease, type Head, type ReleaseRef } from '../storage/records.js';
+import { withSnapshot } from '../storage/snapshot.js';
+import { LiveState } from './live-state.js';
+
+/** A watch is silent both when nothing changes and when the quorum is lost. A periodic read tells the two apart. */
+const probeIntervalMs = 5_000;
+
+const refsOf = ({ current, grays }: Head): ReleaseRef[] => [
+  ...(current ? [current] : []),
+  ...grays.map(({ release }) => release),
+];
+
+/**
+ * Follows one namespace with one watch for all its subscribers, and stops when the last one leaves.
+ *
+ * After any failure it starts over from a linearizable read instead of resuming at a revision. That covers compaction
+ * and also a restore from backup, where revisions and versions go back.
+ */
+export class Feed {
+  /** Undefined until the first read succeeds. */
+  state: LiveState | undefined;
+  /** The store answered the last request. */
+  connected = false;
+  readonly #context: Context;
+  readonly #subscribers = new Set<() => void>();
+  readonly #stop = new AbortController();
+  readonly #pauses = new Pauses();
+  readonly #timer: unknown;
+  /** Aborting it makes the loop read the namespace again. */
+  #round = new AbortController();
+  #watching = false;
+  #probing = false;
+  #revision = 0;
+  #headText: string | undefined;
+  /** The stored text of the releases in use by key, including those that were refused. */
+  #releaseTexts = new Map<string, string | undefined>();
+  /** Why the last read failed. */
+  #failure: { readonly error: unknown } | undefined;
+  #logged = new Set<string>();
+
+  constructor(context: Context) {
+    this.#context = context;
+    this.#timer = context.clock.setInterval(() => void this.#probe(), probeIntervalMs);
+    (this.#timer as { unref?: () => void } | undefined)?.unref?.();
+    void this.#run();
+  }
+
+  get stopped(): boolean {
+    return this.#stop.signal.aborted;
+  }
+
+  /** Calls `fn`, which must not throw, after each change of `state`, `connected` or `stopped`. */
+  subscribe(fn: () => void): () => void {
+    this.#subscribers.add(fn);
+    return () => {
+      if (this.#subscribers.delete(fn) && this.#subscribers.size === 0) this.#end();
+    };
+  }
+
+  /** Resolves when `state` includes every change that was acknowledged before the call. */
+  async catchUp(deadline: Deadline): Promise<void> {
+    const { kv, keys } = this.#context;
+    const revision = (await kv.get(keys.head, deadline.rest()))?.modRevision ?? 0;
+    const earlier = this.#failure;
+    // The store just answered, so there is no reason to wait out a backoff.
+    if (earlier !== undefined) this.#round.abort();
+    let unsubscribe: (() => void) | undefined;
+    const failure = new Promise<{ readonly error: unknown } | undefined>((resolve) => {
+      const check = (): void => {
+        if (this.stopped) resolve({ error: new CoterieError('ERR_CLOSED', { message: 'the store is closed' }) });
+        else if (this.#failure === undefined && this.state !== undefined && this.#revision >= revision)
+          resolve(undefined);
+        else if (this.#failure !== undefined && this.#failure !== earlier) resolve(this.#failure);
+      };
+      unsubscribe = this.subscribe(check);
+      check();
+    });
+    const failed = await deadline.wait(failure).finally(unsubscribe);
+    if (failed !== undefined) throw failed.error;
+  }
+
+  async #run(): Promise<void> {
+    const { kv, keys, clock } = this.#context;
+    while (!this.stopped) {
+      const { signal } = (this.#round = new AbortController());
+      try {
+        await this.#load();
+        this.#watching = true;
+        // A new release arrives in the same batch as the head that refers to it, so it needs no further read.
+        const ranges = { anyOf: [keys.head, { prefix: keys.releases }] };
+        for await (const { revision, events } of kv.watch(ranges, { fromRevision: this.#revision + 1, signal })) {
+          await this.#onBatch(revision, events);
+          this.#pauses.reset();
+        }
+      } catch (error) {
+        if (this.stopped) break;
+        if (storeIsClosed(error)) this.#end();
+        else this.#log([error]);
+        if (!this.#watching) this.#failure = { error };
+        this.connected = false;
+        this.#notify();
+      }
+      this.#watching = false;
+      if (!signal.aborted) await sleep(this.#pauses.next(), clock, signal);
+    }
+  }
+
+  async #load(): Promise<void> {
+    const { kv, keys, clock } = this.#context;
+    const deadline = new Deadline({ signal: this.#stop.signal }, clock);
+    const { revision, texts } = await withSnapshot(this.#context, deadline, async (snapshot) => {
+      const releaseKeys = refsOf(snapshot.head).map(({ version }) => keys.release(version));
+      const entries = await Promise.all(releaseKeys.map(async (key) => kv.get(key, snapshot.readOptions())));
+      const texts = new Map(releaseKeys.map((key, index) => [key, entries[index]?.value]));
+      return { revision: snapshot.revision, texts: texts.set(keys.head, snapshot.text) };
+    });
+    await this.#apply(revision, texts);
+  }
+
+  async #onBatch(revision: number, events: readonly WatchEvent[]): Promise<void> {
+    const texts = new Map(events.map(({ type, entry }) => [entry.key, type === 'put' ? entry.value : undefined]));
+    if (texts.has(this.#context.keys.head)) await this.#apply(revision, texts);
+  }
+
+  /** @param texts the head, and the releases that came with it */
+  async #apply(revision: number, texts: ReadonlyMap<string, string | undefined>): Promise<void> {
+    const { keys } = this.#context;
+    const headText = texts.get(keys.head);
+    const head = headText === undefined ? undefined : decodeHead(keys.head, headText);
+    const load = ({ version }: ReleaseRef) => {
+      const key = keys.release(version);
+      const text = texts.get(key) ?? this.#releaseTexts.get(key);
+      return text === undefined ? undefined : decodeRelease(key, text);
+    };
+    const previous = this.state ?? LiveState.empty;
+    const state = await previous.next(
+      this.#context,
+      head,
+      (ref) => (!texts.has(keys.release(ref.version)) && previous.find(ref) ? undefined : load(ref)),
+      this.#stop.signal,
+    );
+    if (this.stopped) return;
+    const inUse = (head === undefined ? [] : refsOf(head)).map(({ version }) => keys.release(version));
+    this.#releaseTexts = new Map(inUse.map((key) => [key, texts.get(key) ?? this.#releaseTexts.get(key)]));
+    this.state = state;
+    this.connected = true;
+    this.#revision = revision;
+    this.#headText = headText;
+    this.#failure = undefined;
+    this.#log(state.problems);
+    this.#notify();
+  }
+
+  async #probe(): Promise<void> {
+    if (this.#probing || !this.#watching) return;
+    const { kv, keys } = this.#context;
+    const [state, round] = [this.state, this.#round];
+    this.#probing = true;
+    try {
+      const head = await kv.get(keys.head, { signal: this.#stop.signal, timeoutMs: probeIntervalMs });
+      this.#pauses.reset();
+      // Reading again also retries a release that was refused because a key provider was down.
+      const outdated = head?.value !== this.#headText || !this.connected || state?.problems.length !== 0;
+      if (this.state === state && outdated) round.abort();
+    } catch (error) {
+      if (this.stopped || this.state !== state || !this.connected) return;
+      this.#log([error]);
+      this.connected = false;
+      this.#notify();
+    } finally {
+      this.#probing = false;
+    }
+  }
+
+  /** Logs each problem once for as long as it lasts. */
+  #log(problems: readonly unknown[]): void {
+    const { logger, name } = this.#context;
+    const messages = new Set(problems.map(String));
+    for (const error of messages)
+      if (!this.#logged.has(error)) logger.warn({ namespace: name, error }, 'keeping the last good configuration');
+    this.#logged = messages;
+  }
+
+  #notify(): void {
+    for (const fn of [...this.#subscribers]) if (this.#subscribers.has(fn)) fn();
+  }
+
+  #end(): void {
+    this.connected = false;
+    this.#context.clock.clearInterval(this.#timer);
+    this.#stop.abort();
+    this.#round.abort();
+  }
+}

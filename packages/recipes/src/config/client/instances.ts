@@ -1,0 +1,117 @@
+import type { CallOptions, Kv } from '@coterie/kv';
+import { isForbidden, storeIsClosed } from '../../kernel/lasting-faults.js';
+import { Pauses } from '../../kernel/pauses.js';
+import { readRange } from '../../kernel/read-range.js';
+import type { Session } from '../../kernel/session.js';
+import { unfenced } from '../../kernel/unfenced.js';
+import { sleep } from '../../kernel/waiting.js';
+import type { Context } from '../context.js';
+import { decodeRecord, encodeRecord } from '../storage/records.js';
+
+/** What a running client reports about itself. */
+export interface ConfigInstance {
+  readonly instanceId: string;
+  readonly labels: Readonly<Record<string, string>>;
+  /** The release that it uses; absent if it has none. */
+  readonly version?: number | undefined;
+  /** The gray that selects it. */
+  readonly gray?: string | undefined;
+  /** Why it has this release. */
+  readonly reason: string;
+  readonly stale: boolean;
+  /** Why it cannot use the release that it should have. */
+  readonly problem?: string | undefined;
+}
+
+/** Keeps the writes of many instances out of the way while a release is delivered, and merges quick changes. */
+const reportDelayMs = 100;
+
+/** The live instances of a namespace, sorted by id. Malformed reports are skipped: any instance may write here. */
+export async function listInstances({ kv, keys }: Context, opts: CallOptions): Promise<ConfigInstance[]> {
+  const { entries } = await readRange(kv, { prefix: keys.instances }, opts);
+  const instances = entries.flatMap(({ key, value }) => {
+    try {
+      return [decodeRecord<ConfigInstance>(key, value, ({ instanceId }) => typeof instanceId === 'string')];
+    } catch {
+      return [];
+    }
+  });
+  return instances.sort((a, b) => Number(a.instanceId > b.instanceId) - Number(a.instanceId < b.instanceId));
+}
+
+/** Keeps the report of one client in the store, under the session of its process. */
+export class InstanceReporter {
+  /** Resolves when the first attempt to report has ended, whatever its result. */
+  readonly attempted: Promise<void>;
+  readonly #context: Context;
+  readonly #kv: Kv;
+  readonly #describe: () => ConfigInstance;
+  readonly #stop = new AbortController();
+  #wake = new AbortController();
+  #entry: { readonly session: Session; readonly key: string } | undefined;
+  #written: string | undefined;
+
+  constructor(context: Context, describe: () => ConfigInstance) {
+    this.#context = context;
+    this.#kv = unfenced(context.kv) as Kv;
+    this.#describe = describe;
+    this.attempted = new Promise((resolve) => void this.#run(resolve));
+  }
+
+  /** The description may have changed. */
+  update(): void {
+    this.#wake.abort();
+  }
+
+  close(): void {
+    this.#stop.abort();
+    this.#wake.abort();
+    if (this.#entry === undefined) return;
+    const { session, key } = this.#entry;
+    this.#entry = undefined;
+    session.leave(key);
+    if (this.#written !== undefined) session.remove(this.#kv.op.delete(key));
+  }
+
+  async #run(attempted: () => void): Promise<void> {
+    const { clock, logger, name, sessions } = this.#context;
+    const { signal } = this.#stop;
+    const pauses = new Pauses();
+    while (!signal.aborted) {
+      const wake = (this.#wake = new AbortController()).signal;
+      try {
+        await this.#report().finally(attempted);
+        pauses.reset();
+        await sleep(sessions.ttlMs, clock, wake);
+        await sleep(reportDelayMs, clock, signal);
+      } catch (error) {
+        if (isForbidden(error)) {
+          logger.debug({ namespace: name, error: String(error) }, 'this instance follows but is not listed');
+          this.#written = undefined;
+        }
+        if (isForbidden(error) || storeIsClosed(error)) this.close();
+        await sleep(pauses.next(), clock, signal);
+      }
+    }
+  }
+
+  async #report(): Promise<void> {
+    const { signal } = this.#stop;
+    const session = await this.#context.sessions.open();
+    if (signal.aborted) return;
+    if (this.#entry?.session !== session) {
+      this.#entry?.session.leave(this.#entry.key);
+      this.#entry = { session, key: this.#context.keys.instances + session.nextId() };
+      this.#written = undefined;
+      session.enter(this.#entry.key, { lost: () => this.update(), stop: async () => this.close() });
+    }
+    const { key } = this.#entry;
+    const text = encodeRecord(this.#describe());
+    // An unchanged report is written again only if it was deleted from outside or its write failed.
+    if (text === this.#written && (await this.#kv.get(key, { signal, consistency: 'serializable' }))?.value === text)
+      return;
+    if (signal.aborted) return;
+    this.#written = text;
+    await this.#kv.put(key, text, { lease: session.lease });
+  }
+}

@@ -1,0 +1,95 @@
+import { hostname } from 'node:os';
+import { CoterieError, invalidWrite } from '@coterie/errors';
+import type { CallOptions } from '@coterie/kv';
+import { callOptions, checkFlag, isDuration } from '../../kernel/arguments.js';
+import { isForbidden, storeIsClosed } from '../../kernel/lasting-faults.js';
+import { wellFormed } from '../../kernel/names.js';
+import { placeIn } from '../../kernel/unfenced.js';
+import { within } from '../../kernel/waiting.js';
+import type { Context } from '../context.js';
+import { Deadline } from '../deadline.js';
+import { targetOf } from '../gray/rules.js';
+import { FeedClient, type ConfigClient } from './client.js';
+import type { Feed } from './feed.js';
+import { LastGoodFile } from './last-good-file.js';
+import { accept, type Accepted } from './live-state.js';
+
+/** Options of `namespace.client()`. `signal` and `timeoutMs` apply to opening only. */
+export interface ConfigClientOptions extends CallOptions {
+  /** What the label rules of gray releases match. */
+  labels?: Readonly<Record<string, string>> | undefined;
+  /** Decides the percentage bucket, so it should survive restarts. Default: the host name and the member name. */
+  instanceId?: string | undefined;
+  /** The path of the last-good file, from which the client starts when the store is unavailable. */
+  fallbackFile?: string | undefined;
+  /** How long to wait for the store before starting from that file, in ms. Default 2,000. */
+  fallbackAfterMs?: number | undefined;
+  /** Whether to appear in `instances()`. Default true. */
+  report?: boolean | undefined;
+}
+
+const pathBytesMax = 4_096;
+/** How long opening waits for the first instance report. */
+const firstReportMs = 1_000;
+
+/** Opens a client on the newest release, or on its last-good file. */
+export async function openClient<C>(
+  context: Context,
+  feedOf: () => Feed,
+  opts: ConfigClientOptions | undefined,
+): Promise<ConfigClient<C>> {
+  const checked = callOptions(opts, ['labels', 'instanceId', 'fallbackFile', 'fallbackAfterMs', 'report']);
+  const { fallbackFile, fallbackAfterMs = 2_000, report = true, signal, timeoutMs } = checked;
+  const { labels, instanceId = defaultInstanceId(context) } = targetOf(checked);
+  if (fallbackFile !== undefined) wellFormed('fallbackFile', fallbackFile, pathBytesMax);
+  if (!isDuration(fallbackAfterMs)) throw invalidWrite('fallbackAfterMs', 'must be a number of at least 0');
+  checkFlag(report, 'report');
+  const { clock } = context;
+  let deadline = new Deadline(checked, clock);
+
+  const file = fallbackFile === undefined ? undefined : new LastGoodFile(context, fallbackFile);
+  const lastGood = file && (await lastGoodOf(context, file, signal));
+  if (lastGood !== undefined)
+    deadline = new Deadline(
+      { signal, timeoutMs: Math.max(1, Math.min(fallbackAfterMs, timeoutMs ?? Infinity)) },
+      clock,
+    );
+  const client = new FeedClient<C>(context, feedOf, { target: { labels, instanceId }, file });
+  try {
+    await client.feed.catchUp(deadline).catch((error: unknown) => {
+      // The file bridges an outage. It must not hide missing permissions.
+      if (lastGood === undefined || signal?.aborted === true || isForbidden(error) || storeIsClosed(error)) throw error;
+      context.logger.warn({ namespace: context.name, error: String(error) }, 'starting from the last-good file');
+    });
+    if (lastGood !== undefined) client.startFrom(lastGood);
+    if (client.release === undefined && client.problem !== undefined) throw client.problem;
+    const reported = report ? client.startReporting() : undefined;
+    if (reported !== undefined && client.feed.connected) {
+      const patience = { signal, timeoutMs: Math.min(firstReportMs, timeoutMs ?? Infinity) };
+      await within(reported, patience, clock).catch((error: unknown) => {
+        if (!(error instanceof CoterieError && error.code === 'ERR_TIMEOUT')) throw error;
+      });
+    }
+    await file?.flushed();
+    return client;
+  } catch (error) {
+    await client.close();
+    throw error;
+  }
+}
+
+function defaultInstanceId({ kv }: Context): string {
+  const { member } = placeIn(kv);
+  return member === undefined ? hostname() : `${hostname()}/${member}`;
+}
+
+async function lastGoodOf(context: Context, file: LastGoodFile, signal?: AbortSignal): Promise<Accepted | undefined> {
+  const stored = await file.read();
+  try {
+    return stored && (await accept(context, stored, signal));
+  } catch (error) {
+    if (signal?.aborted === true) throw error;
+    context.logger.warn({ namespace: context.name, error: String(error) }, 'ignoring the last-good file');
+    return undefined;
+  }
+}

@@ -1,0 +1,133 @@
+import { guardedLogger, type AnyKv, type CallOptions, type Kv } from '@coterie/kv';
+import { wallNow } from '@coterie/system';
+import { callOptions, checkFlag, checkFunction, endlessOptions, optionsOf } from '../kernel/arguments.js';
+import { sessionsOf, type SessionOptions } from '../kernel/sessions.js';
+import type { RecipeClock } from '../kernel/system-clock.js';
+import type { AuditOptions } from './audit.js';
+import { Deadline } from './deadline.js';
+import { configLimits } from './limits.js';
+import { Namespace, type ConfigNamespace } from './namespace.js';
+import type { Authorize } from './policy.js';
+import type { ConfigItems } from './release.js';
+import { checkSchema, type StandardSchema } from './schema.js';
+import { checkCipher, Secrets, type ConfigCipher } from './secrets.js';
+import type { AuditEntry } from './storage/audit-entry.js';
+import { configArea, keysOf, namespaceOf } from './storage/keys.js';
+import { systemRandomBytes } from './system-random-bytes.js';
+import { checkInteger, checkName } from './values.js';
+
+/** Options that `createConfig()` sets for all namespaces, and that `namespace()` can override. */
+export interface ConfigPolicyOptions {
+  /** Decides on every change made through this handle. */
+  authorize?: Authorize | undefined;
+  /** Requires that a draft is published by someone other than its last editor. Default false. */
+  twoPerson?: boolean | undefined;
+  /** The keys for secrets. Without it, secrets are carried from release to release but cannot be read or set. */
+  cipher?: ConfigCipher | undefined;
+  /**
+   * How many main releases to keep, and how many gray releases. The next change stores it in the namespace, so writers
+   * without the option follow it. Default 100.
+   */
+  keep?: number | undefined;
+}
+
+/** Options of `createConfig()`. `ttlMs` is how long a crashed instance stays in `instances()`. */
+export interface ConfigOptions extends SessionOptions, ConfigPolicyOptions {
+  /** The source of encryption nonces, for simulations. It must never repeat. Default: `crypto.randomBytes`. */
+  randomBytes?: ((length: number) => Uint8Array) | undefined;
+}
+
+/** Options of `namespace()`. */
+export interface ConfigNamespaceOptions<C = ConfigItems> extends ConfigPolicyOptions {
+  /** Validates every release before it is published and before a client uses it. Clients get its output. */
+  schema?: StandardSchema<C> | undefined;
+}
+
+/** The configuration in a store. */
+export interface ConfigCentre {
+  /** A handle on a namespace, which exists from its first change on. @throws CoterieError ERR_INVALID_ARGUMENT */
+  namespace<C extends object = ConfigItems>(name: string, opts?: ConfigNamespaceOptions<C>): ConfigNamespace<C>;
+  /** The names of all namespaces, sorted. */
+  namespaces(opts?: CallOptions): Promise<string[]>;
+  /** The audit log of one namespace. */
+  audit(opts: AuditOptions & { namespace: string }): AsyncIterableIterator<AuditEntry>;
+}
+
+const policyOptions = ['authorize', 'twoPerson', 'cipher', 'keep'] as const;
+
+function checkPolicy({ authorize, twoPerson, cipher, keep }: ConfigPolicyOptions): void {
+  if (authorize !== undefined) checkFunction(authorize, 'authorize');
+  checkFlag(twoPerson, 'twoPerson');
+  if (cipher !== undefined) checkCipher(cipher);
+  if (keep !== undefined) checkInteger('keep', keep, 1, configLimits.keep);
+}
+
+/** Reads one key of each namespace and skips the rest, because audit logs can be long. */
+async function listNamespaces(kv: Kv, clock: RecipeClock, opts: CallOptions | undefined): Promise<string[]> {
+  const deadline = new Deadline(callOptions(opts), clock);
+  const names: string[] = [];
+  for (let gte = configArea; ;) {
+    const { entries } = await kv.range({ prefix: configArea, gte }, { ...deadline.rest(), limit: 1, keysOnly: true });
+    if (entries[0] === undefined) return names.sort();
+    const name = namespaceOf(entries[0].key);
+    if (name !== undefined) names.push(name);
+    // '0' is the character after the '/' that ends the prefix of a namespace.
+    gte = name === undefined ? `${entries[0].key}\0` : `${keysOf(name).prefix.slice(0, -1)}0`;
+  }
+}
+
+/**
+ * Live configuration in a store: immutable releases, clients that follow them, gray rollouts and an audit log. The keys
+ * are under `~config/`. Nothing is read or written until a method is called.
+ *
+ * @throws CoterieError ERR_INVALID_ARGUMENT
+ * @example
+ * ```ts
+ * import type { Kv } from '@coterie/kv';
+ * import { createConfig } from '@coterie/recipes';
+ *
+ * export async function raiseTimeout(kv: Kv): Promise<number> {
+ *   const namespace = createConfig(kv).namespace<{ timeoutMs: number }>('pay/prod');
+ *   const draft = await namespace.draft();
+ *   await draft.set('timeoutMs', 3000).publish({ author: 'ann' });
+ *   await using config = await namespace.client();
+ *   return config.get('timeoutMs', 1000);
+ * }
+ * ```
+ */
+export function createConfig(kv: AnyKv, opts?: ConfigOptions): ConfigCentre {
+  const checked = optionsOf(opts, ['ttlMs', 'logger', 'clock', 'randomBytes', ...policyOptions]);
+  const { ttlMs, logger, clock: ownClock, randomBytes = systemRandomBytes, ...defaults } = checked;
+  const sessions = sessionsOf(kv, { ttlMs, logger, clock: ownClock });
+  checkFunction(randomBytes, 'randomBytes');
+  checkPolicy(defaults);
+  const clock = ownClock ?? sessions.clock;
+  const shared = {
+    kv: kv.withEncoding({ key: 'utf8', value: 'utf8' }) as Kv,
+    sessions,
+    clock,
+    wallNow: () => Math.floor(clock.wallNow?.() ?? wallNow()),
+    logger: guardedLogger(logger),
+  };
+
+  function namespace<C extends object>(name: string, own?: ConfigNamespaceOptions<C>): ConfigNamespace<C> {
+    checkName('name', name);
+    const given = optionsOf(own, ['schema', ...policyOptions]);
+    checkPolicy(given);
+    const { schema, authorize = defaults.authorize, cipher = defaults.cipher, keep = defaults.keep } = given;
+    if (schema !== undefined) checkSchema(schema);
+    const policy = { authorize, twoPerson: given.twoPerson ?? defaults.twoPerson ?? false };
+    const secrets = new Secrets(name, cipher, randomBytes);
+    return new Namespace<C>({ ...shared, name, keys: keysOf(name), schema, secrets, policy, keep });
+  }
+
+  return {
+    namespace,
+    namespaces: (call) => listNamespaces(shared.kv, clock, call),
+    async *audit(query) {
+      const { namespace: name, ...rest } = endlessOptions(query, ['namespace', 'since', 'limit', 'reverse']);
+      checkName('namespace', name);
+      yield* namespace(name).audit(rest);
+    },
+  };
+}

@@ -1,0 +1,228 @@
+import { mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { CoterieError } from '@coterie/errors';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { failure, type Process } from '../world.js';
+import { all, cipher, publish, scene } from './scene.js';
+
+async function temporaryDirectory(): Promise<string> {
+  const directory = await mkdtemp(join(tmpdir(), 'coterie-config-'));
+  onTestFinished(() => rm(directory, { recursive: true, force: true }));
+  return directory;
+}
+
+/** Makes the reads of a process fail as they do without a quorum. @returns the function that ends the outage */
+function loseQuorum(world: ReturnType<typeof scene>['world']): () => void {
+  const refuse = () => Promise.reject(new CoterieError('ERR_NO_LEADER', { message: 'no leader' }));
+  const spies = [vi.spyOn(world.engine, 'get'), vi.spyOn(world.engine, 'range')];
+  for (const spy of spies) spy.mockImplementation(refuse);
+  return () => spies.forEach((spy) => spy.mockRestore());
+}
+
+describe('following', () => {
+  it('starts empty, and calls the listeners of changed keys only', async () => {
+    const { world, editor, follower } = scene();
+    const client = await follower.client();
+    expect([client.release, client.stale, client.get('a', 7)]).toEqual([undefined, false, 7]);
+    const calls: unknown[] = [];
+    const subscription = client.on('a', (value, old, release) => calls.push([value, old, release?.version]));
+    await publish(editor, { a: { x: 1, y: 2 } });
+    await publish(editor, { a: { y: 2, x: 1 }, b: false });
+    await (await editor.draft()).delete('a').publish({ author: 'ann' });
+    await world.settle();
+    subscription.close();
+    await publish(editor, { a: 0 });
+    await world.settle();
+    expect(calls).toEqual([
+      [{ x: 1, y: 2 }, undefined, 1],
+      [undefined, { x: 1, y: 2 }, 3],
+    ]);
+    expect([client.get('a', 7), client.get('b', true)]).toEqual([0, false]);
+  });
+
+  it('misses no release that is published while it opens or starts to listen', async () => {
+    const { editor, follower } = scene();
+    for (let n = 1; n <= 60; n++) {
+      const publishing = publish(editor, { n });
+      for (let delay = 0; delay < 3 * n; delay++) await Promise.resolve();
+      const client = await follower.client({ report: false });
+      expect(client.get('n', 0)).toBeGreaterThanOrEqual(n - 1);
+      for await (const release of client.changes()) if (release.items.n === n) break;
+      await Promise.all([publishing, client.close()]);
+    }
+  });
+
+  it('starts with the latest release although the shared watch lags', async () => {
+    const { world, b, editor, follower } = scene();
+    await follower.client();
+    b.cut = true;
+    await publish(editor, { n: 1 });
+    const opening = follower.client({ report: false }).then((client) => client.get('n'));
+    await world.settle();
+    b.cut = false;
+    expect(await opening).toBe(1);
+  });
+
+  it('never shows half of a release, and lets a slow reader skip to the newest', async () => {
+    const { world, editor, follower } = scene();
+    await publish(editor, { a: 0, b: 0 });
+    const client = await follower.client();
+    const seen: unknown[] = [];
+    client.on('a', (a) => seen.push([a, client.get('b'), client.release?.items.b]));
+    const changes = client.changes();
+    expect((await changes.next()).value.version).toBe(1);
+    for (const n of [1, 2, 3]) await publish(editor, { a: n, b: n });
+    await world.settle();
+    expect(seen).toEqual([1, 2, 3].map((n) => [n, n, n]));
+    expect((await changes.next()).value.version).toBe(4);
+  });
+
+  it('isolates listeners that throw or reject, and does not call them again', async () => {
+    const { world, editor, follower, logs } = scene();
+    const client = await follower.client();
+    const throwing = vi.fn(() => {
+      throw new Error('thrown');
+    });
+    const healthy = vi.fn();
+    for (const fn of [throwing, () => Promise.reject(new Error('rejected')), healthy]) client.on('n', fn);
+    for (const n of [1, 2]) await publish(editor, { n });
+    await world.pass(6_000);
+    expect([throwing.mock.calls.length, healthy.mock.calls.length]).toEqual([2, 2]);
+    expect(logs.filter((line) => line.includes("a listener for 'n'"))).toHaveLength(4);
+  });
+
+  it.each(['client', 'store'])('ends its iterators and timers when the %s closes', async (which) => {
+    const { world, b, editor, follower } = scene();
+    await publish(editor, { n: 1 });
+    const client = await follower.client({ report: false });
+    const releases = all(client.changes());
+    await world.settle();
+    await (which === 'client' ? client.close() : b.close());
+    expect(await releases).toHaveLength(1);
+    await publish(editor, { n: 2 });
+    await world.settle();
+    expect([client.get('n'), client.stale, b.clock.timers.size]).toEqual([1, true, 0]);
+  });
+
+  it('serves a view and many clients from one watch', async () => {
+    const { world, b, editor, follower } = scene();
+    const view = await follower.follow();
+    const clients = await Promise.all([1, 2, 3].map(() => follower.client({ report: false })));
+    const notified = vi.fn();
+    view.subscribe(notified);
+    await publish(editor, { n: 1 });
+    await world.settle();
+    expect([b.watchBatches, notified.mock.calls.length, view.sequence]).toEqual([1, 1, 1]);
+    for (const client of clients) expect(client.release).toBe(view.resolve().release);
+    await view.close();
+    expect([notified.mock.calls.length, view.closed]).toEqual([2, true]);
+  });
+});
+
+describe('recovery', () => {
+  it.each<[string, (process: Process) => void]>([
+    ['breaks', (process) => (process.watchesBreak = 3)],
+    ['ends', (process) => (process.watchesEnd = true)],
+    ['is silent', (process) => (process.cut = true)],
+  ])('catches up after compaction when its watch %s', async (_, disturb) => {
+    const { world, b, editor, follower, store } = scene();
+    const client = await follower.client({ report: false });
+    disturb(b);
+    for (const n of [1, 2, 3]) await publish(editor, { n });
+    await store.compact((await store.put('other', '')).revision);
+    await world.pass(1_000);
+    b.cut = false;
+    await world.pass(5_000);
+    expect([client.get('n'), client.stale]).toEqual([3, false]);
+  });
+
+  it('is stale while there is no quorum', async () => {
+    const { world, editor, follower } = scene();
+    await publish(editor, { n: 1 });
+    const client = await follower.client({ report: false });
+    const restore = loseQuorum(world);
+    await world.pass(5_000);
+    expect([client.get('n'), client.stale]).toEqual([1, true]);
+    expect((await failure(follower.client())).code).toBe('ERR_NO_LEADER');
+    restore();
+    await world.pass(5_000);
+    expect(client.stale).toBe(false);
+  });
+
+  it('keeps its release when all keys are deleted, and follows a namespace that starts over', async () => {
+    const { world, editor, follower, store, logs } = scene();
+    for (const n of [1, 2]) await publish(editor, { n });
+    const client = await follower.client();
+    await store.delete({ all: true });
+    await world.pass(10_500);
+    expect([client.get('n'), client.stale]).toEqual([2, true]);
+    expect(logs.filter((line) => line.includes('was deleted'))).toHaveLength(1);
+    expect(await editor.instances()).toMatchObject([{ version: 2, stale: true }]);
+    await publish(editor, { n: 'new' });
+    await world.settle();
+    expect([client.get('n'), client.release?.version, client.stale]).toEqual(['new', 1, false]);
+  });
+
+  it('keeps its release when the head is overwritten with garbage', async () => {
+    const { world, editor, follower, store } = scene();
+    await publish(editor, { n: 1 });
+    const client = await follower.client();
+    await store.put('~config/app/head', '{"format":1}');
+    await world.pass(500);
+    expect([client.get('n'), client.stale]).toEqual([1, true]);
+    expect((await failure(follower.client())).code).toBe('ERR_CORRUPT');
+    await store.delete('~config/app/head');
+    await editor.rollback({ to: 1, author: 'ann' });
+    await world.pass(2_000);
+    expect([client.release?.version, client.stale]).toEqual([2, false]);
+  });
+});
+
+describe('the last-good file', () => {
+  it('starts a client without a quorum, stale until the store answers', async () => {
+    const { world, editor, follower } = scene({ cipher });
+    const directory = await temporaryDirectory();
+    const fallbackFile = join(directory, 'new', 'app.json');
+    const first = await follower.client({ fallbackFile });
+    await (await editor.draft()).set('n', 1).setSecret('password', 'hunter2').publish({ author: 'ann' });
+    await world.settle();
+    await first.close();
+    expect(await readFile(fallbackFile, 'utf8')).not.toContain('hunter2');
+    if (process.platform !== 'win32') expect((await stat(fallbackFile)).mode & 0o777).toBe(0o600);
+    expect(await readdir(join(directory, 'new'))).toEqual(['app.json']);
+    await publish(editor, { n: 2 });
+
+    const restore = loseQuorum(world);
+    await using client = await follower.client({ fallbackFile });
+    expect([client.get('n'), client.get('password'), client.stale]).toEqual([1, 'hunter2', true]);
+    const listener = vi.fn();
+    client.on('n', listener);
+    restore();
+    await world.pass(2_000);
+    expect([client.get('n'), client.stale, listener.mock.calls.length]).toEqual([2, false, 1]);
+  });
+
+  it.each<[string, (text: string) => string]>([
+    ['truncated', (text) => text.slice(0, 50)],
+    ['edited', (text) => text.replace('ann', 'eve')],
+    ['from another namespace', (text) => text.replace('"app"', '"other"')],
+  ])('is ignored if it is %s', async (_, change) => {
+    const { world, editor, follower, logs } = scene();
+    const fallbackFile = join(await temporaryDirectory(), 'app.json');
+    await publish(editor, { n: 1 });
+    await (await follower.client({ fallbackFile })).close();
+    await writeFile(fallbackFile, change(await readFile(fallbackFile, 'utf8')));
+    loseQuorum(world);
+    expect((await failure(follower.client({ fallbackFile }))).code).toBe('ERR_NO_LEADER');
+    expect(logs.join()).toContain('ignoring the last-good file');
+  });
+
+  it('does not stop the client if it cannot be written', async () => {
+    const { editor, follower, logs } = scene();
+    await publish(editor, { n: 1 });
+    await using client = await follower.client({ fallbackFile: await temporaryDirectory() });
+    expect(client.get('n')).toBe(1);
+    expect(logs.join()).toContain('cannot write the last-good file');
+  });
+});
