@@ -67,7 +67,7 @@ export type {
 } from './command/operation.js';
 export { readOutcome, writeOutcome } from './command/outcome-codec.js';
 export { refusalError, type CommandOutcome, type Refusal } from './command/refusal.js';
-export { isSetting } from './command/request-codec.js';
+export { isSetting, nestingMax } from './command/request-codec.js';
 export {
   featureLevels,
   firstFeatureLevel,

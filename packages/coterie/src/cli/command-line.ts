@@ -1,64 +1,110 @@
 import { invalid } from '@coterie/errors';
-import { parseArgs } from 'node:util';
-import { commandNames, manuals, type CommandName, type Manual } from './manual.js';
-import { connectionOptions, optionTable, type OptionName, type Options } from './options.js';
+import type { Action, CommandSpec, Request } from './command.js';
+import { commandTable } from './command-table.js';
+import { commonOptions, optionTable, takesValue, type OptionName, type Options } from './options.js';
 import { closest } from './suggestion.js';
-import { checkTyped } from './typed-text.js';
+import { checkArgumentText } from './text-encoding.js';
 
-/** What somebody typed. */
+/** The arguments, split but not validated. */
 export interface CommandLine {
-  /** The first word, whatever it is. */
+  /** The first positional argument. */
   readonly command: string | undefined;
-  readonly words: readonly string[];
-  /** The program that `lock` runs, with its arguments, which are not ours to read. */
+  /** The other positional arguments, including a subcommand. */
+  readonly operands: readonly string[];
+  /** The program that `lock` runs. Its arguments are not parsed. */
   readonly program: readonly string[];
-  readonly given: readonly GivenOption[];
+  readonly options: readonly GivenOption[];
 }
 
 interface GivenOption {
   readonly name: string;
-  /** As it was typed, with its dashes. */
+  /** As typed, with its dashes. */
   readonly rawName: string;
   readonly value: string | undefined;
-  /** Given with '='. */
+  /** The value was given with '='. */
   readonly inline: boolean;
 }
 
-/** As other tools call what we have. */
-const otherNames: Readonly<Record<string, string>> = {
-  ...{ set: 'put', delete: 'del', rm: 'del', ls: 'range', list: 'range', keys: 'range', scan: 'range' },
-  ...{ subscribe: 'watch', multi: 'txn', member: 'members', endpoint: 'status', info: 'status' },
-};
+/** The names that similar tools use for our commands. */
+const synonyms: ReadonlyMap<string, string> = new Map(
+  Object.entries({
+    ...{ set: 'put', delete: 'del', rm: 'del', ls: 'range', list: 'range', keys: 'range', scan: 'range' },
+    ...{ subscribe: 'watch', multi: 'txn', member: 'members', endpoint: 'status', info: 'status' },
+  }),
+);
 
-/** Takes the arguments apart; nothing is checked yet. */
-export function readCommandLine(args: string[]): CommandLine {
-  // 'data-dir' belongs to the offline commands, which read their arguments themselves: here it only must not leave its
-  // value behind as a word.
-  const options = { ...optionTable, 'data-dir': { type: 'string' } } as const;
-  const { tokens } = parseArgs({ args, options, allowPositionals: true, strict: false, tokens: true });
-  const words: string[] = [];
-  const given: GivenOption[] = [];
-  for (const token of tokens) {
-    const programBegins = words[0] === 'lock' && words.length === 2;
-    if (token.kind === 'option') {
-      const { name, rawName, value, inlineValue } = token;
-      given.push({ name, rawName, value, inline: inlineValue === true });
-    } else if (programBegins) {
-      const from = args.slice(token.index);
-      const program = from[0] === '--' ? from.slice(1) : from;
-      return { command: 'lock', words: words.slice(1), program, given };
-    } else if (token.kind === 'positional') words.push(token.value);
+/**
+ * Splits the arguments. `util.parseArgs` is unsuitable: it reads a value such as `-Dhttp.port=80` as a group of short
+ * options, one of which is `-h`.
+ */
+export function parseCommandLine(args: readonly string[]): CommandLine {
+  const positionals: string[] = [];
+  const options: GivenOption[] = [];
+  let program: readonly string[] = [];
+  let optionsEnded = false;
+  for (let at = 0; at < args.length; at++) {
+    const arg = args[at]!;
+    if (!optionsEnded && arg.startsWith('-') && arg !== '-' && arg !== '--') {
+      const option = parseOption(arg);
+      options.push(!option.inline && takesValue(option.name) ? { ...option, value: args[++at] } : option);
+    } else if (positionals[0] === 'lock' && positionals.length === 2) {
+      program = args.slice(arg === '--' ? at + 1 : at);
+      break;
+    } else if (!optionsEnded && arg === '--') optionsEnded = true;
+    else positionals.push(arg);
   }
-  return { command: words[0], words: words.slice(1), program: [], given };
+  return { command: positionals[0], operands: positionals.slice(1), program, options };
 }
 
-/** @throws CoterieError ERR_INVALID_ARGUMENT with the option that was probably meant */
-export function checkOptions(command: CommandName, given: readonly GivenOption[]): Options {
-  const known: readonly OptionName[] = [...manuals[command].options, ...connectionOptions];
+function parseOption(arg: string): GivenOption {
+  const [, name, value] = /^--([^=]+)(?:=(.*))?$/s.exec(arg) ?? [];
+  if (name !== undefined) return { name, rawName: `--${name}`, value, inline: value !== undefined };
+  return { name: arg === '-h' ? 'help' : arg, rawName: arg, value: undefined, inline: false };
+}
+
+/**
+ * Selects the subcommand, and validates options and operands.
+ *
+ * @returns 'help' if the command's help page was requested
+ * @throws CoterieError ERR_INVALID_ARGUMENT
+ */
+export function checkCommandLine(
+  command: string,
+  spec: CommandSpec,
+  line: CommandLine,
+): 'help' | { readonly action: Action; readonly request: Request } {
+  const operands = 'subcommands' in spec ? line.operands.slice(1) : line.operands;
+  const help = line.options.find(({ name }) => name === 'help');
+  if (help !== undefined && help.value === undefined) {
+    if (operands.length === 0) return 'help';
+    // In `coterie put key "$value"`, the value may be `-h`. Exit code 0 would claim that it was stored.
+    throw invalid(help.rawName, `cannot be combined with arguments; ${dashHint}`);
+  }
+  const [name, action] = 'subcommands' in spec ? subcommandOf(command, spec.subcommands, line) : [command, spec];
+  const known = [...(action.options ?? []), ...(action.ignoredOptions ?? []), ...commonOptions(spec.offline)];
+  const options = checkOptions(name, known, line.options);
+  checkOperands(name, action, operands);
+  return { action, request: { operands, program: line.program, options } };
+}
+
+const dashHint = 'write -- before an argument that starts with a dash';
+
+function subcommandOf(
+  command: string,
+  subcommands: Readonly<Record<string, Action>>,
+  { operands: [name] }: CommandLine,
+): readonly [string, Action] {
+  const names = Object.keys(subcommands);
+  if (name === undefined) throw invalid(command, `needs a subcommand: ${names.join(', ')}`);
+  if (!names.includes(name)) throw invalid(command, `has no subcommand '${excerpt(name)}': use ${names.join(', ')}`);
+  return [`${command} ${name}`, subcommands[name]!];
+}
+
+function checkOptions(command: string, known: readonly OptionName[], given: readonly GivenOption[]): Options {
   const options: Partial<Record<OptionName, string | boolean>> = {};
   for (const { name, rawName, value, inline } of given) {
     const option = known.find((each) => each === name);
-    if (option === undefined) throw unknownOption(command, name, rawName, known);
+    if (option === undefined) throw unknownOption(command, name, excerpt(rawName), known);
     if (optionTable[option].type === 'boolean') {
       if (value !== undefined) throw invalid(rawName, 'takes no value');
       options[option] = true;
@@ -66,8 +112,8 @@ export function checkOptions(command: CommandName, given: readonly GivenOption[]
     }
     if (value === undefined) throw invalid(rawName, 'needs a value');
     if (!inline && value.startsWith('-') && value !== '-')
-      throw invalid(rawName, `needs a value; one that begins with a dash is given as ${rawName}=${value}`);
-    checkTyped(rawName, value);
+      throw invalid(rawName, `needs a value; if it starts with a dash, write ${rawName}=${excerpt(value)}`);
+    checkArgumentText(rawName, value);
     options[option] = value;
   }
   return options as Options;
@@ -75,25 +121,33 @@ export function checkOptions(command: CommandName, given: readonly GivenOption[]
 
 function unknownOption(command: string, name: string, rawName: string, known: readonly OptionName[]): Error {
   if (name === 'secret')
-    return invalid(rawName, 'is no option, as others could read it there: use COTERIE_SECRET or --secret-file');
-  if (!rawName.startsWith('--'))
-    return invalid(rawName, 'is no option; write -- before a word that begins with a dash');
-  const meant = closest(name, known);
-  return invalid(rawName, `is no option of ${command}${meant === undefined ? '' : `: did you mean --${meant}?`}`);
+    return invalid(
+      rawName,
+      'is not supported, because other users can see arguments: use COTERIE_SECRET or --secret-file',
+    );
+  const suggestion = rawName.startsWith('--') ? closest(name, known) : undefined;
+  const hint = suggestion === undefined ? `; ${dashHint}` : `: did you mean --${suggestion}?`;
+  return invalid(rawName, `is not an option of ${command}${hint}`);
 }
 
-/** @throws CoterieError ERR_INVALID_ARGUMENT that shows how the command is called */
-export function checkWords(command: CommandName, words: readonly string[]): void {
-  for (const word of words) checkTyped(command, word);
-  const manual: Manual = manuals[command];
-  const [least, most] = manual.words;
-  if (words.length >= least && words.length <= most) return;
-  const usage = manual.usage.map((line) => `coterie ${line}`).join(', or ');
-  const what = words.length < least ? 'too few words' : `one word too many, '${words[most]}'`;
-  throw invalid(command, `has ${what}: ${usage}`);
+function checkOperands(command: string, action: Action, operands: readonly string[]): void {
+  for (const operand of operands) checkArgumentText(command, operand);
+  const [min, max] = action.operands;
+  if (operands.length >= min && operands.length <= max) return;
+  const problem =
+    operands.length < min ? 'is missing an argument' : `has an extra argument '${excerpt(operands[max]!)}'`;
+  throw invalid(command, `${problem}; usage: ${action.usage.map((line) => `coterie ${line}`).join(', or ')}`);
 }
 
-/** The command that was probably meant. */
-export function meantCommand(given: string): string | undefined {
-  return otherNames[given] ?? closest(given, [...commandNames, 'inspect', 'recover', 'help']);
+/** The start of an argument, for a message. A misplaced value can be long or confidential, such as a PEM key. */
+function excerpt(text: string): string {
+  const [start] = /^.{0,40}/u.exec(text)!;
+  return start === text ? text : `${start}…`;
+}
+
+/** The error for an unknown command, and the command that was probably meant. */
+export function unknownCommand(given: string): { readonly error: Error; readonly suggestion: string | undefined } {
+  const suggestion = synonyms.get(given) ?? closest(given, [...Object.keys(commandTable), 'help']);
+  const hint = suggestion === undefined ? '' : `: did you mean ${suggestion}?`;
+  return { error: invalid(excerpt(given), `is not a command${hint}`), suggestion };
 }

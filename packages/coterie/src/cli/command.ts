@@ -1,29 +1,55 @@
 import type { Client } from '@coterie/client';
 import type { Kv } from '@coterie/kv';
-import type { Options } from './options.js';
+import type { OptionName, Options } from './options.js';
 import type { Output } from './output.js';
 
-/** What was typed, taken apart and checked. */
+/** The parsed and validated arguments. */
 export interface Request {
-  readonly words: readonly string[];
-  /** What `lock` runs. */
+  /** The positional arguments after the command and its subcommand. */
+  readonly operands: readonly string[];
+  /** The program that `lock` runs, with its arguments. */
   readonly program: readonly string[];
   readonly options: Options;
 }
 
-/** What a command works with. */
+/** What a command's implementation receives. */
 export interface Call extends Request {
   readonly out: Output;
-  /** To be called once, when all that was typed has been found right. @throws CoterieError as `connect` */
+  /** Call it after validating all input. The connection is closed automatically. @throws CoterieError as `connect` */
   readonly connect: () => Promise<Connection>;
 }
 
-/** A cluster, for as long as the command runs. */
+/** A connection that lasts until the command ends. */
 export interface Connection {
   readonly client: Client;
-  /** The same store, in bytes: a shell has no encoding of its own. */
+  /** The same store with binary keys and values, because a shell has no encoding. */
   readonly kv: Kv<Uint8Array, Uint8Array>;
 }
 
-/** @returns the exit code */
+/** The implementation of a command or subcommand. @returns the exit code */
 export type Command = (call: Call) => Promise<number>;
+
+/** The syntax and implementation of a command or subcommand. */
+export interface Action {
+  /** Synopses, without the leading `coterie`. */
+  readonly usage: readonly string[];
+  /** Accepted in addition to the connection options. */
+  readonly options?: readonly OptionName[];
+  /** Accepted for compatibility, but without effect and not shown in the help. */
+  readonly ignoredOptions?: readonly OptionName[];
+  /** The number of positional arguments. */
+  readonly operands: readonly [min: number, max: number];
+  /** Imports the implementation on demand: loading a peer's native modules takes longer than a whole `put`. */
+  readonly load: () => Promise<Command>;
+}
+
+/** An entry of the command table: help texts, and either one action or one for each subcommand. */
+export type CommandSpec = {
+  /** One line for the overview. */
+  readonly summary: string;
+  readonly description?: string;
+  /** The overview shows the first one. */
+  readonly examples: readonly [string, ...string[]];
+  /** Works on a data directory, and takes no connection options. */
+  readonly offline?: true;
+} & (Action | { readonly subcommands: Readonly<Record<string, Action>> });

@@ -1,41 +1,54 @@
-import { connect, type Client } from '@coterie/client';
+import { connect, type Client, type ClientOptions } from '@coterie/client';
 import { invalid } from '@coterie/errors';
-import { readFile } from 'node:fs/promises';
+import { timerMsMax } from '@coterie/system';
+import { readInputFile } from './input.js';
 import type { Options } from './options.js';
 import { duration } from './quantities.js';
 import { environment } from './system-process.js';
+import { secretText } from './text-encoding.js';
+
+const secretFileLimit = { bytes: 2 ** 20, of: 'a secret file' };
 
 /**
- * Connects as options and environment say.
+ * Connects with the settings from options and environment variables. An option overrides its variable.
  *
  * @throws CoterieError as `connect`; ERR_INVALID_ARGUMENT that names the option and the variable
  */
-export async function connectBy(options: Options): Promise<Client> {
-  const urls = options.urls ?? environment['COTERIE_URLS'] ?? '';
-  const id = options.cluster ?? environment['COTERIE_CLUSTER'] ?? '';
+export async function connectWith(options: Options): Promise<Client> {
+  const urls = options.urls ?? variable('COTERIE_URLS') ?? '';
+  const id = options.cluster ?? variable('COTERIE_CLUSTER') ?? '';
   if (urls === '')
-    throw invalid('--urls', 'is missing: give addresses such as ws://127.0.0.1:7001, or set COTERIE_URLS');
-  if (id === '') throw invalid('--cluster', 'is missing: give the id of the cluster, or set COTERIE_CLUSTER');
-  const { 'ca-file': caFile, 'cert-file': certFile, 'key-file': keyFile, timeout } = options;
-  const secure = caFile !== undefined || certFile !== undefined || keyFile !== undefined;
+    throw invalid('--urls', 'is missing: pass addresses such as ws://127.0.0.1:7001, or set COTERIE_URLS');
+  if (id === '') throw invalid('--cluster', 'is missing: pass the cluster id, or set COTERIE_CLUSTER');
   return connect({
     urls: urls.split(',').map((url) => url.trim()),
     cluster: { id, secret: await secretOf(options), insecure: options.insecure },
     name: options.name,
-    tls: secure ? { caFile, certFile, keyFile } : undefined,
-    requestTimeoutMs: timeout === undefined ? undefined : milliseconds(timeout),
+    tls: tlsOf(options),
+    requestTimeoutMs: options.timeout === undefined ? undefined : timeoutMsOf(options.timeout),
   });
 }
 
-const milliseconds = (text: string): number => duration('--timeout', /^\d+$/.test(text) ? `${text}ms` : text);
+/** An empty variable counts as unset. */
+const variable = (name: string): string | undefined => environment[name] || undefined;
 
-async function secretOf(options: Options): Promise<string | undefined> {
-  const file = options['secret-file'];
-  if (file === undefined) return environment['COTERIE_SECRET'] || undefined;
-  try {
-    // Editors end a file with a line break, which nobody means.
-    return (await readFile(file, 'utf8')).replace(/\r?\n$/, '');
-  } catch (error) {
-    throw invalid('--secret-file', `cannot be read: ${(error as Error).message}`, error);
-  }
+function timeoutMsOf(text: string): number {
+  const ms = duration('--timeout', /^\d+$/.test(text) ? `${text}ms` : text);
+  if (ms === 0) throw invalid('--timeout', 'must be at least 1ms');
+  if (ms > timerMsMax) throw invalid('--timeout', `must be at most ${timerMsMax}ms (about 24 days)`);
+  return ms;
+}
+
+function tlsOf(options: Options): ClientOptions['tls'] {
+  const files = {
+    caFile: options['ca-file'] ?? variable('COTERIE_CA_FILE'),
+    certFile: options['cert-file'] ?? variable('COTERIE_CERT_FILE'),
+    keyFile: options['key-file'] ?? variable('COTERIE_KEY_FILE'),
+  };
+  return Object.values(files).some((file) => file !== undefined) ? files : undefined;
+}
+
+async function secretOf({ 'secret-file': file }: Options): Promise<string | undefined> {
+  if (file === undefined) return variable('COTERIE_SECRET');
+  return secretText('--secret-file', await readInputFile('--secret-file', file, secretFileLimit));
 }

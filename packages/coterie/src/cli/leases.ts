@@ -1,77 +1,56 @@
-import { invalid } from '@coterie/errors';
 import type { Lease } from '@coterie/kv';
 import type { Call, Command } from './command.js';
-import { exitCodes } from './faults.js';
+import { exitCodes } from './errors.js';
 import { duration, wholeNumber } from './quantities.js';
 import { onInterruption, pause } from './system-process.js';
 
-const actions: Readonly<
-  Record<string, { readonly takes?: string; readonly run: (call: Call, word: string) => Promise<number> }>
-> = {
-  grant: { takes: 'TIME', run: grant },
-  'keep-alive': { takes: 'ID', run: keepAlive },
-  revoke: { takes: 'ID', run: revoke },
-  list: { run: list },
-  keys: { takes: 'ID', run: keys },
-};
-
-export const lease: Command = async (call) => {
-  const [name = '', word] = call.words;
-  const action = Object.hasOwn(actions, name) ? actions[name] : undefined;
-  if (action === undefined)
-    throw invalid(name, `is nothing that lease does: there are ${Object.keys(actions).join(', ')}`);
-  if ((word === undefined) !== (action.takes === undefined))
-    throw invalid(`lease ${name}`, action.takes === undefined ? 'takes no more words' : `needs ${action.takes}`);
-  if (call.options.once === true && name !== 'keep-alive') throw invalid('--once', 'is for lease keep-alive');
-  return action.run(call, word ?? '');
-};
-
-async function leaseOf({ connect }: Call, word: string): Promise<Lease> {
-  const id = wholeNumber('ID', word);
+async function attach({ operands: [text = ''], connect }: Call): Promise<Lease> {
+  const id = wholeNumber('ID', text);
   const { client } = await connect();
   return client.attachLease(id);
 }
 
-async function grant({ out, connect }: Call, word: string): Promise<number> {
-  const lifeMs = duration('TIME', word);
+export const grant: Command = async ({ operands: [time = ''], out, connect }) => {
+  const requestedMs = duration('TIME', time);
   const { client } = await connect();
-  const { id, ttlMs } = await client.lease({ ttlMs: lifeMs, keepAlive: false });
+  const { id, ttlMs } = await client.lease({ ttlMs: requestedMs, keepAlive: false });
   await out.line([id], { id, ttlMs });
-  return exitCodes.done;
-}
+  return exitCodes.success;
+};
 
-/** By hand, not by the handle: a client that closes revokes the leases that it keeps alive. */
-async function keepAlive(call: Call, word: string): Promise<number> {
+/** Renews explicitly, because a closing client revokes the leases that it keeps alive automatically. */
+export const keepAlive: Command = async (call) => {
   const { options, out } = call;
-  const held = await leaseOf(call, word);
+  const lease = await attach(call);
   using interruption = onInterruption();
   const { signal } = interruption;
-  const { id, ttlMs } = held;
+  const { id, ttlMs } = lease;
+  const stopped = AbortSignal.any([signal, lease.signal, out.closed]);
   while (!signal.aborted) {
-    await held.renew();
+    await lease.renew();
     await out.line([`renewed ${id} for ${ttlMs}ms`], { id, ttlMs });
-    if (options.once === true || out.gone.aborted) return exitCodes.done;
-    await pause(ttlMs / 3, AbortSignal.any([signal, held.signal, out.gone]));
+    if (options.once === true || out.closed.aborted) return exitCodes.success;
+    await pause(ttlMs / 3, stopped);
   }
   return interruption.exitCode;
-}
+};
 
-async function revoke(call: Call, word: string): Promise<number> {
-  const held = await leaseOf(call, word);
-  await held.revoke();
-  await call.out.line([`revoked ${held.id}`], { id: held.id });
-  return exitCodes.done;
-}
+export const revoke: Command = async (call) => {
+  const lease = await attach(call);
+  await lease.revoke();
+  await call.out.line([`revoked ${lease.id}`], { id: lease.id });
+  return exitCodes.success;
+};
 
-async function list({ out, connect }: Call): Promise<number> {
+export const list: Command = async ({ out, connect }) => {
   const { client } = await connect();
-  for (const each of await client.leases())
-    await out.line([each.id, `${each.ttlMs}ms`, `${Math.round(each.remainingMs)}ms`], each);
-  return exitCodes.done;
-}
+  for (const lease of await client.leases())
+    await out.line([lease.id, `${lease.ttlMs}ms`, `${Math.round(lease.remainingMs)}ms`], lease);
+  return exitCodes.success;
+};
 
-async function keys(call: Call, word: string): Promise<number> {
-  const held = await leaseOf(call, word);
-  for (const key of await held.keys()) await call.out.line([key], { key });
-  return exitCodes.done;
-}
+export const keys: Command = async (call) => {
+  const lease = await attach(call);
+  for (const key of await lease.keys()) await call.out.line([key], { key });
+  return exitCodes.success;
+};

@@ -1,51 +1,69 @@
+import type { Client } from '@coterie/client';
 import { CoterieError } from '@coterie/errors';
-import { createLocks, type Lock } from '@coterie/recipes';
+import type { Kv } from '@coterie/kv';
+import { createLocks, type Lock, type Mutex } from '@coterie/recipes';
 import type { Call } from './command.js';
-import { complain, exitCodes, report } from './faults.js';
+import { exitCodes, printError, report } from './errors.js';
 import { runProgram } from './program.js';
 import { duration } from './quantities.js';
-import { onInterruption } from './system-process.js';
+import { explainTimeout } from './quorum.js';
+import { onInterruption, pause, terminatingSignals } from './system-process.js';
+import { Watchdog } from './watchdog.js';
 
-/** Holds a lock while a program runs, or until SIGINT. */
-export async function lock(call: Call): Promise<number> {
-  const { words, program, options, out } = call;
-  const [name = ''] = words;
+/** Holds a lock while a command runs, or until interrupted. */
+export async function lock({ operands: [name = ''], program, options, out, connect }: Call): Promise<number> {
   const ttlMs = options.ttl === undefined ? undefined : duration('--ttl', options.ttl);
   const waitMs = options.wait === undefined ? undefined : duration('--wait', options.wait);
-  const { client } = await call.connect();
+  const { client } = await connect();
   const mutex = createLocks(client, { ttlMs }).mutex(name);
-  using interruption = onInterruption();
+  using interruption = onInterruption(terminatingSignals);
   const { signal } = interruption;
   let held: Lock | undefined;
   try {
-    held = waitMs === 0 ? await mutex.tryAcquire({ signal }) : await mutex.acquire({ signal, timeoutMs: waitMs });
+    held = await acquire(client, mutex, waitMs, signal);
   } catch (error) {
     if (signal.aborted) return interruption.exitCode;
-    if (waitMs === undefined || !(error instanceof CoterieError) || error.code !== 'ERR_TIMEOUT') throw error;
+    throw error;
   }
   if (held === undefined) {
-    complain(`others hold the lock '${name}'`);
-    return exitCodes.not;
+    printError(`the lock '${name}' is held by another process`);
+    return exitCodes.failure;
   }
   try {
+    using watchdog = program.length > 0 ? await Watchdog.start() : undefined;
     if (signal.aborted) return interruption.exitCode;
+    held.assertHeld();
     if (program.length > 0) {
-      const running = runProgram(program, held);
-      // From here on signals are for the program, which hears them already.
+      const running = runProgram(program, held, watchdog);
+      // From now on, signals are forwarded to the command.
       interruption[Symbol.dispose]();
       return await running;
     }
     await out.line([held.token], { token: held.token });
-    await ended(AbortSignal.any([signal, held.signal]));
+    await pause(Infinity, AbortSignal.any([signal, held.signal]));
     held.assertHeld();
     return interruption.exitCode;
   } finally {
-    // The result stands, whatever becomes of the lock: it is free after its time at the latest.
+    // A failed release does not change the result: the lock expires after its TTL.
     await held.release().catch((error: unknown) => void report(error, 'lock'));
   }
 }
 
-async function ended(signal: AbortSignal): Promise<void> {
-  if (signal.aborted) return;
-  await new Promise((resolve) => signal.addEventListener('abort', resolve, { once: true }));
+/** @returns undefined if the lock is still held elsewhere after `waitMs` */
+async function acquire(
+  client: Client,
+  mutex: Mutex<Kv>,
+  waitMs: number | undefined,
+  signal: AbortSignal,
+): Promise<Lock | undefined> {
+  if (waitMs === 0) return mutex.tryAcquire({ signal });
+  try {
+    return await mutex.acquire({ signal, timeoutMs: waitMs });
+  } catch (error) {
+    if (waitMs === undefined) throw error;
+    // Exit code 1 tells a script that the job runs elsewhere, which is not true of a cluster without a quorum.
+    const explained = await explainTimeout(client, error);
+    if (explained instanceof CoterieError && explained.code === 'ERR_TIMEOUT') return undefined;
+    throw explained;
+  }
 }

@@ -1,56 +1,65 @@
 #!/usr/bin/env node
-import { invalid } from '@coterie/errors';
-import { checkOptions, checkWords, meantCommand, readCommandLine } from './command-line.js';
-import { complain, exitCodes, report } from './faults.js';
-import { commandNames, overview, pageOf, type CommandName } from './manual.js';
-import { offlineUsage } from './offline-usage.js';
+// `env -S node --` would hide a locked command's `--env-file` from Node, but BusyBox (Alpine) has no `env -S`, and a
+// `/bin/sh` launcher breaks npm's Windows shims. Users write `--` before the command instead.
+import { readFileSync } from 'node:fs';
+import { checkCommandLine, parseCommandLine, unknownCommand, type CommandLine } from './command-line.js';
+import { findCommand } from './command-table.js';
+import { exitCodes, printError, report } from './errors.js';
+import { helpPage, overview } from './help.js';
+import { runCommand } from './run-command.js';
+import { keepPipesBlocking } from './system-process.js';
 
-/** What a command needs is loaded when it runs: a peer has native parts, and takes longer to load than a put takes. */
-async function main(args: string[]): Promise<number> {
-  const line = readCommandLine(args);
-  const { command, words, given } = line;
-  if (command === 'inspect' || command === 'recover') return (await import('./offline.js')).offline(args);
-  const help = given.some(({ name }) => name === 'help');
-  if (command === undefined || command === 'help') {
-    const [topic] = words;
-    if (topic !== undefined && topic !== 'help') return showPage(topic);
-    const asked = help || command === 'help';
-    (asked ? process.stdout : process.stderr).write(overview());
-    return asked ? exitCodes.done : exitCodes.usage;
-  }
-  const name = commandNames.find((each) => each === command);
-  if (name === undefined) return refuse(command);
-  if (help) return showPage(name);
-  let options;
+async function main(line: CommandLine): Promise<number> {
+  const { command } = line;
+  if (command === undefined || command === 'help') return showHelp(line);
+  const spec = findCommand(command);
+  if (spec === undefined) return rejectCommand(command);
   try {
-    options = checkOptions(name, given);
-    checkWords(name, words);
+    const checked = checkCommandLine(command, spec, line);
+    return checked === 'help' ? print(helpPage(spec)) : await runCommand(checked.action, checked.request);
   } catch (error) {
-    return report(error, name);
+    return report(error, command);
   }
-  const { online } = await import('./online.js');
-  return online(name, { words, program: line.program, options });
 }
 
-function showPage(topic: string): number {
-  const name = commandNames.find((each) => each === topic);
-  if (name === undefined && topic !== 'inspect' && topic !== 'recover') return refuse(topic);
-  process.stdout.write(name === undefined ? offlineUsage : pageOf(name satisfies CommandName));
-  return exitCodes.done;
+function showHelp({ command, operands: [topic], options }: CommandLine): number {
+  if (topic !== undefined && topic !== 'help') {
+    const spec = findCommand(topic);
+    return spec === undefined ? rejectCommand(topic) : print(helpPage(spec));
+  }
+  if (command === 'help' || options.some(({ name }) => name === 'help')) return print(overview());
+  if (options.some(({ name }) => name === 'version')) return print(`${version()}\n`);
+  process.stderr.write(overview());
+  return exitCodes.usage;
 }
 
-function refuse(command: string): number {
-  const meant = meantCommand(command);
-  const code = report(invalid(command, `is no command${meant === undefined ? '' : `: did you mean ${meant}?`}`), meant);
-  if (meant === undefined) process.stderr.write(`\n${overview()}`);
-  return code;
+function rejectCommand(command: string): number {
+  const { error, suggestion } = unknownCommand(command);
+  const exitCode = report(error, suggestion);
+  if (suggestion === undefined) process.stderr.write(`\n${overview()}`);
+  return exitCode;
 }
 
+function print(text: string): number {
+  process.stdout.write(text);
+  return exitCodes.success;
+}
+
+/** Must stay in this file: it is the only one whose path below the package is the same before and after bundling. */
+function version(): string {
+  const manifest = readFileSync(new URL('../../package.json', import.meta.url), 'utf8');
+  return (JSON.parse(manifest) as { readonly version: string }).version;
+}
+
+const line = parseCommandLine(process.argv.slice(2));
+if (line.program.length > 0) keepPipesBlocking();
+// A closed stderr must not crash the process, which may hold a lock.
+process.stderr.on('error', () => undefined);
 process.stdout.on('error', (error: NodeJS.ErrnoException) => {
-  // A reader that has seen enough, as `head`, is no fault; a full disk is.
-  if (error.code === 'EPIPE' || process.exitCode === exitCodes.unanswered) return;
-  complain(`the output is not complete: ${error.message}`);
-  process.exitCode = exitCodes.unanswered;
+  // A reader that exits early, such as `head`, is not an error. A full disk is.
+  if (error.code === 'EPIPE' || process.exitCode === exitCodes.unavailable) return;
+  printError(`the output is incomplete: ${error.message}`);
+  process.exitCode = exitCodes.unavailable;
 });
-const exitCode = await main(process.argv.slice(2));
+const exitCode = await main(line);
 process.exitCode ??= exitCode;

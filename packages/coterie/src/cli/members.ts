@@ -1,20 +1,6 @@
 import type { Command } from './command.js';
-import { exitCodes } from './faults.js';
-
-/** What we show of `peer.status()`, which newer members may say more in. */
-interface Status {
-  readonly name: string;
-  readonly state: string;
-  readonly role: string;
-  readonly leader?: string;
-  readonly term: number;
-  readonly revision: number;
-  readonly commitIndex: number;
-  readonly appliedIndex: number;
-  readonly members: readonly { name: string; url: string; voter: boolean; healthy: boolean }[];
-  readonly problems?: readonly { name: string; message: string }[];
-  readonly quotas?: readonly { prefix: string; bytes: number; used: number }[];
-}
+import { exitCodes } from './errors.js';
+import type { Status } from './quorum.js';
 
 export const members: Command = async ({ out, connect }) => {
   const { client } = await connect();
@@ -23,7 +9,7 @@ export const members: Command = async ({ out, connect }) => {
     const role = member.name === leader ? 'leader' : member.voter ? 'voter' : 'learner';
     await out.line([member.name, role, member.healthy ? 'healthy' : 'silent', member.url], { ...member, role });
   }
-  return exitCodes.done;
+  return exitCodes.success;
 };
 
 export const status: Command = async ({ out, connect }) => {
@@ -43,5 +29,5 @@ export const status: Command = async ({ out, connect }) => {
     ...(now.problems ?? []).map(({ name, message }) => ['problem', `${name}: ${message}`] as const),
   ];
   await out.line([rows.map(([name, value]) => `${name.padEnd(11)} ${value}`).join('\n')], now);
-  return exitCodes.done;
+  return exitCodes.success;
 };

@@ -1,75 +1,58 @@
-import { CoterieError } from '@coterie/errors';
-import { parseArgs } from 'node:util';
+import { CoterieError, invalid } from '@coterie/errors';
 import { type DataDirReport, inspectDataDir, recoverCluster } from '@coterie/peer';
-import { offlineUsage } from './offline-usage.js';
+import type { Command } from './command.js';
+import { exitCodes, printError } from './errors.js';
+import type { Options } from './options.js';
 
-const say = (text: string): void => void process.stdout.write(`${text}\n`);
+const print = (text: string): void => void process.stdout.write(`${text}\n`);
 
-async function run(args: string[]): Promise<number> {
-  const { values, positionals } = parseArgs({
-    args,
-    allowPositionals: true,
-    options: {
-      'data-dir': { type: 'string' },
-      'allow-learner': { type: 'boolean', default: false },
-      yes: { type: 'boolean', default: false },
-      help: { type: 'boolean', default: false },
-    },
+export const inspect: Command = ({ options }) =>
+  withDataDir(options, async (dataDir) => {
+    show(await inspectDataDir({ dataDir }));
+    return exitCodes.success;
   });
-  const [command, ...rest] = positionals;
-  const dataDir = values['data-dir'];
-  const known = command === 'inspect' || command === 'recover';
-  if (values.help || !known || rest.length > 0 || dataDir === undefined) {
-    (values.help ? process.stdout : process.stderr).write(offlineUsage);
-    return values.help ? 0 : 2;
+
+export const recover: Command = ({ options }) =>
+  withDataDir(options, async (dataDir) => {
+    const report = await inspectDataDir({ dataDir });
+    const { name, members, memberId } = report;
+    const others = members.flatMap((member) => (member.id === memberId ? [] : [member.name])).join(', ');
+    show(report);
+    print('');
+    if (options.yes !== true) {
+      const removed = others === '' ? '' : ` Removed members: ${others}.`;
+      print(`With --yes, '${name}' becomes a single-member cluster with every entry in its log.${removed}`);
+      print('First compare "log ends at" on all survivors, and recover the one with the highest term, then index.');
+      return exitCodes.failure;
+    }
+    const done = await recoverCluster({ dataDir, allowLearner: options['allow-learner'] === true });
+    print(
+      `'${name}' is now a single-member cluster with uid ${done.uid}, starting at index ${done.index}, term ${done.term}.`,
+    );
+    print(`The old log is kept in ${done.formerLog}/ and can be deleted.`);
+    if (others !== '') print(`Empty the data directories of ${others} before you start them. They will then rejoin.`);
+    return exitCodes.success;
+  });
+
+/** Any problem with the directory itself has exit code 1, whatever its error code. */
+async function withDataDir(options: Options, run: (dataDir: string) => Promise<number>): Promise<number> {
+  const dataDir = options['data-dir'] ?? '';
+  if (dataDir === '') throw invalid('--data-dir', 'is missing: pass the data directory of a stopped peer');
+  try {
+    return await run(dataDir);
+  } catch (error) {
+    if (!(error instanceof CoterieError)) throw error;
+    printError(`${error.code}: ${error.message}`);
+    return exitCodes.failure;
   }
-  const report = await inspectDataDir({ dataDir });
-  show(report);
-  if (command === 'inspect') return 0;
-  return recover(report, dataDir, values['allow-learner'], values.yes);
 }
 
 function show(report: DataDirReport): void {
-  say(`cluster     ${report.clusterId} (uid ${report.uid})`);
-  say(`member      ${report.name} (id ${report.memberId})`);
-  say(
-    `log         ends at term ${report.lastTerm}, index ${report.lastIndex}; known committed up to ${report.commitIndex}`,
-  );
-  say(`checkpoint  at index ${report.checkpointIndex}`);
-  for (const { name, id, url, voter } of report.members) {
-    say(`${voter ? 'voter  ' : 'learner'}     ${name} (id ${id}) ${url}`);
-  }
-}
-
-async function recover(report: DataDirReport, dataDir: string, allowLearner: boolean, yes: boolean): Promise<number> {
-  const others = report.members.filter(({ id }) => id !== report.memberId).map(({ name }) => name);
-  say('');
-  if (!yes) {
-    say(
-      `With --yes, '${report.name}' becomes a cluster of its own with everything its log holds, without ${others.join(', ') || 'anybody else'}.`,
-    );
-    say('Compare "log ends at" of all survivors first, and recover the one with the highest term, then index.');
-    return 1;
-  }
-  const done = await recoverCluster({ dataDir, allowLearner });
-  say(`'${report.name}' is now the cluster with uid ${done.uid}, from entry ${done.index} of term ${done.term} on.`);
-  say(`Its former log is kept in ${done.formerLog}/ and may be deleted.`);
-  if (others.length > 0)
-    say(`Empty the data directories of ${others.join(', ')} before starting them: they then join again.`);
-  return 0;
-}
-
-/**
- * The commands on the data directory of a peer that is not running.
- *
- * @returns the exit code
- */
-export async function offline(args: string[]): Promise<number> {
-  try {
-    return await run(args);
-  } catch (error) {
-    const known = error instanceof CoterieError;
-    process.stderr.write(`${known ? `${error.code}: ${error.message}` : String(error)}\n`);
-    return known ? 1 : 2;
-  }
+  const { lastTerm, lastIndex, commitIndex } = report;
+  print(`cluster     ${report.clusterId} (uid ${report.uid})`);
+  print(`member      ${report.name} (id ${report.memberId})`);
+  print(`log         ends at term ${lastTerm}, index ${lastIndex}; known committed up to ${commitIndex}`);
+  print(`checkpoint  at index ${report.checkpointIndex}`);
+  for (const { name, id, url, voter } of report.members)
+    print(`${voter ? 'voter  ' : 'learner'}     ${name} (id ${id}) ${url}`);
 }

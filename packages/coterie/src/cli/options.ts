@@ -1,68 +1,79 @@
-/** Every option of the commands on a running cluster: what it takes, and what it does. */
-export const optionTable = {
-  urls: { type: 'string', takes: 'URL,URL', about: 'addresses of members; default: COTERIE_URLS' },
-  cluster: { type: 'string', takes: 'ID', about: 'name of the cluster; default: COTERIE_CLUSTER' },
-  'secret-file': {
-    type: 'string',
-    takes: 'FILE',
-    about: 'file with the secret; default: the secret in COTERIE_SECRET',
-  },
-  name: { type: 'string', takes: 'NAME', about: 'as the members know this client, if they do by name' },
-  'ca-file': { type: 'string', takes: 'FILE', about: 'authorities to trust for wss: addresses (PEM)' },
-  'cert-file': { type: 'string', takes: 'FILE', about: 'certificate of this client (PEM)' },
-  'key-file': { type: 'string', takes: 'FILE', about: 'its key (PEM)' },
-  timeout: { type: 'string', takes: 'MS', about: 'for connecting and for each request; default: 10000' },
-  insecure: { type: 'boolean', about: 'allow ws: addresses beyond this machine' },
-  json: {
-    type: 'boolean',
-    about: 'print one JSON value a line; bytes that are no UTF-8 as base64, in keyBase64, valueBase64',
-  },
-  help: { type: 'boolean', short: 'h', about: 'show this' },
-  all: { type: 'boolean', about: 'all keys' },
-  prefix: { type: 'string', takes: 'P', about: 'the keys that begin with P' },
-  revision: { type: 'string', takes: 'N', about: 'read the state at this revision' },
-  limit: { type: 'string', takes: 'N', about: 'at most so many' },
-  keys: { type: 'boolean', about: 'keys without values' },
-  reverse: { type: 'boolean', about: 'from the last key to the first' },
-  ttl: { type: 'string', takes: 'TIME', about: 'how long it lives: 500ms, 30s, 5m, 2h or 1d' },
-  'if-revision': {
-    type: 'string',
-    takes: 'N',
-    about: 'only if the key was last changed at N; 0: only if there is none',
-  },
-  lease: { type: 'string', takes: 'ID', about: "tie the key to this lease, or 'keep' the one it has" },
-  from: { type: 'string', takes: 'N', about: 'begin with the changes of this revision' },
-  initial: { type: 'boolean', about: 'begin with the present state' },
-  once: { type: 'boolean', about: 'renew it once and end' },
-  wait: { type: 'string', takes: 'TIME', about: 'give up after so long; 0s: at once; default: never' },
-} as const satisfies Record<string, OptionRow>;
-
-interface OptionRow {
+interface OptionSpec {
   readonly type: 'string' | 'boolean';
-  readonly short?: string;
+  /** The placeholder for the value in the help. */
   readonly takes?: string;
   readonly about: string;
 }
 
+/** The options of all commands. A name has one type everywhere, so that options can precede the command. */
+export const optionTable = {
+  urls: { type: 'string', takes: 'URL,URL', about: 'member addresses (default: COTERIE_URLS)' },
+  cluster: { type: 'string', takes: 'ID', about: 'cluster id (default: COTERIE_CLUSTER)' },
+  'secret-file': {
+    type: 'string',
+    takes: 'FILE',
+    about: 'file with the secret (default: the secret in COTERIE_SECRET)',
+  },
+  name: { type: 'string', takes: 'NAME', about: 'authenticate as this named client' },
+  'ca-file': {
+    type: 'string',
+    takes: 'FILE',
+    about: 'CA certificates for wss: addresses, PEM (default: COTERIE_CA_FILE)',
+  },
+  'cert-file': { type: 'string', takes: 'FILE', about: 'client certificate, PEM (default: COTERIE_CERT_FILE)' },
+  'key-file': { type: 'string', takes: 'FILE', about: 'client private key, PEM (default: COTERIE_KEY_FILE)' },
+  timeout: { type: 'string', takes: 'TIME', about: 'timeout for connecting and for each request (default: 10s)' },
+  insecure: { type: 'boolean', about: 'allow unencrypted ws: addresses on other hosts' },
+  json: { type: 'boolean', about: 'print one JSON value per line; binary data goes in keyBase64 and valueBase64' },
+  help: { type: 'boolean', about: 'show this help' },
+  all: { type: 'boolean', about: 'select all keys' },
+  prefix: { type: 'string', takes: 'P', about: 'select the keys that start with P' },
+  'keep-recipes': { type: 'boolean', about: 'do not delete the keys of locks, schedules and other recipes' },
+  revision: { type: 'string', takes: 'N', about: 'read the state at revision N' },
+  limit: { type: 'string', takes: 'N', about: 'print at most N entries' },
+  keys: { type: 'boolean', about: 'print keys only' },
+  reverse: { type: 'boolean', about: 'print in descending order' },
+  ttl: { type: 'string', takes: 'TIME', about: 'time to live, such as 500ms, 30s, 5m, 2h or 1d' },
+  'if-revision': {
+    type: 'string',
+    takes: 'N',
+    about: 'only if the key was last changed at revision N (0: does not exist)',
+  },
+  lease: { type: 'string', takes: 'ID', about: "attach the key to this lease; 'keep' keeps its current lease" },
+  from: { type: 'string', takes: 'N', about: 'start with the changes of revision N' },
+  initial: { type: 'boolean', about: 'print the current state first' },
+  once: { type: 'boolean', about: 'renew the lease once and exit' },
+  wait: { type: 'string', takes: 'TIME', about: 'how long to wait for the lock; 0s tries once (default: no limit)' },
+  'data-dir': { type: 'string', takes: 'DIR', about: 'data directory of a stopped peer' },
+  'allow-learner': { type: 'boolean', about: 'recover even if this member is a learner' },
+  yes: { type: 'boolean', about: 'perform the recovery' },
+} as const satisfies Record<string, OptionSpec>;
+
 /** The name of an option, without its dashes. */
 export type OptionName = keyof typeof optionTable;
 
-/** What was given. */
+/** The options of one invocation. */
 export type Options = {
   readonly [N in OptionName]?: (typeof optionTable)[N]['type'] extends 'string' ? string : boolean;
 };
 
-/** Those that every command on a running cluster takes. */
-export const connectionOptions = [
-  ...(['urls', 'cluster', 'secret-file', 'name', 'ca-file', 'cert-file', 'key-file', 'timeout', 'insecure'] as const),
-  ...(['json', 'help'] as const),
-] satisfies readonly OptionName[];
+/** The options that every online command accepts, or every offline command. */
+export function commonOptions(offline = false): readonly OptionName[] {
+  if (offline) return ['help'];
+  const tls = ['ca-file', 'cert-file', 'key-file'] as const;
+  return ['urls', 'cluster', 'secret-file', 'name', ...tls, 'timeout', 'insecure', 'json', 'help'];
+}
 
-/** Lines for a page of help. */
+/** Whether this is a known option that is followed by a value. */
+export function takesValue(name: string): boolean {
+  return Object.hasOwn(optionTable, name) && optionTable[name as OptionName].type === 'string';
+}
+
+/** One line of help for each option. */
 export function describeOptions(names: readonly OptionName[]): string {
-  const rows = names.map((name) => {
-    const row: OptionRow = optionTable[name];
-    return [`--${name}${row.takes === undefined ? '' : ` ${row.takes}`}`, row.about] as const;
+  const lines = names.map((name) => {
+    const { takes, about }: OptionSpec = optionTable[name];
+    return `  ${(takes === undefined ? `--${name}` : `--${name} ${takes}`).padEnd(20)} ${about}\n`;
   });
-  return rows.map(([option, about]) => `  ${option.padEnd(20)} ${about}\n`).join('');
+  return lines.join('');
 }

@@ -1,46 +1,52 @@
+import type { Entry, KeyEntry } from '@coterie/kv';
 import { isUtf8 } from 'node:buffer';
 
-/** A piece of a line for people: text, or bytes that are printed as they are. */
-export type Piece = string | number | Uint8Array;
+/** A column of text output. Bytes are printed unchanged. */
+export type Column = string | number | Uint8Array;
 
-/** What a command prints, for people or for programs. */
+/** Standard output, as text or as JSON lines. */
 export class Output {
   readonly json: boolean;
-  readonly #gone = new AbortController();
+  readonly #closed = new AbortController();
 
   constructor(json: boolean) {
     this.json = json;
-    process.stdout.on('error', () => this.#gone.abort());
+    process.stdout.on('error', () => this.#closed.abort());
   }
 
-  /** Fires when nobody reads any more. */
-  get gone(): AbortSignal {
-    return this.#gone.signal;
+  /** Aborts when standard output can no longer be written. */
+  get closed(): AbortSignal {
+    return this.#closed.signal;
   }
 
-  /** A line for people, its columns with tabs between them, or the value for programs. */
-  async line(columns: readonly Piece[], value: unknown): Promise<void> {
+  /** Prints the columns separated by tabs, or the value as JSON. */
+  async line(columns: readonly Column[], value: unknown): Promise<void> {
     await this.write(this.json ? jsonLine(value) : textLine(columns));
   }
 
-  /** Resolves when there is room for more. */
+  /** Resolves when the data is written, which provides backpressure. */
   async write(bytes: Uint8Array | string): Promise<void> {
-    if (this.gone.aborted || bytes.length === 0) return;
+    if (this.closed.aborted || bytes.length === 0) return;
     await new Promise<void>((resolve) => void process.stdout.write(bytes, () => resolve()));
   }
 }
 
-export function textLine(columns: readonly Piece[]): Uint8Array {
-  const bytes = columns.flatMap((piece, at) => [
+export function textLine(columns: readonly Column[]): Uint8Array {
+  const bytes = columns.flatMap((column, at) => [
     Buffer.from(at === 0 ? '' : '\t'),
-    typeof piece === 'object' ? piece : Buffer.from(String(piece)),
+    typeof column === 'object' ? column : Buffer.from(String(column)),
   ]);
   return Buffer.concat([...bytes, Buffer.from('\n')]);
 }
 
+/** A key and, if the entry has one, its value. */
+export function entryLine(entry: KeyEntry<Uint8Array> | Entry<Uint8Array, Uint8Array>): Uint8Array {
+  return textLine('value' in entry && entry.value !== undefined ? [entry.key, entry.value] : [entry.key]);
+}
+
 export const jsonLine = (value: unknown): string => `${JSON.stringify(printable(value) ?? null)}\n`;
 
-/** Bytes become text; those that are no UTF-8 go as base64 into a field of their own name. */
+/** Decodes bytes as UTF-8. If they are not valid UTF-8, a field `x` becomes `xBase64`. */
 function printable(value: unknown): unknown {
   if (Array.isArray(value)) return value.map((each) => printable(each) ?? null);
   if (typeof value !== 'object' || value === null) return value;

@@ -1,58 +1,67 @@
 import type { Lock } from '@coterie/recipes';
-import { spawn, type ChildProcess } from 'node:child_process';
-import os from 'node:os';
-import { complain, exitCodes, report } from './faults.js';
-import { environment, pause } from './system-process.js';
-
-/** A program that has lost its lock has so long to end by itself. */
-const graceMs = 5_000;
-
-/** What shells end with when a program cannot be run. */
-const notFound = 127;
-const notRunnable = 126;
+import { readFileSync } from 'node:fs';
+import { isatty } from 'node:tty';
+import { exitCodes, report } from './errors.js';
+import { launch, sendSignal } from './launch.js';
+import { environment, pause, terminatingSignals } from './system-process.js';
+import { graceSeconds, type Watchdog } from './watchdog.js';
 
 /**
- * Runs a program for as long as the lock is held.
+ * Runs a command while the lock is held, and forwards signals to it. The signal listeners are installed synchronously.
  *
- * @returns its exit code; 128 and the number of the signal that ended it; `unanswered` when the lock was lost
+ * @returns the command's exit code, or `unavailable` if the lock was lost
  */
-export async function runProgram([file = '', ...args]: readonly string[], lock: Lock): Promise<number> {
-  const env = { ...environment, COTERIE_LOCK_TOKEN: String(lock.token) };
-  const child = spawn(file, args, { stdio: 'inherit', env });
-  const exit = new AbortController();
-  const lost = (): void => void stop(child, exit.signal);
-  const passOn = (name: NodeJS.Signals): void => {
-    // A terminal has sent this one to the program, too.
-    if (name !== 'SIGINT' || !process.stdin.isTTY) child.kill(name);
+export async function runProgram(
+  command: readonly string[],
+  lock: Lock,
+  watchdog: Watchdog | undefined,
+): Promise<number> {
+  const { pid, exitCode } = launch(command, { ...environment, COTERIE_LOCK_TOKEN: String(lock.token) });
+  void pid.then((known) => known !== undefined && watchdog?.guard(known));
+  const exited = new AbortController();
+  const kill = async (name: NodeJS.Signals): Promise<void> => {
+    const known = await pid;
+    if (known !== undefined && !exited.signal.aborted) sendSignal(known, name);
   };
-  const passed = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
-  for (const name of passed) process.on(name, passOn);
-  if (lock.signal.aborted) lost();
-  else lock.signal.addEventListener('abort', lost, { once: true });
+  const stop = async (): Promise<void> => {
+    await kill('SIGTERM');
+    await pause(graceSeconds * 1_000, exited.signal);
+    await kill('SIGKILL');
+  };
+  const forward = async (name: NodeJS.Signals): Promise<void> => {
+    const sentToGroup = watchdog === undefined ? probablyFromTerminal(name) : await watchdog.alsoReceived(name);
+    if (!sentToGroup || hasLeftProcessGroup(await pid)) await kill(name);
+  };
+  const onSignal = (name: NodeJS.Signals): void => void forward(name);
+  for (const name of terminatingSignals) process.on(name, onSignal);
+  if (lock.signal.aborted) void stop();
+  else lock.signal.addEventListener('abort', () => void stop(), { once: true, signal: exited.signal });
   try {
-    const code = await exitCodeOf(child);
+    const code = await exitCode;
     if (!lock.signal.aborted) return code;
     report(lock.signal.reason, 'lock');
-    return exitCodes.unanswered;
+    return exitCodes.unavailable;
   } finally {
-    exit.abort();
-    lock.signal.removeEventListener('abort', lost);
-    for (const name of passed) process.removeListener(name, passOn);
+    exited.abort();
+    for (const name of terminatingSignals) process.removeListener(name, onSignal);
   }
 }
 
-async function stop(child: ChildProcess, exited: AbortSignal): Promise<void> {
-  child.kill('SIGTERM');
-  await pause(graceMs, exited);
-  if (!exited.aborted) child.kill('SIGKILL');
+/** The fallback without a watchdog. A terminal sends Ctrl-C and Ctrl-\ to the command too. */
+function probablyFromTerminal(name: NodeJS.Signals): boolean {
+  return (name === 'SIGINT' || name === 'SIGQUIT') && [0, 1, 2].some((fd) => isatty(fd));
 }
 
-function exitCodeOf(child: ChildProcess): Promise<number> {
-  return new Promise((resolve) => {
-    child.once('error', (error: NodeJS.ErrnoException) => {
-      complain(`the command cannot be run: ${error.message}`);
-      resolve(error.code === 'ENOENT' ? notFound : notRunnable);
-    });
-    child.once('exit', (code, signal) => resolve(code ?? 128 + (signal === null ? 0 : os.constants.signals[signal])));
-  });
+/** Commands such as `timeout` and `setsid` start their own process group. Only detectable where `/proc` exists. */
+function hasLeftProcessGroup(pid: number | undefined): boolean {
+  const groupOf = (id: number | 'self'): string | undefined => {
+    // proc(5): "pid (name) state ppid pgrp …". The name can contain spaces and parentheses.
+    const stat = readFileSync(`/proc/${id}/stat`, 'utf8');
+    return stat.slice(stat.lastIndexOf(')')).split(' ')[3];
+  };
+  try {
+    return pid !== undefined && groupOf(pid) !== groupOf('self');
+  } catch {
+    return false;
+  }
 }

@@ -1,8 +1,9 @@
 import { invalid } from '@coterie/errors';
+import type { OptionName, Options } from './options.js';
 
 const units: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 
-/** The longest time that an option takes; a lease may have a little more. */
+/** The longest duration that an option accepts, slightly below the longest TTL of a lease. */
 const longestDays = 100_000;
 
 /** @throws CoterieError ERR_INVALID_ARGUMENT */
@@ -13,9 +14,15 @@ export function wholeNumber(name: string, text: string): number {
   return number;
 }
 
+/** The value of a numeric option, if it was given. @throws CoterieError ERR_INVALID_ARGUMENT */
+export function numberOption(options: Options, name: OptionName): number | undefined {
+  const text = options[name];
+  return text === undefined ? undefined : wholeNumber(`--${name}`, String(text));
+}
+
 /**
- * A time with its unit, in ms. Without a unit it is refused: etcd and Redis take seconds, and a key that lives 60 ms
- * instead of 60 s is gone before anybody looks.
+ * Parses a duration into milliseconds. The unit is required: users of etcd and Redis expect seconds, and a key that
+ * lives 60 ms instead of 60 s would disappear unnoticed.
  *
  * @throws CoterieError ERR_INVALID_ARGUMENT
  */
@@ -24,8 +31,10 @@ export function duration(name: string, text: string): number {
   if (number !== undefined && unit !== undefined) {
     const ms = Math.round(Number(number) * units[unit]!);
     if (ms <= longestDays * units['d']!) return ms;
-    throw invalid(name, `must be ${longestDays}d at the most, not ${text}`);
+    throw invalid(name, `must be at most ${longestDays}d, not ${text}`);
   }
-  const cure = /^\d+$/.test(text) ? `needs a unit: ${text}s or ${text}ms` : `must be a time such as 30s, not '${text}'`;
-  throw invalid(name, cure);
+  const claim = /^\d+$/.test(text)
+    ? `needs a unit: ${text}s or ${text}ms`
+    : `must be a duration such as 30s, not '${text}'`;
+  throw invalid(name, claim);
 }

@@ -1,15 +1,15 @@
-/** The word that was probably meant: two slips of the finger away at most, or one that begins like it. */
+/** The word that was probably meant: one within two edits, or one that starts with the given text. */
 export function closest(given: string, words: readonly string[]): string | undefined {
   const allowed = given.length < 4 ? 1 : 2;
   const near = words
-    .map((word) => ({ word, slips: slipsBetween(given, word) }))
-    .filter(({ slips }) => slips <= allowed)
-    .sort((a, b) => a.slips - b.slips);
+    .map((word) => ({ word, distance: editDistance(given, word) }))
+    .filter(({ distance }) => distance <= allowed)
+    .sort((a, b) => a.distance - b.distance);
   return near[0]?.word ?? words.find((word) => given.length > 2 && word.startsWith(given));
 }
 
-/** Letters that are wrong, missing, too many or exchanged with their neighbour (optimal string alignment). */
-function slipsBetween(a: string, b: string): number {
+/** Counts substitutions, insertions, deletions and transpositions (optimal string alignment distance). */
+function editDistance(a: string, b: string): number {
   const rows: number[][] = [Array.from({ length: b.length + 1 }, (_, j) => j)];
   for (let i = 1; i <= a.length; i++) {
     const row = [i];

@@ -1,41 +1,75 @@
-import { setTimeout as pauseFor } from 'node:timers/promises';
+import { clearTimeout, setTimeout } from '@coterie/system';
+import { createWriteStream } from 'node:fs';
+import { constants } from 'node:os';
 
-/** The environment of this process: for a command line it is part of what the caller says. */
+/** The environment of this process, which is part of a command line's input. */
 export const environment: Readonly<Record<string, string | undefined>> = process.env;
 
-/** Waits; ends early when the signal fires. */
-export async function pause(ms: number, signal: AbortSignal): Promise<void> {
-  await pauseFor(ms, undefined, { signal }).catch(() => undefined);
+/** Waits for any duration, or until the signal aborts. */
+export function pause(ms: number, signal: AbortSignal): Promise<void> {
+  return new Promise((resolve) => {
+    const end = (): void => {
+      clearTimeout(timer);
+      signal.removeEventListener('abort', end);
+      resolve();
+    };
+    const timer = setTimeout(end, ms);
+    signal.addEventListener('abort', end);
+    if (signal.aborted) end();
+  });
 }
 
-/** Signals that ask a program to end, with the exit codes that shells know. */
-const endings = { SIGINT: 130, SIGTERM: 143, SIGHUP: 129 } as const;
+/**
+ * Replaces `process.stdout` and `process.stderr` with streams that leave their file descriptors unchanged.
+ *
+ * Node makes a pipe non-blocking when one of these properties is first read, which closing any socket does. The flag
+ * applies to every process that shares the pipe, so writes of a locked command would fail with EAGAIN.
+ */
+export function keepPipesBlocking(): void {
+  if (process.platform === 'win32') return;
+  for (const [name, fd] of Object.entries({ stdout: 1, stderr: 2 }))
+    Object.defineProperty(process, name, { value: createWriteStream('', { fd, autoClose: false }) });
+}
 
-/** The wish of the caller that the command ends. */
+/**
+ * The signals that terminate a process by default and that Node can safely handle on this platform. A listener for
+ * SIGSEGV, SIGBUS, SIGFPE or SIGILL would turn a real fault into an endless loop. Node ignores SIGPIPE and SIGXFSZ.
+ */
+export const terminatingSignals: readonly NodeJS.Signals[] = (
+  [
+    ...(['SIGHUP', 'SIGINT', 'SIGQUIT', 'SIGTERM', 'SIGUSR1', 'SIGUSR2', 'SIGALRM', 'SIGVTALRM', 'SIGPROF'] as const),
+    ...(['SIGABRT', 'SIGTRAP', 'SIGSYS', 'SIGXCPU', 'SIGIO', 'SIGPWR', 'SIGSTKFLT'] as const),
+  ] as const
+).filter((name) => name in constants.signals);
+
+/** The exit code by which shells report that a signal ended a process. */
+export const exitCodeOfSignal = (name: NodeJS.Signals): number => 128 + constants.signals[name];
+
+/** A request to stop, made with a signal. */
 export interface Interruption extends Disposable {
   readonly signal: AbortSignal;
-  /** What to end with: 128 and the number of the signal. */
+  /** 128 plus the signal's number. */
   readonly exitCode: number;
 }
 
-/** Hears the first signal, so that what is held can be given back. The second one ends the process at once. */
-export function onInterruption(): Interruption {
+/** Catches the first of these signals, so that the command can clean up. A second one ends the process immediately. */
+export function onInterruption(signals: readonly NodeJS.Signals[] = ['SIGINT', 'SIGTERM', 'SIGHUP']): Interruption {
   const abort = new AbortController();
-  let exitCode: number = endings.SIGINT;
-  const hear = (name: NodeJS.Signals): void => {
-    exitCode = endings[name as keyof typeof endings];
-    forget();
+  let exitCode = exitCodeOfSignal('SIGINT');
+  const interrupt = (name: NodeJS.Signals): void => {
+    exitCode = exitCodeOfSignal(name);
+    stopListening();
     abort.abort();
   };
-  const forget = (): void => {
-    for (const name of Object.keys(endings)) process.removeListener(name, hear);
+  const stopListening = (): void => {
+    for (const name of signals) process.removeListener(name, interrupt);
   };
-  for (const name of Object.keys(endings)) process.on(name, hear);
+  for (const name of signals) process.on(name, interrupt);
   return {
     signal: abort.signal,
     get exitCode() {
       return exitCode;
     },
-    [Symbol.dispose]: forget,
+    [Symbol.dispose]: stopListening,
   };
 }

@@ -1,31 +1,36 @@
-import { invalid } from '@coterie/errors';
 import type { Entry, RangeResult } from '@coterie/kv';
-import { readFile } from 'node:fs/promises';
 import type { Command } from './command.js';
-import { exitCodes } from './faults.js';
-import { lineOf } from './keys.js';
-import { jsonLine, textLine } from './output.js';
-import { readStandardInput } from './standard-input.js';
-import { readTxn } from './txn-document.js';
-import { documentText } from './typed-text.js';
+import { exitCodes } from './errors.js';
+import { readInputFile, readStandardInput } from './input.js';
+import { entryLine, jsonLine, textLine } from './output.js';
+import { countRecipeKeys, warnOfDeletedRecipeKeys } from './recipe-keys.js';
+import { documentText } from './text-encoding.js';
+import { readTxn, type TxnDelete } from './txn-document.js';
 
-export const txn: Command = async ({ words, out, connect }) => {
-  const document = readTxn(await documentOf(words[0]));
+/** A transaction encodes to at most 1 MiB. JSON escapes can multiply that by six, and UTF-16 by two. */
+const documentLimit = { bytes: 16 * 2 ** 20, of: 'a txn document' };
+
+export const txn: Command = async ({ operands: [file = '-'], out, connect }) => {
+  const bytes = await (file === '-' ? readStandardInput(documentLimit) : readInputFile('FILE', file, documentLimit));
+  const { spec, deletes } = readTxn(documentText(file === '-' ? 'standard input' : 'FILE', bytes));
   const { kv } = await connect();
-  const result: Result = await kv.txn(document);
+  const recipeKeys: number[] = [];
+  for (const { keys } of deletes) recipeKeys.push(await countRecipeKeys(kv, keys));
+  const result: Result = await kv.txn(spec);
   await out.write(out.json ? jsonLine(result) : linesOf(result));
-  return result.succeeded ? exitCodes.done : exitCodes.not;
+  warnOfDeletedRecipeKeys(deletes.reduce((sum, each, i) => sum + Math.min(recipeKeys[i]!, deletedBy(each, result)), 0));
+  return result.succeeded ? exitCodes.success : exitCodes.failure;
 };
 
-async function documentOf(file: string | undefined): Promise<string> {
-  if (file === undefined || file === '-') return documentText('standard input', await readStandardInput());
-  let bytes;
-  try {
-    bytes = await readFile(file);
-  } catch (error) {
-    throw invalid('FILE', `cannot be read: ${(error as Error).message}`, error);
+/** The number of keys that one operation deleted: 0 if its branch did not run. */
+function deletedBy({ path }: TxnDelete, outermost: Result): number {
+  let result: unknown = outermost;
+  for (const { branch, index } of path) {
+    const { succeeded, results } = result as Result;
+    if (succeeded !== (branch === 'success')) return 0;
+    result = results[index];
   }
-  return documentText('FILE', bytes);
+  return (result as { readonly deleted: number }).deleted;
 }
 
 interface Result {
@@ -34,7 +39,7 @@ interface Result {
   readonly results: readonly unknown[];
 }
 
-/** A line that says which branch ran, then what its operations gave, told apart by their form. */
+/** The branch that ran, followed by the results of its operations, which are distinguished by shape. */
 function linesOf({ succeeded, revision, results }: Result): Uint8Array {
   const first = textLine([`${succeeded ? 'success' : 'failure'}, revision ${revision}`]);
   return Buffer.concat([first, ...results.map((each) => lineOfResult(each))]);
@@ -49,8 +54,8 @@ function lineOfResult(result: unknown): Uint8Array {
   };
   if (each.results !== undefined) return linesOf(each as Result);
   if (each.count !== undefined) return textLine([each.count]);
-  if (each.entries !== undefined) return Buffer.concat(each.entries.map((entry) => lineOf(entry)));
-  if (each.key !== undefined) return lineOf(each as Entry<Uint8Array, Uint8Array>);
+  if (each.entries !== undefined) return Buffer.concat(each.entries.map((entry) => entryLine(entry)));
+  if (each.key !== undefined) return entryLine(each as Entry<Uint8Array, Uint8Array>);
   if (each.deleted !== undefined) return textLine([`deleted ${each.deleted}`]);
   return textLine([each.value ?? 'done']);
 }

@@ -1,36 +1,65 @@
-import { invalid } from '@coterie/errors';
+import { CoterieError, invalid } from '@coterie/errors';
 import { cmp, op, type AnyOp, type Compare, type CompareSign, type Range } from '@coterie/kv';
-import { utf8Of } from './typed-text.js';
+import { nestingMax, replicatedLimits } from '@coterie/kv/commands';
+import type { KeySelection } from './key-selection.js';
+import { utf8Of } from './text-encoding.js';
 
-/** A transaction as somebody wrote it down, with what its operations are called. */
-export interface TxnDocument {
+/** The argument of `kv.txn()`. */
+export interface TxnLists {
   readonly compare: readonly Compare[];
   readonly success: readonly AnyOp[];
   readonly failure: readonly AnyOp[];
 }
 
+/** A delete operation of a document, and the way to it from the outermost transaction. */
+export interface TxnDelete {
+  readonly keys: KeySelection;
+  readonly path: readonly { readonly branch: string; readonly index: number }[];
+}
+
 type Fields = Readonly<Record<string, unknown>>;
 
-/** @throws CoterieError ERR_INVALID_ARGUMENT that names the place */
-export function readTxn(text: string): TxnDocument {
+/** The position of an operation, and the list that collects the document's deletes. */
+interface Context {
+  readonly path: TxnDelete['path'];
+  readonly deletes: TxnDelete[];
+}
+
+const listFields = ['compare', 'success', 'failure'];
+
+/** @throws CoterieError ERR_INVALID_ARGUMENT with the path of the field; ERR_TOO_MANY_OPS */
+export function readTxn(text: string): { readonly spec: TxnLists; readonly deletes: readonly TxnDelete[] } {
   let document: unknown;
   try {
     document = JSON.parse(text);
   } catch (error) {
-    throw invalid('the document', `is no JSON: ${(error as Error).message}`, error);
+    throw invalid('the document', `is not valid JSON: ${(error as Error).message}`, error);
   }
-  return txnOf(document, '');
+  const deletes: TxnDelete[] = [];
+  return { spec: txnOf(document, '', { path: [], deletes }), deletes };
 }
 
-function txnOf(value: unknown, at: string): TxnDocument {
-  const fields = fieldsOf(value, at, ['compare', 'success', 'failure']);
-  const list = <T>(name: string, read: (each: unknown, at: string) => T): readonly T[] => {
+/** Enforces only the outer bounds. The exact limits depend on the transaction's shape, and `kv.txn()` checks them. */
+function txnOf(value: unknown, at: string, { path, deletes }: Context): TxnLists {
+  const { txnDepth, txnOps } = replicatedLimits;
+  if (path.length >= nestingMax) {
+    const limits = `the limit is ${txnDepth} levels, or ${nestingMax} including those that only wrap another txn`;
+    throw tooManyOps(`the document is nested too deeply: ${limits}`, nestingMax);
+  }
+  const fields = fieldsOf(value, at, listFields);
+  const list = <T>(name: string, read: (each: unknown, at: string, context: Context) => T): readonly T[] => {
     const items = fields[name] ?? [];
-    if (!Array.isArray(items)) throw invalid(`${at}${name}`, 'must be a list');
-    return items.map((each, i) => read(each, `${at}${name}[${i}].`));
+    if (!Array.isArray(items)) throw invalid(`${at}${name}`, 'must be an array');
+    if (items.length > txnOps)
+      throw tooManyOps(`${at}${name} has ${items.length} items: the limit is ${txnOps}`, txnOps);
+    return items.map((each, index) =>
+      read(each, `${at}${name}[${index}].`, { path: [...path, { branch: name, index }], deletes }),
+    );
   };
   return { compare: list('compare', compareOf), success: list('success', opOf), failure: list('failure', opOf) };
 }
+
+const tooManyOps = (message: string, limit: number): Error => new CoterieError('ERR_TOO_MANY_OPS', { message, limit });
 
 const keyFields = ['key', 'keyBase64'];
 const rangeFields = ['prefix', 'prefixBase64', 'all'];
@@ -38,13 +67,13 @@ const numbers = ['version', 'modRevision', 'createRevision', 'lease'] as const;
 
 function compareOf(value: unknown, at: string): Compare {
   const fields = fieldsOf(value, at, [...keyFields, ...rangeFields, 'sign', 'value', 'valueBase64', ...numbers]);
-  const what = chosen(fields, at);
+  const what = selectionOf(fields, at);
   const sign = (fields['sign'] ?? '==') as CompareSign;
   const compared = ['value', 'valueBase64', ...numbers].filter((name) => fields[name] !== undefined);
   const [name] = compared;
-  if (compared.length !== 1) throw invalid(placeOf(at), `needs one of value, ${numbers.join(', ')}`);
+  if (compared.length !== 1) throw invalid(placeOf(at), `needs exactly one of value, ${numbers.join(', ')}`);
   const number = numbers.find((each) => each === name);
-  // What is no number is refused by the comparison itself.
+  // The comparison itself rejects a value that is not a number.
   const made =
     number === undefined
       ? cmp.value(what, sign, bytesOf(fields, 'value', at))
@@ -52,10 +81,13 @@ function compareOf(value: unknown, at: string): Compare {
   return made as Compare;
 }
 
-/** The fields of each operation, and how it is made of them. */
-const operations: Readonly<
-  Record<string, { readonly takes: readonly string[]; readonly make: (fields: Fields, at: string) => AnyOp }>
-> = {
+interface OperationSpec {
+  /** The fields that the operation accepts. */
+  readonly takes: readonly string[];
+  readonly make: (fields: Fields, at: string, context: Context) => AnyOp;
+}
+
+const operations: Readonly<Record<string, OperationSpec>> = {
   put: {
     takes: [...keyFields, 'value', 'valueBase64', 'ttlMs', 'lease', 'prev'],
     make: (fields, at) =>
@@ -65,11 +97,18 @@ const operations: Readonly<
   range: {
     takes: [...rangeFields, 'limit', 'reverse', 'keysOnly', 'countOnly'],
     make: (fields, at) =>
-      op.range(chosen(fields, at) as Range<Uint8Array>, only(fields, ['limit', 'reverse', 'keysOnly', 'countOnly'])),
+      op.range(
+        selectionOf(fields, at) as Range<Uint8Array>,
+        only(fields, ['limit', 'reverse', 'keysOnly', 'countOnly']),
+      ),
   },
   delete: {
     takes: [...keyFields, ...rangeFields, 'prev'],
-    make: (fields, at) => op.delete(chosen(fields, at), only(fields, ['prev'])),
+    make: (fields, at, { path, deletes }) => {
+      const keys = selectionOf(fields, at);
+      deletes.push({ keys, path });
+      return op.delete(keys, only(fields, ['prev']));
+    },
   },
   add: {
     takes: [...keyFields, 'by', 'min', 'max'],
@@ -77,34 +116,33 @@ const operations: Readonly<
       op.add(bytesOf(fields, 'key', at), (fields['by'] ?? 1) as number, only(fields, ['min', 'max'])),
   },
   txn: {
-    takes: ['compare', 'success', 'failure'],
-    make: ({ compare, success, failure }, at) => op.txn(txnOf({ compare, success, failure }, at)),
+    takes: listFields,
+    make: ({ compare, success, failure }, at, context) => op.txn(txnOf({ compare, success, failure }, at, context)),
   },
 };
 
-function opOf(value: unknown, at: string): AnyOp {
+function opOf(value: unknown, at: string, context: Context): AnyOp {
   const name = isObject(value) ? value['op'] : undefined;
   const operation = typeof name === 'string' && Object.hasOwn(operations, name) ? operations[name] : undefined;
   if (operation === undefined) throw invalid(`${at}op`, `must be one of ${Object.keys(operations).join(', ')}`);
-  return operation.make(fieldsOf(value, at, ['op', ...operation.takes]), at);
+  return operation.make(fieldsOf(value, at, ['op', ...operation.takes]), at, context);
 }
 
-/** The key, the prefix or everything. */
-function chosen(fields: Fields, at: string): Uint8Array | Range<Uint8Array> {
+function selectionOf(fields: Fields, at: string): KeySelection {
   const given = [...keyFields, ...rangeFields].filter((name) => fields[name] !== undefined);
-  if (given.length !== 1) throw invalid(placeOf(at), 'needs one of key, prefix and all');
+  if (given.length !== 1) throw invalid(placeOf(at), 'needs exactly one of key, prefix and all');
   if (fields['all'] !== undefined) return { all: fields['all'] as true };
   return given[0]!.startsWith('key') ? bytesOf(fields, 'key', at) : { prefix: bytesOf(fields, 'prefix', at) };
 }
 
-/** A text, or bytes in the field beside it. */
+/** Reads the field `name` as text, or `nameBase64` as binary data. */
 function bytesOf(fields: Fields, name: string, at: string): Uint8Array {
   const text = fields[name];
   const base64 = fields[`${name}Base64`];
   if ((text === undefined) === (base64 === undefined))
-    throw invalid(`${at}${name}`, `or ${name}Base64 has to be given`);
+    throw invalid(`${at}${name}`, `or ${name}Base64 is required, but not both`);
   if (text !== undefined) {
-    if (typeof text !== 'string') throw invalid(`${at}${name}`, 'must be a text');
+    if (typeof text !== 'string') throw invalid(`${at}${name}`, 'must be a string');
     return utf8Of(`${at}${name}`, text);
   }
   if (typeof base64 !== 'string' || !/^[A-Za-z0-9+/]*={0,2}$/.test(base64) || base64.length % 4 !== 0)
@@ -112,14 +150,18 @@ function bytesOf(fields: Fields, name: string, at: string): Uint8Array {
   return Buffer.from(base64, 'base64');
 }
 
-/** Options are checked by the operation that takes them. */
+/** The operation validates its own options. */
 const only = (fields: Fields, names: readonly string[]): object =>
   Object.fromEntries(names.map((name) => [name, fields[name]]));
 
 function fieldsOf(value: unknown, at: string, known: readonly string[]): Fields {
   if (!isObject(value)) throw invalid(placeOf(at), 'must be an object');
-  for (const name of Object.keys(value))
-    if (!known.includes(name)) throw invalid(`${at}${name}`, `is no field here: there are ${known.join(', ')}`);
+  for (const [name, field] of Object.entries(value)) {
+    if (!known.includes(name)) throw invalid(`${at}${name}`, `is not a known field: use ${known.join(', ')}`);
+    // Formatting a deeply nested value for a later error message would overflow the stack.
+    if (typeof field === 'object' && field !== null && !listFields.includes(name))
+      throw invalid(`${at}${name}`, 'must not be an object or an array');
+  }
   return value;
 }
 

@@ -1,3 +1,4 @@
+import fs from 'node:fs';
 import { createServer, type AddressInfo, type Server } from 'node:net';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { run } from './command.js';
@@ -28,25 +29,30 @@ test('there is help for all and for each, with an example', async () => {
   expect((await run({}, ['help', 'recover'])).out).toContain('--allow-learner');
 });
 
+test('--version prints the version of the package', async () => {
+  const { version } = JSON.parse(fs.readFileSync(new URL('../../package.json', import.meta.url), 'utf8'));
+  expect(await run({}, ['--version'])).toEqual({ code: 0, out: `${version}\n`, err: '' });
+});
+
 test.each([
   [['gte', 'k'], 'did you mean get?'],
   [['delete', 'k'], 'did you mean del?'],
   [['range', '--prefx', 'a'], 'did you mean --prefix?'],
   [['range'], 'KEY, --prefix P or --all'],
   [['put', 'k'], 'coterie put KEY VALUE'],
-  [['put', 'caf\ufffd', 'v'], 'no UTF-8'],
+  [['put', 'caf\ufffd', 'v'], 'not valid UTF-8'],
   [['put', 'k', '-5'], 'write -- before'],
   [['put', 'k', 'v', '--ttl', '60'], 'needs a unit: 60s or 60ms'],
   [['get', 'k', '--revision', 'x'], 'whole number'],
   [['get', 'k', '--revision'], 'needs a value'],
   [['get', 'k', '--secret', 'x'], 'COTERIE_SECRET or --secret-file'],
   [['lease', 'grow', '1'], 'grant, keep-alive, revoke'],
-])('%j is refused in one line, with the cure', async (args, cure) => {
+])('%j is rejected in one line, with a remedy', async (args, remedy) => {
   // Connects nowhere: what is wrong has to be found before.
   const { code, out, err } = await run({}, args);
   expect([code, out]).toEqual([2, '']);
   expect(err).toMatch(/^ERR_INVALID_ARGUMENT: [^\n]+\n$/);
-  expect(err).toContain(cure);
+  expect(err).toContain(remedy);
 });
 
 test('no cluster is named, or none answers', async () => {

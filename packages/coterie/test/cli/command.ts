@@ -12,6 +12,7 @@ export const readerSecret = 'what one client knows';
 /** Three members in memory, in this process, and the environment in which the command finds them. */
 export async function openCluster(): Promise<{
   readonly peer: Peer;
+  readonly peers: readonly Peer[];
   readonly env: Readonly<Record<string, string>>;
   readonly close: () => Promise<void>;
 }> {
@@ -27,6 +28,7 @@ export async function openCluster(): Promise<{
   await peer!.ready();
   return {
     peer: peer!,
+    peers: opened,
     env: { COTERIE_URLS: Object.values(peers).join(','), COTERIE_CLUSTER: 'shell', COTERIE_SECRET: secret },
     close: async () => {
       await Promise.all(opened.map((each) => each.close()));
@@ -45,15 +47,21 @@ export interface Ended {
 export interface Running {
   readonly child: ChildProcessByStdio<Writable, Readable, Readable>;
   readonly ended: Promise<Ended>;
-  /** Resolves when its output has this. */
-  saw(text: string): Promise<void>;
+  /** Resolves with the output so far, once it contains this text. */
+  saw(text: string): Promise<string>;
 }
 
-/** Nothing of the caller's own environment that the command reads. */
-const { COTERIE_URLS: _u, COTERIE_CLUSTER: _c, COTERIE_SECRET: _s, ...outside } = process.env;
+/** The test runner's environment, without the variables that the command reads. */
+const outside = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('COTERIE_')));
 
-export function start(env: Readonly<Record<string, string>>, args: readonly string[]): Running {
-  const child = spawn(process.execPath, [bin, ...args], {
+/** @param wrapper a program, with its arguments, that starts the command line */
+export function start(
+  env: Readonly<Record<string, string>>,
+  args: readonly string[],
+  wrapper: readonly string[] = [],
+): Running {
+  const [file, ...rest] = [...wrapper, process.execPath, bin, ...args];
+  const child = spawn(file!, rest, {
     env: { ...outside, ...env },
     stdio: ['pipe', 'pipe', 'pipe'],
   });
@@ -66,10 +74,10 @@ export function start(env: Readonly<Record<string, string>>, args: readonly stri
   child.stderr.setEncoding('utf8').on('data', (chunk: string) => (text.err += chunk));
   child.stdin.on('error', () => undefined);
   const ended = new Promise<Ended>((resolve) => child.once('close', (code) => resolve({ code, ...text })));
-  const saw = (wanted: string): Promise<void> =>
+  const saw = (wanted: string): Promise<string> =>
     new Promise((resolve, reject) => {
       const look = (): void => {
-        if (text.out.includes(wanted)) resolve();
+        if (text.out.includes(wanted)) resolve(text.out);
       };
       looks.add(look);
       look();

@@ -29,7 +29,7 @@ test('put and get, with nothing added to the value', async () => {
   expect(await printed(['put', 'k', 'w'])).toEqual([{ ok: true, revision: expect.any(Number) }]);
   expect(await printed(['get', 'k'])).toMatchObject([{ key: 'k', value: 'w', version: 2 }]);
   expect((await coterie(['get', 'k', '--revision', `${revision}`])).out).toBe('v');
-  expect(await coterie(['get', 'none'])).toEqual({ code: 1, out: '', err: "there is no key 'none'\n" });
+  expect(await coterie(['get', 'none'])).toEqual({ code: 1, out: '', err: "key 'none' not found\n" });
   expect(await coterie(['get', 'none', '--json'])).toEqual({ code: 1, out: 'null\n', err: '' });
   await coterie(['put', 'dash', '--', '-5']);
   expect((await cluster.peer.get('dash'))?.value).toBe('-5');

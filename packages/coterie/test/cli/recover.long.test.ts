@@ -41,16 +41,22 @@ test('shows a directory, asks before it acts, acts, and leaves a peer that opens
   await again.close();
 });
 
-test.each([[[]], [['recover']], [['frob', '--data-dir', 'x']], [['inspect', 'extra', '--data-dir', 'x']]])(
-  'shows how it is used: %j',
-  (args) => {
-    const { code, err } = coterie(...args);
-    expect(code).toBe(2);
-    expect(err).toContain('coterie recover --data-dir DIR');
-  },
-);
+test.each([[[]], [['frob', '--data-dir', 'x']]])('%j shows the usage', (args) => {
+  const { code, err } = coterie(...args);
+  expect(code).toBe(2);
+  expect(err).toContain('coterie recover --data-dir DIR');
+});
 
-test('help is no error, an unknown flag is one', () => {
-  expect(coterie('--help')).toMatchObject({ code: 0, err: '' });
-  expect(coterie('inspect', '--data', 'x').code).toBe(2);
+test.each([
+  [['recover'], '--data-dir is missing'],
+  [['inspect', '--data-dir='], '--data-dir is missing'],
+  [['inspect', '--data-dir'], '--data-dir needs a value'],
+  [['inspect', 'extra', '--data-dir', 'x'], 'coterie inspect --data-dir DIR'],
+  [['inspect', '--data', 'x'], 'did you mean --data-dir?'],
+  [['recover', '--data-dir', 'x', '--yes=no'], '--yes takes no value'],
+])('%j is a usage error', (args, hint) => {
+  const { code, out, err } = coterie(...args);
+  expect([code, out]).toEqual([2, '']);
+  expect(err).toMatch(/^ERR_INVALID_ARGUMENT: [^\n]+\n$/);
+  expect(err).toContain(hint);
 });

@@ -45,7 +45,7 @@ test('lock runs one command after the other, with a token and its exit code', as
   await first.saw('\n');
   expect(await run(cluster.env, ['lock', 'job', '--wait', '0s', 'true'])).toMatchObject({
     code: 1,
-    err: "others hold the lock 'job'\n",
+    err: "the lock 'job' is held by another process\n",
   });
   const second = begin('lock', 'job', 'sh', '-c', 'echo $COTERIE_LOCK_TOKEN');
   first.child.stdin.end('go on\n');
@@ -82,6 +82,20 @@ test('keep-alive renews until SIGINT, and leaves the lease', async () => {
   renewing.child.kill('SIGINT');
   expect((await renewing.ended).code).toBe(130);
   expect((await cluster.peer.leases()).map(({ id }) => id)).toContain(lease.id);
+});
+
+test('durations above the limit of a Node.js timer do not expire at once', async () => {
+  const id = (await run(cluster.env, ['lease', 'grant', '100d'])).out.trim();
+  const renewing = begin('lease', 'keep-alive', id);
+  const holder = begin('lock', 'long');
+  await Promise.all([renewing.saw('renewed'), holder.saw('\n')]);
+  const waiter = begin('lock', 'long', '--wait', '30d', 'echo', 'acquired');
+  const queued = async () => (await cluster.peer.range({ prefix: '~recipes/mutex/long/' })).entries.length;
+  await expect.poll(queued, { timeout: 60_000 }).toBe(2);
+  holder.child.kill('SIGINT');
+  expect(await waiter.ended).toEqual({ code: 0, out: 'acquired\n', err: '' });
+  renewing.child.kill('SIGINT');
+  expect(await renewing.ended).toEqual({ code: 130, out: `renewed ${id} for 8640000000ms\n`, err: '' });
 });
 
 test('a reader that has seen enough is no fault', async () => {

@@ -1,0 +1,97 @@
+import { spawn, type ChildProcess } from 'node:child_process';
+import { existsSync } from 'node:fs';
+import { constants } from 'node:os';
+import { createInterface } from 'node:readline';
+import type { Readable } from 'node:stream';
+import { printError } from './errors.js';
+import { exitCodeOfSignal, terminatingSignals } from './system-process.js';
+
+/** A command that shares this process's standard streams and process group. */
+export interface Launched {
+  /** Undefined if the command could not be started. */
+  readonly pid: Promise<number | undefined>;
+  /** As in a shell: 126 if it cannot be executed, 127 if it is not found, 128 + n if signal n killed it. */
+  readonly exitCode: Promise<number>;
+}
+
+type Environment = Readonly<Record<string, string | undefined>>;
+
+/**
+ * Starts a command. Its arguments are never interpreted by a shell.
+ *
+ * Node reports exit code 0 for a child killed by a signal that it has no name for: on Linux, any real-time signal. So
+ * there the command runs as the child of a shell, which reports the true status.
+ */
+export function launch([file = '', ...args]: readonly string[], env: Environment): Launched {
+  // Otherwise `exec` could take the name for an option, or `env` for an assignment.
+  const plainName = /^[^-=][^=]*$/.test(file);
+  try {
+    if (process.platform === 'linux' && plainName && existsSync('/bin/sh')) return launchInShell([file, ...args], env);
+    const child = spawn(file, args, { stdio: 'inherit', env });
+    return { pid: Promise.resolve(child.pid), exitCode: exitCodeOf(child) };
+  } catch (error) {
+    // `spawn` emits some errors and throws others, such as ENOTDIR, E2BIG and that for an empty name.
+    return { pid: Promise.resolve(undefined), exitCode: Promise.resolve(reportNotStarted(error, file === '')) };
+  }
+}
+
+/**
+ * The outer shell survives signals to the process group, and its own messages ("Terminated") are discarded. The inner
+ * one restores standard error from descriptor 4 and becomes the command. Descriptor 3 receives the command's pid, and
+ * later its exit code.
+ */
+const outerScript = `
+trap : ${terminatingSignals.map((name) => constants.signals[name]).join(' ')}
+exec 4>&2 2>/dev/null
+/bin/sh -c "$@"
+echo "exit $?" >&3`;
+
+function launchInShell(command: readonly string[], env: Environment): Launched {
+  // Some shells drop variables with names such as `discovery.type`. These travel under an alias, and `env` restores them.
+  const unusual = Object.entries(env).filter(([name]) => !/^[A-Za-z_]\w*$/.test(name));
+  const aliases = Object.fromEntries(unusual.map(([name, value], i) => [`COTERIE_ENV_${i}`, `${name}=${value}`]));
+  const names = Object.keys(aliases);
+  const restore = `set -- /usr/bin/env -- ${names.map((name) => `"$${name}"`).join(' ')} "$@"; unset ${names.join(' ')};`;
+  const innerScript = `echo "pid $$" >&3; ${names.length === 0 ? '' : restore} exec "$@" 2>&4 3>&- 4>&-`;
+  const shell = spawn('/bin/sh', ['-c', outerScript, 'coterie', innerScript, 'coterie', ...command], {
+    stdio: ['inherit', 'inherit', 'inherit', 'pipe'],
+    env: { ...env, ...aliases },
+  });
+  const shellExitCode = exitCodeOf(shell);
+  if (shell.pid === undefined) return { pid: Promise.resolve(undefined), exitCode: shellExitCode };
+  const lines = createInterface({ input: shell.stdio[3] as Readable });
+  const reported = (field: string): Promise<number | undefined> =>
+    new Promise((resolve) => {
+      lines.on('line', (line) => line.startsWith(field) && resolve(Number(line.slice(field.length))));
+      lines.on('close', () => resolve(undefined));
+    });
+  const pid = reported('pid');
+  const exitCode = Promise.all([pid, reported('exit')]).then(([commandPid, code]) => {
+    if (code !== undefined) return code;
+    // The shell was killed, so the command's end can no longer be observed. It must not outlive the lock.
+    if (commandPid !== undefined) sendSignal(commandPid, 'SIGKILL');
+    return exitCodeOfSignal('SIGKILL');
+  });
+  return { pid, exitCode };
+}
+
+/** Does nothing if the process has exited or belongs to another user. */
+export function sendSignal(pid: number, name: NodeJS.Signals): void {
+  try {
+    process.kill(pid, name);
+  } catch {
+    // The caller keeps waiting for the command to exit.
+  }
+}
+
+function exitCodeOf(child: ChildProcess): Promise<number> {
+  return new Promise((resolve) => {
+    child.once('error', (error: NodeJS.ErrnoException) => resolve(reportNotStarted(error, error.code === 'ENOENT')));
+    child.once('exit', (code, signal) => resolve(signal === null ? code! : exitCodeOfSignal(signal)));
+  });
+}
+
+function reportNotStarted(error: unknown, notFound: boolean): number {
+  printError(`cannot run the command: ${(error as Error).message}`);
+  return notFound ? 127 : 126;
+}

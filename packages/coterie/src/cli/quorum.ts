@@ -1,0 +1,43 @@
+import type { Client } from '@coterie/client';
+import { CoterieError } from '@coterie/errors';
+
+/** The part of `peer.status()` that the command line uses. Newer members may report more. */
+export interface Status {
+  readonly name: string;
+  readonly state: string;
+  readonly role: string;
+  readonly leader?: string;
+  readonly term: number;
+  readonly revision: number;
+  readonly commitIndex: number;
+  readonly appliedIndex: number;
+  readonly members: readonly { name: string; url: string; voter: boolean; healthy: boolean }[];
+  readonly problems?: readonly { name: string; message: string }[];
+  readonly quotas?: readonly { prefix: string; bytes: number; used: number }[];
+}
+
+/** A member reports its status from memory, so a short timeout is enough. */
+const statusTimeoutMs = 1_000;
+
+/**
+ * Turns a timeout into ERR_NO_LEADER if the cluster has no leader or quorum, because a longer timeout would not help.
+ * Returns other errors unchanged, including the timeout of a write that may have been applied.
+ */
+export async function explainTimeout(client: Client, error: unknown): Promise<unknown> {
+  if (!(error instanceof CoterieError) || error.code !== 'ERR_TIMEOUT') return error;
+  if (error.outcome === 'unknown' || error.outcome === 'applied') return error;
+  let status: Status;
+  try {
+    status = (await client.status({ timeoutMs: statusTimeoutMs })) as unknown as Status;
+  } catch (failure) {
+    return failure instanceof CoterieError && failure.code === 'ERR_NO_LEADER' ? failure : error;
+  }
+  const voters = status.members.filter(({ voter }) => voter);
+  const down = voters.filter(({ healthy }) => !healthy).map(({ name }) => name);
+  // A leader that has lost its quorum keeps its role for up to two election timeouts.
+  const lostQuorum = status.leader === status.name && 2 * down.length >= voters.length;
+  if (status.leader !== undefined && !lostQuorum) return error;
+  const unreachable = down.length === 0 ? '' : ` and cannot reach ${down.join(', ')}`;
+  const message = `member '${status.name}' has no ${lostQuorum ? 'quorum' : 'leader'}${unreachable}`;
+  return new CoterieError('ERR_NO_LEADER', { message, cause: error });
+}

@@ -1,0 +1,47 @@
+import { invalid } from '@coterie/errors';
+
+/**
+ * Node replaces invalid UTF-8 in arguments with U+FFFD, which would turn two different keys into one.
+ *
+ * @throws CoterieError ERR_INVALID_ARGUMENT
+ */
+export function checkArgumentText(argument: string, text: string): void {
+  if (text.includes('\ufffd'))
+    throw invalid(
+      argument,
+      'has an argument that is not valid UTF-8; to store binary data, pass - and use standard input',
+    );
+}
+
+/** The encoding of a file: UTF-16 if it starts with that byte order mark, otherwise UTF-8. */
+export function encodingOf([first, second]: Uint8Array): 'utf-8' | 'utf-16le' | 'utf-16be' {
+  if (first === 0xff && second === 0xfe) return 'utf-16le';
+  return first === 0xfe && second === 0xff ? 'utf-16be' : 'utf-8';
+}
+
+/** Decodes a text file and drops its byte order mark. @throws CoterieError ERR_INVALID_ARGUMENT */
+export function documentText(argument: string, bytes: Uint8Array): string {
+  const encoding = encodingOf(bytes);
+  let text: string;
+  try {
+    text = new TextDecoder(encoding, { fatal: true }).decode(bytes);
+  } catch (error) {
+    throw invalid(argument, `is not valid ${encoding.toUpperCase()} text`, error);
+  }
+  if (text.includes('\0')) throw invalid(argument, 'contains NUL bytes: save it as UTF-8, or as UTF-16 with a BOM');
+  return text;
+}
+
+/**
+ * Decodes a secret file. Without a UTF-16 byte order mark, the result equals that of `readFileSync(file, 'utf8')` in
+ * an application, even for invalid UTF-8, so both derive the same secret. `connect()` normalizes the text.
+ */
+export function secretText(argument: string, bytes: Uint8Array): string {
+  return encodingOf(bytes) === 'utf-8' ? Buffer.from(bytes).toString() : documentText(argument, bytes);
+}
+
+/** Encodes a JSON string. @throws CoterieError ERR_INVALID_ARGUMENT for a lone surrogate */
+export function utf8Of(argument: string, text: string): Uint8Array {
+  if (/\p{Surrogate}/u.test(text)) throw invalid(argument, 'is ill-formed text: it has a lone surrogate');
+  return Buffer.from(text);
+}
