@@ -17,34 +17,45 @@ import { StoredRegistration, type Registration } from './registration.js';
 import { PickedService, type Service } from './service.js';
 import { ServiceView } from './service-view.js';
 
-/** How instances are picked. */
+/** Options of {@link Registry.service}. */
 export interface ServiceOptions {
-  /** Default: `leastPending()`; within `zoneAware` where a zone is given. */
+  /** Chooses among the available instances. Default: `leastPending()`, wrapped in `zoneAware` if `zone` is set. */
   balancer?: Balancer | undefined;
-  /** Where this process is: instances of the same zone are preferred. Not with a balancer of your own. */
+  /** The zone of this process. Instances in the same zone are preferred. Cannot be combined with `balancer`. */
   zone?: string | undefined;
-  /** With a smaller part of three or more instances that is well, all are picked, for a minute. Default 0.5. */
+  /**
+   * Panic mode starts when a service has three or more instances and less than this fraction of them is healthy. Health
+   * is then ignored for one minute. Instances that have never passed their checks are neither counted nor picked. 0 to
+   * 1; 0 disables panic mode. Default: 0.5.
+   */
   panicThreshold?: number | undefined;
-  /** `pick` refuses when `staleMs` is above this, in ms: 0 as soon as a silence shows. Default: never. */
+  /**
+   * `pick` throws `ERR_NO_INSTANCE` while {@link Service.staleMs} is above this, in ms. With 0, it throws as soon as
+   * lost contact is detected. Default: no limit.
+   */
   maxStaleMs?: number | undefined;
-  /** What `call` does about instances that fail. Default: `resilience.standard`. */
+  /** Retry, timeout, circuit breaker and concurrency settings of `call`. Default: `resilience.standard`. */
   resilience?: Resilience | undefined;
 }
 
-/** The services of one store: who serves what, and who is asked next. */
+/** Registers service instances and discovers them. */
 export interface Registry {
   /**
-   * Registers an instance, and keeps it registered until it is closed or drained: when the session of this process is
-   * lost, it comes back with the next one.
+   * Registers an instance until it is closed, drained or replaced. It is registered again if this process loses its
+   * session or its key is deleted.
    *
-   * @throws CoterieError ERR_INVALID_ARGUMENT, and as every write
+   * @throws CoterieError ERR_INVALID_ARGUMENT, and the errors of any write
    */
   register<M extends object>(what: InstanceDescription<M>, opts?: CallOptions): Promise<Registration>;
-  /** The instances of a service, followed from now on. @throws CoterieError ERR_INVALID_ARGUMENT */
+  /**
+   * Starts tracking the instances of a service. Close the returned handle to release its watches.
+   *
+   * @throws CoterieError ERR_INVALID_ARGUMENT
+   */
   service<M = Readonly<Record<string, unknown>>>(name: string, opts?: ServiceOptions): Service<M>;
 }
 
-/** What the handles of one store share: each service is watched once, and each process is present once. */
+/** Shared by all handles on one namespace: one view per service, and one reader entry for the process. */
 interface Shared {
   readonly presence: Presence;
   readonly views: Map<string, { readonly view: ServiceView; handles: number }>;
@@ -53,8 +64,8 @@ interface Shared {
 const byStore = new WeakMap<object, Map<string, Shared>>();
 
 /**
- * Service registration and discovery. Instances go by themselves when their process dies; who picks asks its own memory
- * and no server.
+ * Creates a service registry. The instances of a crashed process expire with its session. Callers pick instances from
+ * an in-memory view, without a request to the cluster.
  *
  * @throws CoterieError ERR_INVALID_ARGUMENT
  * @example
@@ -86,7 +97,7 @@ export function createRegistry(kv: AnyKv, opts?: SessionOptions): Registry {
         await patience.wait(registration.settled());
         return registration;
       } catch (error) {
-        // Somebody has registered the same id meanwhile: as if that had come a moment later.
+        // Another registration took the id in the meantime. Treat that as if it had happened just after this call.
         if (registration.status === 'replaced') return registration;
         void registration.close();
         throw error;
@@ -119,11 +130,11 @@ export function createRegistry(kv: AnyKv, opts?: SessionOptions): Registry {
 }
 
 function sharedOf(kv: AnyKv, records: Kv<string, RegistryRecord>, sessions: Sessions): Shared {
-  const { store, namespace } = placeIn(kv);
+  const { store, namespace, member } = placeIn(kv);
   const ofStore = byStore.get(store) ?? new Map<string, Shared>();
   byStore.set(store, ofStore);
   const place = `${sessions.ttlMs} ${namespace}`;
-  const shared = ofStore.get(place) ?? { presence: new Presence(records, sessions), views: new Map() };
+  const shared = ofStore.get(place) ?? { presence: new Presence(records, sessions, member), views: new Map() };
   ofStore.set(place, shared);
   return shared;
 }
@@ -133,12 +144,12 @@ function checked(opts?: ServiceOptions): ServiceOptions & { balancer: Balancer; 
   const { balancer, zone, panicThreshold, maxStaleMs, resilience: settings = resilience.standard } = options;
   if (zone !== undefined) wellFormed('zone', zone);
   if (zone !== undefined && balancer !== undefined)
-    throw invalidWrite('zone', 'goes with the default balancer; name it to zoneAware() for another one');
+    throw invalidWrite('zone', 'cannot be combined with balancer: use zoneAware(balancer, { zone })');
   if (balancer !== undefined) checkObject(balancer, 'balancer', ['choose']);
   if (panicThreshold !== undefined && !(isDuration(panicThreshold) && panicThreshold <= 1))
     throw invalidWrite('panicThreshold', 'must be a number from 0 to 1');
   if (maxStaleMs !== undefined && !isDuration(maxStaleMs))
-    throw invalidWrite('maxStaleMs', 'must be a number from 0 on');
+    throw invalidWrite('maxStaleMs', 'must be a non-negative number');
   checkResilience(settings);
   const chosen = balancer ?? (zone === undefined ? leastPending() : zoneAware(leastPending(), { zone }));
   return { ...options, balancer: chosen, resilience: settings };

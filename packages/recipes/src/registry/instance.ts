@@ -1,27 +1,32 @@
 /**
- * What an instance is good for. `passing`; `warning`: for half of what it takes otherwise; `critical`: its checks fail;
- * `draining`: it goes; `maintenance`: it was taken out for a while.
+ * The state of an instance.
+ *
+ * - `passing`: healthy.
+ * - `warning`: picked with half its weight.
+ * - `critical`: its checks fail, or have no result yet.
+ * - `draining`: shutting down; not picked.
+ * - `maintenance`: temporarily out of rotation; not picked.
  */
 export type InstanceStatus = 'passing' | 'warning' | 'critical' | 'draining' | 'maintenance';
 
-/** One process, or one port of it, that serves under a name. */
+/** A registered endpoint of a service. */
 export interface Instance<M = Readonly<Record<string, unknown>>> {
   readonly id: string;
-  /** Of its service. */
+  /** The name of its service. */
   readonly name: string;
   readonly address: string;
   readonly port: number;
-  /** Of protocol, address and port. */
+  /** `protocol://address:port`, without a trailing slash. */
   readonly url: string;
   readonly zone?: string;
   readonly version?: string;
-  /** How much of the load it takes, beside others. Of a pick: less while it starts slowly or has warnings. */
+  /** Share of the load relative to other instances. In a pick, it is reduced during slow start and by a warning. */
   readonly weight: number;
   readonly status: InstanceStatus;
   readonly meta: M;
 }
 
-/** An instance as it lies in a store. */
+/** The stored form of an instance. */
 export interface InstanceRecord {
   readonly id: string;
   readonly address: string;
@@ -39,27 +44,27 @@ export interface InstanceRecord {
   readonly hasPassed?: boolean;
 }
 
-/** An instance, and what this process has seen of it. */
+/** An instance with the history that this process has observed. */
 export interface Known {
   readonly instance: Instance;
   readonly slowStartMs: number;
-  /** When it was first seen to pass; `-Infinity`: it did so before this process looked. */
+  /** When it was first seen to pass; `-Infinity` if it already passed when the view was loaded. */
   readonly passingSinceMs: number;
   /** Whether its checks have ever passed. */
   readonly hasPassed: boolean;
-  /** Another number is another process that has taken the id. */
+  /** Changes when another process takes over the id. */
   readonly incarnation: number;
   readonly lease: number | undefined;
-  /** When its lease was seen to end without a word from its owner. */
+  /** When its lease was seen to expire. */
   readonly expiredAtMs?: number;
 }
 
-/** Where an instance is reached. */
+/** The base URL of an instance. */
 export function urlOf({ protocol, address, port }: Pick<InstanceRecord, 'protocol' | 'address' | 'port'>): string {
   return `${protocol}://${address.includes(':') ? `[${address}]` : address}:${port}`;
 }
 
-/** An instance as others see it. */
+/** The public, frozen form of a stored instance. */
 export function instanceOf(name: string, record: InstanceRecord): Instance {
   const { id, address, port, zone, version, weight, status, meta } = record;
   return Object.freeze({

@@ -1,9 +1,9 @@
 import { areaOf, escaped, keyOf } from '../kernel/names.js';
 
-/** All instances of a service stand below this. */
+/** The key prefix of a service's instances. */
 export const instancesOf = (service: string): string => `${keyOf('service', service)}/`;
 
-/** Where an instance stands, and where it says that it is leaving. */
+/** The key of an instance, and the key that announces its drain. */
 export interface InstanceKeys {
   readonly instance: string;
   readonly leaving: string;
@@ -16,8 +16,8 @@ export function instanceKeys(service: string, id: string): InstanceKeys {
   };
 }
 
-/** Below this stand instances that wait until everybody knows that they are leaving. */
+/** The key prefix of instances that are draining. */
 export const leavingArea = areaOf('service-leaving');
 
-/** Below this stand processes that pick instances, with how far they know of those that leave. */
+/** The key prefix of readers: processes that pick instances and acknowledge drains. */
 export const readersArea = areaOf('service-readers');

@@ -2,12 +2,12 @@ import type { Call } from '../kernel/call.js';
 import type { Sessions } from '../kernel/sessions.js';
 import type { StoredRegistration } from './registration.js';
 
-/** Registrations of this process, by session and by what they stand for. */
+/** The registrations of this process, by session and by namespace, service and id. */
 const owners = new WeakMap<Sessions, Map<string, StoredRegistration>>();
 
 /**
- * Registers under an id in the place of whoever in this process has it. Both would write with the same lease, so the
- * store could not tell one from the other: the one before lets go first.
+ * Replaces this process's registration of an id. Both would write with the same lease, so the store could not tell them
+ * apart: the old one must stop first.
  */
 export async function takeOver(
   sessions: Sessions,

@@ -5,6 +5,7 @@ import { keyOf } from '../kernel/names.js';
 import { Pauses } from '../kernel/pauses.js';
 import type { Session, Tenant } from '../kernel/session.js';
 import type { Sessions } from '../kernel/sessions.js';
+import { systemRandom } from '../kernel/system-random.js';
 import { sleep } from '../kernel/waiting.js';
 import { leavingArea } from './keys.js';
 import type { Leaving, RegistryRecord } from './records.js';
@@ -55,13 +56,16 @@ export class Presence implements Tenant {
   /** When the cluster was last known to answer a process that is present. */
   #contactMs = -Infinity;
 
-  constructor(kv: Kv<string, RegistryRecord>, sessions: Sessions) {
+  /** @param member the name of the peer or client, if it has one */
+  constructor(kv: Kv<string, RegistryRecord>, sessions: Sessions, member: string | undefined) {
     this.#kv = kv;
     this.#sessions = sessions;
     const nth = (counts.get(sessions) ?? 0) + 1;
     counts.set(sessions, nth);
-    // What is still to be removed of the one before it must not take this one away.
-    this.key = keyOf('service-readers', `${sessions.member} ${sessions.ttlMs} ${nth}`);
+    // A process id is not unique: containers often all run as 1. Readers with one key would acknowledge for each other.
+    const name = member ?? `${sessions.member} ${systemRandom().toString(36).slice(2)}`;
+    // `nth` keeps the pending removal of an earlier entry from deleting this one.
+    this.key = keyOf('service-readers', `${name} ${sessions.ttlMs} ${nth}`);
     void this.#be();
   }
 

@@ -1,7 +1,7 @@
 import type { AnyKv, Kv } from '@coterie/kv';
 import type { InstanceRecord } from './instance.js';
 
-/** An instance that leaves. */
+/** Announces that an instance is draining. */
 export interface Leaving {
   /** Its service. */
   readonly service: string;
@@ -9,14 +9,14 @@ export interface Leaving {
 
 /** A process that picks instances. */
 export interface Reader {
-  /** It knows of all instances that said up to this revision that they leave. */
+  /** It has seen every drain that was announced up to this revision. */
   readonly seen: number;
 }
 
-/** What a registry keeps. */
+/** Any value that the registry stores. */
 export type RegistryRecord = InstanceRecord | Leaving | Reader;
 
-/** A store as registries lie in it. */
+/** A view of the store with the registry's encodings. */
 export function recordsOf(kv: AnyKv): Kv<string, RegistryRecord> {
   return kv.withEncoding<RegistryRecord>({ value: 'json' }).withEncoding({ key: 'utf8' });
 }

@@ -25,36 +25,40 @@ import { instanceKeys, readersArea, type InstanceKeys } from './keys.js';
 import { putIfOwn, watchUntilReplaced } from './own-keys.js';
 import type { Reader, RegistryRecord } from './records.js';
 
-/** How an instance leaves. */
+/** Options of {@link Registration.drain}. */
 export interface DrainOptions extends CallOptions {
-  /** Waits until every process that picks instances, and is not cut off, knows that this one leaves. Default true. */
+  /** Whether to wait until every caller that has a session has seen the drain. Default: true. */
   awaitPeers?: boolean | undefined;
-  /** Then waits so long for what is under way, in ms. Default 0. */
+  /** Additional time for active requests to finish before the instance is removed, in ms. Default: 0. */
   graceMs?: number | undefined;
 }
 
-/** An instance that is registered, for as long as its process lives: when its session is lost, it comes back. */
+/**
+ * A registered instance. It is registered again after a lost session or a deleted key. `close()` removes it at once;
+ * `drain()` removes it gracefully.
+ */
 export interface Registration extends Closable {
+  /** The given or generated id. */
   readonly id: string;
-  /** `replaced`: somebody else has registered its id, and it does not come back. The logger is told, too. */
+  /** `replaced` means that another registration has taken over the id. That is final, and is also logged. */
   readonly status: InstanceStatus | 'replaced';
   /**
-   * Takes it out for a while, or back in; `'passing'` is a sign of life for checks of type `ttl`, and its checks decide
-   * as before. Resolves when the store has it.
+   * `'maintenance'` takes the instance out of rotation. `'passing'` lets its checks decide again, and is the heartbeat
+   * for `ttl` checks. Resolves when the status is stored.
    *
-   * @throws CoterieError ERR_CONFLICT when it leaves, or somebody else has registered its id; ERR_CLOSED; and as every
-   *   write
+   * @throws CoterieError ERR_CONFLICT if the instance is draining or was replaced; ERR_CLOSED; the errors of any write
    */
   setStatus(status: 'passing' | 'maintenance', opts?: CallOptions): Promise<void>;
   /**
-   * Leaves without a request being lost: nobody picks it any more, then it goes.
+   * Removes the instance without losing requests: stops new picks, waits for callers and `graceMs`, then deregisters.
    *
-   * @throws CoterieError as `setStatus`; ERR_TIMEOUT and ERR_ABORTED while it waits: it is not picked then, and stays
+   * @throws CoterieError the errors of `setStatus`. After ERR_TIMEOUT or ERR_ABORTED, the instance stays registered as
+   *   `draining` and is not picked.
    */
   drain(opts?: DrainOptions): Promise<void>;
 }
 
-/** Where instances are registered. */
+/** The dependencies of a registration. */
 export interface RegistrationParts {
   readonly kv: Kv<string, RegistryRecord>;
   readonly sessions: Sessions;
@@ -66,14 +70,14 @@ const taken = 'another registration has taken over its id';
 /** Counts registrations of this process. */
 let count = 0;
 
-/** Somebody who waits until the store has what is wanted. */
+/** A caller that waits until a version of the desired state is stored. */
 interface Settling {
   readonly want: number;
   resolve(): void;
   reject(error: unknown): void;
 }
 
-/** What the store has of it. */
+/** The last acknowledged write. */
 interface Written {
   readonly session: Session;
   readonly status: InstanceStatus;
@@ -82,10 +86,10 @@ interface Written {
 }
 
 /**
- * Sees to it that the store has what is wanted: writes when one of them has changed, until it is closed.
+ * Keeps the stored instance equal to the desired state, until it is closed.
  *
- * An entry is its own for as long as it has the lease of its session, so nobody takes away what others have registered
- * under the same id since.
+ * An entry belongs to this registration while it carries one of its leases, so a successor's entry is never overwritten
+ * or deleted.
  */
 export class StoredRegistration implements Registration, Tenant {
   readonly id: string;
@@ -94,7 +98,7 @@ export class StoredRegistration implements Registration, Tenant {
   readonly #logger: Logger | undefined;
   readonly #what: ReadyDescription;
   readonly #keys: InstanceKeys;
-  /** Its keys would not do: views of one store have the same ones, and share a session. */
+  /** The keys are not unique enough: namespaces have equal keys and share a session. */
   readonly #tenancy = `registration ${++count}`;
   readonly #checks: Checks;
   /** The AsyncLocalStorage context of `register()`, in which the logger is called. */
@@ -107,21 +111,21 @@ export class StoredRegistration implements Registration, Tenant {
   /** Resolves when it has been closed, or replaced. */
   readonly gone: Promise<void>;
   #leave: () => void = () => undefined;
-  /** What its owner has said, which comes before what its checks say. */
+  /** The status set by the application, which overrides the checks. */
   #said: 'maintenance' | 'draining' | undefined;
-  /** Counts what was wanted. */
+  /** The version of the desired state. */
   #want = 1;
   #wake: () => void = () => undefined;
   #written: Written | undefined;
   /** The last write failed, but may have been applied. */
   #uncertain = false;
   #epoch = 0;
-  /** Of its sessions: what is written with another one is not its own. */
+  /** The leases of its sessions. An entry with any other lease belongs to a successor. */
   readonly #leases = new Set<number>();
   #replaced = false;
   /** A successor took over the id during `drain()`. The drain runs to its end, but writes nothing more. */
   #superseded = false;
-  /** Why it cannot be kept. */
+  /** The error that ended it. */
   #failure: Error | undefined;
   #closed: Promise<void> | undefined;
 
@@ -150,7 +154,7 @@ export class StoredRegistration implements Registration, Tenant {
 
   async setStatus(status: 'passing' | 'maintenance', opts?: CallOptions): Promise<void> {
     if (status !== 'passing' && status !== 'maintenance')
-      throw invalidWrite('status', "must be 'passing' or 'maintenance': the rest is up to checks and drain()");
+      throw invalidWrite('status', "must be 'passing' or 'maintenance'; other statuses are set by checks and drain()");
     const call = new Call(callOptions(opts), this.#sessions.clock);
     if (this.#replaced) throw this.#why();
     if (this.#said === 'draining') throw this.#conflict('its status cannot be changed after drain()');
@@ -162,7 +166,7 @@ export class StoredRegistration implements Registration, Tenant {
   async drain(opts?: DrainOptions): Promise<void> {
     const { awaitPeers = true, graceMs = 0, ...rest } = callOptions(opts, ['awaitPeers', 'graceMs']);
     checkFlag(awaitPeers, 'awaitPeers');
-    if (!isDuration(graceMs)) throw invalidWrite('graceMs', 'must be a number from 0 on');
+    if (!isDuration(graceMs)) throw invalidWrite('graceMs', 'must be a non-negative number');
     const { clock } = this.#sessions;
     const call = new Call(rest, clock);
     if (this.#replaced) throw this.#why();
@@ -182,7 +186,7 @@ export class StoredRegistration implements Registration, Tenant {
     await this.close();
   }
 
-  /** Resolves when the store has what is wanted now. */
+  /** Resolves when the current desired state is stored. */
   settled(): Promise<void> {
     this.#change();
     return new Promise((resolve, reject) => {
@@ -224,7 +228,7 @@ export class StoredRegistration implements Registration, Tenant {
     }
   }
 
-  /** Whoever registers is told what is wrong. Later nobody waits, and there is only trying again. */
+  /** `register()` receives lasting errors. After it has returned, there is no caller to tell, so writes are retried. */
   #mayTryAgain(error: unknown): boolean {
     if (!(error instanceof CoterieError)) return false;
     if (error.code === 'ERR_CLOSED' || error.code === 'ERR_CONFLICT') return false;
@@ -290,7 +294,7 @@ export class StoredRegistration implements Registration, Tenant {
     else if (this.#written!.status === 'draining') this.#superseded = true;
   }
 
-  /** Somebody else has its id from now on. */
+  /** Ends this registration because a successor has its id. */
   #giveWay(): Promise<void> {
     this.#yield();
     // A write of its own may still have been under way.
@@ -313,7 +317,7 @@ export class StoredRegistration implements Registration, Tenant {
     return `instance '${this.id}' of '${this.#what.name}'`;
   }
 
-  /** The session is over: it is registered again with the next one. */
+  /** The session has ended. The instance is registered again with the next one. */
   lost(): void {
     this.#change();
   }
@@ -348,7 +352,7 @@ export class StoredRegistration implements Registration, Tenant {
     this.#settling.clear();
   }
 
-  /** Somebody else in this process registers its id: what is in the store is theirs from now on. */
+  /** Stops without deleting anything, because a successor in this process takes over the keys. */
   replaced(): Promise<void> {
     return (this.#closed ??= this.#letGo());
   }
@@ -378,7 +382,7 @@ export class StoredRegistration implements Registration, Tenant {
     try {
       await this.#kv.txn(parts);
     } catch {
-      // In the background, however often that has to be tried.
+      // The session retries this in the background.
       current.remove(nested.txn(parts));
     }
   }
@@ -388,7 +392,7 @@ export class StoredRegistration implements Registration, Tenant {
   }
 }
 
-/** Every process that picks instances knows of all that leave up to a revision. */
+/** Whether every reader has acknowledged the drains up to a revision. */
 const allHaveSeen =
   (revision: number) =>
   (readers: ReadonlyMap<string, { readonly value: RegistryRecord }>): true | undefined =>

@@ -181,7 +181,8 @@ export class ServiceView implements Follower {
     const before = lease === last?.lease || value.epoch > 1 ? last : undefined;
     // What this process finds when it begins to look has served others before.
     const since = this.#revision === 0 ? -Infinity : (before?.passingSinceMs ?? Infinity);
-    // Release 0.2.0 does not store `hasPassed`. An instance that it wrote only once has not passed yet, unless it does now.
+    // Release 0.2.0 does not store `hasPassed`. An instance that it wrote only once has not passed yet, unless it does
+    // now.
     const passedEarlier = before?.hasPassed ?? (last === undefined && (version > 1 || value.epoch > 1));
     return {
       instance,

@@ -14,66 +14,71 @@ import type { Presence } from './presence.js';
 import { Selector, type Selection } from './selection.js';
 import type { ServiceView } from './service-view.js';
 
-/** An instance that was picked. `using` says that it is done. */
+/** A picked instance. Call `done()` when the request ends, or dispose of the pick to end it without an outcome. */
 export interface Pick<M> extends Disposable {
   readonly instance: Instance<M>;
   /**
-   * So few instances were well that this one was picked among all: they are less likely to have failed together than
-   * whatever tells of them.
+   * Whether panic mode is active: so few instances look healthy that the health reports are probably wrong, and this
+   * one was picked regardless of its health.
    */
   readonly panic: boolean;
-  /** How it went, once: instances that fail again and again are left out for a while. */
+  /**
+   * Reports the outcome; only the first report counts. An instance that fails repeatedly is ejected for a while.
+   * `latencyMs` defaults to the time since the pick.
+   */
   done(outcome: { ok: boolean; latencyMs?: number | undefined }): void;
 }
 
-/** Who is to be picked. */
+/** Options of {@link Service.pick}. */
 export interface PickOptions {
-  /** Requests of one key go to the same instance, where the balancer does that. */
+  /** With `consistentHash` or `sticky`, requests with the same key go to the same instance. */
   hashKey?: string | undefined;
-  /** Ids of instances that are not wanted. */
+  /** Ids of instances to skip. */
   exclude?: readonly string[] | undefined;
 }
 
-/** The instances of one service. */
+/** A live view of a service's instances, with load balancing and retries. */
 export interface Service<M = Readonly<Record<string, unknown>>> extends Closable {
   /**
-   * Resolves when this process knows the instances as they were when it began to look, or later. Where it was cut off
-   * for longer than its session lives, it has to be found again first.
+   * Resolves when the view includes every change made before tracking began. After a partition that outlasted the
+   * session, it waits until the process has reconnected and caught up.
    *
-   * @throws CoterieError ERR_TIMEOUT, ERR_ABORTED, ERR_CLOSED
+   * @throws CoterieError ERR_TIMEOUT, ERR_ABORTED, ERR_CLOSED, ERR_PERMISSION
    */
   ready(opts?: CallOptions): Promise<void>;
-  /** All that are registered, whatever their status, in the same order everywhere. */
+  /** All registered instances, whatever their status. The order is the same in every process. */
   readonly instances: readonly Instance<M>[];
   /**
-   * For how long this process has not heard of the cluster, in ms, and may so know nothing of what has changed. 0 while
-   * the cluster answers: a silence shows after half of the `ttlMs` of the registry. `Infinity` before the first answer.
+   * Time since the last contact with the cluster, in ms; the view may lack changes made since. It is 0 while the
+   * cluster responds, and `Infinity` before the first response. Lost contact is detected after half of the registry's
+   * `ttlMs`.
    */
   readonly staleMs: number;
   /**
-   * Picks one at once, out of what this process knows.
+   * Picks an instance synchronously from the in-memory view.
    *
    * @throws CoterieError ERR_NO_INSTANCE, ERR_CLOSED
    */
   pick(opts?: PickOptions): Pick<M>;
   /**
-   * Calls an instance, and another one when that fails and may be tried again.
+   * Picks an instance and calls `fn` with it. A failed attempt is retried if that is safe, on another instance if there
+   * is one. Every attempt runs in the caller's `AsyncLocalStorage` context.
    *
-   * @param fn has to reject when the instance did not do what it was asked
-   * @throws what `fn` threw last; CoterieError ERR_NO_INSTANCE, ERR_OVERLOADED, ERR_TIMEOUT, ERR_ABORTED, ERR_CLOSED
+   * @param fn sends the request. It must throw or reject if the request failed.
+   * @throws the last error of `fn`; CoterieError ERR_NO_INSTANCE, ERR_OVERLOADED, ERR_TIMEOUT, ERR_ABORTED, ERR_CLOSED
    */
   call<R>(
     fn: (instance: Instance<M>, ctx: CallAttempt) => PromiseLike<R> | R,
     opts?: CallServiceOptions<R>,
   ): Promise<R>;
   /**
-   * All that are registered, beginning with now. A slow reader gets the latest. Ends when the signal fires or the store
-   * closes.
+   * Yields the list of instances now and after each change. A slow consumer skips to the latest list. Ends when the
+   * signal aborts, or when this handle or the store closes.
    */
   watch(opts?: EndlessOptions): AsyncIterableIterator<readonly Instance<M>[]>;
 }
 
-/** What a service is made of. */
+/** The dependencies of a service handle. */
 export interface ServiceParts {
   readonly view: ServiceView;
   readonly presence: Presence;
@@ -83,11 +88,11 @@ export interface ServiceParts {
   readonly maxStaleMs: number;
   readonly resilience: Resilience;
   readonly logger: Logger | undefined;
-  /** Nobody picks by this handle any more. */
+  /** Called when the handle closes. */
   readonly release: () => void;
 }
 
-/** Fewer than these are not left out for what calls say of them: one that fails alone is all there is. */
+/** Outlier ejection needs at least this many instances. */
 const outliersOf = 2;
 
 /** One handle on a service. */
@@ -148,19 +153,21 @@ export class PickedService<M> implements Service<M>, Callable<M> {
     const { instances, panic } = this.#selection;
     const exclude = opts?.exclude;
     const wanted = exclude?.length ? instances.filter(({ id }) => !exclude.includes(id)) : instances;
-    if (maxStaleMs !== Infinity && this.staleMs > maxStaleMs) throw this.#none('the cluster has not been heard of');
+    if (maxStaleMs !== Infinity && this.staleMs > maxStaleMs)
+      throw this.#none(`has a stale view: no contact with the cluster within maxStaleMs (${maxStaleMs} ms)`);
     const found = wanted.length === 0 ? undefined : balancer.choose(wanted, opts ?? {});
-    if (found === undefined) throw this.#none('no instance can be picked');
+    if (found === undefined)
+      throw this.#none(`has no available instance (${this.#parts.view.known.length} registered)`);
     balancer.began?.(found);
     return new Picked(this, found as Instance<M>, panic, now);
   }
 
-  /** A pick is done. */
+  /** Records the outcome of a pick. */
   ended(instance: Instance<M>, ok: boolean | undefined, latencyMs: number): void {
     try {
       this.#parts.balancer.ended?.(instance, { ok, latencyMs });
     } catch (error) {
-      // What was done stays done: nobody may take it for a call that has failed, and make it again.
+      // A balancer's error must not make a completed call look failed, or the call could be repeated.
       report(this.#parts.logger, `the balancer of the service '${this.name}' failed`, error);
     }
     if (ok === undefined) return;
@@ -225,7 +232,10 @@ export class PickedService<M> implements Service<M>, Callable<M> {
   }
 
   #assertOpen(): void {
-    if (this.#closed) throw new CoterieError('ERR_CLOSED', { message: `the service '${this.name}' is closed here` });
+    if (this.#closed)
+      throw new CoterieError('ERR_CLOSED', {
+        message: `the handle of service '${this.name}', or its store, is closed`,
+      });
   }
 
   #changed(): void {
@@ -239,7 +249,7 @@ export class PickedService<M> implements Service<M>, Callable<M> {
     this.#selection = this.#selector.select(field, now);
   }
 
-  /** Half of them may be left out at the same time. */
+  /** At most half of the instances may be ejected at a time. */
   #mayLeaveOut(now: number): boolean {
     const all = this.instances.filter(({ status }) => status === 'passing' || status === 'warning');
     const out = all.filter(({ id }) => this.#outliers.untilMs(id) > now).length;
@@ -248,13 +258,13 @@ export class PickedService<M> implements Service<M>, Callable<M> {
 
   #none(why: string): CoterieError {
     return new CoterieError('ERR_NO_INSTANCE', {
-      message: `the service '${this.name}': ${why}`,
+      message: `service '${this.name}' ${why}`,
       outcome: 'not-applied',
     });
   }
 }
 
-/** Waits for something, but not for longer than until a signal fires. */
+/** Waits for `work`, or until the signal aborts. */
 async function beforeAbort(signal: AbortSignal, work: Promise<void>): Promise<void> {
   if (signal.aborted) return;
   let unlisten: (() => void) | undefined;
@@ -262,7 +272,7 @@ async function beforeAbort(signal: AbortSignal, work: Promise<void>): Promise<vo
   await Promise.race([work, aborted]).finally(() => unlisten?.());
 }
 
-/** This is done for each request: its cost counts. @throws CoterieError ERR_INVALID_ARGUMENT */
+/** Runs for every request, so it must be cheap. @throws CoterieError ERR_INVALID_ARGUMENT */
 function checkPick(opts: PickOptions): void {
   const { hashKey, exclude } = optionsOf(opts, ['hashKey', 'exclude']);
   checkHashKey(hashKey);
@@ -274,7 +284,7 @@ function checkHashKey(hashKey: unknown): void {
   if (hashKey !== undefined && typeof hashKey !== 'string') throw invalidWrite('hashKey', 'must be a string');
 }
 
-/** What is told of a pick when it is done. */
+/** Receives the outcome of a pick. */
 interface Picker<M> {
   readonly clock: RecipeClock;
   ended(instance: Instance<M>, ok: boolean | undefined, latencyMs: number): void;
@@ -298,7 +308,7 @@ class Picked<M> implements Pick<M> {
     const { ok, latencyMs } = optionsOf(outcome, ['ok', 'latencyMs']);
     if (typeof ok !== 'boolean') throw invalidWrite('ok', 'must be true or false');
     if (latencyMs !== undefined && !isDuration(latencyMs))
-      throw invalidWrite('latencyMs', 'must be a number from 0 on');
+      throw invalidWrite('latencyMs', 'must be a non-negative number');
     this.#end(ok, latencyMs);
   }
 

@@ -1,3 +1,4 @@
+import { createKv } from '@coterie/kv';
 import { describe, expect, test } from 'vitest';
 import { failure, World } from '../world.js';
 import { during, picked, register, registryOf, setUp, ttlMs } from './scene.js';
@@ -121,6 +122,16 @@ describe('what a process knows of a service', () => {
     await during(world, closed);
     expect(await during(world, waiting)).toMatchObject({ code: 'ERR_CLOSED' });
     expect(await during(world, next)).toEqual({ done: true, value: undefined });
+  });
+
+  test('has a reader entry of its own in each unnamed client, even with the same process id', async () => {
+    const world = new World();
+    const [a, b] = [world.process('a'), world.process('b')];
+    // Clients are told apart by their engine.
+    const unnamed = ({ clock }: typeof a) => ({ clock, kv: createKv(new Proxy(world.engine, bound), { clock }) });
+    const bound: ProxyHandler<typeof world.engine> = { get: (engine, name) => Reflect.get(engine, name)?.bind(engine) };
+    await Promise.all([a, b].map((each) => registryOf(unnamed(each)).service('pay').ready()));
+    expect(await world.keys()).toHaveLength(2);
   });
 
   test('lets go at once of who reads it and waits for a change', async () => {

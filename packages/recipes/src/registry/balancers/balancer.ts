@@ -1,42 +1,45 @@
 /* eslint-disable @typescript-eslint/no-explicit-any -- of instances with any meta */
 import type { Instance } from '../instance.js';
 
-/** What a caller knows of what it will ask. */
+/** Information about the request that a balancer may use. */
 export interface PickHints {
-  /** What belongs together: requests of one key go to the same instance where the balancer does that. */
+  /** Requests with the same key should go to the same instance, if the balancer supports that. */
   readonly hashKey?: string | undefined;
 }
 
-/** How a pick has ended. */
+/** The outcome of a pick. */
 export interface PickOutcome {
-  /** Left out: nobody said. */
+  /** Undefined if the pick ended without an outcome, for example because the caller aborted. */
   readonly ok?: boolean | undefined;
   readonly latencyMs: number;
 }
 
-/** Decides who is picked. One balancer serves one service of one process: what it remembers is of those calls. */
+/** A load balancing strategy. Balancers keep state, so use a separate one for each service. */
 export interface Balancer {
   /**
-   * @param instances who can be picked, in the same order everywhere; the same array until that changes
-   * @returns one of them; undefined: none
+   * Chooses the instance for a request.
+   *
+   * @param instances the available instances, in the same order in every process. The same array is passed until the
+   *   list changes.
+   * @returns one of them, or `undefined` for none
    */
   choose(instances: readonly Instance<any>[], hints: PickHints): Instance<any> | undefined;
-  /** Is told of each pick. */
+  /** Called after each pick. */
   began?(instance: Instance<any>): void;
-  /** Is told when it is done. */
+  /** Called when a pick ends. */
   ended?(instance: Instance<any>, outcome: PickOutcome): void;
 }
 
-/** Instances that are gone and still remembered. */
+/** How many removed instances may stay in a balancer's state before it is pruned. */
 const goneMax = 1_000;
 
-/** An instance as balancers see it, whatever else is known of it. */
+/** An instance with any metadata. */
 export type Candidate = Instance<unknown>;
 
-/** Chance, from 0 to below 1. */
+/** Returns a random number that is at least 0 and less than 1. */
 export type Chance = () => number;
 
-/** A balancer that leaves the last word to another one, which is told of every pick. */
+/** Wraps a balancer with another `choose`. The inner balancer is still notified of every pick. */
 export function before(inner: Balancer, choose: Balancer['choose']): Balancer {
   return {
     choose,
@@ -45,17 +48,17 @@ export function before(inner: Balancer, choose: Balancer['choose']): Balancer {
   };
 }
 
-/** What is remembered by instance, without those that are gone: looked through only when they have become many. */
+/** Removes the entries of removed instances, once there are many of them. */
 export function forget<T>(map: Map<string, T>, instances: readonly Candidate[]): void {
   if (map.size <= 2 * instances.length + goneMax) return;
   const there = new Set(instances.map(({ id }) => id));
   for (const id of map.keys()) if (!there.has(id)) map.delete(id);
 }
 
-/** Requests that are under way, by instance. Idle ones keep their place: taking it away costs more than the count. */
+/** Counts active requests per instance. Idle entries are kept, because deleting them costs more than counting. */
 export class Pending {
   readonly #counts = new Map<string, { count: number }>();
-  /** With so many instances those that are idle are forgotten. */
+  /** Idle entries are pruned at this size. */
   #lookAt = goneMax;
   total = 0;
 

@@ -5,7 +5,7 @@ import { systemRandom } from '../../kernel/system-random.js';
 import { before, Pending, type Balancer, type Candidate, type Chance } from './balancer.js';
 import { placeByWeight } from './draw.js';
 
-/** Keys that `sticky` remembers at the least; at the most twice as many. */
+/** `sticky` remembers at least this many keys, and at most twice as many. */
 const stickyLeast = 100_000;
 
 /** A text as a number from 0 to below 1, the same in every process. */
@@ -22,12 +22,15 @@ function hashOf(text: string): number {
 const draw = (key: string, { id, weight }: Candidate): number => -weight / Math.log(hashOf(`${key}\n${id}`) || 1e-12);
 
 /**
- * The same instance for the same `hashKey` in every process. One that comes or goes moves only its own keys. Where an
- * instance has `load` times its share under way, the next one of that key takes over; without a key, any does.
+ * Maps each `hashKey` to the same instance in every process. Adding or removing an instance moves only that instance's
+ * keys. Without a key, it picks at random by weight.
+ *
+ * @param opts `load`: when an instance has this multiple of its fair share of active requests, the key's next instance
+ *   takes over. At least 1. Default: 1.25.
  */
 export function consistentHash(opts: { load?: number | undefined } = {}, chance?: Chance): Balancer {
   const { load = 1.25 } = optionsOf(opts, ['load']);
-  if (!(load >= 1)) throw invalidWrite('load', 'must be a number from 1 on');
+  if (!(load >= 1)) throw invalidWrite('load', 'must be a number of at least 1');
   const pending = new Pending();
   return {
     choose(instances, { hashKey }) {
@@ -48,7 +51,10 @@ export function consistentHash(opts: { load?: number | undefined } = {}, chance?
   };
 }
 
-/** The same instance again for the same `hashKey`, or for this process without one, for as long as it can be picked. */
+/**
+ * Picks the same instance for a `hashKey` as long as that instance is available. Requests without a key all share one
+ * instance. `inner` makes the first choice.
+ */
 export function sticky(inner: Balancer): Balancer {
   checkObject(inner, 'inner', ['choose']);
   // In two halves, of which the older one goes as a whole: to find the oldest key of one map, Node steps over all that
@@ -66,12 +72,13 @@ export function sticky(inner: Balancer): Balancer {
 }
 
 /**
- * Only so many of the instances, others for each process: with thousands of both, not everybody is connected to all.
+ * Limits `inner` to `size` instances, a different subset in each process. This bounds the number of connections when
+ * there are thousands of callers and instances.
  *
- * @param opts `of`: what this process is called, as its host name
+ * @param opts `of`: a name that identifies this process, such as its host name
  */
 export function subset(size: number, inner: Balancer, opts: { of: string }): Balancer {
-  if (!(Number.isInteger(size) && size >= 1)) throw invalidWrite('size', 'must be an integer from 1 on');
+  if (!(Number.isInteger(size) && size >= 1)) throw invalidWrite('size', 'must be a positive integer');
   checkObject(inner, 'inner', ['choose']);
   const { of } = optionsOf(opts, ['of']);
   wellFormed('of', of);

@@ -32,7 +32,7 @@ function betterOfTwo(
 /** What is under way there, by weight. */
 const loadOf = (pending: Pending, { id, weight }: Candidate): number => pending.of(id) / Math.max(weight, 1e-9);
 
-/** Of two by chance the one with fewer requests of this process under way, by weight. */
+/** Of two random instances, picks the one with fewer active requests from this process, relative to its weight. */
 export function leastPending(chance: Chance = systemRandom): Balancer {
   const pending = new Pending();
   const cost = (instance: Candidate): number => loadOf(pending, instance);
@@ -44,8 +44,8 @@ export function leastPending(chance: Chance = systemRandom): Balancer {
 }
 
 /**
- * Of two by chance the one that is likely to answer first: by its latest latencies and what is under way. A slow answer
- * counts at once, and is forgotten little by little.
+ * Of two random instances, picks the one likely to respond first, based on recent latency and active requests. A slow
+ * response counts at once and then decays gradually.
  */
 export function peakEwma(chance: Chance = systemRandom): Balancer {
   const pending = new Pending();

@@ -2,18 +2,20 @@ import { systemRandom } from '../../kernel/system-random.js';
 import { forget, type Balancer, type Chance } from './balancer.js';
 import { placeByWeight } from './draw.js';
 
-/** One after the other, whatever their weights; processes begin at different places. */
+/** Picks each instance in turn and ignores weights. Each process starts at a random position. */
 export function roundRobin(chance: Chance = systemRandom): Balancer {
   let next = Math.floor(chance() * 2 ** 31);
   return { choose: (instances) => instances[next++ % instances.length] };
 }
 
-/** Any of them, by weight. */
+/** Picks a random instance, in proportion to its weight. */
 export function random(chance: Chance = systemRandom): Balancer {
   return { choose: (instances) => instances[placeByWeight(instances, chance) ?? 0] };
 }
 
-/** By their weights, as evenly as that goes: of 5 and 1 the second one comes in the middle of the others. */
+/**
+ * Smooth weighted round-robin. With weights 5 and 1, the second instance is picked in the middle of every six picks.
+ */
 export function weighted(): Balancer {
   const scores = new Map<string, number>();
   return {

@@ -4,13 +4,13 @@ import { wellFormed } from '../../kernel/names.js';
 import { systemRandom } from '../../kernel/system-random.js';
 import { before, type Balancer, type Candidate, type Chance } from './balancer.js';
 
-/** How near instances are preferred. */
+/** Options of {@link zoneAware}. */
 export interface ZoneOptions {
-  /** Where this process is. */
+  /** The zone of this process. */
   zone: string;
   /**
-   * Which part of the weight that falls to a zone on average has to be there, for all requests to stay. With less, some
-   * go elsewhere, in proportion. Default 0.5.
+   * All requests stay local while the local zone has at least this fraction of the average available weight per zone.
+   * Below that, a proportional share goes to other zones. Default: 0.5.
    */
   minHealthyLocal?: number | undefined;
 }
@@ -18,11 +18,11 @@ export interface ZoneOptions {
 interface Split {
   readonly local: readonly Candidate[];
   readonly others: readonly Candidate[];
-  /** The part of the requests that stays. */
+  /** The fraction of requests that stay local. */
   readonly stay: number;
 }
 
-/** Instances of the own zone, as long as there are enough. */
+/** Prefers instances in this process's zone while there are enough of them. `inner` chooses among the candidates. */
 export function zoneAware(inner: Balancer, opts: ZoneOptions, chance: Chance = systemRandom): Balancer {
   checkObject(inner, 'inner', ['choose']);
   const { zone, minHealthyLocal = 0.5 } = optionsOf(opts, ['zone', 'minHealthyLocal']);

@@ -1,16 +1,16 @@
 import { onceAborted } from '@coterie/kv';
 import type { RecipeClock } from '../../kernel/system-clock.js';
 
-/** An instance has not answered in the time that a try has. */
+/** An attempt has timed out. */
 export class TooLate extends Error {}
 
 /**
- * Makes a try, for so long at the most.
+ * Runs one attempt with a time limit.
  *
- * Its signal does not fire when the try went well: the body of a `fetch` is read after that.
+ * Its signal does not abort after a success, because the body of a `fetch` response is read later.
  *
- * @param over fires when the caller has left
- * @throws TooLate, the reason of `over`, and what `fn` throws
+ * @param over aborts when the caller stops waiting
+ * @throws TooLate, the reason of `over`, or the error of `fn`
  */
 export async function inTime<R>(
   fn: (signal: AbortSignal) => PromiseLike<R> | R,
@@ -27,7 +27,7 @@ export async function inTime<R>(
   try {
     return await Promise.race([ended, fn(signal)]);
   } catch (error) {
-    // Whatever it left behind ends with it.
+    // Cancels whatever the attempt left running.
     ending.abort(error);
     throw error;
   } finally {

@@ -1,55 +1,60 @@
 import { invalidWrite } from '@coterie/errors';
 
-/** What a service does about instances that fail. Each number can be read, and changed. */
+/** Retry, timeout, circuit breaker and concurrency settings of {@link Service.call}. */
 export interface Resilience {
-  /** How often a call is tried at the most, on other instances where there are some. */
+  /** Maximum number of attempts per call, including the first. Retries prefer another instance. */
   readonly attempts: number;
-  /** Pauses between tries grow from the first to the longest, by chance, in ms. */
+  /** Exponential backoff with jitter between attempts: the initial and the maximum pause, in ms. */
   readonly pauseMs: readonly [first: number, longest: number];
-  /** After which a try has failed, in ms. */
+  /** An attempt that takes longer than this fails, in ms. */
   readonly attemptTimeoutMs: number;
   /**
-   * Retries for each call, over time: 0.1 is one for ten calls, and up to 100 are saved for when an instance dies. A
-   * service in trouble does not get twice the load. What no instance has received does not count.
+   * The retry budget, which keeps retries from multiplying the load on a failing service. 0.1 allows one retry per ten
+   * calls, and up to 100 are saved for bursts. Retries of requests that were never sent are free.
    */
   readonly retryShare: number;
   /**
-   * An instance is not asked for `restMs` when this part of its calls fails within `windowMs`, and there are enough to
-   * tell; then one call tries it.
+   * The circuit breaker of each instance. While it is open, the instance is skipped. After `restMs`, one trial call is
+   * admitted, and only its success closes the breaker.
    */
   readonly breaker: {
+    /** The fraction of failed calls that opens the breaker, 0 to 1. */
     readonly failing: number;
+    /** The sliding window in which calls are counted, in ms. */
     readonly windowMs: number;
+    /** The breaker opens only if the window has at least this many calls per second on average. */
     readonly callsPerSecond: number;
+    /** How long the breaker stays open before a trial call, in ms. */
     readonly restMs: number;
   };
-  /** Calls under way, and calls that wait for one of them to end. */
+  /** Maximum numbers of running and of queued calls. Further calls fail with `ERR_OVERLOADED`. */
   readonly concurrency: readonly [running: number, waiting: number];
 }
 
 /** @throws CoterieError ERR_INVALID_ARGUMENT */
 export function checkResilience(value: unknown): asserts value is Resilience {
   if (typeof value !== 'object' || value === null)
-    throw invalidWrite('resilience', 'must be one of resilience, or an object like them');
+    throw invalidWrite('resilience', 'must be a preset such as resilience.standard, or an object with the same fields');
   const { attempts, pauseMs, attemptTimeoutMs, retryShare, breaker, concurrency } = value as Partial<Resilience>;
   const { failing, windowMs, callsPerSecond, restMs } = breaker ?? ({} as Partial<Resilience['breaker']>);
   const isPair = (pair: unknown): pair is readonly [number, number] => Array.isArray(pair) && pair.length === 2;
   const isAtLeast = (least: number, number: unknown) => typeof number === 'number' && number >= least;
   const rules: Readonly<Record<string, boolean>> = {
-    'attempts must be an integer from 1 on, or Infinity':
+    'attempts must be a positive integer or Infinity':
       isAtLeast(1, attempts) && (Number.isInteger(attempts) || attempts === Infinity),
-    'pauseMs must be two numbers, the first one from 1 on and the second one not below it':
+    'pauseMs must be [first, longest] with 1 <= first <= longest':
       isPair(pauseMs) && isAtLeast(1, pauseMs[0]) && isAtLeast(pauseMs[0], pauseMs[1]),
-    'attemptTimeoutMs must be a number from 1 on': isAtLeast(1, attemptTimeoutMs),
-    'retryShare must be a number from 0 on': isAtLeast(0, retryShare),
+    'attemptTimeoutMs must be a number of at least 1': isAtLeast(1, attemptTimeoutMs),
+    'retryShare must be a non-negative number': isAtLeast(0, retryShare),
     'breaker.failing must be a number from 0 to 1': isAtLeast(0, failing) && failing! <= 1,
-    'breaker.windowMs must be a number from 1 on': isAtLeast(1, windowMs),
-    'breaker.callsPerSecond must be a number from 0 on': isAtLeast(0, callsPerSecond),
-    'breaker.restMs must be a number from 0 on': isAtLeast(0, restMs),
-    'concurrency must be two numbers, the first one from 1 on':
+    'breaker.windowMs must be a number of at least 1': isAtLeast(1, windowMs),
+    'breaker.callsPerSecond must be a non-negative number': isAtLeast(0, callsPerSecond),
+    'breaker.restMs must be a non-negative number': isAtLeast(0, restMs),
+    'concurrency must be [running, waiting] with running >= 1 and waiting >= 0':
       isPair(concurrency) && isAtLeast(1, concurrency[0]) && isAtLeast(0, concurrency[1]),
   };
-  for (const [rule, holds] of Object.entries(rules)) if (!holds) throw invalidWrite('resilience', `is none: ${rule}`);
+  for (const [rule, holds] of Object.entries(rules))
+    if (!holds) throw invalidWrite('resilience', `is invalid: ${rule}`);
 }
 
 const standard: Resilience = {
@@ -61,12 +66,12 @@ const standard: Resilience = {
   concurrency: [1_000, 10_000],
 };
 
-/** Ready settings. `{ ...resilience.standard, attempts: 5 }` is one of your own. */
+/** Presets. To customize one, copy it: `{ ...resilience.standard, attempts: 5 }`. */
 export const resilience = {
-  /** For requests that somebody waits for. */
+  /** For interactive requests: 3 attempts of up to 10 s each. */
   standard,
-  /** For work in the background, which rather takes long than fails. */
+  /** For background work, where a slow result is better than a failure: 8 attempts of up to 60 s each. */
   patient: { ...standard, attempts: 8, pauseMs: [100, 10_000], attemptTimeoutMs: 60_000, retryShare: 1 },
-  /** Each call once: for whoever tries again elsewhere. */
+  /** One attempt, for callers that do their own retries. */
   once: { ...standard, attempts: 1 },
 } as const satisfies Readonly<Record<string, Resilience>>;
