@@ -157,7 +157,7 @@ export class PickedService<M> implements Service<M>, Callable<M> {
       throw this.#none(`has a stale view: no contact with the cluster within maxStaleMs (${maxStaleMs} ms)`);
     const found = wanted.length === 0 ? undefined : balancer.choose(wanted, opts ?? {});
     if (found === undefined)
-      throw this.#none(`has no available instance (${this.#parts.view.known.length} registered)`);
+      throw this.#none(`has no instance available (${this.#parts.view.known.length} registered)`);
     balancer.began?.(found);
     return new Picked(this, found as Instance<M>, panic, now);
   }

@@ -151,7 +151,11 @@ test('a registry on each of many namespaces leaves no watch, timer or key behind
   world.engine.watch = (request) => {
     const stream = watch(request);
     open.add(stream);
-    return { next: () => stream.next(), close: () => (open.delete(stream), stream.close()) };
+    const close = () => {
+      open.delete(stream);
+      stream.close();
+    };
+    return { next: () => stream.next(), close };
   };
   const use = async (user: number) => {
     const registry = registryOf({ clock: a.clock, kv: a.kv.namespace(`users/${user}/`) });
