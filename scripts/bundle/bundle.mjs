@@ -173,6 +173,11 @@ async function bundleTypes({ from, to, typed, whole }) {
 export async function bundle(order) {
   fs.rmSync(order.to, { recursive: true, force: true });
   await Promise.all([bundleCode(order), bundleTypes(order)]);
+  // npm makes a command executable when it installs it, not after a rebuild in a checkout.
+  for (const entry of order.entries) {
+    const file = path.join(order.to, `${entry}.js`);
+    if (fs.readFileSync(file, 'utf8').startsWith('#!')) fs.chmodSync(file, 0o755);
+  }
 }
 
 /**

@@ -19,7 +19,11 @@ export class ReaderFolder implements Disposable {
     for (const [name, target] of Object.entries(targets)) {
       fs.symlinkSync(target, path.join(modules, name), 'junction');
     }
-    fs.symlinkSync(path.join(installed, '.bin'), path.join(modules, '.bin'), 'junction');
+    // npm links a workspace's command only if it was built before the install, which a fresh clone's is not.
+    fs.mkdirSync(path.join(modules, '.bin'));
+    fs.symlinkSync(path.join(installed, 'coterie/dist/cli/main.js'), path.join(modules, '.bin/coterie'));
+    for (const name of fs.readdirSync(path.join(installed, '.bin')).filter((each) => each !== 'coterie'))
+      fs.symlinkSync(path.join(installed, '.bin', name), path.join(modules, '.bin', name));
     fs.writeFileSync(path.join(this.path, 'package.json'), '{}');
     for (const [name, text] of files) fs.writeFileSync(path.join(this.path, name), text);
   }
