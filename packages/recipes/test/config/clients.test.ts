@@ -150,6 +150,15 @@ describe('recovery', () => {
     expect(client.stale).toBe(false);
   });
 
+  it('opens fresh right after an outage, without waiting for the next check', async () => {
+    const { world, follower } = scene();
+    await follower.client({ report: false });
+    const restore = loseQuorum(world);
+    await world.pass(5_000);
+    restore();
+    expect((await follower.client({ report: false })).stale).toBe(false);
+  });
+
   it('keeps its release when all keys are deleted, and follows a namespace that starts over', async () => {
     const { world, editor, follower, store, logs } = scene();
     for (const n of [1, 2]) await publish(editor, { n });

@@ -70,13 +70,12 @@ export class Feed {
     const revision = (await kv.get(keys.head, deadline.rest()))?.modRevision ?? 0;
     const earlier = this.#failure;
     // The store just answered, so there is no reason to wait out a backoff.
-    if (earlier !== undefined) this.#round.abort();
+    if (!this.connected && (earlier !== undefined || this.state !== undefined)) this.#round.abort();
     let unsubscribe: (() => void) | undefined;
     const failure = new Promise<{ readonly error: unknown } | undefined>((resolve) => {
       const check = (): void => {
         if (this.stopped) resolve({ error: new CoterieError('ERR_CLOSED', { message: 'the store is closed' }) });
-        else if (this.#failure === undefined && this.state !== undefined && this.#revision >= revision)
-          resolve(undefined);
+        else if (this.connected && this.#revision >= revision) resolve(undefined);
         else if (this.#failure !== undefined && this.#failure !== earlier) resolve(this.#failure);
       };
       unsubscribe = this.subscribe(check);

@@ -1,4 +1,4 @@
-import type { CallOptions, Kv } from '@coterie/kv';
+import { onceAborted, type CallOptions, type Kv } from '@coterie/kv';
 import { isForbidden, storeIsClosed } from '../../kernel/lasting-faults.js';
 import { Pauses } from '../../kernel/pauses.js';
 import { readRange } from '../../kernel/read-range.js';
@@ -77,12 +77,16 @@ export class InstanceReporter {
     const { clock, logger, name, sessions } = this.#context;
     const { signal } = this.#stop;
     const pauses = new Pauses();
+    // Restores a report that was deleted from outside.
+    const timer = clock.setInterval(() => this.update(), sessions.ttlMs);
+    (timer as { unref?: () => void } | undefined)?.unref?.();
+    onceAborted(signal, () => clock.clearInterval(timer));
     while (!signal.aborted) {
       const wake = (this.#wake = new AbortController()).signal;
       try {
         await this.#report().finally(attempted);
         pauses.reset();
-        await sleep(sessions.ttlMs, clock, wake);
+        if (!wake.aborted) await new Promise<void>((resolve) => onceAborted(wake, resolve));
         await sleep(reportDelayMs, clock, signal);
       } catch (error) {
         if (isForbidden(error)) {
