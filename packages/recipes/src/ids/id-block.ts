@@ -17,7 +17,8 @@ export interface IdBlockOptions {
  *
  * Blocks of them are taken from the store ahead of need, so that one id costs no round trip. An id is never given out
  * twice: a block counts as taken as soon as its taking may have happened, and is used only when it certainly has. What
- * is left of a block is lost with a crash and with `close()`.
+ * is left of a block is lost with a crash and with `close()`. If the counter's key is deleted, other blocks can repeat
+ * the ids of this one.
  */
 export interface IdBlock extends Closable {
   readonly name: string;
