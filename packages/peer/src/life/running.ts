@@ -113,6 +113,7 @@ export class Running {
         every(integrityMs, () => integrity.tick()),
       ],
     };
+    if (replica.node.isLeader) this.#member.admission.elected();
   }
 
   onControl(link: NodeId, bytes: Uint8Array): void {
@@ -143,6 +144,7 @@ export class Running {
     else if (event.type === 'role') {
       around.led ||= event.leader !== 0;
       this.replica?.proposer.leaderChanged();
+      if (this.replica?.node.isLeader === true) this.#member?.admission.elected();
       host.changed();
     }
   }

@@ -1,4 +1,4 @@
-import { leave } from '@coterie/mvcc';
+import { featureLevels, leave } from '@coterie/mvcc';
 import type { Clock } from '@coterie/raft';
 import type { PeerStorage } from '../data-dir/storage.js';
 import type { Deadlines } from '@coterie/session';
@@ -31,14 +31,21 @@ export async function takeLeave(
 ): Promise<void> {
   parts.storage.leaving();
   if (replica === undefined) return;
-  const { node } = replica;
+  const { node, machine, proposer } = replica;
   const { clock } = parts.ports;
   const begunMs = clock.now();
   const ms = Math.min(timeoutMs / 2, parts.options.electionTimeoutMs);
+  const waitFor = async (done: () => boolean): Promise<void> => {
+    const leftMs = Math.max(1, ms - (clock.now() - begunMs));
+    await deadlines
+      .until('the end of the session', {}, leftMs, pollMs, () => done() || node.leader === 0)
+      .catch(() => undefined);
+  };
+  // A new leader may still be raising the feature level to one at which its session can be ended.
+  const mayRise = (): boolean => node.isLeader && machine.featureLevel < featureLevels.endings && proposer.open > 0;
+  if (mayRise()) await waitFor(() => !mayRise());
   let said = (): boolean => false;
   void leave(replica).then((isSaid) => (said = isSaid));
-  await deadlines
-    .until('the end of the session', {}, ms, pollMs, () => said() || node.leader === 0)
-    .catch(() => undefined);
+  await waitFor(() => said());
   if (node.isLeader) await tryHandOver(node, parts, deadlines, timeoutMs - (clock.now() - begunMs));
 }

@@ -60,6 +60,7 @@ const askEveryTicks = 10;
 export class Admission {
   readonly #host: AdmissionHost;
   #ticks = 0;
+  #leaderTicks = 0;
   readonly #levels = new SupportedLevels();
   /** It has had a leader since it was opened, so it was a member then. */
   #led = false;
@@ -79,8 +80,12 @@ export class Admission {
     if (message.type === 'who') {
       this.#host.send(link, encodeControl(this.#iam()));
       if (message.state === 'member' && message.uid !== this.#host.identity.uid) this.#meetStranger(message);
+      else this.#noteLevel(message);
     } else if (message.type === 'join') this.#join(link, message);
-    else if (message.type === 'iam') this.#compare(message);
+    else if (message.type === 'iam') {
+      this.#compare(message);
+      this.#raiseIfAgreed();
+    }
     this.#endIfMissing();
   }
 
@@ -97,9 +102,16 @@ export class Admission {
     this.#endIfMissing();
     if (status.role === 'leader') {
       this.#promote(status);
-      if (this.#host.featureLevel() < this.#host.supportedLevel && this.#ticks++ % askEveryTicks === 0)
-        this.#raise(status);
+      // A new leader asks on every heartbeat at first: some of its links may not be up yet.
+      const ticks = this.#leaderTicks++;
+      if (ticks < askEveryTicks || ticks % askEveryTicks === 0) this.#raise();
     } else if (status.leader === 0 && this.#ticks++ % askEveryTicks === 0) this.#askAll();
+  }
+
+  /** This member became the leader. It raises the feature level now, because its process may end before a heartbeat. */
+  elected(): void {
+    this.#leaderTicks = 0;
+    this.#raise();
   }
 
   #me(): Pick<ControlMessage, 'name' | 'incarnation' | 'names' | 'supports'> & { state: 'member'; uid: number } {
@@ -217,13 +229,29 @@ export class Admission {
     }
   }
 
-  /** Asks everybody what they know, and raises the level that all of them do. */
-  #raise(status: CoreStatus): void {
-    this.#levels.heard(status.id, this.#host.supportedLevel, this.#host.now());
-    const common = this.#levels.common(status.conf, this.#host.now());
-    if (common !== undefined && common.level > this.#host.featureLevel())
-      this.#host.raiseLevel(common.level, common.members);
-    else this.#askAll();
+  /** Raises the feature level if all members are known to support a higher one, and asks them otherwise. */
+  #raise(): void {
+    if (this.#host.featureLevel() < this.#host.supportedLevel && !this.#raiseIfAgreed()) this.#askAll();
+  }
+
+  /** A member that starts asks the others at once. It may be gone again before the leader's next round of questions. */
+  #noteLevel({ state, name, incarnation, supports }: ControlMessage): void {
+    const member = this.#host.directory.members.find((each) => each.name === name && each.incarnation === incarnation);
+    if (state !== 'member' || member === undefined || supports === undefined) return;
+    this.#levels.heard(member.id, supports, this.#host.now());
+    this.#raiseIfAgreed();
+  }
+
+  /** @returns whether a higher level was proposed */
+  #raiseIfAgreed(): boolean {
+    const host = this.#host;
+    const status = host.status();
+    if (status.role !== 'leader') return false;
+    this.#levels.heard(status.id, host.supportedLevel, host.now());
+    const common = this.#levels.common(status.conf, host.now());
+    if (common === undefined || common.level <= host.featureLevel()) return false;
+    host.raiseLevel(common.level, common.members);
+    return true;
   }
 
   /** Asks the others up to which level they take part; what they answer is told by {@link below}. */

@@ -1,0 +1,40 @@
+import { newestFeatureLevel } from '@coterie/mvcc';
+import { expect, test, vi } from 'vitest';
+import type { PeerEngine } from '../../src/calls/peer-engine.js';
+import { SmallCluster } from '../integrity/small-cluster.js';
+
+const put = { kind: 'put', key: 'k', value: new Uint8Array(1), prev: false } as const;
+const newest = { featureLevel: newestFeatureLevel };
+
+/** The sessions in a peer's state: all of them have expired at the end of time. */
+function sessionsOf({ replica }: PeerEngine): number {
+  return replica!.machine.expiredSessions(Infinity).length;
+}
+
+test.each([true, false])(
+  'short runs of a peer raise the feature level and leave no session (writes: %s)',
+  async (writes) => {
+    const cluster = new SmallCluster(['a'], newest);
+    for (let run = 0; run < 3; run++) {
+      const peer = await cluster.open('a');
+      await peer.ready(null, {});
+      if (writes) await peer.write(put, {});
+      await peer.close();
+      expect([peer.status.featureLevel, sessionsOf(peer)]).toEqual([newestFeatureLevel, 0]);
+    }
+  },
+);
+
+test('short runs of the last member to be upgraded raise the feature level', async () => {
+  const cluster = new SmallCluster(['a', 'b', 'c'], newest);
+  const [a, b, c] = await Promise.all([cluster.open('a'), cluster.open('b'), cluster.open('c', { featureLevel: 1 })]);
+  await c.ready(null, {});
+  await c.close();
+  await a.write(put, {});
+  expect(a.status.featureLevel).toBe(1);
+  const upgraded = await cluster.open('c');
+  await upgraded.write(put, {});
+  await upgraded.close();
+  await vi.waitFor(() => expect(a.status.featureLevel).toBe(newestFeatureLevel), { timeout: 5_000 });
+  await Promise.all([a.close(), b.close()]);
+});
