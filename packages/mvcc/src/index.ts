@@ -47,6 +47,7 @@ export {
 } from './backup/restore-directory.js';
 export type { BackupChunk } from './backup/write-backup.js';
 export { restoreStore, type RestoreStoreOptions } from './local/restore-store.js';
+export { drawGenerationGap } from './apply/state/new-history.js';
 
 // ---- commands, for those who implement an engine
 export {

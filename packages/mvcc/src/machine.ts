@@ -163,6 +163,11 @@ export class MvccStateMachine implements Required<StateMachine>, SnapshotStore, 
     return this.#store.checkpointNow();
   }
 
+  /** @see ReplicatedState.beginHistory */
+  beginHistory(generationGap: number): void {
+    this.#state.beginHistory(generationGap);
+  }
+
   /** @see Store.checkpointIfWorth */
   async checkpointIfWorth(): Promise<void> {
     await this.#store.checkpointIfWorth?.();

@@ -1,10 +1,11 @@
 import { CoterieError, invalid } from '@coterie/errors';
-import type { ClusterState } from '@coterie/raft';
+import type { ClusterState, Random } from '@coterie/raft';
 import type { DataDir } from '../data-dir/data-dir.js';
 import { storageError, type Wal } from '@coterie/wal';
 import { throwIfAborted } from '@coterie/kv';
 import { revisionMax } from '@coterie/kv/commands';
 import { encodeCluster } from '../apply/state/cluster-codec.js';
+import { drawGenerationGap, forNewHistory } from '../apply/state/new-history.js';
 import type { StoreBuilder, StoreState } from '@coterie/store';
 import type { BackupHeader } from './backup-format.js';
 import { readBackup, type BackupPart } from './read-backup.js';
@@ -38,6 +39,7 @@ export interface RestoreRequest {
   readonly dirArgument: string;
   readonly chunks: AsyncIterable<Uint8Array>;
   readonly bumpRevisions: number;
+  readonly random: Random;
   readonly signal: AbortSignal | undefined;
   owner(at: { readonly index: number; readonly term: number }): RestoreOwner;
 }
@@ -100,10 +102,10 @@ async function build(
   { header, state }: Extract<BackupPart, { kind: 'state' }>,
   parts: AsyncGenerator<BackupPart, void, undefined>,
 ): Promise<RestoreReport> {
-  const { dir, bumpRevisions, signal } = request;
+  const { dir, signal } = request;
   const at = { index: state.appliedIndex + 1, term: Math.max(1, state.appliedTerm) };
   const { identity, logName, logOwner, cluster } = request.owner(at);
-  const restored = restoredState(state, at, bumpRevisions, cluster);
+  const restored = restoredState(state, at, request, cluster);
   const builder = await dir.buildStore();
   let keys: number | undefined;
   try {
@@ -136,7 +138,7 @@ async function build(
 function restoredState(
   state: StoreState,
   at: { readonly index: number; readonly term: number },
-  bumpRevisions: number,
+  { bumpRevisions, random }: RestoreRequest,
   cluster: ClusterState | undefined,
 ): StoreState {
   const revision = state.revision + bumpRevisions;
@@ -150,7 +152,7 @@ function restoredState(
     revision,
     compactRevision: revision,
     cluster: cluster === undefined ? new Uint8Array(0) : encodeCluster(cluster),
-    sessions: new Uint8Array(0),
+    ...forNewHistory(state.leases, drawGenerationGap(random)),
   };
 }
 

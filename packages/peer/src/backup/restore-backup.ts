@@ -76,6 +76,7 @@ export async function restoreBackupAt(
     dirArgument: 'dataDir',
     chunks: readAll(from, control),
     bumpRevisions: checkedBump(bumpRevisions),
+    random,
     signal,
     owner: ({ index }) => owner(fresh, uid, index, cluster),
   });

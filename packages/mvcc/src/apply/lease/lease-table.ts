@@ -61,6 +61,12 @@ export class LeaseTable implements LeaseView {
     return writeLeases(this.#generation, this.#leases.size, this.#leases.values());
   }
 
+  /** As `encode`, with every generation raised by `gap`, those of future leases included. */
+  encodeShifted(gap: number): Uint8Array {
+    const leases = [...this.#leases.values()].map((lease) => ({ ...lease, generation: lease.generation + gap }));
+    return writeLeases(this.#generation + gap, leases.length, leases);
+  }
+
   /** As `encode`, in slices where there are many: the table may change meanwhile. One at a time. */
   freeze(): Uint8Array | FrozenPart {
     // Nobody goes on with the one before; if somebody did, it would have to be told of every change.

@@ -18,6 +18,7 @@ import type { TxnState } from '../txn/execution.js';
 import { EntryApply } from './entry-apply.js';
 import type { EntryCommand } from './entry-commands.js';
 import { Chain } from './chain.js';
+import { forNewHistory } from './new-history.js';
 import { RevisionTimes, withoutTimes } from './revision-times.js';
 import { defaultHashEvery, type StateHash, StateHashes } from './state-hashes.js';
 
@@ -159,6 +160,13 @@ export class ReplicatedState implements TxnState {
     this.#cluster = state.cluster;
     this.#hashes.clear();
     if (!this.#keepsTimes) this.#times.note(this.#logTimeMs, this.#revision);
+  }
+
+  /** See {@link forNewHistory}. Not part of apply: only for an offline member whose log no other member will replay. */
+  beginHistory(generationGap: number): void {
+    const { sessions, leases } = forNewHistory(this.#leases.encode(), generationGap);
+    this.#sessions = SessionTable.decode(sessions);
+    this.#leases = LeaseTable.decode(leases);
   }
 
   /** All of it at once. */
