@@ -83,6 +83,7 @@ export async function connect(options: ClientOptions): Promise<Client> {
     limits: {},
     member: name,
     closeTimeoutMs,
+    trackLeases: (leases) => engine.trackLeases(leases),
     onHandlerError: (error) => logger.error({ error: String(error) }, 'an onClose handler failed'),
     keepAlive: (on) => {
       for (const each of [holder, clock, dialler]) {

@@ -2,7 +2,8 @@ import { CoterieError } from '@coterie/errors';
 import type { CallControl } from '@coterie/kv';
 import { type Deadlines, type MemberNews } from '@coterie/session';
 import { AwaitedAnswers } from './awaited-answers.js';
-import { Breaker } from './breaker.js';
+import { ClusterHistory } from './cluster-history.js';
+import { MemberFinder, type FoundMember } from './member-finder.js';
 import { Patience } from './patience.js';
 import type { ClientPorts, MemberLink } from './ports.js';
 import { lookMs, Pulse } from './pulse.js';
@@ -17,8 +18,6 @@ export interface PoolOptions {
   readonly keepAliveMs?: number;
 }
 
-/** While a dial is under way, the next member is dialled after so long. */
-const staggerMs = 250;
 /** A member that knows no leader for so long is left, if another one knows one. */
 const leaderlessMs = 500;
 /** What is under way on a connection that is left has so long to end; answers that are awaited there have longer. */
@@ -35,15 +34,15 @@ export type Use = 'call' | 'watch';
  * Keeps one connection to the cluster: to its leader, where that can be reached, otherwise to any member that has one.
  */
 export class MemberPool {
+  readonly history: ClusterHistory;
   readonly #ports: ClientPorts;
   readonly #options: PoolOptions;
   readonly #deadlines: Deadlines;
-  readonly #breakers = new Map<string, Breaker>();
-  /** Addresses by the names of the members that have answered there. */
-  readonly #addresses = new Map<string, string>();
+  readonly #finder: MemberFinder;
+  /** The connection in use, and earlier ones that still deliver answers. */
+  readonly #open = new Set<MemberLink>();
   readonly #listeners = new Set<(link: MemberLink | undefined) => void>();
   readonly #leaderListeners = new Set<() => void>();
-  readonly #faults = new Map<string, string>();
   readonly #ending = new AbortController();
   readonly #patience: Patience;
   readonly #awaited = new AwaitedAnswers();
@@ -53,8 +52,7 @@ export class MemberPool {
   #news: MemberNews | undefined;
   #leaderlessSinceMs: number | undefined;
   #seeking = false;
-  /** Who has said at the last try that no other one will do. */
-  readonly #refusals = new Map<string, CoterieError>();
+  #holding: () => boolean = () => false;
   #waiting: (() => void)[] = [];
   #calls = 0;
   #watches = 0;
@@ -69,6 +67,11 @@ export class MemberPool {
     this.#deadlines = deadlines;
     this.#usedMs = ports.clock.now();
     this.#patience = new Patience(ports.clock, options.keepAliveMs ?? 1_000);
+    this.history = new ClusterHistory(ports.clock);
+    this.#finder = new MemberFinder(ports, options.urls, this.history, {
+      signal: this.#ending.signal,
+      pause: (ms) => this.#pause(ms),
+    });
   }
 
   /** Undefined while there is none. */
@@ -93,6 +96,11 @@ export class MemberPool {
   /** Told when the member at the other end has learnt of another leader. */
   onLeader(listener: () => void): void {
     this.#leaderListeners.add(listener);
+  }
+
+  /** Keeps a connection open while this returns true, even without calls or watches. */
+  holdWhile(holding: () => boolean): void {
+    this.#holding = holding;
   }
 
   /** Something needs the connection until `leave`. */
@@ -126,7 +134,7 @@ export class MemberPool {
         const look = (): void => {
           if (this.#link !== undefined) resolve(this.#link);
           else if (this.closed) reject(closedError());
-          else if (this.#refusedByAll) reject([...this.#refusals.values()][0]!);
+          else if (this.#finder.refusedByAll) reject(this.#finder.whyNone());
           else this.#waiting.push(look);
         };
         this.#waiting.push(look);
@@ -134,23 +142,20 @@ export class MemberPool {
       });
     } catch (error) {
       if (!(error instanceof CoterieError) || error.code !== 'ERR_TIMEOUT') throw error;
-      const [refusal] = this.#refusals.values();
-      if (refusal !== undefined) throw refusal;
-      const why = [...this.#faults].map(([url, fault]) => `${url}: ${fault}`).join('; ');
-      throw new CoterieError('ERR_NO_LEADER', { message: `no member answers. ${why}`, cause: error });
+      throw this.#finder.whyNone(error);
     }
   }
 
   /** The member at the other end serves no more. */
   distrust(link: MemberLink): void {
     if (this.#link !== link) return;
-    this.#breakerOf(link.url).failed(this.#ports.clock.now());
+    this.#finder.failed(link.url);
     link.close();
     this.#lost(link);
   }
 
   get #used(): boolean {
-    return this.#calls + this.#watches > 0;
+    return this.#calls + this.#watches > 0 || this.#holding();
   }
 
   close(): void {
@@ -172,114 +177,55 @@ export class MemberPool {
   }
 
   async #seekOn(): Promise<void> {
+    const finder = this.#finder;
     while (this.#link === undefined && !this.closed) {
-      const now = this.#ports.clock.now();
-      const worth = this.#candidates().filter((url) => this.#breakerOf(url).state(now) !== 'open');
-      const link = worth.length === 0 ? undefined : await this.#first(worth);
-      if (link !== undefined) {
-        this.#use(link);
-        return;
-      }
-      if (this.#refusedByAll) {
+      const found = await finder.first(finder.candidates(this.#news));
+      if (found !== undefined) this.#use(found);
+      else if (finder.refusedByAll) {
         this.#wake();
         return;
-      }
-      const nextMs = Math.min(...this.#candidates().map((url) => this.#breakerOf(url).untilMs));
-      await this.#pause(Math.max(5, nextMs - this.#ports.clock.now()));
+      } else await this.#pause(Math.max(5, finder.nextTryMs(this.#news) - this.#ports.clock.now()));
     }
-  }
-
-  /** A member that is down might think otherwise, so it is waited for. */
-  get #refusedByAll(): boolean {
-    return this.#options.urls.every((url) => this.#refusals.has(url));
-  }
-
-  /** The leader first, as far as it is known, then the others in an order of this client's own. */
-  #candidates(): readonly string[] {
-    const leader = this.#addressOf(this.#news?.leader);
-    const { urls } = this.#options;
-    const from = Math.floor(this.#ports.random() * urls.length);
-    const order = [...urls.slice(from), ...urls.slice(0, from)];
-    return leader === undefined ? order : [leader, ...order.filter((url) => url !== leader)];
-  }
-
-  #addressOf(member: string | undefined): string | undefined {
-    if (member === undefined) return undefined;
-    return this.#addresses.get(member) ?? this.#news?.members.find(({ name }) => name === member)?.url;
-  }
-
-  /** Whoever answers first; the next is dialled when one takes long, and at once when one fails. */
-  #first(urls: readonly string[]): Promise<MemberLink | undefined> {
-    const abort = new AbortController();
-    const signal = AbortSignal.any([abort.signal, this.#ending.signal]);
-    return new Promise((resolve) => {
-      let left = urls.length;
-      let next = 0;
-      let found = false;
-      const more = (): void => {
-        const url = urls[next++];
-        if (url === undefined || found) return;
-        const begun = next;
-        void this.#pause(staggerMs).then(() => begun === next && more());
-        void this.#dial(url, signal).then((link) => {
-          left--;
-          if (found) link?.close();
-          else if (link !== undefined) {
-            found = true;
-            resolve(link);
-            abort.abort();
-          } else if (left === 0) resolve(undefined);
-          else if (begun === next) more();
-        });
-      };
-      more();
-    });
-  }
-
-  async #dial(url: string, signal: AbortSignal): Promise<MemberLink | undefined> {
-    const breaker = this.#breakerOf(url);
-    try {
-      const link = await this.#ports.dial(url, signal);
-      breaker.succeeded();
-      this.#refusals.delete(url);
-      this.#faults.delete(url);
-      this.#addresses.set(link.member, url);
-      return link;
-    } catch (error) {
-      if (signal.aborted) return undefined;
-      breaker.failed(this.#ports.clock.now());
-      this.#faults.set(url, error instanceof Error ? error.message : String(error));
-      const refusal = this.#ports.lasting(error, url);
-      if (refusal === undefined) this.#refusals.delete(url);
-      else this.#refusals.set(url, refusal);
-      return undefined;
-    }
-  }
-
-  #breakerOf(url: string): Breaker {
-    let breaker = this.#breakers.get(url);
-    if (breaker === undefined) this.#breakers.set(url, (breaker = new Breaker(this.#ports.random)));
-    return breaker;
   }
 
   // ------------------------------------------------------------------------------------------------------------- using
 
-  #use(link: MemberLink): void {
-    if (this.closed) {
+  #use({ link, news }: FoundMember): void {
+    // The client may have learnt or changed its history while this member was being dialled.
+    if (this.closed || (news !== undefined && this.history.whyUnusable(news) !== undefined)) {
       link.close();
       return;
     }
+    if (news !== undefined && this.history.differs(news)) this.#changeHistory(news);
     const before = this.#link;
     this.#link = link;
+    this.#open.add(link);
     this.#leaderlessSinceMs = undefined;
     this.#pulse = new Pulse(this.#ports.clock, link, this.#patience);
     this.#ports.logger.debug({ member: link.member, url: link.url }, 'connected');
     this.#timer ??= this.#ports.clock.setInterval(() => this.#look(), lookMs);
-    void link.closed.then(() => this.#lost(link));
+    void link.closed.then(() => {
+      this.#open.delete(link);
+      this.#lost(link);
+    });
     void this.#follow(link, this.#pulse);
     this.#wake();
     for (const listener of this.#listeners) listener(link);
     if (before !== undefined) void this.#leave(before);
+  }
+
+  /** Closes all connections first, so that no answer from the old history arrives afterwards. */
+  #changeHistory(news: MemberNews): void {
+    this.#link = undefined;
+    for (const link of this.#open) link.close();
+    this.#open.clear();
+    for (const listener of this.#listeners) listener(undefined);
+    this.#news = news;
+    // A listener may issue calls, which must not start a search for another member.
+    const seeking = this.#seeking;
+    this.#seeking = true;
+    this.history.adopt(news);
+    this.#seeking = seeking;
   }
 
   async #leave(link: MemberLink): Promise<void> {
@@ -292,6 +238,7 @@ export class MemberPool {
   #lost(link: MemberLink | undefined): void {
     if (link === undefined || this.#link !== link) return;
     this.#link = undefined;
+    this.history.reached();
     this.#ports.logger.debug({ member: link.member, url: link.url }, 'connection lost');
     for (const listener of this.#listeners) listener(undefined);
     if (this.#used || this.#waiting.length > 0) this.#seek();
@@ -309,6 +256,12 @@ export class MemberPool {
           if (news.leader === undefined) void this.#leave(link);
           continue;
         }
+        // The peer gave up its membership, and may join another history. A new connection finds out.
+        if (this.history.differs(news)) {
+          this.distrust(link);
+          return;
+        }
+        this.history.adopt(news);
         pulse.answered();
         const before = this.#news?.leader;
         this.#news = news;
@@ -333,12 +286,13 @@ export class MemberPool {
 
   /** Follows the leader, if it can be reached from here. */
   #moveTo(leader: string): void {
-    const url = this.#addressOf(leader);
-    if (url === undefined || this.#breakerOf(url).state(this.#ports.clock.now()) === 'open') return;
-    void this.#dial(url, this.#ending.signal).then((link) => {
-      if (link === undefined) return;
-      if (link.member === leader && this.#link !== undefined && this.#link.member !== leader) this.#use(link);
-      else link.close();
+    const url = this.#finder.addressOf(leader, this.#news);
+    if (url === undefined || !this.#finder.isWorthTrying(url)) return;
+    void this.#finder.dial(url, this.#ending.signal).then((found) => {
+      if (found === undefined) return;
+      const isLeader = found.link.member === leader && (found.news === undefined || !this.history.differs(found.news));
+      if (isLeader && this.#link !== undefined && this.#link.member !== leader) this.#use(found);
+      else found.link.close();
     });
   }
 
@@ -364,42 +318,40 @@ export class MemberPool {
     this.#timer = undefined;
   }
 
-  #othersThan(link: MemberLink): readonly string[] {
-    const now = this.#ports.clock.now();
-    return this.#candidates().filter((url) => url !== link.url && this.#breakerOf(url).state(now) !== 'open');
-  }
-
   /**
    * Takes another member if that one answers before this one does. It may only be slow, so its breaker stays as it is;
    * and when all of them are slow, changing is no use, so it is done once in a while at most.
    */
   async #passBy(silent: MemberLink, pulse: Pulse): Promise<void> {
     this.#calmUntilMs = this.#ports.clock.now() + calmMs * (1 + this.#ports.random() / 2);
-    const others = this.#othersThan(silent);
-    const link = others.length === 0 ? undefined : await this.#first(others);
-    if (link === undefined) return;
+    const found = await this.#finder.first(this.#finder.candidates(this.#news).filter((url) => url !== silent.url));
+    if (found === undefined) return;
     if (this.#link !== silent || !pulse.silent) {
-      link.close();
+      found.link.close();
       return;
     }
     this.#ports.logger.debug({ member: silent.member, url: silent.url }, 'silent, so another one is taken');
     this.#patience.lost();
-    this.#use(link);
+    this.#use(found);
     // Reads that wait there begin anew at once; writes are numbered, so those that it may still pass on are done once.
     silent.close();
   }
 
-  /** The member may be cut off from the others while these go on. */
+  /**
+   * Looks for a member that has a leader: this one may be partitioned from the others. Its own address is dialled too,
+   * and last, because a load balancer may route a new connection to another member.
+   */
   async #elsewhere(from: MemberLink): Promise<void> {
-    for (const url of this.#othersThan(from)) {
-      const link = await this.#dial(url, this.#ending.signal);
-      if (link === undefined) continue;
-      const news = await firstNews(link);
-      if (this.#link === from && news?.leader !== undefined) {
-        this.#use(link);
+    const urls = this.#finder.candidates(this.#news);
+    for (const url of [...urls.filter((each) => each !== from.url), ...urls.filter((each) => each === from.url)]) {
+      const found = await this.#finder.dial(url, this.#ending.signal, true);
+      const stranded = this.#link === from && this.#leaderless.has(from);
+      if (stranded && found?.news?.leader !== undefined) {
+        this.#use(found);
         return;
       }
-      link.close();
+      found?.link.close();
+      if (!stranded) return;
     }
   }
 
@@ -416,17 +368,6 @@ export class MemberPool {
     await this.#deadlines
       .run<undefined>('a pause', { timeoutMs: ms, signal }, ms, () => undefined)
       .catch(() => undefined);
-  }
-}
-
-async function firstNews(link: MemberLink): Promise<MemberNews | undefined> {
-  const stream = link.engine.news(null);
-  try {
-    return (await stream.next())?.at(-1);
-  } catch {
-    return undefined;
-  } finally {
-    stream.close();
   }
 }
 

@@ -24,7 +24,7 @@ export interface ClientOptions {
   requestTimeoutMs?: number | undefined;
   /** A member that is silent for so long is left. Default 1,000. */
   keepAliveMs?: number | undefined;
-  /** Without any call or watch for so long, the connection is closed until the next one. Default 300,000. */
+  /** Without any call, watch or lease for so long, the connection is closed until the next one. Default 300,000. */
   idleTimeoutMs?: number | undefined;
   logger?: Logger | undefined;
 }

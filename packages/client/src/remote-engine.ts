@@ -3,6 +3,7 @@ import type {
   CallControl,
   EngineStream,
   GetRequest,
+  HeldLeases,
   IterateRequest,
   KvEngine,
   LeasesRequest,
@@ -14,6 +15,8 @@ import type {
 } from '@coterie/kv';
 import { featureLevels, type RawEntry, type RawRange, type WriteRequest, type WriteResult } from '@coterie/kv/commands';
 import { Deadlines, Proposer, WriteLine, type MemberEngine } from '@coterie/session';
+import { replacedText } from './cluster-history.js';
+import { isHistoryBound } from './history-bound.js';
 import { closedError, MemberPool, type PoolOptions, type Use } from './member-pool.js';
 import type { ClientPorts } from './ports.js';
 import { RemoteSession } from './remote-session.js';
@@ -36,6 +39,9 @@ export class RemoteEngine implements KvEngine {
   readonly #line: WriteLine;
   /** The newest revision that this client has been shown: no member may show it an older state. */
   #revision = 0;
+  /** The epoch of the history in which a write that refers to leases or revisions was issued. */
+  readonly #issuedIn = new WeakMap<WriteRequest, number>();
+  #leases: HeldLeases | undefined;
   /** Under way. */
   #writes = 0;
   /** To be called when none is under way any more. */
@@ -47,7 +53,7 @@ export class RemoteEngine implements KvEngine {
     this.#requestTimeoutMs = options.requestTimeoutMs;
     this.#deadlines = new Deadlines(clock);
     this.pool = new MemberPool(ports, options, this.#deadlines);
-    const session = (this.#session = new RemoteSession(this.pool, ports, (ask) => this.#read('a result', {}, ask)));
+    const session = (this.#session = new RemoteSession(this.pool, ports, (ask) => this.#recall(ask)));
     const leaderKnown = (): boolean => this.pool.news?.leader !== undefined;
     const { requestTimeoutMs } = options;
     this.#proposer = new Proposer({
@@ -59,14 +65,22 @@ export class RemoteEngine implements KvEngine {
     session.follow(this.#proposer);
     this.#line = new WriteLine({
       ...{ clock, turns: scheduler, requestTimeoutMs, leaderKnown },
-      whyRefuse: () => this.#proposer.whyFull(),
+      whyRefuse: (request) => this.#whyOutdated(request) ?? this.#proposer.whyFull(),
       take: (request, control) => this.#proposer.write(request, control),
     });
+    this.pool.history.onReplaced(() => this.#replaced());
+  }
+
+  /** Reports these leases as lost when the cluster's history is replaced, and stays connected to find that out. */
+  trackLeases(leases: HeldLeases): void {
+    this.#leases = leases;
+    this.pool.holdWhile(() => leases.holding);
   }
 
   async write(request: WriteRequest, control: CallControl): Promise<WriteResult> {
     this.pool.enter('call');
     this.#writes++;
+    if (isHistoryBound(request)) this.#issuedIn.set(request, this.pool.history.epoch);
     try {
       const result = await this.#line.write(request, control);
       this.#shown(result.revision);
@@ -93,10 +107,12 @@ export class RemoteEngine implements KvEngine {
   }
 
   watch(request: WatchRequest): EngineStream<RawBatch> {
-    const watch = new ResumingWatch(this.#host, request, this.#revision).begin();
+    // A watch outlives any outage.
+    const host = this.#hostOf(0);
+    const watch = new ResumingWatch(host, request, this.#revision).begin();
     if (!request.initial) return this.#used(watch, 'watch');
     const iterate = (range: IterateRequest['range'], revision: number): EngineStream<RawEntry> =>
-      new ResumingIterate(this.#host, { range, reverse: false, revision });
+      new ResumingIterate(host, { range, reverse: false, revision });
     return this.#used(new InitialWatch(watch, request, iterate), 'watch');
   }
 
@@ -146,6 +162,35 @@ export class RemoteEngine implements KvEngine {
       if (!(error instanceof CoterieError)) throw error;
       throw new CoterieError(error.code, { message: error.message, cause: error, outcome: 'applied' });
     }
+  }
+
+  // ----------------------------------------------------------------------------------------------------------- history
+
+  /** Drops everything that came from the old history. Streams find out when they are opened again. */
+  #replaced(): void {
+    this.#ports.logger.warn({}, `${replacedText}: all leases and locks of this client are lost, and its watches end`);
+    this.#revision = 0;
+    this.#session.forget();
+    this.#proposer.abandonSession((request, sent) =>
+      sent || isHistoryBound(request) ? outdatedError(sent ? 'unknown' : 'not-applied') : undefined,
+    );
+    // Last: this runs the application's listeners, which may issue new calls.
+    this.#leases?.invalidate(replacedText);
+  }
+
+  #whyOutdated(request: WriteRequest): CoterieError | undefined {
+    const { epoch } = this.pool.history;
+    return (this.#issuedIn.get(request) ?? epoch) === epoch ? undefined : outdatedError('not-applied');
+  }
+
+  /** Only the history that applied a write can reconstruct its result. */
+  #recall(ask: (engine: MemberEngine, control: CallControl) => Promise<WriteResult>): Promise<WriteResult> {
+    const { epoch } = this.pool.history;
+    return this.#read('a result', {}, (engine, control) =>
+      epoch === this.pool.history.epoch
+        ? ask(engine, control)
+        : Promise.reject(new CoterieError('ERR_RESULT_GONE', { message: replacedText })),
+    );
   }
 
   // ------------------------------------------------------------------------------------------------------------- reads
@@ -230,20 +275,30 @@ export class RemoteEngine implements KvEngine {
 
   // ----------------------------------------------------------------------------------------------------------- streams
 
-  /** @param timeoutMs how long a stream waits for a member that answers; 0: without limit */
-  readonly #hostOf = (timeoutMs: number): StreamHost => ({
-    open: async (what, open, signal) => {
-      const link = await this.pool.link(what, { timeoutMs, signal });
-      return open(link.engine);
-    },
-    again: async (error, signal) => {
-      if (error instanceof CoterieError && error.code === 'ERR_FUTURE_REVISION') this.#revision = 0;
-      if (!this.#passes(error)) throw error;
-      await this.#pause(0, signal);
-    },
-  });
-  /** A watch outlives any outage. */
-  readonly #host = this.#hostOf(0);
+  /** The host of one stream. @param timeoutMs how long it waits for a member that answers; 0: without limit */
+  #hostOf(timeoutMs: number): StreamHost {
+    const { history } = this.pool;
+    let { epoch } = history;
+    return {
+      open: async (what, open, signal) => {
+        const link = await this.pool.link(what, { timeoutMs, signal });
+        return open(link.engine);
+      },
+      rebase: (reached) => {
+        if (epoch === history.epoch) return false;
+        // Revision 1 is the empty store, with which every history starts.
+        if (reached !== undefined && reached > 1) throw history.streamError(reached);
+        epoch = history.epoch;
+        return true;
+      },
+      again: async (error, signal) => {
+        // How a member of a release up to 0.2.0 shows that the cluster was bootstrapped again.
+        if (!history.known && error instanceof CoterieError && error.code === 'ERR_FUTURE_REVISION') this.#revision = 0;
+        if (!this.#passes(error)) throw error;
+        await this.#pause(0, signal);
+      },
+    };
+  }
 
   /** The connection is needed for as long as somebody reads. */
   #used<T>(stream: EngineStream<T>, use: Use): EngineStream<T> {
@@ -270,6 +325,11 @@ export class RemoteEngine implements KvEngine {
       },
     };
   }
+}
+
+function outdatedError(outcome: 'unknown' | 'not-applied'): CoterieError {
+  const fate = outcome === 'unknown' ? 'may have been applied before' : 'refers to an earlier lease or revision';
+  return new CoterieError('ERR_SESSION_EXPIRED', { message: `${replacedText}; the write ${fate}`, outcome });
 }
 
 /** The member, or the way to it, is gone. */

@@ -81,6 +81,14 @@ export class RemoteSession implements SessionReplica, SessionLookup {
     // The proposer is told by name: it is asked for its nonce as well.
   }
 
+  /** Drops all state of the session: it has ended, or belongs to a history that was replaced. */
+  forget(): void {
+    this.#state = none;
+    // The next session counts from 1 again: nothing of it would settle what is noted here.
+    this.#landed(Infinity);
+    this.#forbidden.clear();
+  }
+
   /** What a call is told whose time is over: that no member lets this client in says more than that none answered. */
   why(error: unknown): unknown {
     const cause = this.#shutOut;
@@ -232,10 +240,7 @@ export class RemoteSession implements SessionReplica, SessionLookup {
         proposer.gap(news.session, news.expected, news.refused);
         return;
       case 'ended':
-        this.#state = none;
-        // The next session counts from 1 again: nothing of it would settle what is noted here.
-        this.#landed(Infinity);
-        this.#forbidden.clear();
+        this.forget();
         proposer.ended(news.session);
         return;
       case 'refused':

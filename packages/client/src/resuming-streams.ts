@@ -7,6 +7,14 @@ import type { IteratePage, MemberEngine } from '@coterie/session';
 export interface StreamHost {
   /** Opens a stream at the present member, or at the next one there is. */
   open<T>(what: string, open: (engine: MemberEngine) => EngineStream<T>, signal: AbortSignal): Promise<EngineStream<T>>;
+  /**
+   * Binds a stream to the current history of the cluster, before it is opened at a member.
+   *
+   * @param reached the revision that the stream depends on, if any
+   * @returns whether the history was replaced since the previous call
+   * @throws CoterieError ERR_COMPACTED or ERR_FUTURE_REVISION if it was, and the stream depends on a revision
+   */
+  rebase(reached: number | undefined): boolean;
   /** Whether a stream that broke for this reason goes on elsewhere; after a while. @throws the error, if not */
   again(error: unknown, signal: AbortSignal): Promise<void>;
 }
@@ -85,6 +93,7 @@ export class ResumingIterate extends Resuming<RawEntry, IteratePage> {
   }
 
   protected open(engine: MemberEngine): EngineStream<IteratePage> {
+    this.host.rebase(this.#request.revision);
     return engine.iterate(this.#request);
   }
 
@@ -122,6 +131,7 @@ export class ResumingWatch extends Resuming<RawBatch, RawBatch> {
   }
 
   protected open(engine: MemberEngine): EngineStream<RawBatch> {
+    if (this.host.rebase(this.#from === undefined ? undefined : this.#from - 1)) this.#seen = 0;
     // Progress is asked for always: where nothing happens for long, the place to go on from must not be compacted.
     const request = { ...this.#request, initial: false, progress: true };
     const from = this.#from === undefined ? {} : { fromRevision: this.#from };

@@ -201,6 +201,15 @@ describe('leases', () => {
     await chosen.revoke();
   });
 
+  it.each(['writer', 'blind'])('list only the keys within the prefixes of the client %s', async (name) => {
+    const lease = await clients.get(name)!.lease({ ttlMs: 60_000 });
+    for (const key of ['in/listed', 'out/hidden']) await peer.put(key, 'v', { lease: lease.id });
+    expect(await lease.keys()).toEqual(['in/listed']);
+    const whole = await clients.get('root')!.attachLease(lease.id);
+    expect(await whole.keys()).toEqual(['in/listed', 'out/hidden']);
+    await whole.revoke();
+  });
+
   it('are renewed whoever has tied keys to them', async () => {
     const own = await clients.get('writer')!.lease({ ttlMs: 60_000 });
     const other = await clients.get('writer')!.lease({ ttlMs: 60_000 });

@@ -18,7 +18,7 @@ export { checkMethods, choice, isBytes, isPlainObject, isSignal, kindOf, options
 export { callControl, signalOf, throwIfAborted } from './api/call-control.js';
 export type { CallOptions, Closable, EndlessOptions } from './api/call-options.js';
 export { textToKey } from './api/codecs.js';
-export { KvRoot, createKv, type CreateKvOptions } from './api/create-kv.js';
+export { KvRoot, createKv, type CreateKvOptions, type HeldLeases } from './api/create-kv.js';
 export type {
   Codec,
   DecodedKey,

@@ -17,6 +17,7 @@
 export {
   memberPortLimits,
   memberSurface,
+  type HistoryInfo,
   type IteratePage,
   type KnownMember,
   type MemberEngine,

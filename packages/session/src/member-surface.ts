@@ -19,6 +19,14 @@ export interface KnownMember {
   readonly url: string;
 }
 
+/** The history that a member belongs to, and its revisions when it reported that. */
+export interface HistoryInfo {
+  /** Random; a restore, a forced recovery and a bootstrap each draw a new one. */
+  readonly uid: number;
+  readonly revision: number;
+  readonly compactRevision: number;
+}
+
 /** How the member at the other end stands, and what it knows of the cluster. */
 export interface MemberNews {
   /** Its own name. */
@@ -29,6 +37,8 @@ export interface MemberNews {
   readonly leader?: string;
   readonly members: readonly KnownMember[];
   readonly featureLevel: number;
+  /** Null while the peer is not a member. Releases up to 0.2.0 leave it out. */
+  readonly history?: HistoryInfo | null;
 }
 
 /** What becomes of a session, in the order of the log. */

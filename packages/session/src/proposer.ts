@@ -1,6 +1,7 @@
 import { CoterieError } from '@coterie/errors';
 import type { SubmitRefusal } from '@coterie/raft';
 import {
+  decodeCommand,
   encodeCloseSession,
   encodeSkip,
   encodeTouch,
@@ -160,6 +161,20 @@ export class Proposer implements SessionListener {
     });
   }
 
+  /**
+   * Gives up the session without asking the log, because the log was replaced.
+   *
+   * @param whyFail the error that an open write ends with; without one it moves to the next session
+   */
+  abandonSession(whyFail: (request: WriteRequest, sent: boolean) => CoterieError | undefined): void {
+    if (this.#closed !== undefined) return;
+    this.#opening.done();
+    this.#renew((bytes, sent) => {
+      const command = decodeCommand(bytes);
+      return command.kind === 'write' ? whyFail(command.request, sent) : undefined;
+    });
+  }
+
   // ------------------------------------------------------------------------------------------ what the replica tells
 
   opened(nonce: string, session: number | undefined, full = false): void {
@@ -207,7 +222,7 @@ export class Proposer implements SessionListener {
 
   ended(session: number): void {
     if (session !== this.#session || this.#closed !== undefined) return;
-    this.#renew(false);
+    this.#renew(() => undefined);
   }
 
   rebound(): void {
@@ -220,7 +235,8 @@ export class Proposer implements SessionListener {
       return;
     }
     if (!sessions.has(this.#session)) {
-      this.#renew(true);
+      // A snapshot hides what happened before the end, so what was submitted may or may not have been applied.
+      this.#renew((_, sent) => (sent ? refused.sessionExpiredError() : undefined));
       return;
     }
     const last = sessions.lastSequence(this.#session);
@@ -293,20 +309,16 @@ export class Proposer implements SessionListener {
     return taken;
   }
 
-  /**
-   * The session is gone: what is open moves to a new one, in order.
-   *
-   * @param unknown a snapshot hides what happened before the end, so what was submitted may or may not have been
-   *   applied
-   */
-  #renew(unknown: boolean): void {
+  /** The session is gone: open writes move to a new one, in order, unless `whyFail` ends them. */
+  #renew(whyFail: (command: Uint8Array, sent: boolean) => CoterieError | undefined): void {
     const window = this.#window;
     const sent = window.unsent - window.lowest;
     this.#session = 0;
     for (const [at, command] of window.restart().entries()) {
       if (command.call === undefined) continue;
-      if (unknown && at < sent) {
-        command.call.reject(refused.sessionExpiredError());
+      const error = whyFail(command.bytes, at < sent);
+      if (error !== undefined) {
+        command.call.reject(error);
         continue;
       }
       // What was handed out may still be under way: those bytes are not ours to change.

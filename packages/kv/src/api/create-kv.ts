@@ -22,6 +22,16 @@ export interface CreateKvOptions {
   readonly random?: (() => number) | undefined;
   /** The name of the peer, where the store is one: recipes show who holds something. */
   readonly member?: string | undefined;
+  /** Called once with the leases of the `Kv`, for an engine whose store can be replaced while it is open. */
+  readonly trackLeases?: ((leases: HeldLeases) => void) | undefined;
+}
+
+/** The leases that a `Kv` holds, as its owner sees them. */
+export interface HeldLeases {
+  /** Whether any lease is held. */
+  readonly holding: boolean;
+  /** Reports all leases as lost. Their handles never renew or revoke again. */
+  invalidate(why: string): void;
 }
 
 class RootView extends KvView {
@@ -37,6 +47,7 @@ class RootView extends KvView {
       random: options.random ?? systemRandom,
       member: options.member,
     };
+    options.trackLeases?.(core.leases);
     super(core, new ViewCodec(engine, limits, '', keyCodec('utf8'), valueCodec('utf8')));
   }
 }

@@ -1,11 +1,11 @@
 import type { KvEngine } from '../engine/engine.js';
-import { KvRoot } from './create-kv.js';
+import { KvRoot, type CreateKvOptions } from './create-kv.js';
 import { KvLifecycle } from './lifecycle.js';
 import type { KvLimits } from './limits.js';
 import { holdingEngine, ProcessHold } from './process-hold.js';
 
 /** What a handle needs besides its engine. */
-export interface KvHandleParts {
+export interface KvHandleParts extends Pick<CreateKvOptions, 'trackLeases'> {
   readonly limits: Partial<KvLimits>;
   /** The name of the peer, where it is one. */
   readonly member?: string | undefined;
@@ -30,7 +30,8 @@ export class KvHandle extends KvRoot implements AsyncDisposable {
   constructor(engine: KvEngine, parts: KvHandleParts) {
     const lifecycle = new KvLifecycle();
     const hold = new ProcessHold();
-    super(holdingEngine(engine, hold), { lifecycle, limits: parts.limits, member: parts.member });
+    const { limits, member, trackLeases } = parts;
+    super(holdingEngine(engine, hold), { lifecycle, limits, member, trackLeases });
     this.lifecycle = lifecycle;
     this.hold = hold;
     this.#parts = parts;

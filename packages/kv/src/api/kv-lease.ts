@@ -40,6 +40,7 @@ export class KvLease implements Lease {
   /** When the next renewal is to be sent. */
   renewAt: number;
   readonly #keeper: LeaseKeeper;
+  readonly #epoch: number;
   readonly #codec: ViewCodec;
   readonly #closeRevokes: boolean;
   readonly #abort = new AbortController();
@@ -50,6 +51,7 @@ export class KvLease implements Lease {
   /** @param sent when the request was sent that the log has answered with `term` */
   constructor(keeper: LeaseKeeper, codec: ViewCodec, term: LeaseTerm, conduct: LeaseConduct, sent: Moment) {
     this.#keeper = keeper;
+    this.#epoch = keeper.epoch;
     this.#codec = codec;
     this.id = term.id;
     this.generation = term.generation;
@@ -104,7 +106,7 @@ export class KvLease implements Lease {
 
   async keys(opts?: CallOptions): Promise<readonly string[]> {
     const keys = await this.#keeper.keysOf(this, callControl(opts));
-    if (keys === undefined) {
+    if (keys === undefined || this.#invalid) {
       this.lose('the store does not have it');
       throw notFound(this.id, 'the store does not have it');
     }
@@ -138,10 +140,24 @@ export class KvLease implements Lease {
     if (this.#revoked !== undefined) return this.#revoked;
     // From here on nobody may rely on it, whatever the answer.
     this.lose('it was revoked');
-    const revoked = this.#keeper.revoke(this, control);
+    const revoked = this.#sendRevoke(control);
     this.#revoked = revoked;
     revoked.catch(() => (this.#revoked = undefined));
     return revoked;
+  }
+
+  async #sendRevoke(control: CallControl): Promise<void> {
+    try {
+      if (!this.#invalid) return await this.#keeper.revoke(this, control);
+    } catch (error) {
+      if (!this.#invalid) throw error;
+    }
+    throw notFound(this.id, "it was granted before the cluster's history was replaced");
+  }
+
+  /** Its id and generation may identify another lease by now. */
+  get #invalid(): boolean {
+    return this.#epoch !== this.#keeper.epoch;
   }
 }
 

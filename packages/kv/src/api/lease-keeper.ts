@@ -33,6 +33,7 @@ export class LeaseKeeper {
   #timer: unknown;
   #timerMs = 0;
   #sentMs = -Infinity;
+  #epoch = 0;
 
   constructor(engine: KvEngine, clock: KvClock, lifecycle: KvLifecycle) {
     this.#engine = engine;
@@ -42,6 +43,22 @@ export class LeaseKeeper {
 
   now(): Moment {
     return momentOf(this.#clock);
+  }
+
+  /** Changes with each {@link invalidate}. A handle of an earlier epoch must not reach the store any more. */
+  get epoch(): number {
+    return this.#epoch;
+  }
+
+  /** Whether any lease is held. */
+  get holding(): boolean {
+    return this.#handles.size > 0;
+  }
+
+  /** The store's history was replaced: all leases are lost, and their ids may now belong to other leases. */
+  invalidate(why: string): void {
+    this.#epoch++;
+    for (const lease of [...this.#handles]) lease.lose(why);
   }
 
   /** @throws CoterieError ERR_LEASE_EXISTS, ERR_OVERLOADED, and as every write */

@@ -18,10 +18,11 @@ import {
   type WriteResult,
 } from '@coterie/mvcc';
 import type { Random } from '@coterie/raft';
-import { Deadlines } from '@coterie/session';
+import { Deadlines, type HistoryInfo } from '@coterie/session';
 import { deferredStream } from './deferred-stream.js';
 import type { Engine, MemberInfo, PeerDiagnostics, PeerStatus, QuotaInfo, StopReason } from '../peer-contract.js';
 import { againAs, noLeaderError } from '../life/peer-errors.js';
+import { withLeaseId } from './lease-ids.js';
 import { deleted } from './physical-compaction.js';
 import { ReadGate, type Freshness } from './read-gate.js';
 import type { Replica } from '../life/replica.js';
@@ -71,13 +72,22 @@ export class PeerEngine implements Engine {
     return this.#life.stage.replica;
   }
 
+  /** Null while this peer is not a member. */
+  get history(): HistoryInfo | null {
+    const { stage } = this.#life;
+    const uid = (stage.name === 'running' || stage.name === 'rebuilding' ? stage : stage.replica)?.identity.uid;
+    if (uid === undefined) return null;
+    const { revision = 0, compactRevision = 0 } = stage.replica?.machine ?? {};
+    return { uid, revision, compactRevision };
+  }
+
   async write(request: WriteRequest, control: CallControl): Promise<WriteResult> {
     const replica = this.replica ?? (await this.#running('a write', control, 'not-applied'));
     const { stage } = this.#life;
     if (stage.refusing !== undefined) throw againAs(stage.refusing, 'not-applied');
     const level = this.#writes.pass(request, replica, stage, control);
     if (level !== undefined) await this.#led(level, control, 'not-applied');
-    const written = replica.line.write(request, control);
+    const written = replica.line.write(withLeaseId(request, this.random), control);
     // The way of a write is short where somebody leads.
     const done = replica.node.leader === 0 ? this.#led(written, control, 'not-applied') : written;
     if (request.kind !== 'compact') return done;

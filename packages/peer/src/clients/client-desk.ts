@@ -29,6 +29,7 @@ import type {
 import { withOutcome, type IteratePage, type MemberEngine, type MemberNews, type SessionNews } from '@coterie/session';
 import type { PeerEngine } from '../calls/peer-engine.js';
 import { deferredStream } from '../calls/deferred-stream.js';
+import { withLeaseId } from '../calls/lease-ids.js';
 import type { Replica } from '../life/replica.js';
 import type { PeerStatus } from '../peer-contract.js';
 import { checkRead } from './check-read.js';
@@ -112,8 +113,11 @@ export class ClientDesk implements MemberEngine {
   async lease(request: { readonly id: number }, control: CallControl): ReturnType<KvEngine['lease']> {
     checkRead('lease', request);
     const lease = await this.#engine.lease(request, control);
-    if (lease !== undefined) this.#rights?.checkLease({ id: request.id, use: 'see' }, () => lease.keys);
-    return lease;
+    const rights = this.#rights;
+    if (lease === undefined || rights === undefined) return lease;
+    rights.checkLease({ id: request.id, use: 'see' }, () => lease.keys);
+    // Others can attach keys from outside the client's prefixes to a lease that it owns.
+    return { ...lease, keys: lease.keys.filter((key) => rights.reaches(key)) };
   }
 
   leases(request: LeasesRequest | null): EngineStream<RawLease> {
@@ -187,16 +191,19 @@ export class ClientDesk implements MemberEngine {
   news(_: null): EngineStream<MemberNews> {
     const stream = this.#engine.statuses(null);
     let said = '';
+    let saidUid: number | undefined;
     return {
       next: async () => {
         for (;;) {
           const latest = (await stream.next())?.at(-1);
           if (latest === undefined) return undefined;
           const { news, text } = newsOf(latest);
+          const { history } = this.#engine;
           // A status changes with every heartbeat; what a client does with it does not.
-          if (text === said) continue;
+          if (text === said && history?.uid === saidUid) continue;
           said = text;
-          return [news];
+          saidUid = history?.uid;
+          return [{ ...news, history }];
         }
       },
       close: () => stream.close(),
@@ -259,7 +266,8 @@ export class ClientDesk implements MemberEngine {
   #asLogged({ session, sequence, ackedBelow, request }: Write, bytes: Uint8Array, { machine }: Replica): Uint8Array {
     const rights = this.#rights;
     const encoded = (changed: WriteRequest): Uint8Array => encodeWrite(session, sequence, ackedBelow, changed);
-    if (request.kind === 'grantLease' && request.id === 0 && rights !== undefined) {
+    if (request.kind === 'grantLease' && request.id === 0) {
+      if (rights === undefined) return encoded(withLeaseId(request, this.#engine.random));
       // A lease of a client with a name gets an id that tells so.
       const id = rights.leases.draw(this.#engine.random, (drawn) => machine.lease(drawn) !== undefined);
       return encoded({ ...request, id });

@@ -98,6 +98,12 @@ export class Rights {
     return everywhere ? undefined : this.#ranges.write;
   }
 
+  /** Whether it may learn that this key exists: it may read or write it. */
+  reaches(key: string): boolean {
+    const range = keyAlone(key);
+    return this.#allows({ role: 'read', range }) || this.#allows({ role: 'write', range });
+  }
+
   /** Whether it may read all keys with this prefix. */
   sees(prefix: string): boolean {
     return this.#allows({ role: 'read', range: rangeOf(prefix) });
