@@ -1,5 +1,6 @@
 import { CoterieError } from '@coterie/errors';
 import type { AnyKv, CallOptions, Compare, Kv } from '@coterie/kv';
+import { revisionIsGone } from '../kernel/lasting-faults.js';
 import { keyOf } from '../kernel/names.js';
 
 /** A run that has ended, or failed. */
@@ -95,12 +96,19 @@ export class RunHistory {
 
   /** Runs as they end, from now on, on whatever peer. */
   async *follow(signal: AbortSignal): AsyncGenerator<EndedRun, undefined> {
-    for await (const { events } of this.#kv.watch({ prefix: this.#prefix }, { only: 'put', signal })) {
-      for (const event of events) {
-        if (event.type === 'put') yield endedOf(event.entry.value);
+    for (;;) {
+      try {
+        for await (const { events } of this.#kv.watch({ prefix: this.#prefix }, { only: 'put', signal })) {
+          for (const event of events) {
+            if (event.type === 'put') yield endedOf(event.entry.value);
+          }
+        }
+        return undefined;
+      } catch (error) {
+        // The next watch starts at the current revision, so this cannot repeat at once.
+        if (!revisionIsGone(error)) throw error;
       }
     }
-    return undefined;
   }
 }
 

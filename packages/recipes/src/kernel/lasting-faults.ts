@@ -9,3 +9,11 @@ export function isForbidden(error: unknown): error is CoterieError {
 export function storeIsClosed(error: unknown): boolean {
   return error instanceof CoterieError && error.code === 'ERR_CLOSED';
 }
+
+/**
+ * Whether a watch ended because the cluster does not have its revision: the reader was too slow, or the cluster was
+ * restored, recovered or bootstrapped again. A new watch of the current state works.
+ */
+export function revisionIsGone(error: unknown): boolean {
+  return error instanceof CoterieError && (error.code === 'ERR_COMPACTED' || error.code === 'ERR_FUTURE_REVISION');
+}

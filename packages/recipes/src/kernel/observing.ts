@@ -1,6 +1,7 @@
 import { CoterieError } from '@coterie/errors';
 import { type EndlessOptions, type Kv, onceAborted } from '@coterie/kv';
 import { endlessOptions } from './arguments.js';
+import { revisionIsGone } from './lasting-faults.js';
 import { Pauses } from './pauses.js';
 import { statesOf, type Entries } from './states.js';
 import type { RecipeClock } from './system-clock.js';
@@ -86,9 +87,9 @@ export function observing<V, S>(
   });
 }
 
-/** There was no leader, or a reader was so slow that what it missed is gone: the state is read anew. */
+/** Whether reading the state again can help. */
 function passes(error: unknown): boolean {
-  return error instanceof CoterieError && (error.retryable || error.code === 'ERR_COMPACTED');
+  return revisionIsGone(error) || (error instanceof CoterieError && error.retryable);
 }
 
 function isCode(error: unknown, code: string): boolean {

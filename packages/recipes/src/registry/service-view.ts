@@ -169,6 +169,8 @@ export class ServiceView implements Follower {
     this.#known = known;
     this.#reading = undefined;
     this.#inOrder = undefined;
+    // Revisions start again in a cluster that was bootstrapped again.
+    if (kind === 'synced') this.#revision = revision;
     this.#come(revision);
     if (isNew) this.#tell();
   }
