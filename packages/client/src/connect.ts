@@ -15,16 +15,16 @@ import { checkClientOptions, type ClientOptions } from './options.js';
 import type { ClientPorts } from './ports.js';
 import { RemoteEngine } from './remote-engine.js';
 
-/** What a member says of itself: as `peer.status()` there. */
+/** The status of the responding member, as returned by its `peer.status()`. */
 export type MemberStatus = Readonly<Record<string, unknown>> & { readonly name: string; readonly state: string };
 
-/** A `Kv` over the members of a cluster. Open, it keeps the process alive (see `unref`). */
+/** A remote client: a `Kv` without a local replica. An open client keeps the process alive (see `unref`). */
 export interface Client extends Kv, Closable {
-  /** What the member at the other end of the connection says of itself and of the cluster. */
+  /** Returns the status of the connected member, including its view of the cluster. */
   status(opts?: CallOptions): Promise<MemberStatus>;
-  /** Keeps the process alive again (the default). */
+  /** Makes the open client keep the process alive (the default). */
   ref(): this;
-  /** Lets the process end although the client is open: when no call is under way. */
+  /** Lets the process exit while the client is open, once no call is pending. */
   unref(): this;
 }
 
@@ -47,13 +47,13 @@ class ClientHandle extends KvHandle implements Client {
 }
 
 /**
- * Connects to a cluster without becoming a member of it.
+ * Connects to a cluster as a remote client, without becoming a member.
  *
- * Resolves when a member has let this client in. From then on it finds another member by itself whenever it has to, the
- * leader where it can; calls wait for that, and each write is done once.
+ * Resolves once a member has accepted the client. The client then fails over automatically, and prefers the leader.
+ * Calls wait during a failover, and writes are applied exactly once.
  *
- * @throws CoterieError ERR_INVALID_ARGUMENT, also for another `cluster.id` than the members have; ERR_UNAUTHENTICATED;
- *   ERR_NO_LEADER when no member answers within `requestTimeoutMs`, with what keeps each of them away
+ * @throws CoterieError ERR_INVALID_ARGUMENT, also if `cluster.id` differs from the members'; ERR_UNAUTHENTICATED;
+ *   ERR_NO_LEADER, with the cause for each member, if none responds within `requestTimeoutMs`
  */
 export async function connect(options: ClientOptions): Promise<Client> {
   const times = checkClientOptions(options);

@@ -3,26 +3,28 @@ import { checkMethods, checkName, checkOptionNames, type Logger } from '@coterie
 import type { CertificateFiles } from '@coterie/transport-ws';
 import type { SecureContextOptions } from 'node:tls';
 
-/** What {@link connect} takes. An option that is `undefined` is as if left out. */
+/** Options of {@link connect}. `undefined` selects the default. */
 export interface ClientOptions {
-  /** Addresses of members, as in `cluster.peers` of a peer: all of them, or as many as you know. */
+  /** The URLs of some or all members, as in a peer's `cluster.peers`. */
   urls: readonly string[];
   cluster: {
     id: string;
-    /** That of this client, where it has a `name`; otherwise that of the cluster. */
+    /** This client's secret if it has a `name`, otherwise the cluster secret. */
     secret?: string | undefined;
     /** Allows `ws:` beyond loopback. Default false. */
     insecure?: boolean | undefined;
   };
-  /** As the members know it (`clients` of `openPeer`), with the rights that they give it. Left out: those of a peer. */
+  /**
+   * The client's name in the members' `clients` option, which sets its permissions. Unnamed clients have full access.
+   */
   name?: string | undefined;
-  /** For `wss:` addresses, as for `tls.connect`, or as files that may be renewed. */
+  /** TLS settings for `wss:` URLs: options of `tls.connect`, or certificate files that can be renewed. */
   tls?: (SecureContextOptions & CertificateFiles) | undefined;
-  /** How long one member has to answer when it is dialled. Default 2,000. */
+  /** The connection timeout per member, in ms. Default 2,000. */
   dialTimeoutMs?: number | undefined;
-  /** Default for every read and write. Default 10,000. */
+  /** The default `timeoutMs` of reads and writes. Default 10,000. */
   requestTimeoutMs?: number | undefined;
-  /** A member that is silent for so long is left. Default 1,000. */
+  /** The client leaves a member that is silent for this long, in ms. Default 1,000. */
   keepAliveMs?: number | undefined;
   /** Without any call, watch or lease for so long, the connection is closed until the next one. Default 300,000. */
   idleTimeoutMs?: number | undefined;

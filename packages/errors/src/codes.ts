@@ -1,25 +1,22 @@
-/** What keeps one peer of a cluster from taking part, as the error of another one tells it. */
+/** Why a peer is not participating in its cluster, as listed in another peer's error. */
 export interface PeerTrouble {
   readonly name: string;
-  /** Where it is looked for. */
+  /** The address that is dialed. */
   readonly url: string;
-  /** A word for programs; `docs/errors.md` lists them. */
+  /** A machine-readable cause. `docs/errors.md` lists the values. */
   readonly reason: string;
-  /** What happened and what to do, in a sentence. */
+  /** The cause and its remedy, in one sentence. */
   readonly message: string;
 }
 
-/**
- * Every code a {@link CoterieError} can carry, with the fields that come with it. `docs/errors.md` has an entry for
- * each.
- */
+/** Every {@link CoterieError} code, with its extra fields. `docs/errors.md` describes each code. */
 export interface ErrorFields {
-  /** `issues`: why configuration does not match its schema. */
+  /** `issues` lists the schema violations of a configuration. */
   ERR_INVALID_ARGUMENT: {
     readonly argument: string;
     readonly issues?: readonly { readonly path: readonly string[]; readonly message: string }[];
   };
-  /** `problems`: what keeps the other peers away, as far as the one that was asked knows. */
+  /** `problems` lists the known reasons why peers are not participating. */
   ERR_NO_LEADER: { readonly problems?: readonly PeerTrouble[] };
   ERR_TIMEOUT: object;
   ERR_ABORTED: object;
@@ -34,7 +31,7 @@ export interface ErrorFields {
   ERR_NOT_A_NUMBER: object;
   ERR_DECODING: { readonly key: Uint8Array; readonly revision: number };
   ERR_OVERLOADED: object;
-  /** `limit`: the quota that was in the way; left out: a disk is full. */
+  /** `limit` is the exceeded quota. It is absent when a disk is full. */
   ERR_NO_SPACE: { readonly limit?: number };
   ERR_CORRUPT: object;
   ERR_STORAGE: object;
@@ -47,7 +44,7 @@ export interface ErrorFields {
   ERR_DEGRADED: object;
   ERR_LEADER_LOST: object;
   ERR_DEADLOCK: object;
-  /** For configuration: the version of the main release, and the changes that the caller has not seen. */
+  /** Configuration conflicts carry the main release's version and the changes that the caller has not seen. */
   ERR_CONFLICT: {
     readonly currentVersion?: number;
     readonly diff?: readonly {

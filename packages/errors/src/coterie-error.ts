@@ -1,15 +1,15 @@
 import { retryableCodes, type ErrorCode, type ErrorFields } from './codes.js';
 
 /**
- * What is known of a write that failed: it was not applied, it may have been, or it was but its result is no longer
- * kept.
+ * What happened to a failed write: it was not applied, it may have been applied (`'unknown'`), or it was applied but
+ * its result is no longer stored.
  */
 export type Outcome = 'not-applied' | 'unknown' | 'applied';
 
 interface CoterieErrorBase extends Error {
-  /** The same call again is safe and may succeed. Never true together with `outcome: 'unknown'`. */
+  /** Repeating the call is safe and may succeed. Never true when `outcome` is `'unknown'`. */
   readonly retryable: boolean;
-  /** For writes only. */
+  /** Whether the write was applied. Set for writes only. */
   readonly outcome?: Outcome;
 }
 
@@ -18,7 +18,7 @@ export type CoterieError<C extends ErrorCode = ErrorCode> = {
   [P in C]: CoterieErrorBase & { readonly code: P } & ErrorFields[P];
 }[C];
 
-/** The fields of a new error: its message, a cause, what is known of the write, and the fields of its code. */
+/** The fields of a new error: its message, its cause, the write's outcome, and the extra fields of its code. */
 export interface ErrorInit {
   message: string;
   cause?: unknown;
@@ -68,7 +68,7 @@ class CoterieErrorImpl extends Error {
 nameError(CoterieErrorImpl, 'CoterieError');
 
 /**
- * The one error class of the project.
+ * The class of all Coterie errors. Check `code` to tell them apart.
  *
  * @example
  * ```ts

@@ -1,7 +1,7 @@
 import type { ErrorCode } from './codes.js';
 import { CoterieError, type Outcome } from './coterie-error.js';
 
-/** A {@link CoterieError} as structured-cloneable data, to cross a thread or a socket. */
+/** A {@link CoterieError} as structured-cloneable data, for sending to another thread or over a socket. */
 export interface PlainError {
   readonly code: ErrorCode;
   readonly message: string;

@@ -10,9 +10,12 @@ import type { Logger } from './options.js';
 
 /** Options of {@link closeOnSignals}. */
 export interface CloseOnSignalsOptions {
-  /** Default SIGTERM and SIGINT. */
+  /** The signals to handle. Default: SIGTERM and SIGINT. */
   signals?: readonly NodeJS.Signals[] | undefined;
-  /** After this the signal does its work all the same. Default 10,000; `Infinity` waits for as long as it takes. */
+  /**
+   * After this many ms, the signal is raised again even if closing is unfinished. Default 10,000. `Infinity` disables
+   * the timeout.
+   */
   timeoutMs?: number | undefined;
   logger?: Logger | undefined;
 }
@@ -30,20 +33,19 @@ const inOrderShare = 0.8;
 const sameSignalMs = 300;
 
 /**
- * Closes things in the given order when the process is told to stop, once; then takes its handlers off and sends the
- * signal again, so that the exit code is the platform's. A second signal ends the process at once.
+ * Graceful shutdown: on the first signal, closes `things` in order. It then removes its handlers and raises the signal
+ * again, so the process exits with the platform's usual code. A second signal ends the process immediately.
  *
- * A thing whose `close` takes a callback (an http server) is awaited by that callback. A server that has answered its
- * requests and waits for WebSockets only does not hold up the next one, so a peer and the server it listens on can
- * stand in either order; sockets that nobody ends are ended when everything else is closed. When four fifths of the
- * time are over, whatever is still open is closed without regard to the order.
+ * If `close` takes a callback, as an HTTP server's does, the callback is awaited. A server that has only WebSockets
+ * left does not delay the next item, so a peer and its server can be listed in either order. Remaining sockets are
+ * closed last. After 80 % of the timeout, everything still open is closed regardless of order.
  *
- * Handlers of the application for the same signals go on working. They get the signal a second time when everything is
- * closed, and then decide whether the process ends.
+ * The application's own handlers for these signals keep working. They receive the signal again once everything is
+ * closed, and then decide whether the process exits.
  *
- * @returns takes the handlers off again when it is disposed of
- * @throws CoterieError ERR_INVALID_ARGUMENT for what cannot be closed, no signal, or no time; of unknown
- *   options it warns
+ * @returns a disposable that removes the handlers
+ * @throws CoterieError ERR_INVALID_ARGUMENT for an item that cannot be closed, or invalid `signals` or `timeoutMs`.
+ *   Unknown options only cause a warning.
  */
 export function closeOnSignals(things: readonly Closing[], opts: CloseOnSignalsOptions = {}): Disposable {
   if (opts === null) refuse('opts', 'must be an object such as { timeoutMs: 5000 }, or left out, not null');

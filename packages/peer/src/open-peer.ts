@@ -13,13 +13,13 @@ import { PeerHandle } from './peer-handle.js';
 import type { Peer } from './peer.js';
 
 /**
- * Opens a peer of a cluster in this process.
+ * Opens a cluster member in this process.
  *
- * Resolves when its data is open and it listens; it does not wait for others. Calls made before there is a leader wait
- * for one.
+ * Resolves once its data is open and it is listening, without waiting for other peers. Calls made before a leader is
+ * elected wait for one.
  *
- * @throws CoterieError ERR_INVALID_ARGUMENT before anything is touched; ERR_DATA_DIR_MISMATCH, ERR_DATA_DIR_IN_USE and
- *   ERR_LISTEN before anything is written; ERR_CORRUPT and ERR_STORAGE
+ * @throws CoterieError ERR_INVALID_ARGUMENT before anything is opened; ERR_DATA_DIR_MISMATCH, ERR_DATA_DIR_IN_USE or
+ *   ERR_LISTEN before anything is written; ERR_CORRUPT, ERR_STORAGE
  */
 export async function openPeer(options: PeerOptions): Promise<Peer> {
   const open = await openPeerEngine(options);

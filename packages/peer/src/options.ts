@@ -12,23 +12,25 @@ import type { ClientAccount } from './clients/client-hall.js';
 export type { Logger };
 
 interface ClusterBase {
-  /** The cluster's name: peers of another one are refused. */
+  /** The cluster's name. Peers with another id are refused. */
   id: string;
   /**
-   * What each peer proves to know, and never sends: 16 characters or more. While one secret replaces another, a list of
-   * both.
+   * The shared secret that authenticates peers, at least 16 characters long. It is never transmitted. List two during
+   * rotation.
    */
   secret?: string | readonly string[] | undefined;
   /**
-   * While a running cluster is being secured: peers without TLS and without the secret are talked to as well
-   * (docs/security.md). Default false.
+   * Also accepts peers without TLS or the secret, for securing a running cluster (`docs/security.md`). Default false.
    */
   lenient?: boolean | undefined;
-  /** Allows addresses beyond loopback without TLS, or without a secret. Default false. */
+  /** Allows non-loopback addresses without TLS or without a secret. Default false. */
   insecure?: boolean | undefined;
 }
 
-/** How a peer finds its cluster: a static list, any member, DNS, or alone. */
+/**
+ * The cluster to belong to: a static list (`peers`) or a single peer (`solo`). `join` and `dns` are reserved and
+ * refused.
+ */
 export type ClusterOptions = ClusterBase &
   (
     | { peers: Readonly<Record<string, string>>; join?: undefined; dns?: undefined; solo?: undefined }
@@ -39,71 +41,75 @@ export type ClusterOptions = ClusterBase &
 
 interface ListenBase {
   /**
-   * Certificate and key, as texts (`cert`, `key`) or as files that may be renewed (`certFile`, `keyFile`). With `ca` or
-   * `caFile` both ends of a connection have to show a certificate of that authority. Beside `server` it is for
-   * connections that this peer makes; whoever calls is asked for one if the server was made with `requestCert`.
+   * The certificate and key, as PEM (`cert`, `key`) or as files that can be renewed (`certFile`, `keyFile`). `ca` or
+   * `caFile` enables mutual TLS: both ends must present a certificate from that authority.
+   *
+   * With `server`, these settings apply to outgoing connections. Incoming connections are asked for a certificate only
+   * if the server was created with `requestCert`.
    */
   tls?: (SecureContextOptions & CertificateFiles) | undefined;
-  /** Pages whose upgrades are served, such as `https://app.example`. Default: none. */
+  /** Browser origins that may connect, such as `https://app.example`. Default: none. */
   origins?: readonly string[] | undefined;
 }
 
-/** An own port, or a path of the application's server. */
+/** Where the peer listens: on its own port, or on a path of the application's server. */
 export type ListenOptions = ListenBase &
   (
     | { port: number; host?: string | undefined; server?: undefined; path?: undefined }
     | { server: HttpServer | HttpsServer; path: string; port?: undefined; host?: undefined }
   );
 
-/** What {@link openPeer} takes. An option that is `undefined` is as if left out. */
+/** Options of {@link openPeer}. `undefined` selects the default. */
 export interface PeerOptions {
-  /** Unique and stable in the cluster. */
+  /** The member's name. It must be unique in the cluster and stable across restarts. */
   name: string;
-  /** Left out: everything is in memory, and a restart is a wiped disk. */
+  /** The data directory. Without it, all data is in memory, and a restart wipes this member. */
   dataDir?: string | undefined;
   listen?: ListenOptions | undefined;
-  /** Instead of `listen`. */
+  /** A custom transport, used instead of `listen`. */
   transport?: Transport | undefined;
-  /** The address that the others dial. Default: the entry of this name in the static list. */
+  /** The address that other peers dial. Default: this peer's URL in `cluster.peers`. */
   advertise?: string | undefined;
   cluster: ClusterOptions;
   /**
-   * Remote clients (`connect`) by name, and what each may do. Who gives no name proves what a peer proves, and may do
-   * everything (docs/clients.md). The same on all members.
+   * Named remote clients and their permissions. Must be identical on all members. A client without a name authenticates
+   * like a peer and has full access. See `docs/clients.md`.
    */
   clients?: Readonly<Record<string, ClientAccount>> | undefined;
-  /** Default: a tenth of electionTimeoutMs. */
+  /** The leader's heartbeat interval, in ms. Default: a tenth of `electionTimeoutMs`. */
   heartbeatMs?: number | undefined;
-  /** Default 1000. */
+  /** A follower campaigns after one to two of these timeouts without a leader, in ms. Default 1,000. */
   electionTimeoutMs?: number | undefined;
   /**
-   * Takes part in lease reads: reads with `consistency: 'lease'` are then served by the leader's lease where one
-   * stands, without a round trip. Default false. Trusts in clocks that run at about the same rate and do not stand
-   * still while others go on (suspend, a paused virtual machine): see docs/adr/0005. Before it is turned off, or the
-   * election timeout is made shorter, the peer must have been down for the old election timeout.
+   * Enables lease reads: while the leader holds a valid lease, reads with `consistency: 'lease'` need no round trip.
+   * Default false.
+   *
+   * This assumes that clocks run at about the same rate and never pause, as they can on suspend or in a paused virtual
+   * machine (see `docs/adr/0005-leases-and-preference.md`). Before you disable it or shorten the election timeout, keep
+   * the peer stopped for the old election timeout.
    */
   leaseReads?: boolean | undefined;
-  /** By how much, in percent, the clocks of two peers may differ in rate while `leaseReads` is on. Default 10. */
+  /** The tolerated clock rate difference between peers for `leaseReads`, in percent. Default 10. */
   leaseDriftPercent?: number | undefined;
-  /** How much this peer is preferred as leader when it is healthy and caught up. Default 0, up to 100. */
+  /** A healthy, caught-up peer with a higher priority is preferred as leader. Default 0, at most 100. */
   leaderPriority?: number | undefined;
   /**
-   * Default for every read and write. Default 10,000; left out, a write that waits behind others has as long again
-   * after each that is done.
+   * The default `timeoutMs` of reads and writes. Default 10,000. If this option is unset, the timeout of a queued write
+   * restarts whenever a write ahead of it completes.
    */
   requestTimeoutMs?: number | undefined;
-  /** `close()` resolves within this time, always. Default 5,000. */
+  /** `close()` always resolves within this many ms. Default 5,000. */
   closeTimeoutMs?: number | undefined;
   /**
-   * Holds the feature level: the cluster does not rise above the lowest `featureLevelMax` of its members, so that an
-   * upgrade can be taken back (docs/upgrading.md). A cluster that is higher already stays so. Default: the newest level
-   * that this build knows.
+   * Caps the feature level so that an upgrade can be rolled back (`docs/upgrading.md`). The cluster does not rise above
+   * the lowest `featureLevelMax` of its members. A level already reached is never lowered. Default: the newest level
+   * that this build supports.
    */
   featureLevelMax?: number | undefined;
   logger?: Logger | undefined;
   clock?: Clock | undefined;
   limits?: Readonly<Record<string, number | undefined>> | undefined;
-  /** Has no effect yet; `openPeer` warns of it. */
+  /** Reserved. `openPeer` ignores it with a warning. */
   autopilot?: Readonly<Record<string, unknown>> | undefined;
 }
 

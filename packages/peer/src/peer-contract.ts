@@ -11,12 +11,12 @@ import {
 } from '@coterie/mvcc';
 import type { PeerProblem, ProblemReason } from './membership/peer-problems.js';
 
-/** What a member is in the cluster. */
+/** A member's Raft role. */
 export type PeerRole = 'leader' | 'follower' | 'candidate' | 'learner';
 
 /**
- * How a peer stands: `no-quorum` is a peer that had a leader and has none now; `rebuilding` one whose stored state was
- * damaged or different, and which serves again when it has another member's.
+ * A peer's lifecycle state. In `no-quorum`, the peer has lost its leader. In `rebuilding`, its stored state was damaged
+ * or had diverged, and it serves again once it has copied another member's.
  */
 export type PeerState = 'starting' | 'ready' | 'no-quorum' | 'rebuilding' | 'removed' | 'failed' | 'closed';
 
@@ -25,30 +25,32 @@ export type { PeerProblem, ProblemReason };
 /** A member as this peer sees it. */
 export interface MemberInfo {
   readonly name: string;
-  /** Where this peer looks for it: as in `cluster.peers`, whatever the address was when it joined. */
+  /**
+   * The address that this peer dials. It comes from `cluster.peers`, even if the member joined with another address.
+   */
   readonly url: string;
   readonly voter: boolean;
   /**
-   * On the leader: it has answered within the last election timeout. Elsewhere: it has been heard of since this peer
-   * was opened, and nothing speaks against it since.
+   * On the leader: the member responded within the last election timeout. On other peers: it was seen since this peer
+   * opened, and no problem was detected since.
    */
   readonly healthy: boolean;
-  /** On the leader only: up to where its log is known to agree. */
+  /** The highest log index known to be replicated on the member. Set on the leader only. */
   readonly matchIndex?: number;
 }
 
-/** A quota on the live bytes of the keys that begin with `prefix`; of all keys where that is empty. */
+/** A quota on the live bytes of the keys under `prefix`. An empty prefix covers the whole store. */
 export interface QuotaInfo {
   readonly prefix: string;
-  /** Bytes of keys, values and 64 for the numbers of each key that its newest versions may take. */
+  /** The limit in bytes. The latest version of each key counts with its key, its value and 64 bytes of metadata. */
   readonly bytes: number;
-  /** What they take; while `counting`, of those that were counted so far. */
+  /** The bytes in use. While `counting`, this covers only the keys counted so far. */
   readonly used: number;
-  /** The keys that were there when it was set are being counted; it refuses nothing until they are. */
+  /** True while existing keys are being counted. The quota is not enforced until then. */
   readonly counting: boolean;
 }
 
-/** The state of a peer. Indexes and revision may be one heartbeat old. */
+/** A peer's status. Indexes and the revision may be one heartbeat old. */
 export interface PeerStatus {
   readonly name: string;
   readonly state: PeerState;
@@ -61,57 +63,54 @@ export interface PeerStatus {
   readonly revision: number;
   readonly members: readonly MemberInfo[];
   /**
-   * What keeps peers of `cluster.peers` from taking part, one entry each, also before there are members. Left out while
-   * nothing is known against any of them.
+   * Why peers in `cluster.peers` are not participating, one entry per peer. Also reported before the cluster has
+   * formed. Absent if no problem is known.
    */
   readonly problems?: readonly PeerProblem[];
-  /** The level of features in force in the cluster; 0 while this peer is no member yet. */
+  /** The cluster's active feature level. 0 until this peer is a member. */
   readonly featureLevel: number;
-  /** The quota of the whole store first, then those of prefixes. */
+  /** The store-wide quota, followed by the prefix quotas. */
   readonly quotas: readonly QuotaInfo[];
   /**
-   * Present while this peer lacks many committed entries, after it was away: how many it still has to apply. Until then
-   * its linearizable reads and its writes wait.
+   * Present while this peer lags far behind, for example after downtime. `entries` is the number of committed entries
+   * left to apply. Its linearizable reads and writes wait until it has caught up.
    */
   readonly catchingUp?: { readonly entries: number };
   /** Present while the state is `rebuilding`. */
   readonly rebuild?: RebuildStatus;
-  /** Members hold different states and no majority agrees: why nothing is written. See docs/integrity.md. */
+  /** Present when writes are refused because members have diverged and no majority agrees. See `docs/integrity.md`. */
   readonly doubt?: PlainError;
-  /**
-   * Why this peer can write no checkpoint, or no next segment of its log, just now: its disk is full. It is tried
-   * again. See docs/limits.md.
-   */
+  /** Present while a full disk prevents a checkpoint or a new log segment. The peer retries. See `docs/limits.md`. */
   readonly noSpace?: PlainError;
 }
 
-/** How the rebuild of a damaged state stands. */
+/** The progress of a rebuild from another member. */
 export interface RebuildStatus {
   readonly reason: PlainError;
-  /** How often the other members were asked for their state; after 40 times the peer fails. */
+  /** How many times the other members were asked for their state. The peer fails after 40 attempts. */
   readonly attempts: number;
 }
 
-/** Figures of one peer, for tests, benchmarks and support. */
+/** Internal metrics of one peer, for tests, benchmarks and support. */
 export interface PeerDiagnostics {
-  /** The chain over everything applied: equal on all members at equal index. */
+  /** A hash chain over all applied entries. It is equal on all members at the same index. */
   readonly stateHash: {
     readonly index: number;
     readonly revision: number;
     readonly chain: number;
-    /** The sum over all live records. */
+    /** A checksum of all live records. */
     readonly content: number;
   };
-  /** Times that everything stored has been read and checked since the peer was opened. */
+  /** Completed scrubs (checks of all stored data) since the peer opened. */
   readonly scrubRounds: number;
-  /** Syncs of the write-ahead log since the peer was opened. */
+  /** Syncs of the write-ahead log since the peer opened. */
   readonly walSyncs: number;
-  /** Bytes given to the write-ahead log and not durable yet. */
+  /** Bytes appended to the write-ahead log that are not durable yet. */
   readonly walBacklogBytes: number;
-  /** Writes of this process whose fate is not known yet. */
+  /** Writes from this process whose outcome is not known yet. */
   readonly openWrites: number;
   readonly compactRevision: number;
-  /** What the store has done on its disk since the peer was opened. */
+  /** The store's disk activity since the peer opened. */
   readonly store: StoreStatistics;
 }
 

@@ -14,86 +14,86 @@ export interface Members {
 }
 
 /**
- * Quotas on live bytes: of the newest versions of keys, whatever files and history take. State of the cluster, the same
- * on every member and kept through restarts; there is one of the whole store always, 2 GiB unless it is set.
+ * Quotas on live bytes. Only the latest version of each key counts, not history or file overhead. Quotas are replicated
+ * and survive restarts. A store-wide quota always exists, 2 GiB by default.
  *
- * A write that would grow beyond one is refused with `ERR_NO_SPACE`, nothing applied; deletes, compaction and whatever
- * makes no key longer are always taken. It takes writes again by itself as soon as there is room.
+ * A write that would exceed a quota rejects with `ERR_NO_SPACE` and is not applied. Deletes, compaction and writes that
+ * add no bytes are always accepted. Other writes are accepted again as soon as there is space.
  */
 export interface Quotas {
   /**
-   * Sets the quota of the keys that begin with `prefix`, or of the whole store. Keys that are there already are counted
-   * in the background; until then a new quota refuses nothing (`counting` in the list).
+   * Sets the quota for the keys under `prefix`, or for the whole store. Existing keys are counted in the background. A
+   * new quota is not enforced until then (`counting` in `list()`).
    *
-   * @throws CoterieError ERR_TOO_MANY_OPS when 64 prefixes have one, ERR_FEATURE_LEVEL while a member of the cluster
-   *   runs a build that knows no quotas, ERR_INVALID_ARGUMENT; as any write
+   * @throws CoterieError ERR_TOO_MANY_OPS if 64 prefixes already have a quota; ERR_FEATURE_LEVEL if a member's build
+   *   does not support quotas; ERR_INVALID_ARGUMENT; the errors of any write
    */
   set(quota: { readonly prefix?: string | undefined; readonly bytes: number }, opts?: CallOptions): Promise<void>;
-  /** Takes the quota of a prefix away; that of the whole store goes back to its default. */
+  /** Removes a prefix's quota, or resets the store-wide quota to its default. */
   remove(quota: { readonly prefix?: string | undefined }, opts?: CallOptions): Promise<void>;
-  /** All quotas with what they allow and what is used, that of the whole store first. */
+  /** Lists all quotas with their limits and usage, the store-wide quota first. */
   list(opts?: CallOptions): Promise<readonly QuotaInfo[]>;
 }
 
 /**
- * A member of a cluster inside this process, and its key-value store.
+ * A cluster member that runs in this process, and its key-value store.
  *
- * An open peer keeps the process alive (see `unref`). It installs no signal handler, and no fault of it throws out of a
- * timer or emits an unheard `'error'`: it shows in `status()`, in `closed` and in the error of the next call.
+ * An open peer keeps the process alive (see `unref`). It installs no signal handlers. A failure never throws from a
+ * timer or emits an unhandled `'error'` event: it appears in `status()`, in `closed` and in the next call's error.
  */
 export interface Peer extends Kv, AsyncDisposable {
   readonly name: string;
   /**
-   * Resolves when a leader is known and this peer has applied what was committed when asked. Waits without end unless
-   * told.
+   * Resolves once a leader is known and this peer has applied everything committed before the call. There is no default
+   * timeout.
    *
-   * @throws CoterieError ERR_NO_LEADER when the time is over, with what keeps each of the others away (`problems`), or
-   *   at once when the survivors of a cluster have lost their quorum; ERR_INVALID_ARGUMENT when the other peers have
-   *   another list
+   * @throws CoterieError ERR_NO_LEADER on timeout, with each peer's cause in `problems`, or immediately if the
+   *   surviving members have lost their quorum; ERR_INVALID_ARGUMENT if the other peers have a different
+   *   `cluster.peers`
    */
   ready(opts?: CallOptions): Promise<void>;
-  /** Resolves, never rejects, when this peer has stopped serving: why. */
+  /** Resolves with the reason once this peer has stopped serving. Never rejects. */
   readonly closed: Promise<PeerClosed>;
-  /** The present state, without waiting. Indexes and revision may be one heartbeat old. */
+  /** Returns the current status synchronously. Indexes and the revision may be one heartbeat old. */
   status(): PeerStatus;
   /**
-   * The present state first, then the latest after each change; a slow reader skips. Ends when `signal` fires or the
-   * peer closes.
+   * Yields the current status, then the latest one after each change. A slow consumer skips intermediate values. Ends
+   * when `signal` aborts or the peer closes.
    */
   statusChanges(opts?: EndlessOptions): AsyncIterableIterator<PeerStatus>;
   readonly members: Members;
-  /** Quotas on what keys and values take. */
+  /** Storage quotas for keys and values. */
   readonly quotas: Quotas;
   /**
-   * Hands leadership to another voter, the furthest one unless `to` names it. Resolves when another one leads. Any peer
-   * may be asked: one that does not lead passes the wish on to its leader.
+   * Transfers leadership to the voter named by `to`, by default the most up-to-date one. Resolves once another member
+   * leads. It works on any peer: a follower forwards the request to the leader.
    *
-   * @throws CoterieError ERR_NO_LEADER without a leader or when nobody can take over, ERR_INVALID_ARGUMENT for an
-   *   unknown name, ERR_TIMEOUT when nobody took over in time
+   * @throws CoterieError ERR_NO_LEADER if there is no leader or no member can take over; ERR_INVALID_ARGUMENT for an
+   *   unknown name; ERR_TIMEOUT if no member took over in time
    */
   transferLeadership(opts?: CallOptions & { to?: string | undefined }): Promise<void>;
   /**
-   * Writes everything at one revision to a stream and ends it, while the cluster goes on: at the stream's pace, with
-   * one page in memory. `restoreBackup` and `restoreStore` read it; `docs/backup-format.md` has the bytes.
+   * Writes a consistent online backup, at one revision, to a stream and ends the stream. It respects backpressure and
+   * keeps one page in memory. On failure, the stream is destroyed.
    *
-   * When anything fails the stream is destroyed.
+   * Restore it with `restoreBackup` or `restoreStore`. `docs/backup-format.md` describes the format.
    *
-   * @throws CoterieError ERR_STORAGE for what the stream says, ERR_TIMEOUT (also when it takes nothing for a minute),
-   *   ERR_ABORTED, ERR_CORRUPT, ERR_CLOSED; ERR_OVERLOADED when writes since it began hold back too much memory
+   * @throws CoterieError ERR_STORAGE for a stream error; ERR_TIMEOUT, also if the stream accepts nothing for a minute;
+   *   ERR_OVERLOADED if writes during the backup retain too much memory; ERR_ABORTED, ERR_CORRUPT, ERR_CLOSED
    */
   backup(to: ByteSink, opts?: BackupOptions): Promise<BackupReport>;
-  /** Figures for tests, benchmarks and support: state hash, syncs, writes under way. */
+  /** Returns internal metrics for tests, benchmarks and support, such as the state hash, syncs and pending writes. */
   diagnostics(opts?: CallOptions): Promise<PeerDiagnostics>;
   /**
-   * Runs what `onClose` registered, hands leadership over, stops. Never changes the membership. Resolves within
-   * `closeTimeoutMs`, always; nothing of the peer is left running. Idempotent.
+   * Runs the `onClose` hooks, transfers leadership and stops the peer, which remains a member. Always resolves within
+   * `closeTimeoutMs` and leaves nothing running. Idempotent.
    */
   close(): Promise<void>;
-  /** Keeps the process alive again (the default). */
+  /** Makes the open peer keep the process alive (the default). */
   ref(): this;
   /**
-   * Lets the process end although the peer is open: when no call is under way. Watches, `ready()` and leases that are
-   * kept alive do not hold it.
+   * Lets the process exit while the peer is open, once no call is pending. Watches, `ready()` and lease renewals do not
+   * count as pending calls.
    */
   unref(): this;
 }

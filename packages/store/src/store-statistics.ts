@@ -1,10 +1,10 @@
-/** What a store has done on its disk since it was opened: to see what a write costs there. */
+/** A store's disk activity since it opened, for measuring the I/O cost of writes. */
 export interface StoreStatistics {
   /** Checkpoints that became durable. */
   readonly checkpoints: number;
-  /** Keys asked of the ordered store one by one; those of scans are not counted. */
+  /** Point reads from the on-disk store. Scans are not counted. */
   readonly diskReads: number;
-  /** Keys put into or deleted from the ordered store, by checkpoints. */
+  /** Keys that checkpoints wrote to or deleted from the on-disk store. */
   readonly diskWrites: number;
 }
 

@@ -1,24 +1,24 @@
-/**
- * What every asynchronous call takes. `undefined` is the same as left out.
- */
+/** Options of every asynchronous call. `undefined` selects the default. */
 export interface CallOptions {
-  /** Gives up waiting: the call rejects with `ERR_ABORTED` (named `AbortError`), its `cause` the signal's reason. */
+  /**
+   * Cancels the wait. The call rejects with `ERR_ABORTED` (named `AbortError`), whose `cause` is the signal's reason.
+   */
   signal?: AbortSignal | undefined;
   /**
-   * How long the call may take, in ms. Left out: the store's `requestTimeoutMs`. `Infinity`: no limit. `0`: rejects
-   * with `ERR_TIMEOUT` before anything is sent.
+   * Timeout in ms. Default: the store's `requestTimeoutMs`. `Infinity` disables it. `0` rejects with `ERR_TIMEOUT`
+   * before anything is sent.
    */
   timeoutMs?: number | undefined;
 }
 
-/** What a call takes that never ends by itself: it ends normally when the signal fires. */
+/** Options of a call that runs until it is stopped, such as a watch. */
 export interface EndlessOptions {
-  /** Ends the call. */
+  /** Ends the call normally, without an error. */
   signal?: AbortSignal | undefined;
 }
 
-/** Something long-lived: `close()` is idempotent, and `await using` closes it. */
+/** A long-lived resource. Close it with `close()` or `await using`. */
 export interface Closable extends AsyncDisposable {
-  /** Idempotent: later calls wait for the same end. */
+  /** Closes the resource. Idempotent: later calls wait for the first one to finish. */
   close(): Promise<void>;
 }

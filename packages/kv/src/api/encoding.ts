@@ -1,41 +1,42 @@
 /* eslint-disable @typescript-eslint/no-explicit-any -- as a parameter of both directions only any fits */
 /**
- * An encoding of one's own, for keys or for values.
+ * A custom encoding for keys or values.
  *
- * Keys order by their encoded bytes, and an encoded key is never empty. A codec for keys gives the same bytes for equal
- * keys.
+ * Keys are sorted by their encoded bytes. A key codec must return the same bytes for equal keys, and never an empty
+ * result.
  */
 export interface Codec<T> {
-  /** Bytes, or a text that is stored as UTF-8. What it throws becomes the `cause` of `ERR_INVALID_ARGUMENT`. */
+  /**
+   * Returns bytes, or a string that is stored as UTF-8. A thrown error becomes the `cause` of `ERR_INVALID_ARGUMENT`.
+   */
   encode(value: T): Uint8Array | string;
   /**
-   * The bytes are the codec's to keep. What it throws becomes the `cause` of `ERR_DECODING`. Never gives a plain object
-   * for a key.
+   * Decodes stored bytes, which the codec may keep. A thrown error becomes the `cause` of `ERR_DECODING`. A key codec
+   * must not return a plain object.
    */
   decode(bytes: Uint8Array): T;
 }
 
 /**
- * What `{ value: 'json' }` takes: anything that `JSON.stringify` gives a text for. `undefined`, functions, symbols and
- * bigints are not; nor is a value that would silently become `{}` or `null`: a promise, a `Map`, a `Set`, `NaN`, an
- * infinity, an invalid date. Inside an object or an array JSON's own rules hold, and such a thing does become that.
+ * A value for the `'json'` encoding: anything that `JSON.stringify` can serialize.
+ *
+ * `undefined`, functions, symbols and bigints are refused. So are values that would silently become `{}` or `null`:
+ * promises, `Map`, `Set`, `NaN`, infinities and invalid dates. Inside an object or array, the usual JSON rules apply
+ * and such values are converted.
  */
 export type Json = string | number | boolean | null | readonly Json[] | { readonly [name: string]: Json | undefined };
 
-/**
- * Keys are never plain objects, so that `delete(keyOrRange)` and `watch(keyOrRange)` stay decidable at run time and in
- * types.
- */
+/** The types a key can have. Plain objects are excluded, so `delete` and `watch` can tell a key from a range. */
 export type KeyLike = string | number | bigint | Uint8Array;
 
-/** The encodings that have a name. */
+/** The built-in encodings. */
 export type EncodingName = 'utf8' | 'bytes' | 'json';
-/** How a view reads and writes keys. Default `'utf8'`. */
+/** How a view encodes keys. Default `'utf8'`. */
 export type KeyEncoding = 'utf8' | 'bytes' | Codec<any>;
-/** How a view reads and writes values. Default `'utf8'`. */
+/** How a view encodes values. Default `'utf8'`. */
 export type ValueEncoding = 'utf8' | 'bytes' | 'json' | Codec<any>;
 
-/** The key type of a view after `withEncoding({ key: E })` on a view of `Now`. */
+/** The key type after `withEncoding({ key: E })` on a view whose key type is `Now`. */
 export type DecodedKey<E, Now> = E extends 'utf8'
   ? string
   : E extends 'bytes'
@@ -44,7 +45,7 @@ export type DecodedKey<E, Now> = E extends 'utf8'
       ? T
       : Now;
 
-/** The value type of a view after `withEncoding({ value: E })` on a view of `Now`. */
+/** The value type after `withEncoding({ value: E })` on a view whose value type is `Now`. */
 export type DecodedValue<E, Now> = E extends 'utf8'
   ? string
   : E extends 'bytes'

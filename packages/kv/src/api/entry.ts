@@ -1,37 +1,40 @@
-/** A key with its value and its history in numbers. */
+/** A key with its value and revision metadata. */
 export interface Entry<K = string, V = string> {
   readonly key: K;
   readonly value: V;
-  /** Revision at which the key came into being, this time. */
+  /** The revision at which the key was most recently created. */
   readonly createRevision: number;
-  /** Revision of the latest change: what `ifRevision` compares with. */
+  /** The revision of the key's last change. `ifRevision` is compared with it. */
   readonly modRevision: number;
-  /** 1 at creation, one more with every put. */
+  /** 1 at creation, incremented by every put. */
   readonly version: number;
-  /** The id of the key's lease; absent without one. */
+  /** The id of the key's lease, if it has one. */
   readonly lease?: number;
 }
 
 /** An entry read with `keysOnly`. */
 export type KeyEntry<K = string> = Omit<Entry<K, never>, 'value'>;
 
-/** What a range read gives. */
+/** The result of a range read. */
 export interface RangeResult<E> {
-  /** The store's revision that was read. */
+  /** The store revision that was read. */
   readonly revision: number;
-  /** In key order, or the other way round with `reverse`. */
+  /** In ascending key order, or descending with `reverse`. */
   readonly entries: readonly E[];
-  /** `limit` or the bytes of one answer cut the range short: go on behind the last key. */
+  /** True if `limit` or the response size limit truncated the result. Continue after the last key. */
   readonly more: boolean;
-  /** With `countOnly`: how many keys the range has. */
+  /** The number of keys in the range. Set with `countOnly`. */
   readonly count?: number;
 }
 
-/** A put that was done. */
+/** The result of a successful put. */
 export type PutDone<K, V> = { readonly ok: true; readonly revision: number; readonly prev?: Entry<K, V> };
-/** A put or delete whose `ifRevision` did not hold: nothing changed. `current` is absent when the key is. */
+/**
+ * The result of a put or delete whose `ifRevision` did not match. Nothing changed. `current` is absent if the key does
+ * not exist.
+ */
 export type Refused<K, V> = { readonly ok: false; readonly revision: number; readonly current?: Entry<K, V> };
-/** A delete that was done; of nothing, too. */
+/** The result of a successful delete, even if no key matched. */
 export type DeleteDone<K, V> = {
   readonly ok: true;
   readonly revision: number;
@@ -39,8 +42,8 @@ export type DeleteDone<K, V> = {
   readonly prev?: readonly Entry<K, V>[];
 };
 /**
- * An addition, or with `ok: false` one that would have left its bounds or the safe integers: `value` is the unchanged
- * number.
+ * The result of `add`. With `ok: false`, the sum would have exceeded its bounds or the safe integer range, and `value`
+ * is the unchanged number.
  */
 export type AddResult =
   | { readonly ok: true; readonly revision: number; readonly value: number }

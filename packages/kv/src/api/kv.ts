@@ -8,67 +8,73 @@ import type { AnyOp, Compares, Ops, TxnResult, TxnSpec } from './transaction.js'
 import type { Watch, WatchOptions } from './watch.js';
 
 /**
- * How fresh a read is. `'linearizable'` (default): sees every write that was acknowledged anywhere before it began.
- * `'lease'`: the same as long as clocks run at about equal speed, without a round trip. `'serializable'`: what this
- * replica has, at once.
+ * The consistency level of a read.
+ *
+ * - `'linearizable'` (default): sees every write that was acknowledged, on any member, before the read began.
+ * - `'lease'`: the same guarantee without a round trip, provided that clocks run at about the same rate.
+ * - `'serializable'`: reads the local replica immediately, and may be stale.
  */
 export type Consistency = 'linearizable' | 'serializable' | 'lease';
 
-/** Options of a read of one key. */
+/** Options of `get`. */
 export interface GetOptions extends CallOptions {
   consistency?: Consistency | undefined;
   /**
-   * Reads the state at this revision. `ERR_COMPACTED` when it is gone, `ERR_FUTURE_REVISION` when it is not there yet.
+   * Reads the state at this revision. Rejects with `ERR_COMPACTED` if it was compacted, or `ERR_FUTURE_REVISION` if it
+   * does not exist yet.
    */
   revision?: number | undefined;
-  /** Waits until this replica has applied this revision: read your writes across peers. */
+  /** Waits until the replica has applied this revision. Use it to read your writes on another peer. */
   minRevision?: number | undefined;
 }
 
 /** Options of a range read. */
 export interface RangeOptions extends GetOptions {
   /**
-   * At most so many entries, and fewer where their bytes reach the limit `rangeBytes`. Left out: all, and
-   * `ERR_TOO_LARGE` when they are more than the limits `rangeEntries` and `rangeBytes`.
+   * The maximum number of entries. Fewer are returned if their size reaches `limits.rangeBytes`. Default: all entries,
+   * or `ERR_TOO_LARGE` if they exceed `limits.rangeEntries` or `limits.rangeBytes`.
    */
   limit?: number | undefined;
-  /** From the last key to the first. */
+  /** Returns keys in descending order. */
   reverse?: boolean | undefined;
-  /** Leaves the values out. */
+  /** Omits the values. */
   keysOnly?: boolean | undefined;
-  /** Gives only `count`. */
+  /** Returns only `count`. */
   countOnly?: boolean | undefined;
 }
 
 /** Options of a put. */
 export interface PutOptions extends CallOptions {
   /**
-   * Ties the key to a lease, given as handle or id; `'keep'`: to the one that it has, if any. Left out: the key leaves
-   * its lease. `ERR_LEASE_NOT_FOUND`, and `ERR_TOO_LARGE` for a lease with `leaseKeys` keys or too many bytes of them.
+   * Attaches the key to a lease, given as a handle or an id. `'keep'` keeps the key's current lease, if any. By
+   * default, a put detaches the key from its lease.
+   *
+   * Rejects with `ERR_LEASE_NOT_FOUND`, or with `ERR_TOO_LARGE` if the lease already has `limits.leaseKeys` keys or its
+   * keys are too large in total.
    */
   lease?: Lease | number | 'keep' | undefined;
   /**
-   * The key lives this long after this put (replicated time), in ms; its own lease, in the same commit, which ends with
-   * the key's next put without `lease: 'keep'`.
+   * The key's time to live (TTL) in ms, counted from this put in replicated time. The same commit creates a lease for
+   * this key alone. The key's next put ends that lease, unless it passes `lease: 'keep'`.
    */
   ttlMs?: number | undefined;
-  /** Gives the entry that was there before. */
+  /** Also returns the previous entry. */
   prev?: boolean | undefined;
-  /** Only if the key's `modRevision` is this; 0: only if the key is absent. */
+  /** Compare-and-swap: writes only if the key's `modRevision` equals this. 0 means that the key must not exist. */
   ifRevision?: number | undefined;
 }
 
 /** Options of an update. */
 export interface UpdateOptions extends CallOptions {
-  /** As of a put. */
+  /** See {@link PutOptions.ttlMs}. */
   ttlMs?: number | undefined;
-  /** As of a put. */
+  /** See {@link PutOptions.lease}. */
   lease?: Lease | number | 'keep' | undefined;
-  /** How often it tries before `ERR_CONFLICT`. Default: the limit `updateAttempts`. */
+  /** The number of attempts before `ERR_CONFLICT`. Default: `limits.updateAttempts`. */
   maxAttempts?: number | undefined;
 }
 
-/** What an update did. `revision` is the store's revision right after it. */
+/** The result of `update`. `revision` is the store's revision immediately after the update. */
 export interface Updated<V> {
   readonly revision: number;
   readonly value: V | undefined;
@@ -76,23 +82,24 @@ export interface Updated<V> {
 }
 
 /**
- * A key-value store with revisions: a peer is one, a client is one, and so is each of their views.
+ * A key-value store with revisions. Peers, remote clients and their views all implement it.
  *
- * Every asynchronous call rejects with a `CoterieError` and never throws; input that cannot be right is
- * `ERR_INVALID_ARGUMENT`, before anything is sent. A missing key is `undefined` and a compare that does not hold is a
- * value: neither is an error. Bytes handed in are copied before the call returns, bytes and objects handed out are the
- * receiver's own.
+ * Asynchronous calls never throw synchronously: they reject with a `CoterieError`. Invalid input rejects with
+ * `ERR_INVALID_ARGUMENT` before anything is sent. A missing key (`undefined`) and a failed compare are results, not
+ * errors.
+ *
+ * Input bytes are copied before the call returns. Returned bytes and objects belong to the caller.
  */
 export interface Kv<K = string, V = string> {
-  /** Sets a key. With `ifRevision` only if that is its `modRevision` (0: only if it is absent). */
+  /** Sets a key. With `ifRevision`, writes only if the key's `modRevision` matches (0: the key must not exist). */
   put(key: K, value: V, opts: PutOptions & { ifRevision: number }): Promise<PutDone<K, V> | Refused<K, V>>;
   put(key: K, value: V, opts?: PutOptions & { ifRevision?: undefined }): Promise<PutDone<K, V>>;
   put(key: K, value: V, opts?: PutOptions): Promise<PutDone<K, V> | Refused<K, V>>;
 
-  /** The entry of a key; `undefined`: there is none. */
+  /** Returns a key's entry, or `undefined` if the key does not exist. */
   get(key: K, opts?: GetOptions): Promise<Entry<K, V> | undefined>;
 
-  /** The entries of a range at one revision. */
+  /** Returns the entries of a range, all at one revision. */
   range(
     range: Range<K>,
     opts: RangeOptions & { countOnly: true },
@@ -104,17 +111,17 @@ export interface Kv<K = string, V = string> {
   ): Promise<RangeResult<Entry<K, V>>>;
 
   /**
-   * The entries of a range of any size, streamed, all of one revision: the given one, or the present one at the first
-   * `next()`.
+   * Streams the entries of a range of any size. All are read at one revision: `revision` if given, otherwise the
+   * current one at the first `next()`.
    *
-   * A signal that fires makes it reject with `ERR_ABORTED`, since an end would look like the last key.
+   * Aborting `signal` rejects with `ERR_ABORTED`, so a partial result cannot be mistaken for a complete one.
    */
   iterate(
     range: Range<K>,
     opts?: EndlessOptions & { revision?: number | undefined; reverse?: boolean | undefined },
   ): AsyncIterableIterator<Entry<K, V>>;
 
-  /** Deletes a key or a range. Deleting nothing is done too, and makes no revision. */
+  /** Deletes a key or a range. If no key matches, the call succeeds without creating a revision. */
   delete(
     key: K,
     opts: CallOptions & { ifRevision: number; prev?: boolean | undefined },
@@ -125,9 +132,10 @@ export interface Kv<K = string, V = string> {
   ): Promise<DeleteDone<K, V>>;
 
   /**
-   * Adds to a counter, a decimal text whatever the view's encoding; an absent key counts as 0. `ERR_NOT_A_NUMBER` when
-   * the value is none. Beyond
-   * `min` or `max` or the safe integers nothing changes: `{ ok: false }`.
+   * Atomically adds to a counter, which is stored as decimal text in every encoding. A missing key counts as 0. If the
+   * sum would exceed `min`, `max` or the safe integer range, nothing changes and the result has `ok: false`.
+   *
+   * @throws CoterieError ERR_NOT_A_NUMBER if the stored value is not a safe decimal integer
    */
   add(
     key: K,
@@ -141,9 +149,11 @@ export interface Kv<K = string, V = string> {
   ): Promise<Extract<AddResult, { ok: true }>>;
 
   /**
-   * Reads, lets `fn` make the next value and puts it if nobody was faster; else again, with a growing pause, at most
-   * `maxAttempts` times (then `ERR_CONFLICT`). `fn` is synchronous and may run more than once; when it returns
-   * `undefined` the key stays as it is. A put whose outcome is unknown is not tried again.
+   * Read-modify-write: reads the key, computes the next value with `fn`, and writes it if the key has not changed.
+   * After a conflict it retries with backoff, up to `maxAttempts` attempts in total, then rejects with `ERR_CONFLICT`.
+   * A put with an unknown outcome is not retried.
+   *
+   * `fn` must be synchronous and may run more than once. If it returns `undefined`, the key is left unchanged.
    */
   update(
     key: K,
@@ -151,46 +161,50 @@ export interface Kv<K = string, V = string> {
     opts?: UpdateOptions,
   ): Promise<Updated<V>>;
 
-  /** Runs `success` if all compares hold, else `failure`; all of it in one revision. */
+  /** Runs a transaction in one revision: `success` if all compares pass, otherwise `failure`. */
   txn<const S extends readonly AnyOp[] = [], const F extends readonly AnyOp[] = []>(
     spec: TxnSpec<S, F>,
     opts?: CallOptions,
   ): Promise<TxnResult<S, F, K, V>>;
-  /** Operations of this view. */
+  /** Builds transaction operations with this view's namespace and encoding. */
   readonly op: Ops<K, V>;
-  /** Comparisons of this view. */
+  /** Builds transaction compares with this view's namespace and encoding. */
   readonly cmp: Compares<K, V>;
 
-  /** Changes of a key, a range or any of several, one revision a batch. */
+  /** Watches a key, a range, or several of them (`anyOf`). Delivers one batch of changes per revision. */
   watch(what: K | Range<K> | { anyOf: readonly (K | Range<K>)[] }, opts?: WatchOptions): Watch<K, V>;
 
   /**
-   * Makes a lease, kept alive unless told otherwise. `ERR_LEASE_EXISTS` for an id that is taken, `ERR_OVERLOADED` when
-   * the cluster has as many leases as it may.
+   * Creates a lease, which is renewed automatically unless `keepAlive` is false.
+   *
+   * @throws CoterieError ERR_LEASE_EXISTS if the id is taken; ERR_OVERLOADED at the cluster's lease limit
    */
   lease(
     opts: CallOptions & { ttlMs: number; id?: number | undefined; keepAlive?: boolean | undefined },
   ): Promise<Lease>;
   /**
-   * A handle on a lease that was made elsewhere (an entry's `lease`, another process), not kept alive unless told.
-   * `ERR_LEASE_NOT_FOUND`.
+   * Returns a handle for an existing lease, such as an entry's `lease` or one created by another process. The handle
+   * renews it automatically only if `keepAlive` is true.
+   *
+   * @throws CoterieError ERR_LEASE_NOT_FOUND
    */
   attachLease(id: number, opts?: CallOptions & { keepAlive?: boolean | undefined }): Promise<Lease>;
-  /** All leases, those of keys' own too, in the order of making. */
+  /** Lists all leases in creation order, including those created by a put with `ttlMs`. */
   leases(opts?: CallOptions): Promise<readonly LeaseInfo[]>;
 
   /**
-   * Gives up what is older than `revision`, in the whole store, also through a view: reads and watches of what is older
-   * are `ERR_COMPACTED` at once and everywhere, those of `revision` itself go on. Files go in the background; with
-   * `physical` it resolves when those that hold nothing newer are gone from this peer's disk (`ERR_TIMEOUT` with
-   * outcome
-   * `'applied'` when that takes longer than the call may).
+   * Discards the history before `revision`. This affects the whole store, even when called on a view. Reads and watches
+   * of older revisions immediately fail with `ERR_COMPACTED` on all members. `revision` itself stays readable.
+   *
+   * Files are deleted in the background. With `physical`, the call resolves once the files that hold only discarded
+   * history are deleted from this peer's disk. If that exceeds the timeout, it rejects with `ERR_TIMEOUT` and the
+   * outcome `'applied'`.
    */
   compact(revision: number, opts?: CallOptions & { physical?: boolean | undefined }): Promise<void>;
 
-  /** The keys under a prefix, which they are read and written without. Nests; has nothing to close. */
+  /** Returns a view that adds `prefix` to keys and strips it from results. Views can be nested and need no closing. */
   namespace(prefix: K): Kv<K, V>;
-  /** The same keys, read and written another way. JSON of a type that the caller vouches for. */
+  /** Returns a view of the same keys with another encoding. The JSON type `T` is not checked at run time. */
   withEncoding<T>(encoding: { value: 'json'; key?: undefined }): Kv<K, T>;
   withEncoding<
     const EK extends KeyEncoding | undefined = undefined,
@@ -200,9 +214,12 @@ export interface Kv<K = string, V = string> {
     value?: EV;
   }): Kv<DecodedKey<EK, K>, DecodedValue<EV, V>>;
 
-  /** Runs before the store shuts (locks let go, registrations withdrawn), newest first, within closeTimeoutMs. */
+  /**
+   * Registers a hook that runs before the store closes, for example to release locks or deregister services. Hooks run
+   * newest first, within `closeTimeoutMs`.
+   */
   onClose(fn: () => unknown): Disposable;
 }
 
-/** What recipes take. */
+/** A `Kv` with any key and value types, as accepted by the recipes. */
 export type AnyKv = Kv<any, any>;

@@ -3,48 +3,57 @@ import { integer, kindOf } from './arguments.js';
 import type { CallOptions, Closable } from './call-options.js';
 
 /**
- * A term of life that keys can be tied to: they are deleted when it ends, all in one revision.
+ * A time to live (TTL) shared by a set of keys. When the lease expires or is revoked, its keys are deleted in one
+ * revision.
  *
- * Time is the log's: it stands still while the cluster has no leader, and nothing expires then. For everybody else
- * `ttlMs` is a lower bound of a lease's life, for its holder an upper one.
+ * Leases use log time, which pauses while the cluster has no leader, so nothing expires then. Other processes see the
+ * lease for at least `ttlMs`. Its holder can rely on it for at most `ttlMs`.
  */
 export interface Lease extends Closable {
   readonly id: number;
   readonly ttlMs: number;
   /**
-   * Aborts (reason: CoterieError `ERR_LEASE_NOT_FOUND`) before others may take it for gone, and never goes back.
-   * Compare
-   * `held` after a long block: a timer cannot have fired.
+   * Aborts with an `ERR_LEASE_NOT_FOUND` error before other processes can see the lease as expired. This is final.
+   * Timers cannot fire while the event loop is blocked, so check `held` after long synchronous work.
    */
   readonly signal: AbortSignal;
   /**
-   * Whether the lease is certainly there: looks at the clock each time. Counted from when the last acknowledged renewal
-   * was sent, less a tenth for clocks that run at different rates.
+   * Whether the lease is certain to exist. Reads the clock on every access. The TTL counts from when the last
+   * acknowledged renewal was sent, minus 10 % for clock drift.
    */
   readonly held: boolean;
-  /** For how long `held` stays true without a further renewal, in ms; 0 when it is false. */
+  /** How long `held` stays true without another renewal, in ms. 0 if it is false. */
   remainingMs(): number;
-  /** Renews it now. @throws CoterieError ERR_LEASE_NOT_FOUND when it is gone, or may have been for a while */
+  /**
+   * Renews the lease now.
+   *
+   * @throws CoterieError ERR_LEASE_NOT_FOUND if the lease has ended, or may have ended
+   */
   renew(opts?: CallOptions): Promise<void>;
   /**
-   * Its keys within the view that made this handle, as texts.
+   * Lists the attached keys as strings, limited to the view that created this handle.
+   *
    * @throws CoterieError ERR_LEASE_NOT_FOUND, ERR_DECODING
    */
   keys(opts?: CallOptions): Promise<readonly string[]>;
-  /** Ends it and deletes its keys; they show the reason `'revoked'`. @throws CoterieError ERR_LEASE_NOT_FOUND */
+  /**
+   * Ends the lease and deletes its keys. Watches report the reason `'revoked'`.
+   *
+   * @throws CoterieError ERR_LEASE_NOT_FOUND
+   */
   revoke(opts?: CallOptions): Promise<void>;
   /**
-   * Revokes it, if this handle made it or keeps it alive; one that was only attached is let go. Not an error when it is
-   * gone already.
+   * Revokes the lease if this handle created it or keeps it alive. Otherwise only closes the handle. Succeeds if the
+   * lease has already ended.
    */
   close(): Promise<void>;
 }
 
-/** A lease as a list shows it. */
+/** A lease, as listed by `leases()`. */
 export interface LeaseInfo {
   readonly id: number;
   readonly ttlMs: number;
-  /** As this replica sees it: exact within what it lags behind the leader. */
+  /** The time until expiry on this replica, in ms. Accurate to within the replica's lag behind the leader. */
   readonly remainingMs: number;
 }
 

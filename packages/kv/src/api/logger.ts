@@ -1,4 +1,4 @@
-/** Takes what a pino logger takes; the default says nothing. */
+/** A logger with pino's call signature. By default, nothing is logged. */
 export interface Logger {
   debug(obj: object, msg?: string): void;
   info(obj: object, msg?: string): void;

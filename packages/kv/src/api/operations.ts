@@ -259,18 +259,16 @@ export function viewCompares<K, V>(view: ViewCodec): Compares<K, V> {
 }
 
 /**
- * Operations for a txn of any view: they take the namespace and the encoding of the view whose txn they are given to.
+ * Builds transaction operations. They use the namespace and encoding of the view that runs the transaction.
  *
- * An operation is data: what is wrong with it is said by that txn.
+ * Operations are plain data: `txn` validates them.
  */
 export const op: FreeOps = Object.freeze({
   ...(operationsOf(undefined) as object),
   txn: txnSpec,
 }) as unknown as FreeOps;
 
-/**
- * Comparisons for a txn of any view: they take the namespace and the encoding of the view whose txn they are given to.
- */
+/** Builds transaction compares. They use the namespace and encoding of the view that runs the transaction. */
 export const cmp: Compares<KeyLike, unknown> = Object.freeze(comparesOf(undefined)) as never;
 
 /** Whether something was made by `op` or `view.op`. */

@@ -4,11 +4,13 @@ type Ends<K> = { lt?: K | undefined; lte?: undefined } | { lte?: K | undefined; 
 type AtLeastOneBound<K> = { gte: K } | { gt: K } | { lt: K } | { lte: K };
 
 /**
- * Keys from one bound to another, as a plain object.
+ * A range of keys, as a plain object.
  *
- * `{ prefix }` takes bounds too, which narrow it, so that a page goes on with `{ prefix, gt: lastKey }`. `{ all: true
- * }` is every key of the view. `{}`, bounds that are all `undefined`, an empty prefix or bound and an unknown property
- * are `ERR_INVALID_ARGUMENT`: a slip must never widen a delete.
+ * Bounds narrow a `prefix`, so `{ prefix, gt: lastKey }` selects the next page. `{ all: true }` selects every key of
+ * the view.
+ *
+ * To keep a mistake from widening a delete, these are `ERR_INVALID_ARGUMENT`: `{}`, bounds that are all `undefined`, an
+ * empty prefix or bound, and unknown properties.
  */
 export type Range<K = string> =
   | { all: true; prefix?: undefined; gte?: undefined; gt?: undefined; lt?: undefined; lte?: undefined }

@@ -10,7 +10,7 @@ export type { CompareSign };
 /** Marks what `op` and `cmp` make. Registered, so that two copies of the package know each other's. */
 export const brand: unique symbol = Symbol.for('coterie.operation') as never;
 
-/** One comparison of a txn, made by `cmp` or `view.cmp`. */
+/** A condition of a transaction, built by `cmp` or `view.cmp`. */
 export interface Compare<K = string, V = string> {
   readonly [brand]: 'compare';
   readonly _k?: K;
@@ -22,29 +22,31 @@ interface OpOf<Kind extends string, K, V, R> {
   readonly _v?: V;
   readonly _r?: R;
 }
-/** `V = Unbound`: made by the free `op`, takes the encoding of the view whose txn it is given to. */
+/** Marks an operation built by the standalone `op`. It uses the encoding of the view that runs the transaction. */
 export type Unbound = { readonly __unbound: true };
-/** Made by `op.put`. */
+/** An operation built by `op.put`. */
 export type PutOp<K, V> = OpOf<'put', K, V, 0>;
-/** Made by `op.get`. */
+/** An operation built by `op.get`. */
 export type GetOp<K, V> = OpOf<'get', K, V, 0>;
-/** Made by `op.range`. */
+/** An operation built by `op.range`. */
 export type RangeOp<K, V> = OpOf<'range', K, V, 0>;
-/** Made by `op.delete`. */
+/** An operation built by `op.delete`. */
 export type DeleteOp<K, V> = OpOf<'delete', K, V, 0>;
-/** Made by `op.add`. */
+/** An operation built by `op.add`. */
 export type AddOp<K, V> = OpOf<'add', K, V, 0>;
-/** Made by `op.txn`. */
+/** A nested transaction, built by `op.txn`. */
 export interface TxnOp<S extends readonly AnyOp[], F extends readonly AnyOp[]> {
   readonly [brand]: 'txn';
   readonly _s?: S;
   readonly _f?: F;
 }
-/** Any operation of a txn. */
+/** Any operation of a transaction. */
 export type AnyOp =
   PutOp<any, any> | GetOp<any, any> | RangeOp<any, any> | DeleteOp<any, any> | AddOp<any, any> | TxnOp<any, any>;
 
-/** The result of one op, in a txn of a view of K, V. Ops bound to a view (`view.op`) keep that view's types. */
+/**
+ * The result of one operation in a transaction of a `Kv<K, V>`. Operations built by `view.op` keep that view's types.
+ */
 export type OpResult<O, K, V> =
   O extends TxnOp<infer S, infer F>
     ? TxnResult<S, F, K, V>
@@ -64,26 +66,29 @@ type ResultOf<Kind, K, V> = Kind extends 'put'
           : never;
 /** The results of a branch, in the order of its operations. */
 export type OpResults<S extends readonly AnyOp[], K, V> = { readonly [I in keyof S]: OpResult<S[I], K, V> };
-/** Which branch ran, and what came of it. */
+/** The result of a transaction: which branch ran, and the results of its operations. */
 export type TxnResult<S extends readonly AnyOp[], F extends readonly AnyOp[], K, V> =
   | { readonly succeeded: true; readonly revision: number; readonly results: OpResults<S, K, V> }
   | { readonly succeeded: false; readonly revision: number; readonly results: OpResults<F, K, V> };
 
-/** Compares and two branches; all in one revision, or nothing. What is left out is empty; no compares hold. */
+/**
+ * A transaction: compares and two branches. It applies atomically, in one revision. Omitted lists are empty. Without
+ * compares, `success` runs.
+ */
 export interface TxnSpec<S extends readonly AnyOp[], F extends readonly AnyOp[]> {
   compare?: readonly Compare<any, any>[] | undefined;
   success?: S | undefined;
   failure?: F | undefined;
 }
 
-/** Options of a put within a txn. */
+/** Options of a put in a transaction. */
 export interface OpPutOptions {
   lease?: Lease | number | 'keep' | undefined;
   ttlMs?: number | undefined;
-  /** Gives the entry that was there before. */
+  /** Also returns the previous entry. */
   prev?: boolean | undefined;
 }
-/** Options of a range within a txn. */
+/** Options of a range read in a transaction. */
 export interface OpRangeOptions {
   limit?: number | undefined;
   reverse?: boolean | undefined;
@@ -92,9 +97,10 @@ export interface OpRangeOptions {
 }
 
 /**
- * `view.op`: operations that carry the view's namespace and encoding, and mix in one txn of any view of the same store.
+ * The type of `view.op`. Its operations carry the view's namespace and encoding, so one transaction can combine
+ * operations from several views of the same store.
  *
- * An operation is data: what is wrong with it is said by the txn that it is given to.
+ * Operations are plain data: `txn` validates them.
  */
 export interface Ops<K, V> {
   put(key: K, value: V, opts?: OpPutOptions): PutOp<K, V>;
@@ -105,9 +111,10 @@ export interface Ops<K, V> {
 }
 
 /**
- * `view.cmp`: comparisons that carry the view's namespace and encoding.
+ * The type of `view.cmp`. Its compares carry the view's namespace and encoding.
  *
- * Over a range every key of it must satisfy; a missing key, like an empty range, has no value and zeros.
+ * A compare on a range passes only if every key in it passes. A missing key or an empty range has no value, and its
+ * numeric fields are 0.
  */
 export interface Compares<K, V> {
   value(key: K | Range<K>, sign: CompareSign, value: V): Compare<K, V>;
@@ -118,8 +125,7 @@ export interface Compares<K, V> {
 }
 
 /**
- * The type of the free `op`: unbound, so its keys and values are checked at run time only, by the view whose txn it is
- * given to.
+ * The type of the standalone `op`. Keys and values are checked only at run time, by the view that runs the transaction.
  */
 export interface FreeOps {
   put(key: KeyLike, value: unknown, opts?: OpPutOptions): PutOp<KeyLike, Unbound>;
@@ -127,6 +133,6 @@ export interface FreeOps {
   range(range: Range<KeyLike>, opts?: OpRangeOptions): RangeOp<KeyLike, Unbound>;
   delete(key: KeyLike | Range<KeyLike>, opts?: { prev?: boolean | undefined }): DeleteOp<KeyLike, Unbound>;
   add(key: KeyLike, n: number, opts?: { min?: number | undefined; max?: number | undefined }): AddOp<KeyLike, Unbound>;
-  /** A txn within a txn: its own compares, its own branches, the same revision. */
+  /** Builds a nested transaction. It has its own compares and branches, and shares the outer one's revision. */
   txn<const S extends readonly AnyOp[] = [], const F extends readonly AnyOp[] = []>(spec: TxnSpec<S, F>): TxnOp<S, F>;
 }

@@ -1,10 +1,10 @@
 import type { Closable, EndlessOptions } from './call-options.js';
 import type { Entry } from './entry.js';
 
-/** Why a key went. */
+/** Why a key was deleted. */
 export type DeleteReason = 'deleted' | 'expired' | 'revoked';
 
-/** One change of one key. A delete's entry has the key and, as modRevision, the revision of the delete. */
+/** A change to one key. For a delete, the entry has the key, and its `modRevision` is the revision of the delete. */
 export type WatchEvent<K = string, V = string> =
   | { readonly type: 'put'; readonly entry: Entry<K, V>; readonly prev?: Entry<K, V> }
   | {
@@ -14,47 +14,56 @@ export type WatchEvent<K = string, V = string> =
       readonly reason: DeleteReason;
     };
 
-/** All matching changes of one revision, never split. Without `initial` and `progress` every batch is a 'change'. */
+/**
+ * All matching changes of one revision, which is never split. Without `initial` and `progress`, every batch has the
+ * kind `'change'`.
+ */
 export type WatchBatch<K = string, V = string> =
   | { readonly kind: 'change' | 'initial'; readonly revision: number; readonly events: readonly WatchEvent<K, V>[] }
   | { readonly kind: 'synced' | 'progress'; readonly revision: number; readonly events: readonly [] };
 
-/** How to watch. */
+/** Options of `watch`. */
 export interface WatchOptions extends EndlessOptions {
   /**
-   * From this revision on, past ones too; `ERR_COMPACTED` when they are gone. Left out: from now on. 0 is as 1. Not
-   * with `initial`.
+   * The first revision to deliver, which may be in the past. 0 is treated as 1. By default, only new changes are
+   * delivered. Fails with `ERR_COMPACTED` if the revision was compacted. Cannot be combined with `initial`.
    */
   fromRevision?: number | undefined;
-  /** Events carry the entry that was there before. Default false. */
+  /** Includes the previous entry in each event. Default false. */
   prev?: boolean | undefined;
-  /** Only events of this type. */
+  /** Delivers only events of this type. */
   only?: 'put' | 'delete' | undefined;
   /**
-   * First the state of one revision in batches of kind `'initial'`, then an empty `'synced'`, then every change after
-   * it.
+   * Starts with the existing keys at one revision, in `'initial'` batches. An empty `'synced'` batch follows, then
+   * every later change.
    */
   initial?: boolean | undefined;
-  /** Now and then an empty `'progress'` batch, so that `revision` moves on in quiet times. */
+  /** Periodically delivers an empty `'progress'` batch, so `revision` advances while no watched key changes. */
   progress?: boolean | undefined;
-  /** For a slow reader only: go on from the store (`'resume'`, the default) or end with `ERR_WATCH_OVERFLOW`. */
+  /**
+   * What happens when a slow consumer overflows the buffer: catch up from the store (`'resume'`, the default), or fail
+   * with `ERR_WATCH_OVERFLOW` (`'error'`).
+   */
   overflow?: 'resume' | 'error' | undefined;
 }
 
 /**
- * A running watch, for one consumer. Registered when called, not at the first `next()`.
+ * A stream of changes for one consumer. It starts when `watch` is called, not at the first `next()`.
  *
- * It ends normally when its signal fires, on `close()` and when its store closes here, and throws when it broke:
- * `ERR_COMPACTED`, `ERR_WATCH_OVERFLOW`, `ERR_DECODING`, and `ERR_OVERLOADED` when its `initial` state took so long to
- * read that the memory which keeps it was needed. Breaking out of `for await` closes it.
+ * It ends normally when its signal aborts, on `close()`, when a `for await` loop exits, and when the local peer, client
+ * or store closes.
+ *
+ * Iteration can throw `ERR_COMPACTED`, `ERR_WATCH_OVERFLOW` or `ERR_DECODING`. It throws `ERR_OVERLOADED` if the
+ * `initial` state is read so slowly that the memory holding it must be reclaimed.
  */
 export interface Watch<K = string, V = string> extends AsyncIterableIterator<WatchBatch<K, V>>, Closable {
-  /** Resolves when the watch stands: every change after this revision will be delivered. Need not be awaited. */
+  /** Resolves once the watch is established: every change after this revision is delivered. Awaiting it is optional. */
   readonly ready: Promise<{ readonly revision: number }>;
   /**
-   * Revision up to which everything has been handed out; `fromRevision: revision + 1` goes on from here. 0 until an
-   * `initial` state is complete. After `ERR_DECODING` it is the revision that could not be decoded, so that a new watch
-   * goes on behind it.
+   * The revision up to which all changes were delivered. Resume with `fromRevision: revision + 1`.
+   *
+   * It is 0 until the `initial` state is complete. After `ERR_DECODING`, it is the revision that failed to decode, so a
+   * resumed watch skips that revision.
    */
   readonly revision: number;
 }

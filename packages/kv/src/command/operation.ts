@@ -1,8 +1,6 @@
 import type { BinaryKey, KeyRange } from './binary-key.js';
 
-/**
- * Operations as data: what crosses the engine boundary and is encoded into commands. Structured-cloneable throughout.
- */
+/** The operator of a compare. */
 
 export type CompareSign = '==' | '!=' | '<' | '<=' | '>' | '>=';
 

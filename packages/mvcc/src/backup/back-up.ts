@@ -14,15 +14,18 @@ export interface BackupRequest {
   readonly consistency: Consistency;
 }
 
-/** Options of `backup`. `timeoutMs`: for all of it; left out, it takes what it takes. */
+/** Options of `backup`. `timeoutMs` covers the whole backup. By default there is no overall timeout. */
 export interface BackupOptions extends CallOptions {
-  /** `'linearizable'`, the default: all that was acknowledged before the call. `'serializable'`: what this peer has. */
+  /**
+   * `'linearizable'` (default) includes every write acknowledged before the call. `'serializable'` backs up this peer's
+   * local state.
+   */
   readonly consistency?: Consistency | undefined;
 }
 
-/** What a backup holds. */
+/** A summary of a completed backup. */
 export interface BackupReport {
-  /** Everything in it is of this revision. */
+  /** The revision that was backed up. */
   readonly revision: number;
   readonly bytes: number;
 }

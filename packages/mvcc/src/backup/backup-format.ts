@@ -24,15 +24,15 @@ export const backupBlockBytes = 64 * 1024;
 /** A block that claims more is damaged: no state and no record comes near it. */
 const blockBytesMax = 64 * 1024 * 1024;
 
-/** Where a backup comes from. Readable in the file as one line of JSON; what is not known is passed over. */
+/** The origin of a backup, stored in the file as one line of JSON. Readers ignore unknown fields. */
 export interface BackupHeader {
   readonly source: 'peer' | 'store';
-  /** Of the cluster; empty for the store of one process. */
+  /** The cluster's id. Empty for a single-process store. */
   readonly clusterId: string;
-  /** The random number that tells two clusters of one id apart, or the id of the store, as text. */
+  /** The random number that distinguishes clusters with the same id, or a single-process store's id, as a string. */
   readonly uid: string;
   readonly revision: number;
-  /** For people. */
+  /** When the backup was made, in ms since the Unix epoch. Informational only. */
   readonly wallMs: number;
 }
 

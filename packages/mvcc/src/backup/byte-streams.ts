@@ -7,9 +7,9 @@ import { timeoutSignal } from '@coterie/system';
 /** How long a stream of the caller may take nothing or give nothing. */
 export const stallMs = 60_000;
 
-/** Where a backup goes. */
+/** A stream that a backup is written to. */
 export type ByteSink = Writable | WritableStream<Uint8Array>;
-/** Where a backup comes from. */
+/** A stream that a backup is read from. */
 export type ByteSource = Readable | ReadableStream<Uint8Array>;
 
 /** A sink that is written piece by piece; each step resolves when the sink wants more. */

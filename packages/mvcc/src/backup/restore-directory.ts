@@ -24,11 +24,11 @@ export interface RestoreOwner {
   readonly cluster?: ClusterState;
 }
 
-/** What a restore did. */
+/** The result of a restore. */
 export interface RestoreReport {
   readonly backup: BackupHeader;
   readonly keys: number;
-  /** The revision at which the restored store stands: the next write takes the one behind it. */
+  /** The restored store's revision. The next write gets the following one. */
   readonly revision: number;
 }
 

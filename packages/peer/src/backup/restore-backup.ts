@@ -20,34 +20,34 @@ import { logMetadata } from '../data-dir/log-metadata.js';
 import { encodeMember } from '../membership/member-record.js';
 import { checkPeerOptions } from '../options.js';
 
-/** What {@link restoreBackup} takes beside the backup. */
+/** Options of {@link restoreBackup}. */
 export interface RestoreOptions extends CallOptions {
-  /** A directory that holds no data yet; made when it is missing. */
+  /** A directory without data. It is created if it does not exist. */
   readonly dataDir: string;
-  /** The name of the peer that will run on it. */
+  /** The name of the peer that will use the directory. */
   readonly name: string;
   /**
-   * The id of the cluster that begins here. With `peers` (or `solo`) only that list opens it; without, the list that it
-   * is first opened with becomes its own.
+   * The new cluster. With `peers` or `solo`, the directory can be opened only with that member list. Otherwise it
+   * adopts the list that it is first opened with.
    */
   readonly cluster: {
     readonly id: string;
     readonly peers?: Readonly<Record<string, string>> | undefined;
     readonly solo?: true | undefined;
   };
-  /** How far revisions go on behind those of the backup. Default 1,000,000,000; `docs/backup.md` says why. */
+  /** How far to advance the revision beyond the backup's. Default 1,000,000,000. See `docs/backup.md`. */
   readonly bumpRevisions?: number | undefined;
 }
 
 /**
- * Makes a data directory of a backup, of a peer or of a store: the first member of a new cluster. Restore on one peer
- * only, and start the others of the list on empty directories: they join it.
+ * Restores a backup of a peer or store into a data directory, as the first member of a new cluster. Restore on one peer
+ * only. Start the others with empty directories, and they join it.
  *
- * Everything is checked before the directory can be opened; a restore that fails leaves nothing that opens, and one
- * that was interrupted can be run again.
+ * The whole backup is verified before the directory can be opened. A failed restore leaves nothing that can be opened,
+ * and an interrupted one can be repeated.
  *
- * @throws CoterieError ERR_INVALID_ARGUMENT, also for a directory that holds data; ERR_DATA_DIR_IN_USE; ERR_CORRUPT for
- *   a backup that was cut or changed; ERR_STORAGE, ERR_TIMEOUT, ERR_ABORTED
+ * @throws CoterieError ERR_INVALID_ARGUMENT, also if the directory has data; ERR_DATA_DIR_IN_USE; ERR_CORRUPT for a
+ *   truncated or modified backup; ERR_STORAGE, ERR_TIMEOUT, ERR_ABORTED
  */
 export async function restoreBackup(from: ByteSource, options: RestoreOptions): Promise<RestoreReport> {
   if (typeof options !== 'object' || options === null) throw invalid('options', 'must be an object');

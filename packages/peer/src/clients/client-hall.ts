@@ -5,12 +5,11 @@ import type { PeerEngine } from '../calls/peer-engine.js';
 import { ClientDesk } from './client-desk.js';
 import { Rights, type RightsOptions } from './rights.js';
 
-/** A client that the members know by name. */
+/** The credentials and permissions of a named remote client. */
 export interface ClientAccount extends RightsOptions {
   /**
-   * What it proves to know; two while one replaces the other. Left out: it shows a certificate for its name, which
-   * takes
-   * `listen.tls.ca`.
+   * The client's secret. List two during rotation. Without a secret, the client authenticates with a certificate for
+   * its name, which requires `listen.tls.ca`.
    */
   readonly secret?: string | readonly string[] | undefined;
 }

@@ -12,26 +12,26 @@ import {
 } from '@coterie/kv/commands';
 import { ClientLeases } from './client-leases.js';
 
-/** What a client may do with keys. Each role includes the ones before it; `admin` also compacts. */
+/** A client's permission on keys. Each role includes the preceding ones. `admin` can also compact. */
 export type ClientRole = 'read' | 'write' | 'admin';
 const roles = ['read', 'write', 'admin'] as const satisfies readonly ClientRole[];
 
-/** What a client is about to do with keys. */
+/** A client's request for access to keys, as passed to `allow`. */
 export interface Access {
   /** The client's name. */
   readonly client: string;
   readonly role: ClientRole;
-  /** Whether all the keys that it touches begin with this text. */
+  /** Whether every accessed key starts with `prefix`. */
   within(prefix: string): boolean;
-  /** Whether any of them may: to leave keys out, ask for `!touches('secret/')`. */
+  /** Whether any accessed key may start with `prefix`. To deny a prefix, require `!touches('secret/')`. */
   touches(prefix: string): boolean;
 }
 
-/** Whose rights these are, and what they allow. */
+/** A client's permissions. */
 export interface RightsOptions {
-  /** The role by the prefix of keys; an empty prefix is all keys. */
+  /** Roles by key prefix. The empty prefix matches all keys. */
   readonly roles?: Readonly<Record<string, ClientRole>> | undefined;
-  /** Decides instead of `roles`. A throw is a no. */
+  /** A custom authorization check, used instead of `roles`. If it throws, access is denied. */
   readonly allow?: ((access: Access) => boolean) | undefined;
 }
 

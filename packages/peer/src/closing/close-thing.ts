@@ -1,4 +1,4 @@
-/** What can be closed. `close` may return a promise, or take a callback as the servers of Node do. */
+/** A closable resource. `close` may return a promise, or take a callback as Node's servers do. */
 export type Closing = { close(...args: never[]): unknown } | AsyncDisposable;
 
 /** A WebSocket server of `ws`: it closes no client by itself, and waits for all of them. */

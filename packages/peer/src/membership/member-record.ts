@@ -1,7 +1,7 @@
 import { CoterieError } from '@coterie/errors';
 import type { MemberRecord, NodeId } from '@coterie/raft';
 
-/** What the cluster's state says of a member: its name is a label, its id is who it is. */
+/** A member's record in the cluster state. The id identifies the member; the name is only a label. */
 export interface Member {
   readonly id: NodeId;
   readonly name: string;

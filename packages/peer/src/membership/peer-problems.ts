@@ -4,20 +4,22 @@ import type { Logger } from '../options.js';
 import { problemText, type ProblemContext } from './problem-text.js';
 
 /**
- * A {@link LinkFaultReason}; or the peer is of another founding of a cluster of the same id (`other-founding`), was a
- * member and comes with a new data directory while no leader is there to let it in (`wiped`), has a data directory that
- * is older than what it promised, or differs in what is committed (`rolled-back`), or messages to it are lost and the
- * transport does not say why (`unreachable`).
+ * Why a peer is not participating: a {@link LinkFaultReason}, or one of the following.
+ *
+ * - `other-founding`: it belongs to a separately bootstrapped cluster with the same id.
+ * - `wiped`: it returned with a new data directory, and there is no leader to admit it.
+ * - `rolled-back`: its data directory is older than what it acknowledged, or has different committed entries.
+ * - `unreachable`: messages to it are lost, and the transport reports no cause.
  */
 export type ProblemReason = LinkFaultReason | 'other-founding' | 'wiped' | 'rolled-back' | 'unreachable';
 
-/** What keeps a listed peer from taking part, as far as this one knows. */
+/** Why a listed peer is not participating, as far as the local peer knows. */
 export interface PeerProblem {
   readonly name: string;
-  /** Where it is looked for. */
+  /** The address that is dialed. */
   readonly url: string;
   readonly reason: ProblemReason;
-  /** What happened and what to do, in a sentence. */
+  /** The cause and its remedy, in one sentence. */
   readonly message: string;
 }
 

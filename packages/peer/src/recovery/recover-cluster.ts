@@ -6,28 +6,28 @@ import { inspectStorage, recoverStorage, type RecoveryReport } from './recover-s
 import { settle } from './settle.js';
 import type { DataDirReport } from './survey.js';
 
-/** What {@link recoverCluster} did. */
+/** The result of {@link recoverCluster}. */
 export interface RecoveredCluster extends RecoveryReport {
-  /** Where the recovered state stands: the next write has the revision behind it. */
+  /** The recovered store's revision. The next write gets the following one. */
   readonly revision: number;
 }
 
-/** What {@link recoverCluster} takes. */
+/** Options of {@link recoverCluster}. */
 export interface RecoverOptions {
-  /** The survivor's data directory. No peer may run on it. */
+  /** The surviving member's data directory. It must not be in use. */
   readonly dataDir: string;
-  /** Recover a learner too. Default: refused, because a learner may lack acknowledged writes that a voter has. */
+  /** Allows recovery from a learner. Default false, because a learner may lack acknowledged writes that a voter has. */
   readonly allowLearner?: boolean | undefined;
   /**
-   * How far revisions go on behind those of the survivor, so that none is given twice: tokens of locks and leaders are
-   * revisions. Default 1,000,000,000.
+   * How far to advance the revision beyond the survivor's. This prevents reuse of revisions, which serve as the fencing
+   * tokens of locks and elections. Default 1,000,000,000.
    */
   readonly bumpRevisions?: number | undefined;
 }
 
 /**
- * Looks into the data directory of a member that is not running: the survivor to recover is the one with the highest
- * `lastTerm`, and of those the highest `lastIndex`.
+ * Inspects the data directory of a stopped member. Recover from the survivor with the highest `lastTerm`, and among
+ * those the highest `lastIndex`.
  *
  * @throws CoterieError ERR_INVALID_ARGUMENT, ERR_DATA_DIR_IN_USE, ERR_CORRUPT, ERR_STORAGE
  */
@@ -36,11 +36,12 @@ export async function inspectDataDir(options: { readonly dataDir: string }): Pro
 }
 
 /**
- * Makes a survivor of a lost quorum a cluster of its own: the last resort, offline, and never undone by itself.
+ * Turns one survivor of a lost quorum into a new single-member cluster. This is an offline last resort, and is never
+ * reverted automatically.
  *
- * All that the survivor's log holds counts as committed from here on. What was acknowledged by others and never
- * reached it is lost: choose the survivor by {@link inspectDataDir}. Every other data directory of the old cluster must
- * be emptied before its peer is started again. `docs/recovery.md` goes through it step by step.
+ * Every entry in the survivor's log becomes committed. Acknowledged writes that never reached it are lost, so choose
+ * the survivor with {@link inspectDataDir}. Empty every other data directory of the old cluster before you restart its
+ * peer. `docs/recovery.md` has the steps.
  *
  * @throws CoterieError ERR_INVALID_ARGUMENT, ERR_DATA_DIR_IN_USE, ERR_REMOVED, ERR_CORRUPT, ERR_STORAGE
  */

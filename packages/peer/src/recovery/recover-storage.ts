@@ -15,16 +15,16 @@ export interface RecoveryChoices {
 /** Entries are copied in batches of about this size: the log takes no more than its backlog at once. */
 const copyBytes = 1 << 20;
 
-/** What a recovery by force did. */
+/** The result of a forced recovery. */
 export interface RecoveryReport {
-  /** What the directory held before. */
+  /** The directory's contents before the recovery. */
   readonly before: DataDirReport;
-  /** The uid of the cluster that this member now is alone. */
+  /** The uid of the new single-member cluster. */
   readonly uid: number;
-  /** The entry that made it so; every entry before it counts as committed. */
+  /** The index of the recovery entry. All earlier entries count as committed. */
   readonly index: number;
   readonly term: number;
-  /** Directory of the log that counted before, kept for a second thought; it may be deleted. */
+  /** The directory of the previous log, kept as a precaution. It can be deleted. */
   readonly formerLog: string;
 }
 

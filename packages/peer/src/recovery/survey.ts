@@ -7,29 +7,28 @@ import { wholeLog } from '../data-dir/term-at.js';
 import { checkFit } from '../life/replica.js';
 import { decodeMember, type Member } from '../membership/member-record.js';
 
-/** A voter or learner as a data directory knows it. */
+/** A voter or learner, as recorded in a data directory. */
 export interface SurveyedMember extends Member {
   readonly voter: boolean;
 }
 
 /**
- * What a member's data directory holds: which of several survivors knows most is seen from `lastTerm`, then
- * `lastIndex`.
+ * A summary of a member's data directory. To find the most up-to-date survivor, compare `lastTerm`, then `lastIndex`.
  */
 export interface DataDirReport {
   readonly clusterId: string;
-  /** The random number that tells two clusters of one id apart. */
+  /** The random number that distinguishes clusters with the same id. */
   readonly uid: number;
   readonly name: string;
   readonly memberId: number;
   /** Term of the last entry of the log. */
   readonly lastTerm: number;
   readonly lastIndex: number;
-  /** How far this member knew the log to be committed; it may lag behind what others acknowledged. */
+  /** The highest index that this member knew to be committed. Other members may have acknowledged more. */
   readonly commitIndex: number;
-  /** Where the last durable checkpoint stands. */
+  /** The log index of the last durable checkpoint. */
   readonly checkpointIndex: number;
-  /** Everybody in the configuration at the end of the log. */
+  /** All members in the configuration at the end of the log. */
   readonly members: readonly SurveyedMember[];
 }
 

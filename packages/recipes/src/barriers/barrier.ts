@@ -5,18 +5,26 @@ import type { Session } from '../kernel/session.js';
 import type { Sessions } from '../kernel/sessions.js';
 import { until, type Entries } from '../kernel/until.js';
 
-/** Something that holds others up until it is taken away. */
+/** A barrier that blocks waiters until it is released. */
 export interface Barrier {
   /**
-   * Puts it up.
+   * Sets the barrier.
    *
-   * @param opts `ephemeral`: it goes with this process
-   * @returns false when it stood already
+   * @param opts `ephemeral`: release the barrier when this process's session ends
+   * @returns false if it was already set
    */
   hold(opts?: CallOptions & { ephemeral?: boolean | undefined }): Promise<boolean>;
-  /** Takes it away, for all who wait. @returns false when there was none */
+  /**
+   * Removes the barrier, which unblocks all waiters.
+   *
+   * @returns false if it was not set
+   */
   release(opts?: CallOptions): Promise<boolean>;
-  /** Waits until it is gone; at once when there is none. @throws CoterieError ERR_TIMEOUT, ERR_ABORTED, ERR_CLOSED */
+  /**
+   * Waits until the barrier is released. Resolves immediately if it is not set.
+   *
+   * @throws CoterieError ERR_TIMEOUT, ERR_ABORTED, ERR_CLOSED
+   */
   wait(opts?: CallOptions): Promise<void>;
 }
 

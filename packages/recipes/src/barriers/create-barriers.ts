@@ -10,18 +10,18 @@ import { latchAt, type Latch, type LatchState } from './latch.js';
 /** Parties that one write can let go together. */
 const partiesMax = 100;
 
-/** Points at which processes wait for each other. All throw `ERR_INVALID_ARGUMENT` for a name that cannot be. */
+/** Creates barriers and latches by name. Each method throws `ERR_INVALID_ARGUMENT` for an invalid name. */
 export interface Barriers {
-  /** Holds others up until it is taken away. */
+  /** Returns a barrier, which blocks waiters until it is released. */
   barrier(name: string): Barrier;
-  /** Lets so many parties begin together and end together, from 1 to 100, again and again. */
+  /** Returns a reusable barrier that `count` parties (1 to 100) enter together and leave together. */
   doubleBarrier(name: string, count: number): DoubleBarrier;
-  /** Opens once so many parties are done. */
+  /** Returns a countdown latch, which opens once a given number of parties are done. */
   latch(name: string): Latch;
 }
 
 /**
- * Barriers and latches of one store. Cost nothing until one is used.
+ * Creates distributed barriers and latches on a store. Uses no resources until one is used.
  *
  * @throws CoterieError ERR_INVALID_ARGUMENT
  * @example

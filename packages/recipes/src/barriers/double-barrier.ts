@@ -10,25 +10,25 @@ import { alone } from '../kernel/rules.js';
 import type { Sessions } from '../kernel/sessions.js';
 import { until, type Entries } from '../kernel/until.js';
 
-/** Being one of a round. */
+/** This party's participation in one round of a double barrier. */
 export interface Round extends Closable {
-  /** Aborts when this process was silent for so long that the others go on without it. */
+  /** Aborts when this process's session expires, so that the other parties continue without it. */
   readonly signal: AbortSignal;
   /**
-   * Waits until all have come to this point; whoever died on the way is not waited for.
+   * Waits until all parties have called `leave`, except those that crashed.
    *
-   * @throws CoterieError ERR_TIMEOUT, ERR_ABORTED; it has left all the same
+   * @throws CoterieError ERR_TIMEOUT, ERR_ABORTED; this party has left the round even then
    */
   leave(opts?: CallOptions): Promise<void>;
 }
 
-/** A number of parties that begin together, and end together. */
+/** A barrier that a fixed number of parties enter together and leave together. */
 export interface DoubleBarrier {
   /**
-   * Waits until so many are there. One that dies before that does not count.
+   * Waits until `count` parties have entered. A party that crashes before then is not counted.
    *
-   * @throws CoterieError ERR_CONFLICT for one more than there may be, or when the first of a round is there with
-   *   another count; ERR_LOCK_LOST; as a mutex
+   * @throws CoterieError ERR_CONFLICT if the round is full, or its first party uses another count; ERR_LOCK_LOST; the
+   *   errors of a mutex's `acquire`
    */
   enter(opts?: CallOptions): Promise<Round>;
 }

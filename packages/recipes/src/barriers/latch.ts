@@ -5,30 +5,34 @@ import { Call } from '../kernel/call.js';
 import type { RecipeClock } from '../kernel/system-clock.js';
 import { until, type Entries } from '../kernel/until.js';
 
-/** Opens once so many parties have said that they are done, and stays open. */
+/** A countdown latch. It opens once a given number of parties are done, and stays open. */
 export interface Latch {
   /**
-   * Makes it, closed until `count` parties are done. Where it is there already nothing changes, so that every party may
-   * call this when it starts; for another round `delete` it first.
+   * Creates the latch, which opens after `count` parties are done. Does nothing if it exists, so every party can call
+   * this at startup. To reuse a latch, `delete` it first.
    *
-   * @throws CoterieError ERR_CONFLICT when it waits for another number
+   * @throws CoterieError ERR_CONFLICT if it exists with another count
    */
   init(count: number, opts?: CallOptions): Promise<void>;
   /**
-   * This party is done. Said twice, it counts once.
+   * Marks `party` as done. Repeated calls for one party count once.
    *
-   * @returns how many are still missing
+   * @returns the number of parties remaining
    * @throws CoterieError ERR_CONFLICT before `init`
    */
   countDown(party: string, opts?: CallOptions): Promise<number>;
   /**
-   * Waits until it is open. May be called before `init`.
+   * Waits until the latch is open. May be called before `init`.
    *
-   * @throws CoterieError ERR_CONFLICT when the latch is deleted during the wait and not created again within 2 s;
+   * @throws CoterieError ERR_CONFLICT if the latch is deleted during the wait and not created again within 2 s;
    *   ERR_TIMEOUT, ERR_ABORTED, ERR_CLOSED
    */
   wait(opts?: CallOptions): Promise<void>;
-  /** Forgets it. @returns false when there was none */
+  /**
+   * Deletes the latch.
+   *
+   * @returns false if it did not exist
+   */
   delete(opts?: CallOptions): Promise<boolean>;
 }
 

@@ -3,49 +3,58 @@ import type { AddOp, AnyKv, CallOptions, GetOptions, Kv } from '@coterie/kv';
 import { checkKv, lenientOptions } from '../kernel/arguments.js';
 import { keyOf } from '../kernel/names.js';
 
-/** Bounds of an addition. */
+/** Bounds for the result of an addition. */
 export interface CounterBounds {
   min?: number | undefined;
   max?: number | undefined;
 }
 
-/** A number in the store that many change at once. */
+/** An atomic counter shared by all processes. */
 export interface Counter {
   readonly name: string;
   /**
-   * Adds, in one replicated operation: nothing is tried again, whoever else adds.
+   * Adds `n` in one replicated operation. Concurrent additions cause no retries.
    *
-   * @param n a safe integer, negative to take away
-   * @returns the sum
-   * @throws CoterieError ERR_CONFLICT when the sum would leave the bounds or the safe integers; nothing changed then
+   * @param n a safe integer, negative to subtract
+   * @returns the new value
+   * @throws CoterieError ERR_CONFLICT if the result would exceed the bounds or the safe integer range; nothing changes
    */
   add(n: number | bigint, opts?: CallOptions & CounterBounds): Promise<number>;
-  /** The number; 0 before the first addition. */
+  /** Returns the current value, which is 0 before the first addition. */
   get(opts?: GetOptions): Promise<number>;
-  /** The addition as an operation of a txn: its bounds count among the compares of its branch. */
+  /** Builds the addition as a transaction operation. Its bounds act as additional compares of its branch. */
   addOp(n: number | bigint, bounds?: CounterBounds): AddOp<string, string>;
 }
 
-/**
- * Numbers in the order in which they were asked for: unique, increasing in commit order. A caller that dies leaves a
- * gap.
- */
+/** A sequence of unique numbers that increase in commit order. A caller that crashes leaves a gap. */
 export interface Sequence {
   readonly name: string;
-  /** The next number, from 1 on. @throws CoterieError ERR_CONFLICT after the largest safe integer */
+  /**
+   * Returns the next number, starting at 1.
+   *
+   * @throws CoterieError ERR_CONFLICT after the largest safe integer
+   */
   next(opts?: CallOptions): Promise<number>;
   /**
-   * The next number as an operation of a txn: taken if and only if the txn's branch runs, so that no number is without
-   * its effect.
+   * Builds a transaction operation that takes the next number. The number is consumed only if its branch runs,
+   * atomically with the branch's other writes.
    */
   nextOp(): AddOp<string, string>;
 }
 
-/** Makers of counters and sequences. */
+/** Creates counters and sequences by name. */
 export interface Counters {
-  /** @throws CoterieError ERR_INVALID_ARGUMENT */
+  /**
+   * Returns the counter with this name.
+   *
+   * @throws CoterieError ERR_INVALID_ARGUMENT
+   */
   counter(name: string): Counter;
-  /** @throws CoterieError ERR_INVALID_ARGUMENT */
+  /**
+   * Returns the sequence with this name.
+   *
+   * @throws CoterieError ERR_INVALID_ARGUMENT
+   */
   sequence(name: string): Sequence;
 }
 
@@ -92,7 +101,7 @@ class StoredCounter implements Counter {
 }
 
 /**
- * Counters and sequences in a store. Costs nothing until one is used.
+ * Creates counters and sequences on a store. Uses no resources until one is used.
  *
  * @throws CoterieError ERR_INVALID_ARGUMENT
  * @example

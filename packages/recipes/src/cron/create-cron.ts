@@ -11,15 +11,16 @@ import { ScheduledJob, type CronJob, type CronRun } from './scheduled-job.js';
 import { removeJob } from './remove-job.js';
 import { timesOf } from './times.js';
 
-/** Jobs at times of day, each of which one process runs. */
+/** A distributed cron scheduler. Each run of a job executes in one process. */
 export interface Cron<T extends AnyKv> {
   /**
-   * Takes part in a job: of all processes that do, one runs each time. The live process that scheduled the name
-   * last sets the expression and time zone for all; processes with another schedule stand by. A schedule that is
-   * deleted from the store other than by `remove` is restored.
+   * Schedules a job. Each run executes in one of the processes that scheduled this name.
    *
-   * @param expression five fields as in a crontab, with one more in front for seconds if need be
-   * @throws CoterieError ERR_INVALID_ARGUMENT; and as every write
+   * The live process that scheduled the name last sets the expression and time zone for all. Processes with another
+   * schedule stand by. A schedule that is deleted from the store other than by `remove` is restored.
+   *
+   * @param expression five crontab fields, optionally preceded by a seconds field
+   * @throws CoterieError ERR_INVALID_ARGUMENT; the errors of any write
    */
   schedule(
     name: string,
@@ -28,16 +29,16 @@ export interface Cron<T extends AnyKv> {
     opts?: JobOptions & CallOptions,
   ): Promise<CronJob>;
   /**
-   * Forgets a job and its runs. Processes that take part in it stand by; `run.signal` of a run that goes on fires, and
-   * its writes are refused.
+   * Deletes a job and its run history. Processes that scheduled it stand by. A run in progress has its `signal` aborted
+   * and its writes refused.
    *
-   * @returns false when there was none
+   * @returns false if the job did not exist
    */
   remove(name: string, opts?: CallOptions): Promise<boolean>;
 }
 
 /**
- * Scheduled jobs that run once for a whole cluster, through deaths of processes and changes of clocks.
+ * Creates a scheduler whose jobs run once per cluster, despite process crashes and clock changes.
  *
  * @throws CoterieError ERR_INVALID_ARGUMENT
  * @example

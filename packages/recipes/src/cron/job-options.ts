@@ -1,27 +1,38 @@
 import { invalidWrite } from '@coterie/errors';
 import { isDuration } from '../kernel/arguments.js';
 
-/** How a job is run. */
+/** Options of a cron job. */
 export interface JobOptions {
-  /** The time zone of the expression, as `Europe/Berlin`. Default: that of the process, which others may not share. */
+  /**
+   * The expression's time zone, such as `Europe/Berlin`. Default: this process's zone, which may differ between
+   * processes.
+   */
   tz?: string | undefined;
   /**
-   * Runs that nobody could begin in time, or that a later one overtook: left out (`'skip'`, the default), the latest of
-   * them run once (`'once'`), or so many of the latest, up to 100, one after the other.
+   * How to handle missed runs, which could not start in time or were overtaken by a later run.
+   *
+   * - `'skip'` (default): drop them.
+   * - `'once'`: run the latest one.
+   * - `{ catchUp: n }`: run the latest `n` (at most 100), one after another.
    */
   misfire?: 'skip' | 'once' | { catchUp: number } | undefined;
   /**
-   * While a run goes on, no other begins (`'forbid'`, the default): when it has ended, the latest one that was due
-   * meanwhile does if `startDeadlineMs` allows, and those before count as missed. Or the next one runs beside it
-   * (`'allow'`), or takes its place (`'replace'`): the old one's signal fires, and its writes are refused.
+   * What happens when a run is due while another is in progress.
+   *
+   * - `'forbid'` (default): it waits. When the active run ends, the latest due run starts if `startDeadlineMs` allows.
+   *   Earlier ones count as missed.
+   * - `'allow'`: both run concurrently.
+   * - `'replace'`: it starts. The old run's signal aborts, and its writes are refused.
    */
   overlap?: 'forbid' | 'allow' | 'replace' | undefined;
   /**
-   * What becomes of a run whose process dies, or closes and makes it reject: it counts as failed (`'before'`, the
-   * default: at most once), or another process runs it again with the same id (`'after'`: at least once).
+   * What happens to a run whose process crashes, or that rejects because its process is closing.
+   *
+   * - `'before'` (default): at most once. The run counts as failed.
+   * - `'after'`: at least once. Another process repeats the run with the same id.
    */
   claim?: 'before' | 'after' | undefined;
-  /** How late a run may begin before it counts as missed, in ms. Default 60,000. */
+  /** How late a run may start before it counts as missed, in ms. Default 60,000. */
   startDeadlineMs?: number | undefined;
 }
 

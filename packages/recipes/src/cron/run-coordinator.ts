@@ -4,7 +4,7 @@ import { isDuration } from '../kernel/arguments.js';
 import { keyOf } from '../kernel/names.js';
 import { sessionsOf } from '../kernel/sessions.js';
 
-/** What the package `node-cron` asks before each run of a task with `distributed: true`. */
+/** The interface that `node-cron` consults before each run of a task with `distributed: true`. */
 export interface RunCoordinator {
   shouldRun(key: string, ttlMs: number): Promise<boolean>;
 }
@@ -15,9 +15,10 @@ const leastMs = 60_000;
 const mostMs = 9_000_000_000_000;
 
 /**
- * Lets tasks of `node-cron` run on one process of the cluster: `setRunCoordinator(createRunCoordinator(peer))`.
+ * Makes each run of a `node-cron` task execute in one process: `setRunCoordinator(createRunCoordinator(peer))`.
  *
- * Whoever asks first for a run has it, for good: it is not run again when that process dies. `createCron` can do more.
+ * The first process to claim a run keeps it. The run is not repeated if that process crashes; use `createCron` for
+ * that.
  *
  * @throws CoterieError ERR_INVALID_ARGUMENT
  */

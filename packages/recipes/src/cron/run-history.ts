@@ -3,7 +3,7 @@ import type { AnyKv, CallOptions, Compare, Kv } from '@coterie/kv';
 import { revisionIsGone } from '../kernel/lasting-faults.js';
 import { keyOf } from '../kernel/names.js';
 
-/** A run that has ended, or failed. */
+/** A run that has completed or failed. */
 export interface EndedRun {
   readonly id: string;
   readonly scheduledAt: Date;

@@ -19,29 +19,34 @@ import type { EndedRun, RunHistory } from './run-history.js';
 import { ScheduleKeeper } from './schedule-keeper.js';
 import type { Times } from './times.js';
 
-/** One run of a job, as its function sees it. */
+/** One run of a job, as passed to the job's function. */
 export interface CronRun<T extends AnyKv = Kv> {
-  /** The same each time that this run is tried: a key for whatever must happen once. */
+  /** The same for every attempt of this run. Use it as an idempotency key. */
   readonly id: string;
   readonly scheduledAt: Date;
-  /** Aborts when the run is to stop: it was lost or replaced, or the job or the store closes here. */
+  /** Aborts when the run must stop: it was lost or replaced, or the job or store is closing in this process. */
   readonly signal: AbortSignal;
-  /** The store, where writes happen only while this run counts. */
+  /** A fenced view of the store. Its writes are refused once this run is no longer active. */
   readonly kv: FencedKv<T>;
-  /** Larger than that of every run before. */
+  /** A fencing token, larger than that of every earlier run. */
   readonly token: number;
 }
 
-/** A job that this process takes part in. */
+/** This process's participation in a job. */
 export interface CronJob extends Closable {
   readonly name: string;
-  /** When it is due next; undefined: never again, or the job is closed here. */
+  /** Returns the next due time, or `undefined` if there is none or this handle is closed. */
   next(): Date | undefined;
   /**
-   * Runs as they end from now on, on whatever peer. Ends when the signal fires, or the job or the store closes here.
+   * Yields runs as they end from now on, on any peer. Ends when `signal` aborts, or the job or store closes in this
+   * process.
    */
   runs(opts?: EndlessOptions): AsyncIterableIterator<EndedRun>;
-  /** The latest 20 runs that have ended, the newest last. @throws CoterieError as every read */
+  /**
+   * Returns the last 20 ended runs, oldest first.
+   *
+   * @throws CoterieError the errors of any read
+   */
   history(opts?: CallOptions): Promise<readonly EndedRun[]>;
 }
 

@@ -5,15 +5,19 @@ import { alone } from '../kernel/rules.js';
 import { sessionsOf, type SessionOptions } from '../kernel/sessions.js';
 import { electionAt, type Election } from './election.js';
 
-/** Elections of one store, by their names. */
+/** Creates elections by name. */
 export interface Elections<T extends AnyKv> {
-  /** @throws CoterieError ERR_INVALID_ARGUMENT */
+  /**
+   * Returns the election with this name.
+   *
+   * @throws CoterieError ERR_INVALID_ARGUMENT
+   */
   election<D = unknown>(name: string): Election<T, D>;
 }
 
 /**
- * Leader elections. What a leader writes through `lead.kv` is refused by the store itself once it does not lead any
- * more, and it gives the leadership up only when its work has stopped.
+ * Creates leader elections on a store. Writes through `lead.kv` are fenced: the store refuses them once the leadership
+ * has ended. A leader resigns only after its work has stopped.
  *
  * @throws CoterieError ERR_INVALID_ARGUMENT
  * @example

@@ -9,26 +9,31 @@ import { HeldLead, type Lead } from './lead.js';
 import { observeLeader, type Leader } from './observe.js';
 import { runWhileLeader, type WorkOptions } from './run-while-leader.js';
 
-/** One leader at a time, out of all who want to lead. */
+/** An election that chooses one leader at a time among its candidates. */
 export interface Election<T extends AnyKv, D> {
   /**
-   * Waits until it leads: candidates lead in the order in which they came.
+   * Waits until this candidate is the leader. Candidates lead in arrival order.
    *
-   * @param opts `value`: what it says of itself
-   * @throws CoterieError ERR_TIMEOUT, ERR_ABORTED; ERR_LOCK_LOST when this process was silent for so long that it lost
-   *   its place; ERR_CLOSED; and as every write
+   * @param opts `value`: data to publish to observers
+   * @throws CoterieError ERR_TIMEOUT, ERR_ABORTED; ERR_LOCK_LOST if the session expired during the wait; ERR_CLOSED;
+   *   the errors of any write
    */
   campaign(opts?: CallOptions & { value?: D | undefined }): Promise<Lead<T, D>>;
   /**
-   * Who leads, beginning with now, for which it waits for a leader of the cluster; `null`: nobody. A slow reader gets
-   * the latest, and never an earlier leader after a later one. Ends when the signal fires or the store closes.
+   * Yields the current leader, then each change. `null` means that there is no leader. The first value waits until the
+   * cluster has a Raft leader.
+   *
+   * A slow consumer gets the latest value, and never an earlier leader after a later one. Ends when `signal` aborts or
+   * the store closes.
    */
   observe(opts?: EndlessOptions): AsyncIterableIterator<Leader<D> | null>;
   /**
-   * Does a work that one process is to do at a time. It campaigns, and runs `fn` when it leads. When `fn` ends, it
-   * resigns and settles as `fn` did. When it loses the leadership, `lead.signal` fires, `fn` is waited for, and it
-   * campaigns again. When `opts.signal` fires or the store closes, `fn` is asked to stop and waited for; then it
-   * resigns and resolves with undefined.
+   * Campaigns, and runs `fn` while this process is the leader.
+   *
+   * - When `fn` settles, it resigns and settles the same way.
+   * - When the leadership is lost, it aborts `lead.signal`, waits for `fn`, and campaigns again.
+   * - When `opts.signal` aborts or the store closes, it aborts `lead.signal`, waits for `fn`, resigns and resolves with
+   *   `undefined`.
    *
    * @throws what `fn` throws, unless `onError` is `'retry'`; CoterieError ERR_INVALID_ARGUMENT
    */

@@ -8,20 +8,28 @@ import { readQueue, type Queue, type QueueEntry, type Ticket } from '../kernel/q
 import type { Sessions } from '../kernel/sessions.js';
 import { HeldLock, type Held } from '../locks/lock.js';
 
-/** A leadership that is held. `await using` resigns. */
+/** A held leadership. `await using` resigns it. */
 export interface Lead<T extends AnyKv = Kv, D = unknown> extends Held<T> {
-  /** Says something new of itself to whoever observes. @throws CoterieError ERR_LOCK_LOST; and as every write */
+  /**
+   * Publishes a new value to observers.
+   *
+   * @throws CoterieError ERR_LOCK_LOST; the errors of any write
+   */
   proclaim(value: D, opts?: CallOptions): Promise<void>;
   /**
-   * Hands the leadership to a candidate by its id; those who came before it go on waiting behind it. Within
-   * `runWhileLeader` the work is asked to stop first, and the candidate leads when it has.
+   * Transfers the leadership to the candidate with this id. Candidates that were ahead of it keep waiting. Inside
+   * `runWhileLeader`, the work is told to stop first, and the candidate leads once it has stopped.
    *
-   * Where the answer of the store does not come, the leadership is given up.
+   * If the store does not respond, the leadership is given up.
    *
-   * @throws CoterieError ERR_CONFLICT when nobody of that id waits, ERR_LOCK_LOST
+   * @throws CoterieError ERR_CONFLICT if no candidate with this id is waiting; ERR_LOCK_LOST
    */
   transferTo(id: string, opts?: CallOptions): Promise<void>;
-  /** Gives it up. @returns false when it was gone already */
+  /**
+   * Gives up the leadership.
+   *
+   * @returns false if it had already ended
+   */
   resign(opts?: CallOptions): Promise<boolean>;
 }
 

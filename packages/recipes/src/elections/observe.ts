@@ -2,12 +2,12 @@ import type { EndlessOptions, Entry } from '@coterie/kv';
 import { observing, type Observed } from '../kernel/observing.js';
 import type { Ticket } from '../kernel/queue.js';
 
-/** Who leads, as everybody sees it. */
+/** An election's leader, as seen by observers. */
 export interface Leader<D> {
-  /** The name of its peer. */
+  /** The name of the leader's peer. */
   readonly id: string;
   readonly token: number;
-  /** What it says of itself. */
+  /** The value that the leader published. */
   readonly value?: D;
 }
 

@@ -6,16 +6,19 @@ import type { RecipeClock } from '../kernel/system-clock.js';
 import { sleep } from '../kernel/waiting.js';
 import type { HeldLead, Lead } from './lead.js';
 
-/** How a leader works. */
+/** Options of `runWhileLeader`. */
 export interface WorkOptions<D> extends EndlessOptions {
-  /** What the candidate says of itself. */
+  /** Data to publish to observers. */
   value?: D | undefined;
   /**
-   * How long the work may go on after it was asked to stop, in ms. Default 10,000. Beyond that it is left to itself,
-   * and nobody else leads for one more time to live, as if the process had died.
+   * How long to wait for the work after telling it to stop, in ms. Default 10,000. After that, the work is abandoned
+   * and no candidate leads for one more TTL, as if the process had crashed.
    */
   drainMs?: number | undefined;
-  /** What an error of the work does: ends it all (`'reject'`, the default), or the candidate tries again later. */
+  /**
+   * What happens when the work throws: the call rejects (`'reject'`, the default), or campaigns again later
+   * (`'retry'`).
+   */
   onError?: 'reject' | 'retry' | undefined;
 }
 

@@ -6,14 +6,15 @@ import { CounterIdBlock, idBlockSettings, type IdBlock, type IdBlockOptions } fr
 
 /** Options of {@link createIds}. */
 export interface IdsOptions {
-  /** For `timeoutMs`. Default: that of the process. */
+  /** The clock for `timeoutMs`. Default: the system clock. */
   clock?: RecipeClock | undefined;
 }
 
-/** Makers of unique ids. */
+/** Creates unique id generators by name. */
 export interface Ids {
   /**
-   * Unique numbers, taken in blocks. Two blocks of one name, in one process or in several, share nothing but the store.
+   * Returns a generator of unique numbers that reserves them in blocks. Generators with the same name coordinate only
+   * through the store, even within one process.
    *
    * @throws CoterieError ERR_INVALID_ARGUMENT
    */
@@ -21,7 +22,7 @@ export interface Ids {
 }
 
 /**
- * Unique ids out of a store. Costs nothing until an id is asked for.
+ * Creates unique id generators on a store. Uses no resources until an id is requested.
  *
  * @throws CoterieError ERR_INVALID_ARGUMENT
  * @example

@@ -4,41 +4,41 @@ import { lenientOptions } from '../kernel/arguments.js';
 import type { RecipeClock } from '../kernel/system-clock.js';
 import { patience, within } from '../kernel/waiting.js';
 
-/** How ids are taken. */
+/** Options of an id generator. */
 export interface IdBlockOptions {
-  /** Ids taken from the store at once, from 1 to 1,000,000. Default 1,000. A crash loses what is left of them. */
+  /** The number of ids reserved at once, from 1 to 1,000,000. Default 1,000. A crash loses the unused ones. */
   size?: number | undefined;
-  /** The last id that there may be. Default: the largest safe integer. */
+  /** The largest id allowed. Default: the largest safe integer. */
   max?: number | undefined;
 }
 
 /**
- * Ids of one name: positive safe integers, unique among all who share the store, not in order across them.
+ * A generator of positive safe integers. Ids are unique among all generators with this name in the store, but are not
+ * ordered across generators.
  *
- * Blocks of them are taken from the store ahead of need, so that one id costs no round trip. An id is never given out
- * twice: a block counts as taken as soon as its taking may have happened, and is used only when it certainly has. What
- * is left of a block is lost with a crash and with `close()`. If the counter's key is deleted, other blocks can repeat
- * the ids of this one.
+ * Blocks are reserved in advance, so an id needs no round trip. No id is issued twice: a block is used only after its
+ * reservation is confirmed, and is skipped if the outcome is unknown. A crash or `close()` loses the rest of a block.
+ * If the counter's key is deleted, other generators can repeat this one's ids.
  */
 export interface IdBlock extends Closable {
   readonly name: string;
-  /** Ids at hand. */
+  /** The number of reserved ids that are still available. */
   readonly remaining: number;
   /**
-   * The next id, at once.
+   * Returns the next id synchronously.
    *
-   * @throws CoterieError ERR_OVERLOADED (retryable) when none is at hand: `await ready()`; ERR_CONFLICT when `max` is
-   *   reached; ERR_CLOSED
+   * @throws CoterieError ERR_OVERLOADED (retryable) if no id is available, so `await ready()` first; ERR_CONFLICT once
+   *   `max` is reached; ERR_CLOSED
    */
   next(): number;
   /**
-   * Resolves when an id is at hand. Others may be faster: in doubt `take()`.
+   * Resolves once an id is available. Another caller may take it first; `take()` avoids that race.
    *
-   * @throws CoterieError what kept the store from giving a block (ERR_NO_LEADER, ERR_TIMEOUT, …); ERR_CONFLICT,
+   * @throws CoterieError the error that prevented the reservation, such as ERR_NO_LEADER or ERR_TIMEOUT; ERR_CONFLICT,
    *   ERR_ABORTED, ERR_CLOSED
    */
   ready(opts?: CallOptions): Promise<void>;
-  /** The next id, waiting for a block if need be. Throws as `ready` does. */
+  /** Returns the next id, waiting for a new block if necessary. Throws the same errors as `ready`. */
   take(opts?: CallOptions): Promise<number>;
 }
 

@@ -28,10 +28,11 @@ type KeyOf<T> = T extends Kv<infer K, any> ? K : never;
 type ValueOf<T> = T extends Kv<any, infer V> ? V : never;
 
 /**
- * A view whose writes happen only while its holder holds: the store itself compares that, in the transaction that
- * writes. Encoding and namespace are those of the `Kv` that the factory was given, and its own views are fenced too.
+ * A view whose writes succeed only while a lock or leadership is held. The store checks this in the same transaction as
+ * the write. A late write rejects with `ERR_LOCK_LOST` and changes nothing, however long the holder was paused.
  *
- * A write that comes too late rejects with `ERR_LOCK_LOST` and changes nothing, however long the holder was away.
+ * It has the encoding and namespace of the `Kv` that the recipe was created with. Views derived from it are also
+ * fenced.
  */
 export type FencedKv<T extends AnyKv> = Kv<KeyOf<T>, ValueOf<T>>;
 

@@ -5,16 +5,16 @@ import { Session } from './session.js';
 import { systemClock, type RecipeClock } from './system-clock.js';
 import { placeIn, unfenced } from './unfenced.js';
 
-/** How recipes hold what they hold. */
+/** Options of the session that holds a recipe's locks and leaderships. */
 export interface SessionOptions {
   /**
-   * After how long without a sign of life what this process holds goes to others, in ms. Default 10,000. Whatever
-   * blocks the process for longer costs it its locks.
+   * The session's time to live (TTL), in ms. Default 10,000. A process that is paused or partitioned for longer loses
+   * its locks and leaderships.
    */
   ttlMs?: number | undefined;
-  /** Told what goes wrong in the background, and what is tried again. Default: nobody. */
+  /** Receives background errors and retries. By default, nothing is logged. */
   logger?: Logger | undefined;
-  /** Default: that of the process. */
+  /** Default: the system clock. */
   clock?: RecipeClock | undefined;
 }
 

@@ -1,9 +1,9 @@
 import { clearInterval, monotonicNow, setInterval, startInterval } from '@coterie/system';
 
-/** Time for waits; the shape of the driver's clock. Monotonic, in ms. */
+/** A monotonic clock in ms, for the recipes' waits. It has the same shape as the Raft driver's clock. */
 export interface RecipeClock {
   now(): number;
-  /** What the calendar says, in ms: for jobs that are due at a time of day. Default: that of the process. */
+  /** The wall-clock time in ms, for cron jobs. Default: the system time. */
   wallNow?(): number;
   setInterval(fn: () => void, ms: number): unknown;
   clearInterval(handle: unknown): void;

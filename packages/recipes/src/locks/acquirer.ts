@@ -10,23 +10,27 @@ import type { Degrading } from './degrading.js';
 import { InnerHold } from './inner-hold.js';
 import { HeldLock, type Lock } from './lock.js';
 
-/** How a lock is taken. What waits for others has no time limit but the one that it is told. */
+/** The methods that acquire a lock. Waiting for another holder has no default timeout. */
 export interface Acquirer<T extends AnyKv> {
   /**
-   * Waits for its turn: first come, first served. A wait that is given up leaves nothing behind.
+   * Waits for the lock. Waiters are served in FIFO order. A canceled wait leaves nothing in the queue.
    *
-   * @throws CoterieError ERR_TIMEOUT, ERR_ABORTED; ERR_LOCK_LOST when this process was silent for so long that it lost
-   *   its place; ERR_DEADLOCK within `run` of the same lock; ERR_CLOSED; and as every write
+   * @throws CoterieError ERR_TIMEOUT, ERR_ABORTED; ERR_LOCK_LOST if the session expired during the wait; ERR_DEADLOCK
+   *   inside `run` of the same lock; ERR_CLOSED; the errors of any write
    */
   acquire(opts?: CallOptions): Promise<Lock<T>>;
-  /** Takes it if it is free, with one write; else undefined. @throws CoterieError as `acquire` */
+  /**
+   * Acquires the lock with one write if it is free. Otherwise returns `undefined`.
+   *
+   * @throws CoterieError the errors of `acquire`
+   */
   tryAcquire(opts?: CallOptions): Promise<Lock<T> | undefined>;
   /**
-   * Runs a function while it holds the lock, and gives it back when that has ended, also after an error.
+   * Acquires the lock, runs `fn`, and releases the lock when `fn` returns or throws.
    *
-   * When the lock is lost, or `opts.signal` fires, `lock.signal` aborts; the function is waited for all the same.
+   * If the lock is lost or `opts.signal` aborts, `lock.signal` aborts. The call still waits for `fn`.
    *
-   * @throws what `fn` throws; ERR_LOCK_LOST when the lock was lost before `fn` came back; and as `acquire`
+   * @throws what `fn` throws; ERR_LOCK_LOST if the lock was lost before `fn` returned; the errors of `acquire`
    */
   run<R>(fn: (lock: Lock<T>) => R | PromiseLike<R>, opts?: CallOptions): Promise<R>;
 }

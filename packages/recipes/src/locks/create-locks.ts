@@ -14,66 +14,74 @@ import { rwLock, type RwLock } from './rw-lock.js';
 import { StoredSemaphore, type Semaphore } from './semaphore.js';
 import { acquireTogether } from './together.js';
 
-/** A lock that one holds at a time. */
+/** A distributed lock with one holder at a time. */
 export interface Mutex<T extends AnyKv> extends Acquirer<T> {
   /**
-   * Who holds it, beginning with now, for which it waits for a leader; a slow reader gets the latest. Ends when the
-   * signal fires or the store closes.
+   * Yields the lock's current state, then each change. The first value waits until the cluster has a leader. A slow
+   * consumer gets the latest value. Ends when `signal` aborts or the store closes.
    */
   observe(opts?: EndlessOptions): AsyncIterableIterator<LockState>;
 }
 
-/** How a mutex is taken. */
+/** Options of a mutex. */
 export interface MutexOptions {
   /**
-   * Whoever is inside `run` may take it again; its inner calls come one after the other. Nothing tells who has a
-   * handle, so `acquire` and `tryAcquire` are for the inside of `run` here, one handle at a time: `ERR_DEADLOCK`
-   * otherwise.
+   * Lets code inside `run` acquire the mutex again. Nested calls run one after another.
+   *
+   * A handle's owner cannot be tracked, so `acquire` and `tryAcquire` are allowed only inside `run`, one handle at a
+   * time. Otherwise they reject with `ERR_DEADLOCK`.
    */
   reentrant?: boolean | undefined;
   /**
-   * When the cluster does not answer in the time of a call (without `timeoutMs`: in that of a session): the call fails
-   * (`'throw'`, the default), or gets a lock among the callers of this process alone (`'local'`), whose `mode` is
-   * `'degraded'`. Everybody who takes this mutex in a process has to ask for the same.
+   * What happens if the cluster does not respond within `timeoutMs` (by default, the session's TTL).
+   *
+   * - `'throw'` (default): the call rejects.
+   * - `'local'`: the call gets a lock with `mode: 'degraded'`, which excludes only callers in this process.
+   *
+   * All users of this mutex in one process must pass the same value.
    */
   onUnavailable?: 'throw' | 'local' | undefined;
 }
 
-/** Locks of one store, by their names. */
+/** Creates locks by name. */
 export interface Locks<T extends AnyKv> {
   /**
-   * A lock that one holds at a time.
+   * Returns a lock with one holder at a time.
    *
    * @throws CoterieError ERR_INVALID_ARGUMENT
    */
   mutex(name: string, opts?: MutexOptions): Mutex<T>;
-  /** Many readers or one writer. @throws CoterieError ERR_INVALID_ARGUMENT */
+  /**
+   * Returns a read-write lock: many readers or one writer.
+   *
+   * @throws CoterieError ERR_INVALID_ARGUMENT
+   */
   rw(name: string): RwLock<T>;
   /**
-   * A lock that `limit` hold at once. The cluster holds the limit: whoever comes with another one is refused.
+   * Returns a semaphore with `limit` permits. The cluster stores the limit and refuses callers that pass another one.
    *
    * @throws CoterieError ERR_INVALID_ARGUMENT
    */
   semaphore(name: string, opts: { limit: number }): Semaphore<T>;
   /**
-   * Several mutexes together: all of them or none, without the danger that two callers wait for each other.
+   * Acquires several mutexes, all or none. Concurrent calls cannot deadlock each other.
    *
-   * @throws CoterieError as a mutex; ERR_TOO_MANY_OPS for more than 32
+   * @throws CoterieError the errors of a mutex's `acquire`; ERR_TOO_MANY_OPS for more than 32 names
    */
   all(names: readonly string[], opts?: CallOptions): Promise<Lock<T>>;
   /**
-   * Takes a lock of any kind away from whoever has this token, who is told so.
+   * Force-releases a lock of any kind by its token, and notifies the holder.
    *
-   * @returns false when nobody has it
+   * @returns false if no holder has this token
    */
   release(what: Acquired, opts?: CallOptions): Promise<boolean>;
 }
 
 /**
- * Locks that are safe under pauses: what is written through `lock.kv` is refused by the store itself once the lock is
- * lost, however long its holder was away.
+ * Creates distributed locks on a store. Writes through `lock.kv` are fenced: the store refuses them once the lock is
+ * lost, however long its holder was paused.
  *
- * Costs nothing until the first lock is taken. All locks of a store and one `ttlMs` share a session.
+ * Uses no resources until the first lock is acquired. Locks with the same store and `ttlMs` share one session.
  *
  * @throws CoterieError ERR_INVALID_ARGUMENT
  * @example

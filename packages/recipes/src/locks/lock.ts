@@ -3,46 +3,50 @@ import { callOptions } from '../kernel/arguments.js';
 import { fencedKv, type FencedKv } from '../kernel/fenced-kv.js';
 import type { Hold } from '../kernel/hold.js';
 
-/** What somebody holds alone, or with a known number of others, for as long as its process gives signs of life. */
+/** A held lock, permit or leadership. It ends at the latest when the process's session expires. */
 export interface Held<T extends AnyKv> extends Closable {
   /**
-   * A number larger than that of everybody who held this before, also after a restore: pass it to what lies outside of
-   * the store, and have a smaller one than the last refused there.
+   * The fencing token. It is larger than that of every earlier holder, even after a restore. Pass it to external
+   * systems, which should refuse a token smaller than the last one they saw.
    */
   readonly token: number;
   /**
-   * Aborts when it is over: lost (reason `ERR_LOCK_LOST`) or given back. Within `run` also when the caller's own signal
-   * fires: the work is to stop, and it is held until that has happened.
+   * Aborts when this is lost (with an `ERR_LOCK_LOST` reason) or released. Inside `run`, it also aborts with the
+   * caller's signal. The lock then stays held until the work has stopped.
    */
   readonly signal: AbortSignal;
   /**
-   * Whether it is certainly held. Looks at the clocks each time, so that it is right on the first line after a blocked
-   * event loop, a stopped process or a machine that slept.
+   * Whether this is certain to be held. Reads the clocks on every access, so it is correct immediately after a blocked
+   * event loop, a stopped process or a system suspend.
    */
   readonly held: boolean;
-  /** The store, where writes happen only while this is held: the store itself sees to that. */
+  /** A fenced view of the store. The store refuses its writes once this is no longer held. */
   readonly kv: FencedKv<T>;
-  /** For how long `held` stays true without a further sign of life, in ms; 0 when it is false. */
+  /** How long `held` stays true without another session renewal, in ms. 0 if it is false. */
   remainingMs(): number;
-  /** @throws CoterieError ERR_LOCK_LOST */
+  /**
+   * Throws unless `held` is true.
+   *
+   * @throws CoterieError ERR_LOCK_LOST
+   */
   assertHeld(): void;
-  /** Holds as long as this does: for a transaction of your own. */
+  /** Returns a compare that passes while this is held, for fencing your own transactions. */
   cmp(): Compare<any, any>; // eslint-disable-line @typescript-eslint/no-explicit-any -- goes with every view
 }
 
-/** A lock that is held. `await using` gives it back. */
+/** A held lock. `await using` releases it. */
 export interface Lock<T extends AnyKv = Kv> extends Held<T> {
   /**
-   * `degraded`: it is held among callers of this process alone, since the cluster did not answer and the mutex was made
-   * with `onUnavailable: 'local'`. Its token is 0, `kv` rejects writes with `ERR_DEGRADED`, and others may hold it
-   * elsewhere. It stays so until it is given back.
+   * `'degraded'` means that the cluster did not respond and the mutex has `onUnavailable: 'local'`. The lock then
+   * excludes only callers in this process, and other processes may also hold it. Its token is 0, and `kv` rejects
+   * writes with `ERR_DEGRADED`. The mode does not change while the lock is held.
    */
   readonly mode: 'cluster' | 'degraded';
   /**
-   * Gives it back.
+   * Releases the lock.
    *
-   * @returns false when it was gone already, which is no error
-   * @throws CoterieError what kept the store from answering; it is free as soon as the store hears of it
+   * @returns false if it was already released or lost
+   * @throws CoterieError if the store does not respond; the lock is freed as soon as the release reaches the store
    */
   release(opts?: CallOptions): Promise<boolean>;
 }

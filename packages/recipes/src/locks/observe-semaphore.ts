@@ -4,12 +4,12 @@ import { queueStateOf, type Queue, type Ticket } from '../kernel/queue.js';
 import { limitOf } from '../kernel/rules.js';
 import type { RecipeClock } from '../kernel/system-clock.js';
 
-/** How a semaphore is used. */
+/** A semaphore's current usage. */
 export interface SemaphoreState {
   readonly limit: number;
-  /** Permits that are taken. More than `limit` after it was lowered, until enough of them are back. */
+  /** The number of permits held. It can temporarily exceed `limit` after the limit is lowered. */
   readonly held: number;
-  /** Callers who wait. */
+  /** The number of waiting callers. */
   readonly waiting: number;
 }
 

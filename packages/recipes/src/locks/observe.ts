@@ -2,7 +2,7 @@ import type { EndlessOptions } from '@coterie/kv';
 import { observing, type Observed } from '../kernel/observing.js';
 import type { Ticket } from '../kernel/queue.js';
 
-/** Who holds a lock, and how many wait for it. */
+/** A lock's holder and its number of waiters. */
 export interface LockState {
   readonly holder?: { readonly token: number; readonly member: string };
   readonly waiters: number;

@@ -5,7 +5,7 @@ import { readQueue, ticketsOf, type Queue, type QueueEntry } from '../kernel/que
 import { noticeKey } from '../kernel/session.js';
 import type { Sessions } from '../kernel/sessions.js';
 
-/** What was acquired, by the name of the lock and the token of its holder. */
+/** Identifies a held lock by its name and its holder's token. */
 export interface Acquired {
   readonly name: string;
   readonly token: number;

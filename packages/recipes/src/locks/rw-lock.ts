@@ -10,27 +10,34 @@ import type { Sessions } from '../kernel/sessions.js';
 import { acquire } from '../kernel/acquire.js';
 import { HeldLock, type Lock } from './lock.js';
 
-/** A lock that one writer holds, and nobody beside it. */
+/** The exclusive side of a read-write lock. */
 export interface WriteLock<T extends AnyKv = Kv> extends Lock<T> {
   /**
-   * Lets readers in and goes on as one of them, without a moment in which another writer could come in between. This
-   * handle is over then, and its signal fires: whoever writes under it has to stop. Where the answer of the store does
-   * not come, the lock is given up.
+   * Atomically converts the write lock into a read lock, so no other writer can come in between. This handle ends and
+   * its signal aborts, so stop writing under it. If the store does not respond, the lock is given up.
    *
-   * @throws CoterieError ERR_LOCK_LOST; and as every write
+   * @throws CoterieError ERR_LOCK_LOST; the errors of any write
    */
   downgrade(opts?: CallOptions): Promise<Lock<T>>;
 }
 
 /**
- * A lock that many readers hold together, or one writer alone. First come, first served: a reader that comes after a
- * waiting writer waits, so that neither side keeps the other out. A reader cannot become a writer: two that tried would
- * wait for each other.
+ * A read-write lock: many readers or one writer. Waiters are served in FIFO order. A reader that arrives after a
+ * waiting writer waits too, so neither side starves. A read lock cannot be upgraded, because two upgrades would
+ * deadlock.
  */
 export interface RwLock<T extends AnyKv> {
-  /** Waits to read. @throws CoterieError as a mutex */
+  /**
+   * Acquires a shared read lock.
+   *
+   * @throws CoterieError the errors of a mutex's `acquire`
+   */
   read(opts?: CallOptions): Promise<Lock<T>>;
-  /** Waits to write. @throws CoterieError as a mutex */
+  /**
+   * Acquires the exclusive write lock.
+   *
+   * @throws CoterieError the errors of a mutex's `acquire`
+   */
   write(opts?: CallOptions): Promise<WriteLock<T>>;
 }
 

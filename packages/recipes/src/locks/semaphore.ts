@@ -11,33 +11,33 @@ import type { Acquirer, Claim, LockAcquirer } from './acquirer.js';
 import type { Lock } from './lock.js';
 import { observeSemaphore, type SemaphoreState } from './observe-semaphore.js';
 
-/** How many permits to take. */
+/** Options for acquiring a semaphore. */
 export interface PermitOptions {
-  /** Default 1. */
+  /** The number of permits to acquire. Default 1. */
   permits?: number | undefined;
 }
 
-/** A lock that so many hold at once as it has permits. Whoever dies gives its permits back. */
+/** A distributed counting semaphore. A crashed process's permits are released when its session expires. */
 export interface Semaphore<T extends AnyKv> extends Omit<Acquirer<T>, 'acquire' | 'tryAcquire'> {
   /**
-   * Waits for so many permits, first come, first served: a large request is not overtaken by small ones.
+   * Waits for the permits in FIFO order: small requests do not overtake a large one.
    *
-   * Within `run` the permit of that stays taken: one that asks for more than the rest would wait for itself.
+   * Inside `run`, the outer permits stay held, so a request for more than the rest would deadlock.
    *
-   * @throws CoterieError ERR_CONFLICT when the cluster has another limit, or fewer permits than are asked for;
-   *   ERR_DEADLOCK for more than the caller leaves free itself; and as a mutex
+   * @throws CoterieError ERR_CONFLICT if the cluster stores another limit, or the request exceeds the limit;
+   *   ERR_DEADLOCK if it exceeds what the caller's own permits leave free; the errors of a mutex's `acquire`
    */
   acquire(opts?: CallOptions & PermitOptions): Promise<Lock<T>>;
   tryAcquire(opts?: CallOptions & PermitOptions): Promise<Lock<T> | undefined>;
   /**
-   * Sets the limit for the whole cluster, for good: it is configuration, and its key stays when nobody holds. A lower
-   * one takes nothing away: whoever holds goes on, and the next one waits until there is room.
+   * Sets the limit for the whole cluster. The limit persists even when no permit is held. Lowering it does not affect
+   * current holders; new callers wait until enough permits are free.
    *
-   * @param opts `expect`: only if this is the limit so far
-   * @throws CoterieError ERR_CONFLICT when it is not
+   * @param opts `expect`: change the limit only if it currently has this value
+   * @throws CoterieError ERR_CONFLICT if `expect` does not match
    */
   setLimit(limit: number, opts?: CallOptions & { expect?: number | undefined }): Promise<void>;
-  /** How it is used, as `observe` of a mutex. */
+  /** Yields the semaphore's current usage, then each change, like a mutex's `observe`. */
   observe(opts?: EndlessOptions): AsyncIterableIterator<SemaphoreState>;
 }
 

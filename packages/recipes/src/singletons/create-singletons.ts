@@ -8,24 +8,24 @@ import { checkMethods } from './methods.js';
 import type { CallRecord } from './service.js';
 import { StoredSingleton, type MethodsOf, type Singleton } from './singleton.js';
 
-/** Services of one store, by their names. All throw `ERR_INVALID_ARGUMENT`. */
+/** Creates singleton services by name. Invalid arguments throw `ERR_INVALID_ARGUMENT`. */
 export interface Singletons<T extends AnyKv> {
   /**
-   * Takes part in a service whose methods are made anew for each leadership: for state that is read when it begins. An
-   * error there is logged, and after a pause this process is a candidate again.
+   * Becomes a candidate to run a service. `make` creates the methods at the start of each leadership, so it can load
+   * state. If it throws, the error is logged and this process campaigns again after a pause.
    */
   singleton<M extends object>(name: string, make: MethodsOf<T, M>): Singleton<M>;
   /**
-   * Takes part in a service: it runs here or on another process that does. Its methods get the arguments and the call
-   * (`ServedCall`).
+   * Becomes a candidate to run a service, which runs in one candidate process at a time. Each method receives the
+   * arguments and a {@link ServedCall}.
    */
   singleton<M extends object>(name: string, methods: M): Singleton<M>;
-  /** Calls a service that others run. */
+  /** Returns a handle that only calls the service, without becoming a candidate. */
   singleton<M extends object = Record<string, (args: unknown) => unknown>>(name: string): Singleton<M>;
 }
 
 /**
- * Services that one process of a cluster runs at a time, while all can call them.
+ * Creates singleton services on a store. Each runs in one process at a time, and any process can call it.
  *
  * @throws CoterieError ERR_INVALID_ARGUMENT
  * @example

@@ -2,19 +2,19 @@ import { invalidWrite } from '@coterie/errors';
 import type { AnyKv, Kv } from '@coterie/kv';
 import type { FencedKv } from '../kernel/fenced-kv.js';
 
-/** A call as its method sees it, behind the arguments. */
+/** The context of a call, passed to a method after its arguments. */
 export interface ServedCall<T extends AnyKv = Kv> {
-  /** The store, where writes happen only while this leader leads. */
+  /** A fenced view of the store. Its writes are refused once this leadership has ended. */
   readonly kv: FencedKv<T>;
-  /** That of the leadership. */
+  /** The leadership's fencing token. */
   readonly token: number;
-  /** Aborts when nobody waits for the answer any more, or the leadership is to end. */
+  /** Aborts when the caller stops waiting or the leadership is ending. */
   readonly signal: AbortSignal;
-  /** The name of the peer that calls. */
+  /** The name of the calling peer. */
   readonly by: string;
 }
 
-/** Methods that can be called, by their names. */
+/** The names of a service's callable methods. */
 export type MethodName<M> = {
   [P in keyof M & string]: M[P] extends (...args: never[]) => unknown ? P : never;
 }[keyof M & string];

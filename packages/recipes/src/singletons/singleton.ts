@@ -18,26 +18,26 @@ type Method<M, N extends keyof M> = M[N] extends (...args: infer A) => infer R
   ? { args: A; result: Awaited<R> }
   : never;
 
-/** A service that one process runs at a time, and all can call. */
+/** A service that runs in one process at a time, and that any process can call. */
 export interface Singleton<M extends object> extends Closable {
   /**
-   * Calls a method where the service runs now, or waits until it runs somewhere. It is run once at the most.
+   * Calls a method on the service's leader, waiting for one if necessary. The call runs at most once.
    *
-   * @param args one JSON value, of 256 KiB at most; so is the result
-   * @throws what the method threw, with its name, message and code; CoterieError ERR_LEADER_LOST when the leader was
-   *   lost while it ran; ERR_INVALID_ARGUMENT for an unknown method; ERR_TOO_LARGE, ERR_OVERLOADED,
-   *   ERR_TIMEOUT, ERR_ABORTED, ERR_SESSION_EXPIRED, ERR_CLOSED
+   * @param args one JSON value of at most 256 KiB. The result has the same limit.
+   * @throws what the method threw, with its name, message and code; CoterieError ERR_LEADER_LOST if the leader was lost
+   *   during the call; ERR_INVALID_ARGUMENT for an unknown method; ERR_TOO_LARGE, ERR_OVERLOADED, ERR_TIMEOUT,
+   *   ERR_ABORTED, ERR_SESSION_EXPIRED, ERR_CLOSED
    */
   call<N extends MethodName<M>>(
     method: N,
     args?: Method<M, N>['args'][0],
     opts?: CallOptions,
   ): Promise<Method<M, N>['result']>;
-  /** Where it runs, beginning with now; `null`: nowhere. As `observe` of an election. */
+  /** Yields the service's current leader or `null`, then each change, like an election's `observe`. */
   observe(opts?: EndlessOptions): AsyncIterableIterator<Leader<unknown> | null>;
 }
 
-/** Makes the methods of a leadership. */
+/** Creates a service's methods for one leadership. */
 export type MethodsOf<T extends AnyKv, M> = (lead: Lead<T>) => M | PromiseLike<M>;
 
 /** A service as this process takes part in it. */
