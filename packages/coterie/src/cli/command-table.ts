@@ -12,7 +12,8 @@ export const commandTable: Readonly<Record<string, CommandSpec>> = {
     usage: ['get KEY [--revision N]'],
     options: ['revision'],
     operands: [1, 1],
-    description: `Prints the value unchanged, followed by a line break only on a terminal. Exits with 1 if the key does not exist.`,
+    description: `Prints the value unchanged, followed by a line break only on a terminal.
+Exits with 1 if the key does not exist.`,
     examples: ['coterie get greeting'],
     load: async () => (await keys()).get,
   },
@@ -56,8 +57,8 @@ leaders lose what they hold, and counters and configuration are lost. --keep-rec
     usage: ['watch KEY [--from N | --initial]', 'watch --prefix P …', 'watch --all …'],
     options: ['prefix', 'all', 'from', 'initial'],
     operands: [0, 1],
-    description: `Prints revision, event (put, deleted, expired or revoked), key and, for a put, the value, separated by tabs.
-Runs until SIGINT, then exits with 130.`,
+    description: `Prints revision, event (put, deleted, expired or revoked), key and, for a put, the value,
+separated by tabs. Runs until SIGINT, then exits with 130.`,
     examples: ['coterie watch --prefix seat/ --initial'],
     load: async () => (await import('./watch.js')).watch,
   },
@@ -65,8 +66,9 @@ Runs until SIGINT, then exits with 130.`,
     summary: 'run a transaction from a JSON document',
     usage: ['txn [FILE]'],
     operands: [0, 1],
-    description: `Reads the document from FILE or standard input. It has up to three lists: compare, success and failure.
-If every comparison is true, the success operations run. Otherwise the failure operations run, and the exit code is 1.
+    description: `Reads the document from FILE or standard input. It has up to three lists:
+compare, success and failure. If every comparison is true, the success operations run.
+Otherwise the failure operations run, and the exit code is 1.
 
 A comparison has key, prefix or all; one of value, version, modRevision, createRevision and lease; and an optional
 sign (default "=="). An operation has op and these fields:

@@ -47,11 +47,13 @@ exec 4>&2 2>/dev/null
 echo "exit $?" >&3`;
 
 function launchInShell(command: readonly string[], env: Environment): Launched {
-  // Some shells drop variables with names such as `discovery.type`. These travel under an alias, and `env` restores them.
+  // Some shells drop variables with names such as `discovery.type`. These travel under an alias, and `env` restores
+  // them.
   const unusual = Object.entries(env).filter(([name]) => !/^[A-Za-z_]\w*$/.test(name));
   const aliases = Object.fromEntries(unusual.map(([name, value], i) => [`COTERIE_ENV_${i}`, `${name}=${value}`]));
   const names = Object.keys(aliases);
-  const restore = `set -- /usr/bin/env -- ${names.map((name) => `"$${name}"`).join(' ')} "$@"; unset ${names.join(' ')};`;
+  const assignments = names.map((name) => `"$${name}"`).join(' ');
+  const restore = `set -- /usr/bin/env -- ${assignments} "$@"; unset ${names.join(' ')};`;
   const innerScript = `echo "pid $$" >&3; ${names.length === 0 ? '' : restore} exec "$@" 2>&4 3>&- 4>&-`;
   const shell = spawn('/bin/sh', ['-c', outerScript, 'coterie', innerScript, 'coterie', ...command], {
     stdio: ['inherit', 'inherit', 'inherit', 'pipe'],

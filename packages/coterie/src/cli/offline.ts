@@ -26,9 +26,7 @@ export const recover: Command = ({ options }) =>
       return exitCodes.failure;
     }
     const done = await recoverCluster({ dataDir, allowLearner: options['allow-learner'] === true });
-    print(
-      `'${name}' is now a single-member cluster with uid ${done.uid}, starting at index ${done.index}, term ${done.term}.`,
-    );
+    print(`'${name}' is now a single-member cluster (uid ${done.uid}) from index ${done.index}, term ${done.term}.`);
     print(`The old log is kept in ${done.formerLog}/ and can be deleted.`);
     if (others !== '') print(`Empty the data directories of ${others} before you start them. They will then rejoin.`);
     return exitCodes.success;

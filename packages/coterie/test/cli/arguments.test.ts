@@ -6,7 +6,7 @@ import { run } from './command.js';
 // Each test starts a dozen processes, one after the other.
 vi.setConfig({ testTimeout: 300_000 });
 
-/** Takes connections and ends them: no member of any cluster. */
+/** Accepts connections and closes them, unlike a cluster member. */
 let nobody: Server;
 beforeAll(async () => {
   nobody = createServer((socket) => socket.destroy());
@@ -14,7 +14,7 @@ beforeAll(async () => {
 });
 afterAll(() => new Promise((resolve) => nobody.close(resolve)));
 
-test('there is help for all and for each, with an example', async () => {
+test("the overview and each command's help have an example", async () => {
   const all = await run({}, ['help']);
   expect(all).toMatchObject({ code: 0, err: '' });
   expect((await run({}, ['--help'])).out).toBe(all.out);
@@ -48,7 +48,7 @@ test.each([
   [['get', 'k', '--secret', 'x'], 'COTERIE_SECRET or --secret-file'],
   [['lease', 'grow', '1'], 'grant, keep-alive, revoke'],
 ])('%j is rejected in one line, with a remedy', async (args, remedy) => {
-  // Connects nowhere: what is wrong has to be found before.
+  // No cluster is configured: the mistake must be detected before connecting.
   const { code, out, err } = await run({}, args);
   expect([code, out]).toEqual([2, '']);
   expect(err).toMatch(/^ERR_INVALID_ARGUMENT: [^\n]+\n$/);

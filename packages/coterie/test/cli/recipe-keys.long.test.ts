@@ -6,7 +6,7 @@ vi.setConfig({ testTimeout: 120_000 });
 
 let cluster: Awaited<ReturnType<typeof openCluster>>;
 beforeAll(async () => void (cluster = await openCluster()));
-beforeEach(async () => void (await cluster.peer.delete({ all: true })));
+beforeEach(() => cluster.peer.delete({ all: true }));
 afterAll(() => cluster.close());
 
 const coterie = (...args: string[]): Promise<Ended> => run(cluster.env, args);
