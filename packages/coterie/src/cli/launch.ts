@@ -2,7 +2,7 @@ import { spawn, type ChildProcess } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { constants } from 'node:os';
 import { createInterface } from 'node:readline';
-import type { Readable } from 'node:stream';
+import type { Duplex } from 'node:stream';
 import { printError } from './errors.js';
 import { exitCodeOfSignal, terminatingSignals } from './system-process.js';
 
@@ -21,13 +21,21 @@ type Environment = Readonly<Record<string, string | undefined>>;
  *
  * Node reports exit code 0 for a child killed by a signal that it has no name for: on Linux, any real-time signal. So
  * there the command runs as the child of a shell, which reports the true status.
+ *
+ * @param onPid called as soon as the pid is known; under a shell, before the command runs
  */
-export function launch([file = '', ...args]: readonly string[], env: Environment): Launched {
+export function launch(
+  [file = '', ...args]: readonly string[],
+  env: Environment,
+  onPid: (pid: number) => void,
+): Launched {
   // Otherwise `exec` could take the name for an option, or `env` for an assignment.
   const plainName = /^[^-=][^=]*$/.test(file);
   try {
-    if (process.platform === 'linux' && plainName && existsSync('/bin/sh')) return launchInShell([file, ...args], env);
+    if (process.platform === 'linux' && plainName && existsSync('/bin/sh'))
+      return launchInShell([file, ...args], env, onPid);
     const child = spawn(file, args, { stdio: 'inherit', env });
+    if (child.pid !== undefined) onPid(child.pid);
     return { pid: Promise.resolve(child.pid), exitCode: exitCodeOf(child) };
   } catch (error) {
     // `spawn` emits some errors and throws others, such as ENOTDIR, E2BIG and that for an empty name.
@@ -37,8 +45,8 @@ export function launch([file = '', ...args]: readonly string[], env: Environment
 
 /**
  * The outer shell survives signals to the process group, and its own messages ("Terminated") are discarded. The inner
- * one restores standard error from descriptor 4 and becomes the command. Descriptor 3 receives the command's pid, and
- * later its exit code.
+ * one reports its pid on descriptor 3 and waits for a line in reply. Then it restores standard error from descriptor 4
+ * and becomes the command. The exit code is reported on descriptor 3 too.
  */
 const outerScript = `
 trap : ${terminatingSignals.map((name) => constants.signals[name]).join(' ')}
@@ -46,7 +54,7 @@ exec 4>&2 2>/dev/null
 /bin/sh -c "$@"
 echo "exit $?" >&3`;
 
-function launchInShell(command: readonly string[], env: Environment): Launched {
+function launchInShell(command: readonly string[], env: Environment, onPid: (pid: number) => void): Launched {
   // Some shells drop variables with names such as `discovery.type`. These travel under an alias, and `env` restores
   // them.
   const unusual = Object.entries(env).filter(([name]) => !/^[A-Za-z_]\w*$/.test(name));
@@ -54,20 +62,30 @@ function launchInShell(command: readonly string[], env: Environment): Launched {
   const names = Object.keys(aliases);
   const assignments = names.map((name) => `"$${name}"`).join(' ');
   const restore = `set -- /usr/bin/env -- ${assignments} "$@"; unset ${names.join(' ')};`;
-  const innerScript = `echo "pid $$" >&3; ${names.length === 0 ? '' : restore} exec "$@" 2>&4 3>&- 4>&-`;
+  const innerScript = `echo "pid $$" >&3; read -r _ <&3 || exit 126
+    ${names.length === 0 ? '' : restore} exec "$@" 2>&4 3>&- 4>&-`;
   const shell = spawn('/bin/sh', ['-c', outerScript, 'coterie', innerScript, 'coterie', ...command], {
     stdio: ['inherit', 'inherit', 'inherit', 'pipe'],
     env: { ...env, ...aliases },
   });
   const shellExitCode = exitCodeOf(shell);
   if (shell.pid === undefined) return { pid: Promise.resolve(undefined), exitCode: shellExitCode };
-  const lines = createInterface({ input: shell.stdio[3] as Readable });
+  const channel = shell.stdio[3] as Duplex;
+  const lines = createInterface({ input: channel });
+  // The shell can be killed before it reads its line. `createInterface` re-emits the error.
+  lines.on('error', () => lines.close());
+  channel.on('error', () => undefined);
   const reported = (field: string): Promise<number | undefined> =>
     new Promise((resolve) => {
       lines.on('line', (line) => line.startsWith(field) && resolve(Number(line.slice(field.length))));
       lines.on('close', () => resolve(undefined));
     });
-  const pid = reported('pid');
+  const pid = reported('pid').then((known) => {
+    if (known === undefined) return undefined;
+    onPid(known);
+    channel.write('\n');
+    return known;
+  });
   const exitCode = Promise.all([pid, reported('exit')]).then(([commandPid, code]) => {
     if (code !== undefined) return code;
     // The shell was killed, so the command's end can no longer be observed. It must not outlive the lock.

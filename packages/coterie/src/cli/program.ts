@@ -16,8 +16,8 @@ export async function runProgram(
   lock: Lock,
   watchdog: Watchdog | undefined,
 ): Promise<number> {
-  const { pid, exitCode } = launch(command, { ...environment, COTERIE_LOCK_TOKEN: String(lock.token) });
-  void pid.then((known) => known !== undefined && watchdog?.guard(known));
+  const env = { ...environment, COTERIE_LOCK_TOKEN: String(lock.token) };
+  const { pid, exitCode } = launch(command, env, (known) => watchdog?.guard(known));
   const exited = new AbortController();
   const kill = async (name: NodeJS.Signals): Promise<void> => {
     const known = await pid;

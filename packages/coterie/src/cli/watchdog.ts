@@ -46,7 +46,8 @@ export class Watchdog implements Disposable {
     this.#shell = spawn('/bin/sh', ['-c', script, 'coterie-watchdog'], { stdio: ['pipe', 'pipe', 'ignore'], env });
     this.#shell.on('error', () => this.#exited.abort()).on('exit', () => this.#exited.abort());
     this.#shell.stdin.on('error', () => undefined);
-    createInterface({ input: this.#shell.stdout }).on('line', (line) => {
+    const lines = createInterface({ input: this.#shell.stdout }).on('error', () => this.#exited.abort());
+    lines.on('line', (line) => {
       if (line === '') this.#questions.shift()?.abort();
       else this.#received.set(line, (this.#received.get(line) ?? 0) + 1);
     });

@@ -53,6 +53,14 @@ test('the command is stopped if coterie itself is killed, even if it ignores SIG
   expect((await running.ended).out).toBe('ready\nterm\n');
 });
 
+test.skipIf(!linux)('the command is guarded from its first instruction', async () => {
+  // Field 4 of the shell's stat is the pid of coterie.
+  const script = `read -r _ _ _ coterie _ </proc/$PPID/stat; kill -KILL $coterie
+    for i in $(seq 50); do sleep 0.2; done; echo survived`;
+  const { code, out } = await run(cluster.env, ['lock', 'early', '--', 'sh', '-c', script]);
+  expect([code, out]).toEqual([null, '']);
+});
+
 test.skipIf(!linux)('the command does not outlive the shell that reports its status', async () => {
   const running = start(cluster.env, ['lock', 'orphan', '--', ...reporter([])]);
   process.kill(Number(/parent (\d+)/.exec(await running.saw('ready'))![1]), 'SIGKILL');
