@@ -102,8 +102,9 @@ export function createConfig(kv: AnyKv, opts?: ConfigOptions): ConfigCentre {
   checkFunction(randomBytes, 'randomBytes');
   checkPolicy(defaults);
   const clock = ownClock ?? sessions.clock;
+  const view: Kv = kv.withEncoding({ key: 'utf8', value: 'utf8' });
   const shared = {
-    kv: kv.withEncoding({ key: 'utf8', value: 'utf8' }) as Kv,
+    kv: view,
     sessions,
     clock,
     wallNow: () => Math.floor(clock.wallNow?.() ?? wallNow()),
@@ -123,7 +124,7 @@ export function createConfig(kv: AnyKv, opts?: ConfigOptions): ConfigCentre {
 
   return {
     namespace,
-    namespaces: (call) => listNamespaces(shared.kv, clock, call),
+    namespaces: (call) => listNamespaces(view, clock, call),
     async *audit(query) {
       const { namespace: name, ...rest } = endlessOptions(query, ['namespace', 'since', 'limit', 'reverse']);
       checkName('namespace', name);

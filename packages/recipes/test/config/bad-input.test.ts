@@ -52,7 +52,7 @@ const invalid: Case[] = [
   ['no listener', async ({ editor }) => (await editor.client({ report: false })).on('a', untyped(undefined))],
 ];
 
-const shared = Array.from({ length: 30 }).reduce((value) => [value, value], 0);
+const shared = Array.from({ length: 30 }).reduce((value) => [value, value], 'x'.repeat(100));
 const tooLarge: Case[] = [
   ['a large value', ({ draft }) => draft.set('a', 'x'.repeat(configLimits.releaseBytes))],
   ['a value that expands exponentially', ({ draft }) => draft.set('a', shared)],

@@ -17,7 +17,8 @@ it('infers the types of items from the schema', async () => {
   });
   const namespace = createConfig(new World().process('a').kv).namespace('shop', { schema });
   await using client = await namespace.client({ report: false });
-  using _subscription = client.on('currencies', (value) => expectTypeOf(value).toEqualTypeOf<string[] | undefined>());
+  using subscription = client.on('currencies', (value) => expectTypeOf(value).toEqualTypeOf<string[] | undefined>());
+  expectTypeOf(subscription).toExtend<Disposable>();
   expectTypeOf(client.get('notice')).toEqualTypeOf<string | undefined>();
   expectTypeOf(client.get('notice', '')).toEqualTypeOf<string>();
   // @ts-expect-error the fallback has another type
