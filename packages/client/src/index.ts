@@ -1,6 +1,6 @@
 /**
- * The whole `Kv` of a cluster for a process that has no replica. Applications import it as `coterie`, or as
- * `coterie/client` where nothing else is needed.
+ * A remote client: a cluster's full `Kv` API for a process without a replica. Applications import it from `coterie`, or
+ * from `coterie/client` if they need nothing else.
  *
  * @packageDocumentation
  * @example

@@ -26,7 +26,9 @@ export interface ClientOptions {
   requestTimeoutMs?: number | undefined;
   /** The client leaves a member that is silent for this long, in ms. Default 1,000. */
   keepAliveMs?: number | undefined;
-  /** Without any call, watch or lease for so long, the connection is closed until the next one. Default 300,000. */
+  /**
+   * After this many ms without calls, watches or leases, the client disconnects until the next one. Default 300,000.
+   */
   idleTimeoutMs?: number | undefined;
   logger?: Logger | undefined;
 }

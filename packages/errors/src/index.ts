@@ -1,5 +1,5 @@
 /**
- * The error class, its codes and the always-on assertion that every Coterie package shares.
+ * The error class, error codes and always-enabled assertions that all Coterie packages share.
  *
  * @packageDocumentation
  * @example

@@ -1,9 +1,9 @@
 /**
- * The `Kv` that applications hold: its types, its checks and encodings, and the boundary to the engine behind it. No
- * disk and no Raft.
+ * The `Kv` API: its types, argument checks and encodings, and the boundary to the engine behind it. It contains no
+ * storage and no Raft.
  *
- * `createKv` makes one of anything that implements {@link KvEngine}: a replicated peer, a store of one process, or an
- * engine in another thread behind a `MessagePort`.
+ * `createKv` builds a `Kv` on any {@link KvEngine}: a replicated peer, a single-process store, or an engine in another
+ * thread behind a `MessagePort`.
  *
  * @packageDocumentation
  * @example

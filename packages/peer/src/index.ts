@@ -1,6 +1,6 @@
 /**
- * The life of a peer: how it opens, joins, serves and ends, and the offline tools for its data directory. Applications
- * import it as `coterie`, which adds the recipes.
+ * A cluster member's lifecycle (open, join, serve, close) and the offline tools for its data directory. Applications
+ * import it from `coterie`, which adds the recipes.
  *
  * @packageDocumentation
  * @example

@@ -1,5 +1,5 @@
 /**
- * Raft for Node.js: a pure core, a thin driver and the small interfaces between them and the world.
+ * Raft for Node.js: a pure core, a thin driver, and ports for storage, networking and time.
  *
  * @packageDocumentation
  * @example

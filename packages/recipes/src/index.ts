@@ -1,7 +1,7 @@
 /**
- * Recipes over any `Kv`: what applications build out of a consistent store, built once.
+ * Coordination recipes for any `Kv`: locks, elections, service discovery, configuration, cron jobs and more.
  *
- * Each is made from a `Kv` and keeps its keys below `~recipes/` in it; a factory costs nothing until something of it is
+ * Each factory takes a `Kv` and stores its keys under `~recipes/`. It uses no resources until one of its recipes is
  * used.
  *
  * @packageDocumentation

@@ -1,5 +1,5 @@
 /**
- * Exactly-once writes on the side of who proposes them: numbered, sent again when they are lost, settled once.
+ * The proposer's side of exactly-once writes: it numbers each write, resends it if it is lost, and settles it once.
  *
  * @packageDocumentation
  * @example

@@ -1,6 +1,6 @@
 /**
- * A multi-version store: the newest version of each key in LevelDB, what has changed since the last checkpoint in
- * memory, and the history of all revisions beside them.
+ * A multi-version store. It keeps each key's latest version in LevelDB, changes since the last checkpoint in memory,
+ * and the revision history in separate files.
  *
  * @packageDocumentation
  * @example

@@ -1,6 +1,6 @@
 /**
- * Time and timers of the running process, for whatever implements the ports of the other packages. All else takes them
- * through a port, so that a simulator can put its own in place.
+ * The process's real time and timers, for implementing the other packages' ports. All other code uses those ports, so
+ * the simulator can replace them.
  *
  * @packageDocumentation
  * @example

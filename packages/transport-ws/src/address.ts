@@ -1,7 +1,7 @@
 import { isIP } from 'node:net';
 import { CoterieError } from '@coterie/errors';
 
-/** Whether a host name or address stays on this machine (RFC 1122 §3.2.1.3, RFC 4291 §2.5.3, RFC 6761 §6.3). */
+/** Whether a host name or address is loopback (RFC 1122 §3.2.1.3, RFC 4291 §2.5.3, RFC 6761 §6.3). */
 export function isLoopback(host: string): boolean {
   const bare = host.replace(/^\[|\]$/g, '').toLowerCase();
   if (bare === 'localhost' || bare.endsWith('.localhost')) return true;
@@ -11,9 +11,9 @@ export function isLoopback(host: string): boolean {
 }
 
 /**
- * Checks a peer's address: `ws://host:port/path` or `wss://…`, on loopback unless `insecure`.
+ * Parses a peer's address, `ws://host:port/path` or `wss://…`. It must be loopback unless `insecure` is set.
  *
- * @param argument named by the error
+ * @param argument the argument name to report in the error
  * @throws CoterieError ERR_INVALID_ARGUMENT
  */
 export function parsePeerAddress(address: string, insecure = false, argument = 'address'): URL {

@@ -4,13 +4,13 @@ import { CoterieError } from '@coterie/errors';
 import { checkCertificates, type CheckedCertificates } from './certificate-check.js';
 import type { Logger } from './options.js';
 
-/** Certificates as files: they are read again, so that a renewed one counts without a restart. */
+/** Certificate files. They are reloaded periodically, so a renewal needs no restart. */
 export interface CertificateFiles {
-  /** PEM, with the chain behind the certificate. */
+  /** Path of the PEM certificate, followed by its chain. */
   readonly certFile?: string | undefined;
-  /** PEM. */
+  /** Path of the PEM private key. */
   readonly keyFile?: string | undefined;
-  /** PEM: the authorities that are trusted, and nobody else. */
+  /** Path of the PEM CA certificates. No other authority is trusted. */
   readonly caFile?: string | undefined;
 }
 

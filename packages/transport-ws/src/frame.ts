@@ -51,10 +51,10 @@ export function packedBytesMax(message: Message): number {
 }
 
 /**
- * Encodes all messages of one turn for one peer as one frame: msgpackr positional arrays, no field names, entry data as
- * it is.
+ * Encodes a batch of messages for one peer as one frame. The format is msgpackr positional arrays without field names,
+ * with entry data unchanged.
  *
- * The bytes are the caller's own, to send as they are. An empty list gives a valid frame.
+ * The caller owns the returned bytes and can send them as they are. An empty list gives a valid frame.
  */
 export function encodeMessages(messages: readonly Message[]): Uint8Array {
   const frame: Packed[] = [formatVersion];
@@ -71,13 +71,13 @@ export function encodeMessages(messages: readonly Message[]): Uint8Array {
 }
 
 /**
- * Decodes a frame of {@link encodeMessages} and checks all of it: size, shape, types and ranges.
+ * Decodes a frame from {@link encodeMessages}, and validates its size, shape, types and ranges.
  *
- * The messages are new plain objects. Entry data are views of `frame`: whoever keeps a small one for long copies it, so
- * that it does not hold the whole frame in memory.
+ * The messages are new plain objects, but entry data is a view of `frame`. Copy data that you keep for long, so that it
+ * does not retain the whole frame.
  *
- * @param limits `maxBytes`: the longest frame taken, default 64 MiB
- * @throws CoterieError ERR_PROTOCOL; never anything else, whatever the bytes
+ * @param limits `maxBytes`: the largest frame accepted. Default 64 MiB.
+ * @throws CoterieError ERR_PROTOCOL, the only error for any input
  */
 export function decodeMessages(
   frame: Uint8Array,

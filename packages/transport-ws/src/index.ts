@@ -1,5 +1,5 @@
 /**
- * A transport for `@coterie/raft` over WebSockets, and the codec of its frames for authors of other transports.
+ * A WebSocket transport for `@coterie/raft`, and its message codec for use in custom transports.
  *
  * @packageDocumentation
  * @example

@@ -8,7 +8,7 @@ import type { ClientService } from './clients/client-gate.js';
 import type { CertificateFiles } from './credentials.js';
 import { secretCharactersMin, secretsMax } from './cluster-secret.js';
 
-/** Where a transport says what happens to its links; shaped as pino's. Never given secrets or payload. */
+/** A logger for connection events, with pino's call signature. It never receives secrets or payloads. */
 export interface Logger {
   debug(obj: object, msg?: string): void;
   info(obj: object, msg?: string): void;
@@ -16,99 +16,106 @@ export interface Logger {
   error(obj: object, msg?: string): void;
 }
 
-/** Certificate and key, as texts or as files. With `requestCert`, whoever dials has to show one that names him. */
+/**
+ * The certificate and key, as PEM or as files. With `requestCert`, a dialing peer must present a certificate for its
+ * name.
+ */
 export type TlsListenOptions = TlsServerOptions & CertificateFiles;
 
-/** A port of its own. */
+/** Listens on a dedicated port. */
 export interface ListenOnPort {
-  /** 0 lets the system choose; `WsTransport.address` tells which. */
+  /** 0 picks a free port, which `WsTransport.address` reports. */
   readonly port: number;
-  /** Default `127.0.0.1`. Beyond loopback it needs TLS with `secrets` or `requestCert`, or `insecure`. */
+  /** Default `127.0.0.1`. A non-loopback host requires `insecure`, or TLS with `secrets` or `requestCert`. */
   readonly host?: string | undefined;
-  /** Path of the upgrade. Default `/`. */
+  /** The URL path of the WebSocket upgrade. Default `/`. */
   readonly path?: string | undefined;
   /** Serves `wss:`. */
   readonly tls?: TlsListenOptions | undefined;
 }
 
 /**
- * The application's own server: upgrades on `path` come here alone, all others go to the application's listeners alone.
+ * Shares the application's server. Only the transport receives upgrades on `path`, and only the application's listeners
+ * receive the others.
  */
 export interface AttachToServer {
   readonly server: HttpServer | HttpsServer;
   readonly path: string;
 }
 
-/** Every bound of a transport. Times in ms, sizes in bytes. */
+/** The transport's limits. Times are in ms and sizes in bytes. */
 export interface WsTransportLimits {
-  /** Longest frame sent or taken; one raft message must fit. The same on every member. Default 16 MiB. */
+  /** The largest frame sent or accepted. One Raft message must fit. Must be equal on all members. Default 16 MiB. */
   readonly maxFrameBytes: number;
-  /** Unsent bytes on one link above which messages to that peer are dropped. Default 16 MiB. */
+  /** Messages to a peer are dropped while its link has more unsent bytes than this. Default 16 MiB. */
   readonly highWaterBytes: number;
-  /** Connections on a port of our own, whoever has made them. Default 12,000. */
+  /** The maximum number of connections of any kind on a dedicated port. Default 12,000. */
   readonly maxConnections: number;
-  /** Of these, those of processes without a replica: the rest is for peers. Default 10,000. */
+  /** The maximum number of remote client connections. The rest is reserved for peers. Default 10,000. */
   readonly maxClients: number;
-  /** Connections that have not yet said who they are. Default 512. */
+  /** The maximum number of connections that have not identified themselves yet. Default 512. */
   readonly maxPendingConnections: number;
-  /** Of these, from one address; whoever waits longest makes room for the next. Default 256. */
+  /** The maximum number of pending connections from one address. A new one evicts the oldest. Default 256. */
   readonly maxPendingPerAddress: number;
-  /** Time a new connection has for its hello. Default 5,000. */
+  /** How long a new connection has to send its hello. Default 5,000. */
   readonly helloTimeoutMs: number;
-  /** Time a dial has, name lookup and hello included. Default 2,000. */
+  /** The dial timeout, including DNS lookup and the hello. Default 2,000. */
   readonly connectTimeoutMs: number;
-  /** First upper bound of the random wait before a dial is tried again; it doubles each time. Default 50. */
+  /** The initial upper bound of the random reconnect delay. It doubles with each attempt. Default 50. */
   readonly backoffBaseMs: number;
-  /** Largest upper bound of that wait. Default 1,000. */
+  /** The maximum reconnect delay. Default 1,000. */
   readonly backoffCapMs: number;
-  /** How often each end of a connection asks the other for a sign of life. Default 1,000. */
+  /** How often each end of a connection sends a ping. Default 1,000. */
   readonly pingIntervalMs: number;
-  /** Signs of life that may be missing in a row before a connection counts as dead. Default 3. */
+  /** The number of consecutive unanswered pings before a connection counts as dead. Default 3. */
   readonly missedPings: number;
-  /** Time `close` gives the other side to take what is under way. Default 500. */
+  /** How long `close` waits for the other side to receive pending data. Default 500. */
   readonly closeGraceMs: number;
-  /** Bytes of one piece of a snapshot. Default 256 KiB. */
+  /** The size of one snapshot chunk. Default 256 KiB. */
   readonly snapshotChunkBytes: number;
-  /** Bytes of a snapshot sent and not yet written by the receiver. Default 1 MiB. */
+  /** The maximum snapshot bytes that are sent but not yet written by the receiver. Default 1 MiB. */
   readonly snapshotWindowBytes: number;
-  /** Longest silence in a snapshot transfer. A receiver that is busy with its disk is not silent. Default 30,000. */
+  /** The idle timeout of a snapshot transfer. A receiver that is busy with its disk is not idle. Default 30,000. */
   readonly snapshotStallMs: number;
-  /** Connections tried for one transfer, as long as each gets further than the one before. Default 5. */
+  /** The maximum connection attempts per transfer. Each must get further than the previous one. Default 5. */
   readonly snapshotAttempts: number;
-  /** How often files with certificates are read again. Default 60,000. */
+  /** How often certificate files are reloaded. Default 60,000. */
   readonly certificateRefreshMs: number;
 }
 
-/** What a `WsTransport` is made from; only `listen` is required. */
+/** Options of `WsTransport`. Only `listen` is required. */
 export interface WsTransportOptions {
   readonly listen: ListenOnPort | AttachToServer;
-  /** For dialling `wss:` peers: certificates, as for `tls.connect`, or as files. */
+  /** TLS settings for dialing `wss:` peers: options of `tls.connect`, or certificate files. */
   readonly tls?: (TlsClientOptions & CertificateFiles) | undefined;
   /**
-   * Each end proves that it knows one of these, and never sends it. At most two, while one replaces the other; each of
-   * 16 characters or more. Default: none.
+   * Shared secrets for mutual authentication, each at least 16 characters long. They are never transmitted. List one,
+   * or two during rotation. Default: none.
    */
   readonly secrets?: readonly string[] | undefined;
   /**
-   * While a running cluster is being secured: talks also to peers that prove nothing, on its own port also without
-   * `tls`, and dials with and without it. Default false.
+   * For securing a running cluster: also accepts unauthenticated peers, accepts connections without TLS on a dedicated
+   * port, and dials both with and without TLS. Default false.
    */
   readonly lenient?: boolean | undefined;
-  /**
-   * With `requestCert`: a certificate has to be for the name of its peer, or the host of its address. Default false.
-   */
+  /** With `requestCert`, requires a peer's certificate to match its name or the host of its address. Default false. */
   readonly checkNames?: boolean | undefined;
-  /** Serves and dials beyond loopback without TLS, or although nobody proves who he is. Default false. */
+  /** Allows listening and dialing beyond loopback without TLS or without authentication. Default false. */
   readonly insecure?: boolean | undefined;
-  /** Pages whose upgrades are served, such as `https://app.example`. Default: none, since browsers reach loopback. */
+  /**
+   * Browser origins that may connect, such as `https://app.example`. Default: none, because web pages can reach
+   * loopback.
+   */
   readonly origins?: readonly string[] | undefined;
-  /** Opaque to this transport; the other side's `admit` sees it. At most 256 bytes. Default empty. */
+  /** Opaque bytes that are passed to the other side's `admit`. At most 256 bytes. Default: empty. */
   readonly incarnation?: Uint8Array | undefined;
-  /** A last word on a peer whose hello is otherwise in order. Default: everyone listed. A throw is a no. */
+  /**
+   * A final check on a peer whose hello is valid. If it throws, the peer is refused. Default: accept all listed peers.
+   */
   readonly admit?: ((peer: TransportPeer, incarnation: Uint8Array) => boolean) | undefined;
-  /** Serves processes without a replica, on the same port. Default: nobody does. */
+  /** Serves remote clients on the same port. By default, clients are refused. */
   readonly clients?: ClientService | undefined;
-  /** Spreads reconnects. Default `Math.random`. */
+  /** The source of reconnect jitter. Default `Math.random`. */
   readonly random?: Random | undefined;
   /** Default: silent. */
   readonly logger?: Logger | undefined;

@@ -24,7 +24,7 @@ export interface LinkHost {
   reached(): void;
 }
 
-/** Of the connection on which we send: being dialled, up, between two dials, or ended for good. */
+/** The state of an outgoing connection. `waiting` is the delay between two dials, and `closed` is final. */
 export type LinkState = 'connecting' | 'connected' | 'waiting' | 'closed';
 
 /**

@@ -11,17 +11,17 @@ export interface LinksHost extends LinkHost {
   onBytes(from: number, bytes: Uint8Array): void;
 }
 
-/** One peer, as its links stand. */
+/** The state of the connections to one peer. */
 export interface LinkStatus {
   readonly id: number;
   readonly name: string;
-  /** Of the connection on which we send. */
+  /** The state of the outgoing connection. */
   readonly state: LinkState;
-  /** Whether the peer has a connection on which it sends to us. */
+  /** Whether there is an incoming connection from the peer. */
   readonly heard: boolean;
-  /** Bytes handed in for this peer and not yet taken by the operating system. */
+  /** Bytes queued for this peer that the operating system has not accepted yet. */
   readonly backlogBytes: number;
-  /** What is wrong with the link, if anything is. */
+  /** The link's current fault, if any. */
   readonly fault?: LinkFault;
 }
 

@@ -10,8 +10,8 @@ const wrappings = [
 ] as const;
 
 /**
- * A secret without what saving it in a file added: a byte order mark, and white space before and after it.
- * Two secrets are equal if this function returns the same text for both.
+ * Strips what saving a secret in a file may add: a byte order mark and surrounding white space. Two secrets are equal
+ * if their normalized forms are.
  */
 export function normalizeSecret(secret: string): string {
   // A UTF-16 file that was read as UTF-8: the byte order mark is undecodable, and ASCII alternates with zeros.

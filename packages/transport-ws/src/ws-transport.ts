@@ -46,11 +46,12 @@ interface Running {
 }
 
 /**
- * Raft messages over WebSockets: one binary frame a peer and turn, snapshots on connections of their own.
+ * A Raft transport over WebSockets. It sends one binary frame per peer and event-loop iteration, and snapshots over
+ * separate connections.
  *
- * Every buffer, wait and number of connections is bounded ({@link WsTransportOptions.limits}). No fault of a socket or
- * a peer throws, and none ends the process: links come back by themselves, and `onUnreachable` tells when one is down.
- * Nothing is sent twice by itself, so what was on the way when a connection broke is lost; Raft repeats what matters.
+ * Every buffer, wait and connection count is bounded ({@link WsTransportOptions.limits}). Socket and peer failures
+ * never throw or end the process: links reconnect automatically, and `onUnreachable` reports an outage. Messages in
+ * flight on a broken connection are lost. The transport does not resend them, because Raft does.
  */
 export class WsTransport implements Transport {
   readonly #options: CompleteOptions;
@@ -64,7 +65,7 @@ export class WsTransport implements Transport {
   readonly #dialling: Credentials<DialHost['tls']>;
   readonly #serving: Credentials<TlsListenOptions> | undefined;
 
-  /** @throws CoterieError ERR_INVALID_ARGUMENT that names the option */
+  /** @throws CoterieError ERR_INVALID_ARGUMENT, which names the invalid option */
   constructor(options: WsTransportOptions) {
     this.#options = completeOptions(options);
     const { listen, tls, logger } = this.#options;
@@ -77,10 +78,10 @@ export class WsTransport implements Transport {
   }
 
   /**
-   * Binds, and dials the peers set so far.
+   * Starts listening, and dials the peers set so far.
    *
-   * @throws CoterieError ERR_LISTEN when the port cannot be had, ERR_INVALID_ARGUMENT when a name is longer than 512
-   *   bytes, ERR_CLOSED when it was closed or started before
+   * @throws CoterieError ERR_LISTEN if the port is unavailable; ERR_INVALID_ARGUMENT if a name exceeds 512 bytes;
+   *   ERR_CLOSED if the transport was already started or closed
    */
   async start(handler: TransportHandler): Promise<void> {
     if (this.#closing !== undefined || this.#starting !== undefined) {
@@ -92,12 +93,12 @@ export class WsTransport implements Transport {
     await this.#starting;
   }
 
-  /** Where peers can dial: known once it listens, so that `port: 0` can be told to others. */
+  /** The URL that peers can dial, once the transport is listening. With `port: 0`, it has the assigned port. */
   get address(): string | undefined {
     return this.#running?.server.address;
   }
 
-  /** How the links to the listed peers stand. */
+  /** Returns the state of the link to each listed peer. */
   status(): readonly LinkStatus[] {
     return this.#running?.links.status() ?? [];
   }
@@ -111,8 +112,8 @@ export class WsTransport implements Transport {
   }
 
   /**
-   * One transfer to a peer at a time; a second one fails at once. On abort it waits for a read of the source that is
-   * under way.
+   * Sends a snapshot. A second concurrent transfer to the same peer fails immediately. On abort, it waits for a pending
+   * read of the source.
    */
   async sendSnapshot(
     to: NodeId,
@@ -126,10 +127,10 @@ export class WsTransport implements Transport {
   }
 
   /**
-   * Who may be talked to from now on; this end itself is skipped. Changes nothing when it throws.
+   * Replaces the list of allowed peers, ignoring the local one. If it throws, nothing changes.
    *
-   * @throws CoterieError ERR_INVALID_ARGUMENT when an address is not a `ws:` or `wss:` URL, or lies beyond loopback
-   *   without `insecure`
+   * @throws CoterieError ERR_INVALID_ARGUMENT if an address is not a `ws:` or `wss:` URL, or is beyond loopback without
+   *   `insecure`
    */
   setPeers(peers: readonly TransportPeer[]): void {
     const next = new Map<NodeId, TransportPeer>();
@@ -145,7 +146,7 @@ export class WsTransport implements Transport {
     for (const [id, { name }] of before) if (next.get(id)?.name !== name) this.#running?.lane.drop(id);
   }
 
-  /** An open transport holds the process; after this it does not. */
+  /** Lets the process exit while the transport is open. */
   unref(): void {
     this.#sockets.unref();
     this.#running?.server.unref();
@@ -157,8 +158,8 @@ export class WsTransport implements Transport {
   }
 
   /**
-   * Sends what was handed in, within `limits.closeGraceMs`, then ends every connection and frees the port. An
-   * application's own server stays open. Transfers under way end as `failed`.
+   * Flushes queued messages for up to `limits.closeGraceMs`, then closes all connections and frees the port. A shared
+   * application server stays open. Active snapshot transfers end as `failed`.
    */
   close(): Promise<void> {
     this.#closing ??= this.#close();

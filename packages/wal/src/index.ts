@@ -1,5 +1,6 @@
 /**
- * A durable log for Raft: binary segments with checksums, written by a thread of its own, and the files below it.
+ * A write-ahead log for Raft: checksummed binary segments, written by a dedicated thread, and the file system layer
+ * below it.
  *
  * @packageDocumentation
  * @example

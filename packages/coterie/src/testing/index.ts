@@ -1,5 +1,5 @@
 /**
- * The whole stack in virtual time: clusters of real peers on simulated disks, networks and clocks, one seed a run.
+ * A deterministic simulator: clusters of real peers on simulated disks, networks and clocks, with one seed per run.
  *
  * @packageDocumentation
  * @module coterie/testing

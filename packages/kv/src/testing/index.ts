@@ -1,5 +1,5 @@
 /**
- * A suite that any `Kv` has to pass, and a store as plainly as it can be said.
+ * A conformance suite for any `Kv`, and a minimal reference model of the store.
  *
  * @packageDocumentation
  * @example

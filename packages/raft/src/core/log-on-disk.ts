@@ -1,24 +1,24 @@
 import type { Entry, Index, Term } from './messages.js';
 
-/** From `from` on, to the next run, all entries are of `term`. */
+/** Entries from index `from` up to the next run all have `term`. */
 interface Run {
   readonly from: Index;
   readonly term: Term;
 }
 
-/** All entries up to `index`, of those that ever were here, have `bytes` of data. */
+/** The total data size of all entries ever appended up to `index`, in bytes. */
 interface Mark {
   readonly index: Index;
   readonly bytes: number;
 }
 
-/** The front of a log that was loaded, of which the entries stayed on the disk. */
+/** The prefix of a loaded log whose entries were left on disk. */
 export interface LogFront {
-  /** Its last entry. */
+  /** The index of its last entry. */
   readonly last: Index;
-  /** Ascending, the first at or before the first entry. */
+  /** In ascending order. The first run starts at or before the first entry. */
   readonly terms: readonly Run[];
-  /** Ascending, at most some hundred KiB apart; roughly is enough. */
+  /** In ascending order, at most a few hundred KiB apart. Approximate values are enough. */
   readonly weights: readonly Mark[];
 }
 

@@ -6,8 +6,8 @@ export type Term = number;
 export type Index = number;
 
 /**
- * One slot of the log. `empty` entries open a term, `conf` entries change the membership, `normal` ones carry the
- * application's bytes.
+ * A log entry. An `empty` entry starts a term, a `conf` entry changes the membership, and a `normal` entry carries
+ * application data.
  */
 export interface Entry {
   readonly term: Term;
@@ -16,21 +16,24 @@ export interface Entry {
   readonly data: Uint8Array;
 }
 
-/** A configuration. While `votersOutgoing` is not empty it is a joint one and both halves must agree (thesis §4.3). */
+/**
+ * A membership configuration. If `votersOutgoing` is not empty, it is a joint configuration and needs a majority of
+ * both voter sets (Raft thesis §4.3).
+ */
 export interface ConfState {
-  /** Of a joint configuration: the half that is being entered. */
+  /** The voters. In a joint configuration, the incoming set. */
   readonly voters: readonly NodeId[];
-  /** The half that is being left; empty in a simple configuration. */
+  /** The outgoing voter set. Empty unless the configuration is joint. */
   readonly votersOutgoing: readonly NodeId[];
-  /** Members that are sent everything and do not vote. */
+  /** Members that replicate the log but do not vote. */
   readonly learners: readonly NodeId[];
-  /** Voters of the outgoing half that become learners when the joint configuration is left. */
+  /** Outgoing voters that become learners when the joint configuration ends. */
   readonly learnersNext: readonly NodeId[];
-  /** The leader leaves the joint configuration by itself once it is applied. */
+  /** Whether the leader ends the joint configuration automatically once it is applied. */
   readonly autoLeave: boolean;
 }
 
-/** What identifies a snapshot: the last entry in it and the configuration at that entry. `size` is in bytes. */
+/** Identifies a snapshot by its last entry and the configuration at that entry. `size` is in bytes. */
 export interface SnapshotMeta {
   readonly index: Index;
   readonly term: Term;
@@ -45,12 +48,12 @@ interface Head {
   readonly term: Term;
 }
 
-/** What may cross a network. Acknowledgements of the own disk and ticks are not messages. Opaque to a transport. */
+/** A Raft message between members, opaque to a transport. Ticks and local disk acknowledgements are not messages. */
 export type Message = Head &
   (
     | {
         readonly type: 'append';
-        /** The entry before the first of `entries`: where the two logs must agree. */
+        /** The index before the first of `entries`. The two logs must match there. */
         readonly prevIndex: Index;
         readonly prevTerm: Term;
         readonly commit: Index;
@@ -58,10 +61,10 @@ export type Message = Head &
       }
     | {
         readonly type: 'appendResponse';
-        /** Up to here the sender holds the log durably; with `reject`, the `prevIndex` that did not match. */
+        /** The sender's log is durable up to this index. With `reject`, the `prevIndex` that did not match. */
         readonly index: Index;
         readonly reject: boolean;
-        /** With `reject`: the highest index at which the two logs may still agree, and the sender's term of it. */
+        /** With `reject`: the highest index at which the logs may still match, and the sender's term at that index. */
         readonly rejectHint?: Index;
         readonly logTerm?: Term;
       }
@@ -71,18 +74,18 @@ export type Message = Head &
         readonly type: 'heartbeatResponse';
         readonly context: number;
         /**
-         * For so many ms from the heartbeat on, by its own clock, the sender helps nobody else to become leader, unless
-         * the leader itself wishes it. Only of members with lease reads on.
+         * For this many ms after the heartbeat, by its own clock, the sender supports no other candidate, except in a
+         * leadership transfer. Sent only by members with lease reads enabled.
          */
         readonly promiseMs?: number;
-        /** How much the sender is preferred as leader; left out: 0. */
+        /** The sender's leader priority. Default 0. */
         readonly priority?: number;
       }
     | {
         readonly type: 'vote' | 'preVote';
         readonly lastIndex: Index;
         readonly lastTerm: Term;
-        /** The election is the leader's own wish, which overrides stickiness and promises. */
+        /** Marks an election for a leadership transfer, which overrides leader stickiness and lease promises. */
         readonly transfer?: boolean;
       }
     | { readonly type: 'voteResponse' | 'preVoteResponse'; readonly reject: boolean }

@@ -5,7 +5,7 @@ import type { Trace } from './trace.js';
 /** What a member is in its term. A pre-candidate asks whether it could win before it raises the term (thesis §9.6). */
 export type Role = 'follower' | 'preCandidate' | 'candidate' | 'leader';
 
-/** What must survive a crash besides the log. `vote` 0 is "none in this term". */
+/** The state that must survive a crash, besides the log. A `vote` of 0 means no vote in this term. */
 export interface HardState {
   readonly term: Term;
   readonly vote: NodeId;
@@ -13,20 +13,19 @@ export interface HardState {
 }
 
 /**
- * What must reach the disk, in the order of `seq`.
+ * A batch to write to disk, in `seq` order.
  *
- * Entry `entries[0].index` and everything behind it replaces what the log held there. When all of the batch is durable
- * the driver calls `RaftCore.appendDurable(seq)`; only then does the core release the messages that promise something
- * about it.
+ * Its entries replace the log from `entries[0].index` onward. Once the whole batch is durable, the driver calls
+ * `RaftCore.appendDurable(seq)`. Only then does the core send the messages that depend on it.
  */
 export interface AppendBatch {
   readonly seq: number;
   readonly hardState?: HardState;
   readonly entries: readonly Entry[];
-  /** A received snapshot that now is the start of the log: its mark goes into the log before anything after it. */
+  /** A received snapshot that becomes the start of the log. Write its mark before anything that follows it. */
   readonly snapshot?: SnapshotMeta;
   /**
-   * False when only the commit index moved, and past no membership change: such a batch needs no sync of its own
+   * False if only the commit index advanced, and not past a membership change. Such a batch needs no sync of its own
    * (etcd's MustSync rule).
    */
   readonly mustSync: boolean;
@@ -147,7 +146,7 @@ export interface CoreStatus {
   readonly progress: readonly ProgressStatus[];
 }
 
-/** An integer in [0, n). The only chance the core knows; the simulator gives it a seeded one. */
+/** Returns integers in [0, n). It is the core's only source of randomness, which the simulator seeds. */
 export interface Random {
   nextInt(n: number): number;
 }

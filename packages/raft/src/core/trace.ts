@@ -4,7 +4,7 @@ import type { ConfChange, Role } from './ready.js';
 import type { CoreState } from './state.js';
 import { resolved } from './trace-view.js';
 
-/** What happened, in the words of the published TLA+ specification of Raft's core (etcd-io/raft). */
+/** An event name from the TLA+ specification of etcd-io/raft. */
 export type TraceName =
   | 'InitState'
   | 'BecomeCandidate'
@@ -26,7 +26,7 @@ export type TraceName =
   | 'SendSnapshot'
   | 'ReceiveSnapshot';
 
-/** A message as the specification sees it; `entries` is a count, of a snapshot the index that it reaches to. */
+/** A message in the specification's format. `entries` is the entry count, or a snapshot's last index. */
 export interface TraceMessage {
   readonly type: string;
   readonly term: number;
@@ -41,7 +41,7 @@ export interface TraceMessage {
   readonly rejectHint: number;
 }
 
-/** A membership change: proposed (`changes`), or in force (`newconf`, the voters). */
+/** A membership change: proposed (`changes`) or applied (`newconf`, the voters). */
 export interface TraceConfChange {
   readonly changes: readonly {
     readonly nid: string;
@@ -50,7 +50,7 @@ export interface TraceConfChange {
   readonly newconf?: readonly string[];
 }
 
-/** One event of one member, with what it holds once the event has happened. Ids are strings; vote "0" is none. */
+/** One member's event, with its state after the event. Ids are strings, and a vote of "0" means none. */
 export interface TraceEvent {
   readonly name: TraceName;
   readonly nid: string;
@@ -58,16 +58,16 @@ export interface TraceEvent {
   readonly role: 'StateFollower' | 'StateCandidate' | 'StateLeader';
   /** The last index of the log. */
   readonly log: number;
-  /** Both halves of the configuration in force. */
+  /** The two voter sets of the active configuration. */
   readonly conf: readonly [readonly string[], readonly string[]];
   readonly msg?: TraceMessage;
-  /** What `prop.cc` says, for readers that look for it here; `changes` is always there. */
+  /** A copy of `prop.cc`, for readers that expect it here. `changes` is always present. */
   readonly cc?: TraceConfChange;
-  /** `match` and `next` of whoever is sent entries; `cc` of ChangeConf and ApplyConfChange. */
+  /** `match` and `next` of the member that is sent entries, or `cc` for ChangeConf and ApplyConfChange. */
   readonly prop?: TraceProperties;
 }
 
-/** Numbers by their names, but for `cc`. */
+/** Named event properties. All are numbers except `cc`. */
 export type TraceProperties = Readonly<Record<string, number>> & { readonly cc?: Partial<TraceConfChange> };
 
 /** Takes the events of one core, in order. It must not call back into the core, and changes nothing. */

@@ -1,25 +1,26 @@
-/** Time as the driver sees it. Production: `performance.now` and timers; the simulator: virtual time. */
+/** The driver's source of time: `performance.now` and timers in production, virtual time in the simulator. */
 export interface Clock {
   /**
-   * Monotonic, in ms; its zero is anybody's. A clock that stands still stops elections and expiry, and breaks nothing.
+   * Monotonic time in ms, from an arbitrary origin. A stopped clock halts elections and expiry, but does not affect
+   * safety.
    */
   now(): number;
   /**
-   * Calls `fn` every `ms` until cleared, never from inside this call. A late fire is one fire: nothing is made up for.
+   * Calls `fn` every `ms` until cleared, never synchronously. A late timer fires once: missed intervals are skipped.
    */
   setInterval(fn: () => void, ms: number): unknown;
-  /** No fire after it. Idempotent. */
+  /** Stops the timer, which never fires afterwards. Idempotent. */
   clearInterval(handle: unknown): void;
 }
 
-/** Where a turn of the driver begins: after everything that already waits on the event loop. */
+/** Schedules the driver's next iteration, after the work already queued on the event loop. */
 export interface TurnScheduler {
-  /** Calls `fn` once, later, in the order of the calls; never from inside this one. */
+  /** Calls `fn` once, asynchronously. Callbacks run in the order in which they were deferred. */
   defer(fn: () => void): void;
 }
 
-/** Wall time in ms since 1970, for people only: it is never compared. */
+/** Wall-clock time in ms since the Unix epoch. It is informational and never compared. */
 export interface WallClock {
-  /** May jump and go back. */
+  /** May jump forward or backward. */
   wallMs(): number;
 }

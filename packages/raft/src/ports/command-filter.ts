@@ -1,15 +1,21 @@
 /**
- * Tells a leader the commands that it has taken already: whoever submits sends what is open again and again until it is
- * settled, and without this a leader that is slow would fill its queue and its log with copies.
+ * Lets a leader drop duplicate commands. Proposers resend pending commands until they settle, so without a filter a
+ * slow leader would fill its queue and log with copies.
  *
- * Only a help: what it lets through twice must do no harm, and what it passes over must be one that this leader has in
- * its queue or in its log and will apply, if it goes on leading.
+ * The filter is only an optimization, so a duplicate that passes must be harmless. It may drop a command only if this
+ * leader already has it in its queue or log, and will apply it if it stays leader.
  */
 export interface CommandFilter {
-  /** A command has come to this leader. @returns whether it takes it; false: it has the same one already */
+  /**
+   * Called when a command reaches this leader.
+   *
+   * @returns true to accept it, false for a duplicate
+   */
   take(command: Uint8Array): boolean;
-  /** Whether the state machine takes one command of this kind an entry, so that the next one begins an entry. */
+  /**
+   * Whether the state machine accepts only one command of this kind per entry. A second one then starts a new entry.
+   */
   oncePerEntry?(command: Uint8Array): boolean;
-  /** Another leader, role or term: what was taken may be lost. */
+  /** Called when the leader, role or term changes, because accepted commands may have been lost. */
   forget(): void;
 }

@@ -2,22 +2,22 @@ import type { LogFront } from '../core/log-on-disk.js';
 import type { ConfState, Entry, Index, Term } from '../core/messages.js';
 import type { AppendBatch, HardState } from '../core/ready.js';
 
-/** What a log storage found on its disk. */
+/** The durable state that a log storage loaded from disk. */
 export interface LoadedLog {
   /**
-   * The newest one that was written; (0, 0, 0) in a new log. `commit` may lag behind what was once reported, because a
-   * moved commit index is not synced by itself; it is never below `start` and never beyond the last entry.
+   * The last hard state written, or (0, 0, 0) for a new log. `commit` may lag behind a previously reported value,
+   * because a commit index change alone is not synced. It is never before `start` or after the last entry.
    */
   readonly hardState: HardState;
-  /** The last entry before the log's first: of a snapshot mark, or (0, 0). */
+  /** The position just before the log's first entry: that of a snapshot mark, or (0, 0). */
   readonly start: { readonly index: Index; readonly term: Term };
-  /** Configuration of the newest snapshot mark, if there is one. */
+  /** The configuration of the latest snapshot mark, if there is one. */
   readonly conf?: ConfState;
-  /** Everything durable behind `start`, contiguous; with `front`, behind that. */
+  /** All durable entries after `start`, or after `front` if it is set, without gaps. */
   readonly entries: readonly Entry[];
   /**
-   * The part of the log before `entries` that was not read into memory: for a storage with `read`, and only where the
-   * state machine holds all of it and the first of `entries`.
+   * The part of the log before `entries` that was not loaded into memory. Allowed only if the storage implements
+   * `read`, and the state machine has applied this part and the first of `entries`.
    */
   readonly front?: LogFront;
 }
@@ -25,51 +25,51 @@ export interface LoadedLog {
 /**
  * The durable log: one ordered stream of entries, hard states and snapshot marks.
  *
- * Contract:
+ * An implementation must guarantee:
  *
- * - Batches become durable in the order in which they were given, each as a whole or, after a crash, as a prefix of its
- *   entries; many may share one sync. An acknowledged batch is there after any crash, with everything before it.
- * - `done` is called once for each batch, in that order, never from inside `append`, on the thread of the driver, and
- *   only when the batch is durable (for `mustSync` false: when it is written in its place in the stream).
- * - An entry replaces what the log holds at its index and everything behind it; a snapshot mark replaces the whole log
- *   and comes before the entries of its batch.
- * - After the first error every later batch fails too (fail-stop: a failed fsync is never retried, because the page may
- *   be clean and lost, https://wiki.postgresql.org/wiki/Fsync_Errors).
+ * - Batches become durable in order, and several may share one sync. A crash may leave a prefix of a batch's entries.
+ *   An acknowledged batch, and everything before it, survives any crash.
+ * - `done` is called once per batch, in order, on the driver's thread, and never from inside `append`. It is called
+ *   only once the batch is durable or, if `mustSync` is false, written to the stream.
+ * - An entry replaces the entry at its index and all later ones. A snapshot mark replaces the whole log, and precedes
+ *   the entries of its batch.
+ * - After the first error, every later batch fails (fail-stop). A failed fsync is never retried, because the page may
+ *   be marked clean although it was lost: https://wiki.postgresql.org/wiki/Fsync_Errors.
  *
- * The driver calls `load` once and first, then `append` and `release` in any order, all from one thread. It gives
- * batches without waiting for earlier ones: how much is on its way is bounded by the core (uncommitted and in-flight
- * bytes), not here.
+ * The driver calls `load` once, then `append` and `release` in any order, all from one thread. It does not wait for
+ * earlier batches. The storage needs no limit on pending data, because the core limits uncommitted and in-flight bytes.
  */
 export interface LogStorage {
   /** Reads the durable log once, before the first append. @throws CoterieError ERR_CORRUPT, ERR_STORAGE */
   load(): LoadedLog;
   /**
-   * Takes a batch; never blocks, never throws for what a disk does: errors come through `done`. The entries and their
-   * bytes are never changed by anybody afterwards, so they need no copy.
+   * Queues a batch without blocking. Disk errors go to `done` and are never thrown. The entries and their bytes are
+   * never modified afterwards, so they need not be copied.
    */
   append(batch: AppendBatch, done: (error?: Error) => void): void;
   /**
-   * Entries up to and including `through` are no longer needed. Idempotent; the storage may keep more, and may take its
-   * time. `through` is durable here, and what lies behind it stays.
+   * Allows the storage to discard entries up to and including `through`, which is durable. It may do so later, or keep
+   * more. Later entries must be kept. Idempotent.
    */
   release(through: { readonly index: Index; readonly term: Term }): void;
   /**
-   * Reads durable entries back, from the one of this index and term on: in order, without a gap, at most as many as
-   * `maxBytes` of data take and one at least. `done` is called once, never from inside `read`, on the thread of the
-   * driver; without entries when they have been released, or with the error when they cannot be read, which stops
-   * nothing else.
+   * Reads consecutive durable entries, starting at the given index and term. Returns at least one entry, and otherwise
+   * at most `maxBytes` of data.
    *
-   * What is behind the first one may have been replaced since by another leader's: who asks compares the terms.
+   * `done` is called once, on the driver's thread, and never from inside `read`. It gets no entries if they were
+   * released, or an error if they cannot be read. A read error does not stop the storage.
    *
-   * Left out: the driver keeps all of the log in memory.
+   * A new leader may have replaced the entries after the first one, so the caller compares their terms.
+   *
+   * Without this method, the driver keeps the whole log in memory.
    */
   read?(
     from: { readonly index: Index; readonly term: Term },
     maxBytes: number,
     done: (error: Error | undefined, entries: readonly Entry[]) => void,
   ): void;
-  /** How many syncs have been made: proof of grouping. */
+  /** The number of syncs so far. It shows how well batches are grouped. */
   readonly syncCount: number;
-  /** Writes what was given, calls what is left of `done`, then closes. Idempotent; a batch given later fails. */
+  /** Writes the pending batches, calls their `done`, then closes. Later batches fail. Idempotent. */
   close(): Promise<void>;
 }

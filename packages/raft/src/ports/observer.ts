@@ -2,9 +2,9 @@ import type { ConfState, Index, NodeId, Term } from '../core/messages.js';
 import type { RefusalReason, Role } from '../core/ready.js';
 
 /**
- * What a driver tells about itself, as it happens. Handlers must not throw and must not call back into the driver.
+ * An event that a driver reports as it happens. Handlers must not throw or call back into the driver.
  *
- * Indexes, terms and ids of 0 mean "none".
+ * An index, term or id of 0 means "none".
  */
 export type RaftEvent =
   /** Role, term or known leader changed. */
@@ -54,5 +54,5 @@ export type RaftEvent =
   /** The member has stopped itself. */
   | { readonly type: 'failed'; readonly error: Error };
 
-/** Takes the events of one driver, in order, as they happen. */
+/** Receives one driver's events, in order, as they happen. */
 export type Observer = (event: RaftEvent) => void;

@@ -1,71 +1,76 @@
 import type { SnapshotMeta } from '../core/messages.js';
 
-/** A point-in-time snapshot that can be read at any offset, so that a transfer can resume. */
+/** A point-in-time snapshot. It can be read at any offset, so a transfer can resume. */
 export interface SnapshotSource {
-  /** In bytes; equal to the `size` of the snapshot's meta. It does not change while the source is open. */
+  /** The size in bytes, equal to `size` in the snapshot's metadata. Constant while the source is open. */
   readonly size: number;
   /**
-   * `length` bytes from `offset` on, fewer only at the end. The bytes may be a view of a buffer that the next call uses
-   * again. One call at a time. @throws CoterieError ERR_CORRUPT, ERR_STORAGE, ERR_CLOSED
+   * Reads `length` bytes at `offset`, or fewer at the end. The next call may reuse the returned buffer. Calls must not
+   * overlap.
+   *
+   * @throws CoterieError ERR_CORRUPT, ERR_STORAGE, ERR_CLOSED
    */
   read(offset: number, length: number): Promise<Uint8Array>;
-  /** Lets go of what the snapshot pinned. Idempotent. */
+  /** Releases the resources that the snapshot pinned. Idempotent. */
   close(): Promise<void>;
 }
 
 /**
- * Where a received snapshot goes. `offset` is where the sender goes on.
+ * The destination of a received snapshot. The sender resumes at `offset`.
  *
- * A transport calls `write` one at a time, and then exactly one of `commit` and `abort`, once: `abort` ends this use of
- * the sink, and whether the part received so far is kept for the next transfer of the same snapshot is the receiver's
- * business.
+ * A transport makes one `write` call at a time, then calls either `commit` or `abort`, exactly once. After `abort`, the
+ * receiver decides whether to keep the partial data for the next transfer of the same snapshot.
  */
 export interface SnapshotSink {
-  /** How many bytes of this very snapshot are here already; fixed when the sink is made. */
+  /** The number of bytes of this snapshot that were already received. Fixed when the sink is created. */
   readonly offset: number;
-  /** Takes the next bytes; they are the caller's again when the promise settles. @throws CoterieError ERR_STORAGE */
+  /**
+   * Appends the next bytes. The caller may reuse `chunk` once the promise settles.
+   *
+   * @throws CoterieError ERR_STORAGE
+   */
   write(chunk: Uint8Array): Promise<void>;
   /**
-   * Everything was written: checks it, makes it durable, and does not make it current. Rejects when bytes are missing,
-   * superfluous or damaged; nothing that failed here is ever installed, and the next transfer begins at 0.
+   * Verifies the complete snapshot and makes it durable, without installing it. Rejects if bytes are missing, extra or
+   * damaged. A rejected snapshot is never installed, and the next transfer starts at offset 0.
    *
    * @throws CoterieError ERR_CORRUPT, ERR_STORAGE
    */
   commit(): Promise<void>;
-  /** Ends this use without a snapshot. Idempotent with itself, never called after `commit`. */
+  /** Ends the transfer without a snapshot. Idempotent, and never called after `commit`. */
   abort(): Promise<void>;
 }
 
 /**
- * Snapshots of the state machine: the newest one to send, and one that is received.
+ * Provides the state machine's snapshots for sending, and stores a received one.
  *
- * It belongs to the {@link StateMachine} of the same node, and one object may implement both. The driver opens as many
- * sources as it has members to send to, and one sink at a time.
+ * It belongs to the same node's {@link StateMachine}, and one object may implement both. The driver opens one source
+ * per receiving member, and one sink at a time.
  *
- * The order in which a received snapshot becomes the state is the driver's: `commit` of the sink (data durable), then
- * the snapshot mark in the log (durable), then `installSnapshot`, and only then the next apply. A crash between two of
- * them leaves either the old state with its log, or the new one; what a crash between mark and install leaves behind
- * must come up as the *new* state, because the log now begins behind it (etcd issue 10219 is the opposite order).
+ * The driver installs a received snapshot in this order: the sink's `commit` makes the data durable, the snapshot mark
+ * becomes durable in the log, `installSnapshot` runs, and applying resumes. A crash between two steps leaves either the
+ * old state with its log, or the new state. After a crash between the mark and the install, the store must open with
+ * the *new* state, because the log now starts after it (etcd issue 10219 shows the opposite order).
  */
 export interface SnapshotStore {
   /**
-   * A point-in-time snapshot to send to a member that lags too far. It does not move while applies go on, and its index
-   * is one that the log still continues from: that of the last checkpoint or later, never beyond what is applied.
+   * Opens a point-in-time snapshot for a member that lags too far behind. Later applies do not change it. The log must
+   * still continue from its index, which is between the last checkpoint and the last applied entry.
    *
-   * @throws CoterieError ERR_STORAGE when there is nothing to send yet; the driver probes on and asks again
+   * @throws CoterieError ERR_STORAGE if there is nothing to send yet; the driver keeps probing and retries
    */
   openSnapshot(): Promise<{ readonly meta: SnapshotMeta; readonly source: SnapshotSource }>;
   /**
-   * Where a received snapshot is built, beside the running state, which goes on applying. The sink stands where an
-   * earlier transfer of the very same snapshot (index, term, size) ended, if that part was kept.
+   * Opens a sink for an incoming snapshot, while the current state keeps applying entries. If part of the same snapshot
+   * (index, term and size) was kept from an earlier transfer, the sink resumes after it.
    *
    * @throws CoterieError ERR_STORAGE
    */
   receiveSnapshot(meta: SnapshotMeta): Promise<SnapshotSink>;
   /**
-   * Makes the committed snapshot the state, synchronously and all at once: when this returns, `applied()`, `cluster()`
-   * and `logTimeMs()` of the state machine are those of the snapshot, and nothing of the old state shows in the next
-   * apply. Called between applies, once for a committed snapshot. A throw stops the node.
+   * Replaces the state with the committed snapshot, synchronously and atomically. On return, the state machine's
+   * `applied()`, `cluster()` and `logTimeMs()` reflect the snapshot, and the next apply sees none of the old state.
+   * Called once per committed snapshot, between applies. Throwing stops the node.
    */
   installSnapshot(meta: SnapshotMeta): void;
 }

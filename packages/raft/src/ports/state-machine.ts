@@ -1,93 +1,102 @@
 import type { ConfState, Index, NodeId, Term } from '../core/messages.js';
 
-/** One committed entry, taken apart: the commands of one event-loop turn of a leader, and its stamp. */
+/** A decoded committed entry: the commands from one event-loop iteration of the leader, and their timestamp. */
 export interface CommittedEntry {
   readonly index: Index;
   readonly term: Term;
   /**
-   * Log time in ms: never goes back, stands still without a leader. 0 for the empty entry with which a term begins. An
-   * entry may have a stamp and no commands: time has passed.
+   * Log time in ms. It never decreases, and pauses while there is no leader. It is 0 in the empty entry that starts a
+   * term. An entry with a timestamp and no commands only advances time.
    */
   readonly stampMs: number;
-  /** The leader's wall clock in ms since 1970, for people; never compared in apply. */
+  /** The leader's wall-clock time in ms since the Unix epoch. Informational: apply never compares it. */
   readonly wallMs: number;
   readonly commands: readonly Uint8Array[];
 }
 
-/** A member as the cluster's state knows it. `data` is opaque to raft (name, address, incarnation). */
+/** A member's record in the cluster state. `data` (name, address, incarnation) is opaque to Raft. */
 export interface MemberRecord {
   readonly id: NodeId;
   readonly data: Uint8Array;
 }
 
-/** The configuration and the members' records, kept by the state machine with the entry that made them so. */
+/** The configuration and the member records. The state machine stores them with the entry that produced them. */
 export interface ClusterState {
   readonly conf: ConfState;
   readonly members: readonly MemberRecord[];
 }
 
-/** What a state machine tells its driver. */
+/** The callbacks through which a state machine notifies its driver. */
 export interface StateMachineHost {
   /**
-   * A durable checkpoint stands at this entry: the log before the *previous* one may go. Called in order of index, on
-   * the driver's thread, and never from inside `prepare`, `apply`, `applyCluster` or `installSnapshot`: it shortens the
-   * log that the driver is reading from.
+   * Reports a durable checkpoint at this entry, so the log before the *previous* checkpoint can be discarded.
+   *
+   * Call it in index order, on the driver's thread. Never call it from inside `prepare`, `apply`, `applyCluster` or
+   * `installSnapshot`, because it truncates the log that the driver is reading.
    */
   checkpointed(at: { readonly index: Index; readonly term: Term }): void;
-  /**
-   * The machine can no longer serve: the peer leaves the quorum, the application lives. Nothing is applied after it.
-   */
+  /** Reports a fatal error. The peer leaves the quorum and applies nothing more. The application keeps running. */
   failed(error: Error): void;
 }
 
 /**
- * What committed entries change.
+ * The replicated state that committed entries are applied to.
  *
- * `apply` is synchronous and deterministic: no clock, no random, no I/O it would wait for. What it must read from a
- * disk is loaded before by `prepare`, which runs while the entry is still being synced.
+ * `apply` must be synchronous and deterministic: no clock, randomness or waiting for I/O. `prepare` loads what it needs
+ * from disk, while the entry is still being synced.
  *
- * The driver calls, all from one thread: `applied` and `cluster` first, `attach` once, then for each entry in order of
- * index and without a gap either `prepare` (until it says true) and `apply`, or `applyCluster`; `logDurable` at any
- * time between them; at the end nothing, or `close` by whoever opened the machine. A throw out of `apply` stops the
- * node: it is for broken invariants, never for a command that is wrong, whose refusal is a part of the state's answer.
+ * The driver makes all calls from one thread:
+ *
+ * - First `applied` and `cluster`, then `attach` once.
+ * - For each entry, in index order without gaps: `prepare` (until it returns true) and `apply`, or `applyCluster`.
+ * - `logDurable` at any time between those.
+ *
+ * The code that opened the machine calls `close`; the driver does not.
+ *
+ * Throwing from `apply` stops the node, so throw only for broken invariants. Refuse an invalid command through its
+ * result.
  */
 export interface StateMachine {
-  /** The last entry whose effects the machine holds, after a restart: of its last durable checkpoint. */
+  /** The last applied entry. After a restart, that of the last durable checkpoint. */
   applied(): { readonly index: Index; readonly term: Term };
-  /** The cluster as of `applied()`; undefined on a machine that never held one. */
+  /** The cluster state as of `applied()`, or `undefined` if the machine has never had one. */
   cluster(): ClusterState | undefined;
-  /** Log time as of the last applied entry, in ms: the largest stamp of an entry. */
+  /** Log time as of the last applied entry, in ms: the largest timestamp applied. */
   logTimeMs(): number;
-  /** Called once, before the first entry. Nothing is told before it. */
+  /** Called once, before the first entry. The machine reports nothing before this call. */
   attach(host: StateMachineHost): void;
   /**
-   * @returns true when `apply` may run now; otherwise `ready` is called once, later and not from inside, and the driver
-   *   asks again. One entry is prepared at a time. A snapshot may be installed meanwhile: then the entry never comes,
-   *   and a late `ready` is ignored
+   * Loads what `apply` needs for this entry. One entry is prepared at a time. If a snapshot is installed meanwhile, the
+   * entry is never applied and a late `ready` is ignored.
+   *
+   * @returns true if `apply` can run now. Otherwise the machine must call `ready` once, asynchronously, and the driver
+   *   calls `prepare` again.
    */
   prepare(entry: CommittedEntry, ready: () => void): boolean;
   /**
-   * For a machine on a disk: undefined while neither `prepare` nor what keeps it from taking more commands waits for
-   * that disk; otherwise a number, another one each time when an operation that is waited for has ended. A driver asks
-   * at every tick, and so tells a disk that is slow from one that stands still. Left out: only `ready` counts as
-   * movement.
+   * Reports disk progress. Returns `undefined` unless `prepare`, or the machine's backpressure, is waiting for the
+   * disk. Otherwise returns a number that changes whenever an awaited operation completes.
+   *
+   * The driver polls it on every tick, to tell a slow disk from a stalled one. Without this method, only `ready` counts
+   * as progress.
    */
   diskWait?(): number | undefined;
   /**
-   * A hint: this entry is on its way into the log, or waits behind one that is being loaded. A machine that reads from
-   * a disk may begin to, so that it is done by the time of `prepare`, for which it gets the very same object. The entry
-   * may never come, and others may come before it; nothing of what `apply` decides may depend on the hint.
+   * A prefetch hint: this entry is being appended, or is queued behind one that is loading. The machine may start its
+   * disk reads early. `prepare` later receives the same object.
+   *
+   * The entry may never be applied, and others may come first. The result of `apply` must not depend on the hint.
    */
   foresee?(entry: CommittedEntry): void;
-  /** The entry's commands are views of bytes that others share: they are not changed, and what is kept is copied. */
+  /** Applies an entry. Its commands are views of shared bytes: do not modify them, and copy what you keep. */
   apply(entry: CommittedEntry): void;
-  /** A membership change was applied at this entry. */
+  /** Records a membership change that was applied at this entry. */
   applyCluster(at: { readonly index: Index; readonly term: Term }, state: ClusterState): void;
   /**
-   * The own log is durable, in its present form, up to here: a checkpoint never gets ahead of it. Goes back when a new
-   * leader overwrites entries.
+   * Reports that the local log is durable up to `index`. A checkpoint must never be ahead of it. The index decreases
+   * when a new leader overwrites entries.
    */
   logDurable(index: Index): void;
-  /** Resolves when nothing of it runs any more. Idempotent; the host hears nothing after it. */
+  /** Resolves once all of the machine's work has stopped. The host is not called afterwards. Idempotent. */
   close(): Promise<void>;
 }

@@ -1,7 +1,7 @@
 import type { Message, NodeId, SnapshotMeta } from '../core/messages.js';
 import type { SnapshotSink, SnapshotSource } from './snapshot-store.js';
 
-/** The far end of a link: an id that the transport authenticates, a name for people, an address it can dial. */
+/** A remote peer: an id that the transport authenticates, a human-readable name, and an address to dial. */
 export interface TransportPeer {
   readonly id: NodeId;
   readonly name: string;
@@ -9,20 +9,34 @@ export interface TransportPeer {
 }
 
 /**
- * Why a peer cannot be reached: an established link broke (`lost`), the peer's host answered that nothing listens there
- * (`refused`: the process is gone), no link could be made (`unreachable`), or messages were dropped because the peer
- * takes them too slowly (`overflow`).
+ * Why a peer is unreachable.
+ *
+ * - `lost`: an established connection broke.
+ * - `refused`: the host refused the connection, so the process is gone.
+ * - `unreachable`: no connection could be established.
+ * - `overflow`: messages were dropped because the peer reads them too slowly.
  */
 export type UnreachableReason = 'lost' | 'refused' | 'unreachable' | 'overflow';
 
 /**
- * What is wrong with a link: nothing listens there (`refused`), its host name is unknown (`unresolved`), no answer came
- * (`no-answer`), an HTTP server refused (`http`), something else than a transport of this kind answered (`foreign`),
- * TLS failed (`tls`); the far end speaks another protocol (`other-version`), is of another cluster (`other-cluster`),
- * numbers the peers in another way (`other-list`), is not the one that was looked for (`misdirected`) or does not take
- * this end (`not-admitted`); two ends use one name (`name-taken`); the far end makes no link of its own (`one-way`);
- * this end is not listening (`not-listening`), or its certificate is about to expire or has (`certificate`); links
- * break as soon as they are made (`dropped`).
+ * The cause of a link fault.
+ *
+ * - `refused`: nothing is listening at the address.
+ * - `unresolved`: the host name is unknown.
+ * - `no-answer`: there was no response.
+ * - `http`: an HTTP server refused the request.
+ * - `foreign`: the responder is not a transport of this kind.
+ * - `tls`: TLS failed.
+ * - `other-version`: the peer uses another protocol version.
+ * - `other-cluster`: the peer belongs to another cluster.
+ * - `other-list`: the peer assigns different ids to the members.
+ * - `misdirected`: the address leads to another peer.
+ * - `not-admitted`: the peer does not accept the local one.
+ * - `name-taken`: two processes use one name.
+ * - `one-way`: the peer does not connect back.
+ * - `not-listening`: the local transport is not listening.
+ * - `certificate`: the local certificate has expired or expires soon.
+ * - `dropped`: connections break immediately.
  */
 export type LinkFaultReason =
   | 'refused'
@@ -42,69 +56,82 @@ export type LinkFaultReason =
   | 'certificate'
   | 'dropped';
 
-/** What is wrong with the link to a peer: a word for programs, a clause for people. */
+/** A fault in the link to a peer, with a machine-readable reason and a human-readable detail. */
 export interface LinkFault {
   readonly reason: LinkFaultReason;
-  /** What happened, in a clause. The cure is for whoever knows where the peer's address and name come from. */
+  /**
+   * What happened, as a clause. It omits the remedy, which depends on where the peer's address and name are configured.
+   */
   readonly detail: string;
-  /** With `other-list`: the ids under which the far end knows itself and this end. */
+  /** With `other-list`: the ids that the remote peer uses for itself and for the local peer. */
   readonly ids?: { readonly peer: NodeId; readonly self: NodeId };
   /**
-   * The host from which the peer has a connection to this end, if it has one and was never reached itself: it lives,
-   * and is looked for in the wrong place.
+   * The host of the peer's incoming connection, if outgoing ones never reached it. The peer is then running, but is
+   * being dialed at the wrong address.
    */
   readonly callsFrom?: string;
-  /** With `http`: the status of the answer. */
+  /** With `http`: the response's status code. */
   readonly status?: number;
 }
 
 /**
- * What a transport calls, on the driver's thread; only `onUnreachable` may come from inside a call to the transport.
- * `from` is what the transport authenticated, not what the bytes say; nothing comes from a peer that is not listed, and
- * nothing after `close`. The methods do not throw.
+ * The callbacks that a transport calls, on the driver's thread. They do not throw.
+ *
+ * Only `onUnreachable` may be called from inside a call to the transport. `from` must be the authenticated sender, not
+ * an id from the payload. Deliver nothing from unlisted peers, and nothing after `close`.
  */
 export interface TransportHandler {
   readonly self: TransportPeer;
   readonly clusterId: string;
-  /** What one `send` gave, perhaps with gaps; the objects and their bytes are the handler's from here on. */
+  /**
+   * Delivers the messages of one `send`, some of which may be missing. The handler takes ownership of them and their
+   * bytes.
+   */
   onMessages(from: NodeId, messages: readonly Message[]): void;
-  /** Messages of the layers above raft (forwarded commands, bootstrap): opaque bytes. */
+  /** Delivers an opaque message of the layers above Raft, such as forwarded commands or bootstrap messages. */
   onBytes(from: NodeId, bytes: Uint8Array): void;
   /**
-   * A peer offers a snapshot; rejects when it is not wanted now. `signal` fires when the transfer is over for any
-   * reason but a commit.
+   * Called when a peer offers a snapshot. Rejects if no snapshot is wanted now. `signal` aborts when the transfer ends
+   * without a commit.
    */
   onSnapshot(from: NodeId, meta: SnapshotMeta, opts: { signal: AbortSignal }): Promise<SnapshotSink>;
-  /** Messages to this peer were or will be lost. A transport that cannot tell why leaves the reason out. */
+  /** Reports that messages to this peer were or will be lost. Omit `reason` if it is unknown. */
   onUnreachable(id: NodeId, reason?: UnreachableReason): void;
   /**
-   * How the link to a peer stands, each time that changes: in order, or what is wrong with it. For people; a transport
-   * that never calls it is as good. With the own id: what is wrong with this end.
+   * Reports each change of a link's state: a fault, or `undefined` once it is healthy. The local id reports a local
+   * fault. This is for diagnostics only, and a transport need not call it.
    */
   onLink?(id: NodeId, fault: LinkFault | undefined): void;
 }
 
-/**
- * Carries messages between members. See `@coterie/transport-ws` for one over WebSockets, `MemoryNetwork` for one in
- * memory.
- */
+/** Carries messages between members. `WsTransport` implements it over WebSockets, and `MemoryNetwork` in memory. */
 export interface Transport {
-  /** Binds and begins to accept. @throws CoterieError ERR_LISTEN when it cannot. */
+  /**
+   * Binds and starts accepting connections.
+   *
+   * @throws CoterieError ERR_LISTEN if it cannot bind
+   */
   start(handler: TransportHandler): Promise<void>;
   /**
-   * Best effort; may drop, never reorders within a connection, never blocks, never throws, not even before `start`, to
-   * nobody, or after `close`. The messages are not changed and not kept once they are encoded. What waits for one peer
-   * is bounded: beyond the bound it is dropped and reported as `overflow`.
+   * Sends messages, best effort. It may drop them, but must not reorder them within a connection. It must never block
+   * or throw, even before `start`, after `close`, or for an unknown peer. It must not modify the messages, or keep them
+   * after encoding.
+   *
+   * The queue per peer must be bounded. Drop the excess and report it as `overflow`.
    */
   send(to: NodeId, messages: readonly Message[]): void;
-  /** As `send`, for opaque bytes; the bytes are the transport's from here on. */
+  /** Like `send`, for opaque bytes. The transport takes ownership of them. */
   sendBytes(to: NodeId, bytes: Uint8Array): void;
   /**
-   * Carries a snapshot on a way of its own, so that it never delays messages: asks the far end for a sink, goes on
-   * where that stands, and resolves `ok` only after the sink has committed. Resolves `failed` for every other end, soon
-   * after the abort of `signal` too; never rejects. The source is the caller's to close. A transport that carries no
-   * snapshots resolves `failed` at once: a member that lags behind the others' logs then stays behind. (`ok` would be
-   * believed: the leader sends entries that do not fit, is told so, and asks for the next snapshot, for ever.)
+   * Sends a snapshot over a separate channel, so that it never delays messages. It asks the receiver for a sink and
+   * resumes at the sink's offset. The caller closes the source.
+   *
+   * Resolves `ok` only after the sink has committed. Otherwise resolves `failed`, and does so promptly when `signal`
+   * aborts. Never rejects.
+   *
+   * A transport without snapshot support must resolve `failed` immediately. A member that lags behind the others' logs
+   * then cannot catch up. A false `ok` would loop forever: the leader sends entries, the member rejects them, and the
+   * leader sends another snapshot.
    */
   sendSnapshot(
     to: NodeId,
@@ -112,8 +139,8 @@ export interface Transport {
     source: SnapshotSource,
     opts: { signal: AbortSignal },
   ): Promise<'ok' | 'failed'>;
-  /** Who may be talked to from now on. Links to others are closed. */
+  /** Replaces the list of allowed peers. Connections to other peers are closed. */
   setPeers(peers: readonly TransportPeer[]): void;
-  /** Idempotent; nothing of it is left running, and its address is free. */
+  /** Stops all activity and frees the address. Idempotent. */
   close(): Promise<void>;
 }

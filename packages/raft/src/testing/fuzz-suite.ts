@@ -2,20 +2,20 @@ import { CoterieError } from '@coterie/errors';
 import { mutateBytes } from './mutate-bytes.js';
 import { SeededRandom } from './seeded-random.js';
 
-/** A decoder under bytes that nobody encoded. */
+/** A decoder to fuzz with malformed input. */
 export interface FuzzTarget {
   readonly name: string;
-  /** Its part of all inputs. */
+  /** This target's share of all inputs. */
   readonly share: number;
-  /** Sound inputs. */
+  /** Valid inputs to mutate. */
   readonly samples: readonly Uint8Array[];
-  /** Makes checksums right again, so that faults reach what stands behind them. */
+  /** Recomputes checksums, so that mutations reach the code behind the checksum test. */
   readonly repair?: (bytes: Uint8Array) => void;
   /**
-   * Decodes. Whatever is no CoterieError and is thrown is a failure.
+   * Decodes one input. Throwing anything but a `CoterieError` fails the test.
    *
-   * @param sample the input before its faults
-   * @param repaired whether its checksums are right although it is wrong: then only what is wrong in itself is seen
+   * @param sample the input before mutation
+   * @param repaired whether its checksums were recomputed, so that only structural errors can be detected
    */
   readonly check: (input: Uint8Array, sample: Uint8Array, repaired: boolean) => void | Promise<void>;
 }
@@ -34,14 +34,17 @@ const refusals: ReadonlySet<string> = new Set(['ERR_CORRUPT', 'ERR_STORAGE', 'ER
 /** No decoder needs as long for a few kilobytes, on the slowest machine. */
 const hangMs = 5_000;
 
-/** One target, and how to run its part of the inputs. */
+/** One target, and a function that runs its share of the inputs. */
 export interface FuzzRun {
   readonly name: string;
-  /** @returns what happened @throws Error naming the seed of the input that failed */
+  /**
+   * @returns a summary of the run
+   * @throws Error with the seed of the failing input
+   */
   run(): Promise<string>;
 }
 
-/** Gives targets their parts of so many inputs: whatever the bytes, there is the right answer or a refusal. */
+/** Divides the fuzz inputs among the targets. Every input must be decoded correctly or refused. */
 export function fuzzSuite(targets: readonly FuzzTarget[], inputs: number, seed: number): FuzzRun[] {
   const shares = targets.reduce((sum, { share }) => sum + share, 0);
   return targets.map((target) => ({

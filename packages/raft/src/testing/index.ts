@@ -1,6 +1,6 @@
 /**
- * Conformance suites for authors of transports, logs, state machines and snapshot stores; chance and time for
- * simulations.
+ * Conformance suites for custom transports, logs, state machines and snapshot stores, and seeded randomness and virtual
+ * time for simulations.
  *
  * @packageDocumentation
  * @example

@@ -5,10 +5,10 @@ import { type LogPlace, LogUser } from './log-user.js';
 import { suiteOf, type Register, type Suite } from './suite.js';
 
 /**
- * The conformance suite for a `LogStorage`: what raft relies on, tried on the author's own.
+ * The conformance suite for a `LogStorage`. It tests the guarantees that Raft relies on.
  *
- * @param make a new, empty place
- * @param register a runner's `test(name, run)`; left out, the caller runs `suite.tests`
+ * @param make creates a new, empty storage location
+ * @param register a test runner's `test(name, run)`. Without it, run `suite.tests` yourself.
  * @example
  * ```ts
  * import { MemoryLogStorage } from '@coterie/raft';

@@ -4,17 +4,17 @@ import type { LoadedLog, LogStorage } from '../ports/log-storage.js';
 import { needs } from './suite.js';
 import { settles } from './transport-ends.js';
 
-/** A place where a log is kept over restarts. */
+/** A storage location that keeps a log across restarts. */
 export interface LogPlace {
-  /** Opens the log of this place; the one opened before is closed. Not loaded yet. */
+  /** Opens the log without loading it. The previously opened log has been closed. */
   open(): LogStorage;
   /**
-   * The process dies: what is not durable is lost, and nobody is told. Left out: the tests of crashes are skipped.
+   * Simulates a crash: data that is not durable is lost, and no callback runs. Without it, the crash tests are skipped.
    */
   crash?(): Promise<void>;
-  /** From now on each write of the open log fails, as a disk that broke. Left out: the test of fail-stop is skipped. */
+  /** Simulates a broken disk: all later writes to the open log fail. Without it, the fail-stop test is skipped. */
   breakDisk?(): void;
-  /** The place is no longer needed. */
+  /** Cleans up when the location is no longer needed. */
   dispose?(): Promise<void>;
 }
 

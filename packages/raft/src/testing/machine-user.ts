@@ -5,43 +5,45 @@ import type { ClusterState, CommittedEntry, StateMachine } from '../ports/state-
 import { needs } from './suite.js';
 import { pause, settles, until } from './transport-ends.js';
 
-/** A state machine that has come up, and its snapshots; one object may be both. */
+/** An opened state machine and its snapshot store, which may be the same object. */
 export interface OpenedMachine<M extends StateMachine = StateMachine> {
   readonly machine: M;
   readonly snapshots: SnapshotStore;
 }
 
-/** A place where a state machine is kept over restarts. */
+/** A storage location that keeps a state machine across restarts. */
 export interface MachinePlace<M extends StateMachine = StateMachine> {
   /**
-   * Brings the state machine up as a restart would; the one opened before is closed or crashed.
+   * Opens the state machine as after a restart. The previous one has been closed or has crashed.
    *
-   * @param logStart where the log begins that this machine is opened with: `load().start.index`
+   * @param logStart the start of the accompanying log: `load().start.index`
    */
   open(logStart: Index): Promise<OpenedMachine<M>>;
-  /** The process dies: what is not durable is lost, and nothing of the open machine runs on. Left out: the tests
-   * of crashes are skipped. */
+  /**
+   * Simulates a crash: data that is not durable is lost, and the open machine stops all work. Without it, the crash
+   * tests are skipped.
+   */
   crash?(): Promise<void>;
-  /** The place is no longer needed. */
+  /** Cleans up when the location is no longer needed. */
   dispose?(): Promise<void>;
 }
 
-/** What the suites of state machines and of snapshots need of an author. */
+/** The adapter through which the state machine and snapshot suites test your implementation. */
 export interface MachineMaker<M extends StateMachine = StateMachine> {
   /**
-   * A new, empty place. A small checkpoint interval (some tens of entries) keeps the suite quick; after 5,000 entries
-   * without a checkpoint it gives up.
+   * Creates a new, empty storage location. A small checkpoint interval (tens of entries) keeps the suite fast. It fails
+   * after 5,000 entries without a checkpoint.
    */
   place(): Promise<MachinePlace<M>>;
   /**
-   * The commands of one entry, always the same for the same arguments. They change the state at each entry, in a way
-   * that depends on their order.
+   * Returns the commands of one entry, deterministically. Every entry must change the state, in a way that depends on
+   * the order of the commands.
    *
-   * @param nth counts the entries with commands from 0 on
-   * @param index of the entry
+   * @param nth the entry's position among entries with commands, starting at 0
+   * @param index the entry's log index
    */
   commands(nth: number, index: Index): readonly Uint8Array[];
-  /** All of the state as of the last applied entry, as text: equal exactly for equal states. */
+  /** Returns the whole state as of the last applied entry. Two strings must be equal exactly when the states are. */
   stateOf(machine: M): Promise<string>;
 }
 

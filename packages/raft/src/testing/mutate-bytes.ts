@@ -4,11 +4,11 @@ import type { Random } from '../core/ready.js';
 const telling = [0, 1, 2, 0x7f, 0x80, 0xff] as const;
 
 /**
- * Bytes with one to four faults in them: flipped bits, other values, moved, doubled, missing and foreign parts, a wrong
- * end. For tests that feed decoders what nobody encoded.
+ * Applies one to four random mutations, for fuzzing decoders: flipped bits, changed values, a changed end, and moved,
+ * duplicated, removed or foreign parts.
  *
- * @param others where foreign parts come from; default: the bytes themselves
- * @returns a copy; it may happen to be equal
+ * @param others the source of foreign parts. Default: the input itself.
+ * @returns a copy, which may happen to equal the input
  */
 export function mutateBytes(bytes: Uint8Array, random: Random, others: readonly Uint8Array[] = [bytes]): Uint8Array {
   let mutated: Uint8Array = Uint8Array.from(bytes);

@@ -5,11 +5,11 @@ import type { VirtualTime } from './virtual-time.js';
 const waitingMax = 100_000;
 
 /**
- * Time as one process of a simulated world sees it: its clock may run faster or slower than the world's, its wall clock
- * may jump, and the process may stand still while the world goes on.
+ * One simulated process's view of time. Its clock can run faster or slower than the simulation's, its wall clock can
+ * jump, and the process can be paused.
  *
- * Everything that enters the process (timers, turns, messages, completions) goes through {@link run}, so that a process
- * that stands still does nothing, and does it all late when it goes on, as after a blocked event loop or SIGSTOP.
+ * Every event (timers, deferred calls, messages, completions) enters the process through {@link run}. A paused process
+ * therefore does nothing and handles its events late, as after a blocked event loop or SIGSTOP.
  */
 export class ProcessTime {
   readonly clock: Clock;
@@ -24,7 +24,7 @@ export class ProcessTime {
   #waiting: (() => void)[] = [];
   #timers = 0;
 
-  /** @param dead nothing of the process runs any more once it says so */
+  /** @param dead once it returns true, nothing more runs in this process */
   constructor(world: Pick<VirtualTime, 'now' | 'schedule'>, dead: () => boolean) {
     this.#world = world;
     this.#dead = dead;
@@ -54,18 +54,18 @@ export class ProcessTime {
     this.turns = { defer: (fn) => this.#world.schedule(0, () => this.run(fn)) };
   }
 
-  /** Monotonic, in ms of this process. */
+  /** This process's monotonic time, in ms. */
   get now(): number {
     if (this.#paused === 'stand') return this.#localBase;
     return this.#localBase + (this.#world.now - this.#worldBase) * this.#rate;
   }
 
-  /** Intervals that run. */
+  /** The number of active intervals. */
   get timers(): number {
     return this.#timers;
   }
 
-  /** What to add to a true wall clock. */
+  /** The offset of this process's wall clock from the true time, in ms. */
   get wallOffsetMs(): number {
     return this.#wallOffset;
   }
@@ -74,7 +74,7 @@ export class ProcessTime {
     return this.#paused !== undefined;
   }
 
-  /** From now on an hour of the world is `rate` hours here. Timers that run keep their moment. */
+  /** Makes this clock run at `rate` times the simulation's speed. Pending timers keep their due time. */
   setRate(rate: number): void {
     this.#rebase();
     this.#rate = rate;
@@ -85,9 +85,10 @@ export class ProcessTime {
   }
 
   /**
-   * Stands still until `resume`.
-   * @param monotonic whether the clock will have leapt over the pause (a stopped process), or stood as well (a
-   *   suspended machine)
+   * Pauses the process until `resume`.
+   *
+   * @param monotonic whether the monotonic clock jumps over the pause (`'leap'`, a stopped process) or pauses too
+   *   (`'stand'`, a suspended machine)
    */
   pause(monotonic: 'leap' | 'stand'): void {
     if (this.#paused !== undefined) return;
@@ -95,7 +96,7 @@ export class ProcessTime {
     this.#paused = monotonic;
   }
 
-  /** Goes on: what came meanwhile is done now, in the order in which it came. */
+  /** Resumes the process, and handles the events that arrived during the pause in order. */
   resume(): void {
     if (this.#paused === undefined) return;
     if (this.#paused === 'stand') this.#worldBase = this.#world.now;
@@ -105,7 +106,7 @@ export class ProcessTime {
     for (const fn of late) this.#world.schedule(0, () => this.run(fn));
   }
 
-  /** Runs it in the process: at once, when the process goes on, or never when it is dead. */
+  /** Runs `fn` in the process: immediately, on resume if it is paused, or never if it is dead. */
   run(fn: () => void): void {
     if (this.#dead()) return;
     if (this.#paused === undefined) fn();

@@ -1,8 +1,6 @@
 import type { Random } from '../core/ready.js';
 
-/**
- * A small seeded generator (mulberry32 by Tommy Ettinger, public domain algorithm): chance that a seed repeats.
- */
+/** A small seeded random number generator (mulberry32, a public domain algorithm by Tommy Ettinger). */
 export class SeededRandom implements Random {
   #state: number;
 
@@ -10,7 +8,7 @@ export class SeededRandom implements Random {
     this.#state = seed >>> 0;
   }
 
-  /** In [0, 1). */
+  /** Returns a number in [0, 1). */
   next(): number {
     this.#state = (this.#state + 0x6d2b79f5) >>> 0;
     let t = this.#state;
@@ -26,7 +24,7 @@ export class SeededRandom implements Random {
       : Math.floor(this.next() * (n / 2 ** 21)) * 2 ** 21 + Math.floor(this.next() * 2 ** 21);
   }
 
-  /** True with this probability. */
+  /** Returns true with the given probability. */
   chance(probability: number): boolean {
     return this.next() < probability;
   }

@@ -344,11 +344,10 @@ const cases: readonly (readonly [string, (users: Users) => Promise<void>])[] = [
 ];
 
 /**
- * The conformance suite for a `SnapshotStore` with its state machine: what raft relies on, tried on the author's
- * own.
+ * The conformance suite for a `SnapshotStore` and its state machine. It tests the guarantees that Raft relies on.
  *
  * @param maker as for {@link stateMachineSuite}
- * @param register a runner's `test(name, run)`; left out, the caller runs `suite.tests`
+ * @param register a test runner's `test(name, run)`. Without it, run `suite.tests` yourself.
  */
 export function snapshotStoreSuite<M extends StateMachine>(maker: MachineMaker<M>, register?: Register): Suite {
   return machineSuite('snapshot store', maker, cases, register);

@@ -181,10 +181,10 @@ const cases: readonly (readonly [string, (users: Users) => Promise<void>])[] = [
 ];
 
 /**
- * The conformance suite for a {@link StateMachine}: what raft relies on, tried on the author's own.
+ * The conformance suite for a {@link StateMachine}. It tests the guarantees that Raft relies on.
  *
- * @param maker how machines are made and filled
- * @param register a runner's `test(name, run)`; left out, the caller runs `suite.tests`
+ * @param maker creates the machines and their commands
+ * @param register a test runner's `test(name, run)`. Without it, run `suite.tests` yourself.
  * @example
  * ```ts
  * import { MemorySnapshotStore, MemoryStateMachine } from '@coterie/raft';

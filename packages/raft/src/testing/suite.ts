@@ -1,18 +1,15 @@
-/**
- * A set of tests that any runner can run, or a plain loop: each makes what it needs and throws when a claim does not
- * hold.
- */
+/** Tests for any test runner or a plain loop. Each does its own setup and throws on failure. */
 export interface Suite {
   readonly name: string;
   readonly tests: readonly { readonly name: string; run(): Promise<void> }[];
   /**
-   * Those of the tests that have run so far and could try nothing, since what they run on has not what they need. A
-   * runner that gives its tests a context with `skip` (those of node:test and vitest do) shows them as skipped too.
+   * The tests that were skipped so far, because the implementation lacks something they need. Runners whose test
+   * context has `skip`, such as node:test and Vitest, also report them as skipped.
    */
   readonly skipped: readonly { readonly name: string; readonly reason: string }[];
 }
 
-/** Takes the tests of a suite: a runner's `test(name, run)`. */
+/** Registers a test: a test runner's `test(name, run)`. */
 export type Register = (name: string, run: () => Promise<void>) => void;
 
 /** Thrown by a test that cannot try its claim: it counts neither as passed nor as failed. */

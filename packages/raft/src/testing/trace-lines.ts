@@ -1,10 +1,10 @@
 import type { TraceEvent } from '../core/trace.js';
 
 /**
- * One line of NDJSON for one event, as the trace validation of the published TLA+ specification reads it. Put the lines
- * of all members of a cluster into one file in the order in which the events happened.
+ * Formats an event as one NDJSON line, for trace validation against the TLA+ specification. Write the lines of all
+ * members to one file, in the order of the events.
  *
- * @returns the line, without its end
+ * @returns the line, without a newline
  */
 export function formatTraceEvent(event: TraceEvent): string {
   return JSON.stringify({ tag: 'trace', event });

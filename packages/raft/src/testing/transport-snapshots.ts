@@ -4,7 +4,7 @@ import type { SnapshotSink, SnapshotSource } from '../ports/snapshot-store.js';
 import { needs } from './suite.js';
 import { beat, settles, until, type TransportEnd, type TransportEnds } from './transport-ends.js';
 
-/** What the author says of the transport: see `TransportSuiteOptions.snapshots`. */
+/** A transport's declared snapshot support. See `TransportSuiteOptions.snapshots`. */
 export type SnapshotMode = 'required' | 'optional' | 'none';
 
 const carriesNone = 'this transport carries no snapshots';

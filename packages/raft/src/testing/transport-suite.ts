@@ -5,16 +5,16 @@ import * as faults from './transport-faults.js';
 import * as messages from './transport-messages.js';
 import * as snapshots from './transport-snapshots.js';
 
-/** What a {@link transportSuite} asks for beyond the common ground. */
+/** Options of {@link transportSuite}. */
 export interface TransportSuiteOptions {
   /**
-   * `required`: the transport moves snapshots, and everything that the port says of them is tried. `none`: it carries
-   * none, and resolves `failed` at once, as the port says.
+   * Whether the transport carries snapshots. Without them, a member that lags behind the others' logs cannot catch up.
    *
-   * `optional`, the default: what holds for `required` is tried as soon as the transport has offered the receiver a
-   * snapshot. Of one that never does only this is asked: that a transfer ends, and as `failed` when it was aborted. Its
-   * `ok` for a snapshot that nobody received is then not found; `required` and `none` both refuse it. A cluster on a
-   * transport that carries none cannot bring back a member that lags behind the others' logs.
+   * - `required`: the whole snapshot contract is tested.
+   * - `none`: `sendSnapshot` must resolve `failed` immediately.
+   * - `optional` (default): like `required`, once the transport has offered the receiver a snapshot. If it never does,
+   *   a transfer only has to end, and to resolve `failed` when aborted. Unlike the other modes, this does not detect
+   *   `ok` for a snapshot that was never received.
    */
   readonly snapshots?: snapshots.SnapshotMode | undefined;
 }
@@ -44,12 +44,12 @@ const cases: readonly (readonly [string, Body])[] = [
 ];
 
 /**
- * The conformance suite for a {@link Transport}: what raft relies on, tried on the author's own.
+ * The conformance suite for a {@link Transport}. It tests the guarantees that Raft relies on.
  *
- * @param make makes a transport that has not started, for an end whose `address` is `ws://127.0.0.1:PORT` with a free
- *   port; a transport with another scheme takes the port only, one without sockets ignores it
- * @param register a runner's `test(name, run)`. Left out, the global `test` or `it` of the runner is used if there is
- *   one; otherwise nothing is registered and the caller runs `suite.tests`
+ * @param make creates an unstarted transport for a peer whose `address` is `ws://127.0.0.1:PORT`, with a free port. A
+ *   transport with another scheme uses only the port, and one without sockets ignores the address.
+ * @param register a test runner's `test(name, run)`. Default: the global `test` or `it`. If there is none, run
+ *   `suite.tests` yourself.
  * @example
  * ```ts
  * import { test } from 'node:test';

@@ -11,8 +11,8 @@ interface Task {
 const tasksMax = 1_000_000;
 
 /**
- * Time that moves only when everything that was due has run. All clocks, timers, delays and turns of a simulated world
- * come from here, so one seed decides every interleaving.
+ * Simulated time, which advances only after all due tasks have run. It drives every clock, timer, delay and deferred
+ * call of a simulation, so one seed determines every interleaving.
  */
 export class VirtualTime {
   #heap: Task[] = [];
@@ -31,7 +31,11 @@ export class VirtualTime {
     this.#push({ atMs: this.#now + Math.max(0, delayMs), order: this.#order++, run });
   }
 
-  /** Runs the next task. @returns false when there is none, or none until `untilMs` (then it is that time) */
+  /**
+   * Runs the next task.
+   *
+   * @returns false if there is none, or none is due by `untilMs` (time then advances to `untilMs`)
+   */
   step(untilMs = Infinity): boolean {
     const next = this.#heap[0];
     if (next === undefined || next.atMs > untilMs) {
@@ -44,12 +48,12 @@ export class VirtualTime {
     return true;
   }
 
-  /** Runs all that is due, and what follows from it. */
+  /** Runs all due tasks, including those that they schedule. */
   run(): void {
     for (let tasks = 0; this.step(); tasks++) if (tasks > tasksMax) throw new Error('it never comes to rest');
   }
 
-  /** The time of one process of this world. Nothing of it runs any more once `dead` says so. */
+  /** Creates one simulated process's view of time. Once `dead` returns true, nothing more runs in that process. */
   process(dead: () => boolean): ProcessTime {
     return new ProcessTime(this, dead);
   }

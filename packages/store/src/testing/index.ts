@@ -1,5 +1,5 @@
 /**
- * Ordered stores in memory, which fail where they are told to.
+ * In-memory ordered stores with fault injection.
  *
  * @packageDocumentation
  * @example

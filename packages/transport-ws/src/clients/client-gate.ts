@@ -4,18 +4,18 @@ import type { Handshake } from '../handshake.js';
 import { closeCodes, type CloseCode, type Hello } from '../hello.js';
 import type { ClientPort } from './client-port.js';
 
-/** A process without a replica that was let in. */
+/** A remote client whose connection was accepted. */
 export interface RemoteClient {
-  /** Empty: it gave none, and has proved what a peer proves. */
+  /** Empty for an unnamed client, which authenticated like a peer. */
   readonly name: string;
   readonly address: string;
 }
 
-/** Who serves remote clients. */
+/** Authenticates and serves remote clients. */
 export interface ClientService {
   /**
-   * What a client of this name proves: a secret of its own, or `'certificate'`, which names it. Undefined: there is
-   * none of this name.
+   * Returns how the named client authenticates: with one of its secrets, or with a `'certificate'` for its name.
+   * Returns `undefined` for an unknown name.
    */
   proofOf(name: string): readonly string[] | 'certificate' | undefined;
   /** Serves the port until it closes. */

@@ -1,11 +1,11 @@
-/** A `MessagePort` to the other end of a client's connection: what is posted arrives in order, or the port closes. */
+/** A client connection with the interface of a `MessagePort`. Messages arrive in order, or the port closes. */
 export interface ClientPort {
-  /** Undefined while it is open. */
+  /** Why the port closed. `undefined` while it is open. */
   readonly whyClosed: string | undefined;
   on(event: 'message' | 'messageerror' | 'close', listener: (message: unknown) => void): unknown;
-  /** @throws where the message cannot be packed: functions, symbols */
+  /** @throws if the message cannot be serialized, such as a function or symbol */
   postMessage(message: unknown): void;
-  /** What was posted before goes out first. */
+  /** Closes the port after sending the messages already posted. */
   close(): void;
   ref(): void;
   unref(): void;

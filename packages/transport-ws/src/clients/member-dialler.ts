@@ -13,18 +13,18 @@ import { Sockets } from '../sockets.js';
 import type { ClientPort } from './client-port.js';
 import { SocketPort } from './socket-port.js';
 
-/** How a process without a replica reaches members. */
+/** Options for a remote client's connections to members. */
 export interface MemberDiallerOptions {
   readonly clusterId: string;
-  /** Of this client, where the members know it by one. */
+  /** The client's name, if the members list it. */
   readonly name?: string | undefined;
-  /** What is proved to the members; they prove it as well. */
+  /** Secrets for mutual authentication with the members. */
   readonly secrets: readonly string[];
-  /** For `wss:` addresses: certificates, as for `tls.connect`, or as files that may be renewed. */
+  /** TLS settings for `wss:` URLs: options of `tls.connect`, or certificate files that can be renewed. */
   readonly tls?: (SecureContextOptions & CertificateFiles) | undefined;
   /** Allows `ws:` beyond loopback. */
   readonly insecure: boolean;
-  /** Time a dial has, name lookup and proofs included, in ms. */
+  /** The connection timeout in ms, including DNS lookup and authentication. */
   readonly dialTimeoutMs: number;
   /** How long a member may be silent, in ms. */
   readonly keepAliveMs: number;
@@ -34,7 +34,7 @@ export interface MemberDiallerOptions {
 /** A connection to a member. */
 interface Dialled {
   readonly port: ClientPort & {
-    /** Of all frames, of whatever kind. */
+    /** The bytes received, in frames of all kinds. */
     readonly bytesRead: number;
   };
   readonly member: string;
@@ -47,7 +47,7 @@ const backlogBytesMax = 256 << 20;
 const beatsPerKeepAlive = 2;
 const closeGraceMs = 500;
 
-/** Makes the connections of one client. */
+/** Opens one client's connections to members. */
 export class MemberDialler {
   readonly #options: MemberDiallerOptions;
   readonly #sockets = new Sockets();
@@ -56,7 +56,7 @@ export class MemberDialler {
   readonly #heart: Heart;
   readonly #secret: Promise<ClusterSecret>;
 
-  /** @throws CoterieError ERR_INVALID_ARGUMENT for certificates that cannot be used */
+  /** @throws CoterieError ERR_INVALID_ARGUMENT for unusable certificates */
   constructor(options: MemberDiallerOptions) {
     this.#options = options;
     if (options.tls !== undefined) this.#credentials = this.#read();
@@ -65,7 +65,8 @@ export class MemberDialler {
   }
 
   /**
-   * Checks an address without dialling it.
+   * Validates an address without dialing it.
+   *
    * @throws CoterieError ERR_INVALID_ARGUMENT
    */
   check(url: string, argument: string): void {
@@ -116,7 +117,7 @@ export class MemberDialler {
     this.#sockets.unref();
   }
 
-  /** Leaves no socket behind, once all ports are closed. What was sent before has gone out, or not within this time. */
+  /** Releases every socket, once all ports are closed. Pending data gets up to `graceMs` to be sent. */
   async close(graceMs = closeGraceMs): Promise<void> {
     // The member need not say goodbye as well: that would take another round trip, and a process waits for it.
     for (const socket of this.#connected) socket.destroySoon();
@@ -127,7 +128,10 @@ export class MemberDialler {
   }
 }
 
-/** What a dial that failed means for whoever asked for it; undefined: another try, or another member, may do. */
+/**
+ * Converts a failed dial into a permanent error for the caller. Returns `undefined` if a retry or another member may
+ * succeed.
+ */
 export function lastingFault(error: unknown, url: string, clusterId: string): CoterieError | undefined {
   if (!(error instanceof DialError)) return undefined;
   const reason = error.fault?.reason;

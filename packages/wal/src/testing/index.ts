@@ -1,6 +1,6 @@
 /**
- * What tests of durable code need: a simulated disk that loses, tears, fails and fills up, from one seed and in virtual
- * time.
+ * A simulated disk for durability tests. It loses and tears writes, fails and fills up, reproducibly from a seed and in
+ * virtual time.
  *
  * @packageDocumentation
  * @example
