@@ -46,7 +46,15 @@ const borders = {
   recipes: {
     values: ['@coterie/errors', '@coterie/system', '@coterie/kv'],
     types: [],
-    external: ['@humanwhocodes/momoa', 'cockatiel', 'croner', 'dotenv', 'properties-file', 'yaml'],
+    external: [
+      '@humanwhocodes/momoa',
+      'cockatiel',
+      'croner',
+      'dotenv',
+      'properties-file/escape',
+      'properties-file/parser',
+      'yaml',
+    ],
   },
   peer: { values: [...below, '@coterie/raft', '@coterie/mvcc', '@coterie/transport-ws'], types: [], external: [] },
   simulator: {
