@@ -51,6 +51,14 @@ export type { StandardSchema } from './config/schema.js';
 export type { ConfigCipher } from './config/secrets.js';
 export type { AuditEntry } from './config/storage/audit-entry.js';
 export type { ReleaseInfo } from './config/storage/records.js';
+export { formatConfig, parseConfig, type ConfigFormat, type ParsedConfig } from './config/formats/config-file.js';
+export { configFileLimits, type ImportWarning } from './config/formats/document.js';
+export {
+  createConfigHandler,
+  type ConfigHandler,
+  type ConfigHandlerOptions,
+  type ConfigRequestHook,
+} from './config/http/create-handler.js';
 export {
   createCounters,
   type Counter,
