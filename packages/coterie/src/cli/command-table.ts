@@ -1,4 +1,5 @@
 import type { CommandSpec } from './command.js';
+import { configCommand } from './config/commands.js';
 
 const keys = () => import('./keys.js');
 const leases = () => import('./leases.js');
@@ -124,6 +125,7 @@ Options go before COMMAND. The -- is required if ARGS contain --env-file, which 
     examples: ['coterie lock nightly -- ./report.sh --all', 'coterie lock nightly --wait 0s -- ./report.sh'],
     load: async () => (await import('./lock.js')).lock,
   },
+  config: configCommand,
   members: {
     summary: 'list the cluster members',
     usage: ['members'],

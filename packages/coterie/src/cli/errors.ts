@@ -1,4 +1,5 @@
 import { CoterieError, type ErrorCode } from '@coterie/errors';
+import { escapeControls } from './text-encoding.js';
 
 /** `failure` is a negative answer: something was not found, or a comparison failed. */
 export const exitCodes = { success: 0, failure: 1, usage: 2, denied: 3, unavailable: 4 } as const;
@@ -8,6 +9,7 @@ const exitCodeOfError: Partial<Record<ErrorCode, number>> = {
   ERR_LEASE_NOT_FOUND: exitCodes.failure,
   ERR_COMPACTED: exitCodes.failure,
   ERR_FUTURE_REVISION: exitCodes.failure,
+  ERR_CONFLICT: exitCodes.failure,
   ERR_INVALID_ARGUMENT: exitCodes.usage,
   ERR_TOO_LARGE: exitCodes.usage,
   ERR_TOO_MANY_OPS: exitCodes.usage,
@@ -22,6 +24,7 @@ const remedies: Partial<Record<ErrorCode, string>> = {
   ERR_LEASE_NOT_FOUND: "'coterie lease list' shows the existing leases",
   ERR_COMPACTED: 'omit --revision, or watch with --initial',
   ERR_FUTURE_REVISION: 'omit --revision to read the current state',
+  ERR_CONFLICT: 'review the current state before you retry',
   ERR_TOO_LARGE: 'split it into smaller parts',
   ERR_TOO_MANY_OPS: 'split it into smaller parts',
   ERR_UNAUTHENTICATED: 'check COTERIE_SECRET or --secret-file, --name, and the TLS files',
@@ -49,5 +52,5 @@ export function report(error: unknown, command: string | undefined): number {
 
 /** Prints one line on standard error. */
 export function printError(text: string): void {
-  process.stderr.write(`${text.replaceAll(/\s*\n\s*/g, ' ')}\n`);
+  process.stderr.write(`${escapeControls(text.replaceAll(/\s*\n\s*/g, ' '))}\n`);
 }

@@ -45,3 +45,9 @@ export function utf8Of(argument: string, text: string): Uint8Array {
   if (/\p{Surrogate}/u.test(text)) throw invalid(argument, 'is ill-formed text: it has a lone surrogate');
   return Buffer.from(text);
 }
+
+/** Writes control characters and bidirectional overrides as `\uXXXX`, so that text cannot control a terminal. */
+export function escapeControls(text: string): string {
+  const escape = (char: string): string => `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`;
+  return text.replace(/[\p{Cc}\u2028-\u202e\u2066-\u2069]/gu, escape);
+}

@@ -1,0 +1,117 @@
+import { CoterieError, invalid } from '@coterie/errors';
+import { configFileLimits, parseConfig, type ConfigChange, type ConfigItems, type Draft } from '@coterie/recipes';
+import type { Call, Command } from '../command.js';
+import { exitCodes, printError } from '../errors.js';
+import { readInputFile, readStandardInput } from '../input.js';
+import { wholeNumber } from '../quantities.js';
+import { documentText } from '../text-encoding.js';
+import { changeOf, formatNamed, formatOfFile, namespaceOf, type Change } from './arguments.js';
+import { notFound, printChanges, printRow } from './printing.js';
+
+const inputLimit = { bytes: configFileLimits.bytes, of: 'a configuration file' };
+
+const typeOf = (value: unknown): string => (value === null ? 'null' : Array.isArray(value) ? 'array' : typeof value);
+
+export const set: Command = async (call) => {
+  const [, key = '', operand = ''] = call.operands;
+  const { type } = call.options;
+  const change = changeOf(call.options);
+  if (type !== undefined && type !== 'text' && type !== 'json') throw invalid('--type', 'must be text or json');
+  const text = operand === '-' ? documentText('standard input', await readStandardInput(inputLimit)) : operand;
+  const draft = await (await namespaceOf(call)).draft();
+  refuseSecrets(draft, [key]);
+  const oldType = typeOf((Object.hasOwn(draft.items, key) ? draft.items[key] : undefined) ?? '');
+  const value = type === 'json' || (type === undefined && oldType !== 'string') ? await jsonValueOf(text) : text;
+  if (type === undefined && typeOf(value) !== oldType)
+    throw invalid('VALUE', `must be of type ${oldType}, like the current value; --type text or json changes the type`);
+  if (value === undefined) throw invalid('VALUE', 'must be JSON without duplicate keys or numbers that need rounding');
+  return publish(call, draft.set(key, value), change);
+};
+
+/** @returns undefined if the text is not exactly one unambiguous JSON value */
+async function jsonValueOf(text: string): Promise<unknown> {
+  try {
+    const { value, ...rest } = (await parseConfig(`{"value":${text}}`, 'json')).items;
+    return Object.keys(rest).length === 0 ? value : undefined;
+  } catch (error) {
+    if (error instanceof CoterieError && error.code === 'ERR_INVALID_ARGUMENT') return undefined;
+    throw error;
+  }
+}
+
+export const deleteItem: Command = async (call) => {
+  const change = changeOf(call.options);
+  const draft = await (await namespaceOf(call)).draft();
+  return publish(call, draft.delete(call.operands[1] ?? ''), change);
+};
+
+export const importFile: Command = async (call) => {
+  const change = changeOf(call.options);
+  const items = await readItems(call, call.operands[1] ?? '');
+  const draft = await (await namespaceOf(call)).draft();
+  return publish(call, applyItems(call, draft, items), change);
+};
+
+export const rollback: Command = async (call) => {
+  const to = wholeNumber('VERSION', call.operands[1] ?? '');
+  const { author, comment, expect } = changeOf(call.options);
+  const namespace = await namespaceOf(call);
+  if ((await namespace.release(to)) === undefined)
+    return notFound(`the namespace '${namespace.name}' has no release ${to}`);
+  const from = expect ?? (await namespace.current())?.version ?? 0;
+  const changes = await namespace.diff(from, to);
+  if (call.options['dry-run'] === true) return printResult(call, changes, from, false);
+  const { version } = await namespace.rollback({ to, author, reason: comment, expect: from });
+  return printResult(call, changes, version, true);
+};
+
+/** Reads and parses a file, and prints its warnings. */
+export async function readItems({ options }: Call, path: string): Promise<ConfigItems> {
+  const format = options.format === undefined ? formatOfFile(path) : formatNamed(options.format);
+  const bytes = await (path === '-' ? readStandardInput(inputLimit) : readInputFile('FILE', path, inputLimit));
+  const { items, warnings } = await parseConfig(bytes, format);
+  for (const { line, message } of warnings) printError(`warning: line ${line}: ${message}`);
+  return items;
+}
+
+/** Puts imported items into a draft, and warns of items whose type changes. */
+export function applyItems({ options }: Call, draft: Draft, items: ConfigItems): Draft {
+  refuseSecrets(draft, Object.keys(items));
+  if (options.merge === true) for (const [key, value] of Object.entries(items)) draft.set(key, value);
+  else draft.replace(items);
+  for (const { key, type, from, to } of draft.diff())
+    if (type === 'changed' && typeOf(from) !== typeOf(to))
+      printError(`warning: '${key}' changes from ${typeOf(from)} to ${typeOf(to)}`);
+  return draft;
+}
+
+function refuseSecrets(draft: Draft, keys: readonly string[]): void {
+  const secrets = new Set(draft.secrets);
+  const secret = keys.find((key) => secrets.has(key));
+  if (secret !== undefined)
+    throw invalid(`'${secret}'`, 'is a secret, which only an application with the cipher key can set');
+}
+
+async function publish(call: Call, draft: Draft, change: Change): Promise<number> {
+  const { baseVersion } = draft;
+  const { expect = baseVersion } = change;
+  if (expect !== baseVersion) {
+    const namespace = await namespaceOf(call);
+    const stored = expect === 0 || (await namespace.release(expect)) !== undefined;
+    const diff = stored ? await namespace.diff(expect, baseVersion) : [];
+    const keys = diff.map(({ key, type }) => `; '${key}' ${type}`).join('');
+    throw new CoterieError('ERR_CONFLICT', { message: `the main release is ${baseVersion}, not ${expect}${keys}` });
+  }
+  const changes = draft.diff();
+  for (const { message } of draft.warnings()) printError(`warning: ${message}`);
+  if (call.options['dry-run'] === true || changes.length === 0) return printResult(call, changes, baseVersion, false);
+  return printResult(call, changes, (await draft.publish(change)).version, true);
+}
+
+async function printResult(call: Call, changes: ConfigChange[], version: number, published: boolean): Promise<number> {
+  const { out } = call;
+  if (!out.json) await printChanges(out, changes);
+  const unpublished = changes.length === 0 ? 'no changes' : 'dry run: nothing was published';
+  await printRow(out, [published ? `published release ${version}` : unpublished], { published, version, changes });
+  return exitCodes.success;
+}
