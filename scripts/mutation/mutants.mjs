@@ -1,3 +1,5 @@
+import { configMutants } from './config-mutants.mjs';
+
 /** @typedef {import('../../packages/simulator/build/index.js').SimOptions} World */
 
 /**
@@ -324,4 +326,4 @@ const clients = [
   },
 ];
 
-export const mutants = [...durability, ...consensus, ...reads, ...state, ...recipes, ...clients];
+export const mutants = [...durability, ...consensus, ...reads, ...state, ...recipes, ...clients, ...configMutants];

@@ -5,7 +5,9 @@ import type { SimReport } from './sim-run.js';
 import { SimSummary } from './sim-summary.js';
 import type { SimTask } from './sim-worker.js';
 
-/** `npm run sim -- [--seeds N] [--seed S] [--minutes M | --seconds S] [--recipes] [--swarm] [--jobs J] [--twice]` */
+/**
+ * `npm run sim -- [--seeds N] [--seed S] [--minutes M | --seconds S] [--recipes] [--no-config] [--jobs J] [--twice]`
+ */
 const { values } = parseArgs({
   options: {
     /** How many seeds; with `--seed` alone it is one. */
@@ -18,6 +20,8 @@ const { values } = parseArgs({
     seconds: { type: 'string' },
     /** In every world some clients use locks, elections, barriers and jobs. */
     recipes: { type: 'boolean', default: false },
+    /** Leaves out the live configuration workload. */
+    'no-config': { type: 'boolean', default: false },
     /** Every world is drawn from its seed. This is so in any case; who likes may say it. */
     swarm: { type: 'boolean', default: true },
     /** Processes. Left out: one a core. */
@@ -32,14 +36,14 @@ const defaultSeeds = 20;
 const repeatEvery = 20;
 const say = (text: string): void => void process.stdout.write(`${text}\n`);
 const length = values.seconds === undefined ? `--minutes ${values.minutes}` : `--seconds ${values.seconds}`;
-const worlds = values.recipes ? `${length} --recipes` : length;
+const worlds = `${length}${values.recipes ? ' --recipes' : ''}${values['no-config'] ? ' --no-config' : ''}`;
 
 async function main(): Promise<number> {
-  const { recipes } = values;
+  const workloads = { recipes: values.recipes, config: !values['no-config'] };
   const options =
     values.seconds === undefined
-      ? { recipes, meanMs: positive('minutes', values.minutes) * 60_000 }
-      : { recipes, simulatedMs: positive('seconds', values.seconds) * 1000 };
+      ? { ...workloads, meanMs: positive('minutes', values.minutes) * 60_000 }
+      : { ...workloads, simulatedMs: positive('seconds', values.seconds) * 1000 };
   const first = values.seed === undefined ? 1 + (Date.now() % 1_000_000_000) : positive('seed', values.seed);
   const count =
     values.seeds !== undefined ? positive('seeds', values.seeds) : values.seed === undefined ? defaultSeeds : 1;

@@ -10,6 +10,7 @@ import { startClients } from './clients/client-loop.js';
 import { SimLeases } from './clients/sim-leases.js';
 import { startQuotas } from './clients/sim-quotas.js';
 import { SimWatchers } from './clients/sim-watchers.js';
+import { SimConfig } from './config/sim-config.js';
 import { loadRecipes } from './recipes/recipe-process.js';
 import { SimRecipes } from './recipes/sim-recipes.js';
 import { checkLiveness, states } from './sim-liveness.js';
@@ -73,6 +74,7 @@ export async function runSeed(seed: number, options: SimOptions = {}): Promise<S
   new SimLeases(world, seed);
   const watchers = new SimWatchers(world, seed);
   const recipes = parameters.recipeClients > 0 ? new SimRecipes(world, seed) : undefined;
+  const config = parameters.configEditors > 0 ? new SimConfig(world, seed) : undefined;
   nemesis.start();
   await runUntil(world, () => false, simulatedMs);
   if (world.problems.length === 0) {
@@ -80,7 +82,7 @@ export async function runSeed(seed: number, options: SimOptions = {}): Promise<S
     await checkLiveness(world, random, nemesis, (condition, ms) => runUntil(world, condition, ms));
   }
   nemesis.stop();
-  await converge(world, history, recipes, new SeededRandom(seed ^ 0x9e7));
+  await converge(world, history, [config, recipes], new SeededRandom(seed ^ 0x9e7));
   if (world.problems.length === 0) {
     checkHistory(history, world.recorder.log, report);
     checkWatches(watchers.sessions, world.recorder.log, report);
@@ -142,7 +144,7 @@ async function runUntil(world: SimWorld, condition: () => boolean, ms: number): 
 async function converge(
   world: SimWorld,
   history: ClientHistory,
-  recipes: SimRecipes | undefined,
+  workloads: readonly (SimConfig | SimRecipes | undefined)[],
   random: SeededRandom,
 ): Promise<void> {
   const quiet = new QuietHours(world, random, (condition, ms) => runUntil(world, condition, ms));
@@ -169,7 +171,7 @@ async function converge(
     attempt();
     if (!(await settle(`a write at ${member.name}`, () => done))) return;
   }
-  await recipes?.finish((condition, ms) => runUntil(world, condition, ms));
+  for (const workload of workloads) await workload?.finish((condition, ms) => runUntil(world, condition, ms));
   await world.remotes.finish(
     (host) => history.open(host),
     (condition, ms) => runUntil(world, condition, ms),

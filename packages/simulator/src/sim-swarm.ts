@@ -23,6 +23,8 @@ export interface SimParameters {
   readonly recipeClients: number;
   /** Which recipes; usually all. */
   readonly recipesUsed: readonly RecipeName[];
+  /** The most editors that change the live configuration at once; 0 turns that workload off. */
+  readonly configEditors: number;
   readonly options: NodeOptions;
   readonly core: Partial<CoreConfig>;
   readonly checkpointBytes: number;
@@ -60,6 +62,8 @@ export interface SimOptions extends Partial<Omit<SimParameters, 'options' | 'cor
   readonly meanMs?: number;
   /** Some clients use recipes. Left out: none do, unless `recipeClients` says how many. */
   readonly recipes?: boolean;
+  /** Runs the live configuration workload. Default false, unless `configEditors` is set. */
+  readonly config?: boolean;
   readonly options?: Partial<NodeOptions>;
   readonly core?: Partial<CoreConfig>;
 }
@@ -92,6 +96,7 @@ export function drawParameters(seed: number, choice: SimOptions = {}): SimParame
     remotes: new SeededRandom(Math.imul(seed, 0x2c1b3c6d) ^ 0x4e30).pick([0, 1, 2, 2]),
     leaseClients: new SeededRandom(Math.imul(seed, 0xc2b2ae35) ^ 0x1ea5).pick([0, 1, 2, 3]),
     recipeClients: choice.recipes === true ? new SeededRandom(Math.imul(seed, 0x85ebca6b) ^ 0x4ec1).pick([3, 5, 8]) : 0,
+    configEditors: choice.config === true ? new SeededRandom(Math.imul(seed, 0x85ebca6b) ^ 0xc0f1).pick([2, 3]) : 0,
     options: drawOptions(random, new SeededRandom(Math.imul(seed, 0x85ebca6b) ^ 0x10e5)),
     core: {
       ...drawCore(random),
@@ -112,7 +117,7 @@ export function drawParameters(seed: number, choice: SimOptions = {}): SimParame
     drills: [],
     drillEveryMs: defaultDrillEveryMs,
   };
-  const { options, core, meanMs: _, recipes: _recipes, ...given } = choice;
+  const { options, core, meanMs: _, recipes: _recipes, config: _config, ...given } = choice;
   const chosen = Object.fromEntries(Object.entries(given).filter(([, value]) => value !== undefined));
   return {
     ...{ ...drawn, ...chosen },

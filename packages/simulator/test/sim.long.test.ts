@@ -12,7 +12,7 @@ describe('the whole stack in virtual time', () => {
   it('survives faults, comes together again and loses nothing', async () => {
     const first = anySeed();
     for (let seed = first; seed < first + 4; seed++) {
-      const report = await runSeed(seed, { simulatedMs: 20_000 });
+      const report = await runSeed(seed, { simulatedMs: 20_000, config: true });
       expect(report.problems, `replay: npm run sim -- --seed ${seed} --seconds 20`).toEqual([]);
       expect(report.entries).toBeGreaterThan(0);
     }
@@ -81,9 +81,20 @@ describe('the whole stack in virtual time', () => {
 
   it('keeps the promises of locks, elections, barriers and jobs', async () => {
     const seed = anySeed();
-    const report = await runSeed(seed, { simulatedMs: 20_000, recipes: true });
+    const report = await runSeed(seed, { simulatedMs: 20_000, recipes: true, config: true });
     expect(report.problems, `replay: npm run sim -- --seed ${seed} --seconds 20 --recipes`).toEqual([]);
-    expect((await runSeed(seed, { simulatedMs: 20_000, recipes: true })).eventHash).toBe(report.eventHash);
+    expect((await runSeed(seed, { simulatedMs: 20_000, recipes: true, config: true })).eventHash).toBe(
+      report.eventHash,
+    );
+  });
+
+  it('checks live configuration on members and remote clients, and replays it exactly', async () => {
+    const world = { simulatedMs: 10_000, config: true, members: 3, lateMembers: 0, remotes: 2, families: [] };
+    const report = await runSeed(1, world);
+    expect(report.problems).toEqual([]);
+    for (const event of ['published', 'client on a member', 'client on a remote client', 'client converged'])
+      expect(report.counts[`config ${event}`], event).toBeGreaterThan(0);
+    expect(await runSeed(1, world)).toEqual(report);
   });
 
   it('keeps the promises of clients without a replica, event for event', async () => {

@@ -29,8 +29,8 @@ interface Holding {
 /** More entries than a member applies before it tells of them. */
 const turnEntries = 100;
 
-/** Where recipes have their keys. */
-const recipeArea = '~recipes/';
+/** Where recipes have their leased keys. */
+const recipeAreas = ['~recipes/', '~config-instances/'];
 
 /** What is counted, so that a batch shows whether leases were tested at all. */
 export const leaseCounts = [
@@ -217,7 +217,7 @@ export class LeaseLedger {
 
   #checkDelete(revision: number, key: string, lease: number | undefined): void {
     // Who deletes entries of recipes is known to their own ledger.
-    if (lease === undefined || key.startsWith(recipeArea)) return;
+    if (lease === undefined || recipeAreas.some((area) => key.startsWith(area))) return;
     const left = this.#deletes.get(key) ?? 0;
     if (left === 0) this.#report(`lease: ${key} of ${lease} at ${revision} passes for deleted, and nobody deleted it`);
     this.#deletes.set(key, left - 1);

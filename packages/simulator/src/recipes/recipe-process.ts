@@ -28,6 +28,7 @@ export class RecipeProcess {
   readonly member: ClientHost;
   readonly kv: Kv;
   readonly ttlMs: number;
+  readonly clock: RecipeClock;
   readonly locks: Locks<Kv>;
   readonly elections: Elections<Kv>;
   readonly barriers: Barriers;
@@ -58,6 +59,7 @@ export class RecipeProcess {
         this.#timers.delete(handle);
       },
     };
+    this.clock = clock;
     this.kv = createKv(engine, {
       ...{ clock, lifecycle: this.#lifecycle, scheduler: process.turns, member: member.name },
       random: () => random.next(),

@@ -1,0 +1,106 @@
+/** @type {import('../../packages/simulator/build/index.js').SimOptions} */
+const world = {
+  ...{ members: 3, lateMembers: 0, remotes: 1, families: [], simulatedMs: 5000, paceMs: 500, clients: 1 },
+  ...{ configEditors: 3, options: { electionTimeoutMs: 300, heartbeatMs: 30 } },
+};
+
+/** A copy of a namespace's context whose store has one method replaced. @type {(...args: any[]) => any} */
+const withKvMethod = (context, name, method) => {
+  const get = (/** @type {any} */ kv, /** @type {string | symbol} */ key) => {
+    if (key === name) return method;
+    return typeof kv[key] === 'function' ? kv[key].bind(kv) : kv[key];
+  };
+  return { ...context, kv: new Proxy(context.kv, { get }) };
+};
+
+/** One bug for each check of the live configuration workload. @type {readonly import('./mutants.mjs').Mutant[]} */
+export const configMutants = [
+  {
+    name: 'config-watch-replays',
+    place: ['recipes/config/client/feed', 'Feed'],
+    broken: (Feed) =>
+      function (context) {
+        const watch = (/** @type {unknown} */ ranges, /** @type {any} */ opts) =>
+          context.kv.watch(ranges, { ...opts, fromRevision: Math.max(1, opts.fromRevision - 20) });
+        return new Feed(withKvMethod(context, 'watch', watch));
+      },
+    why: 'the watch starts before the revision of the first read, so a client goes back to older releases',
+    seed: 3,
+    world,
+  },
+  {
+    name: 'config-deleted-item-kept',
+    place: ['recipes/config/client/client', 'FeedClient.get'],
+    broken: (get) =>
+      function (key) {
+        this.merged ??= {};
+        return (this.merged[key] = get.call(this, key) ?? this.merged[key]);
+      },
+    why: 'a client merges a new release into the old one, so deleted items remain',
+    seed: 1,
+    world,
+  },
+  {
+    name: 'config-buckets-reshuffled',
+    place: ['recipes/config/gray/rules', 'select'],
+    broken: (select) => (grays, target) =>
+      select(
+        grays.map((/** @type {any} */ gray) => ({ ...gray, id: gray.id + JSON.stringify(gray.rules) })),
+        target,
+      ),
+    why: 'buckets depend on the rules, so widening a gray moves instances out of it',
+    seed: 1,
+    world,
+  },
+  {
+    name: 'config-audit-chain-cut',
+    place: ['recipes/config/storage/retention', 'applyRetention'],
+    broken: (applyRetention) => (before) => {
+      const { head, expired } = applyRetention(before);
+      return { head: expired.length > 0 ? { ...head, auditHash: '' } : head, expired };
+    },
+    why: 'retention drops the hash of the last audit entry from the head',
+    seed: 1,
+    world,
+  },
+  {
+    name: 'config-stale-draft-published',
+    place: ['recipes/config/release', 'checkCurrent'],
+    broken: () => () => Promise.resolve(),
+    why: 'a draft is published over a release that its editor has not seen',
+    seed: 1,
+    world,
+  },
+  {
+    name: 'config-resend-misjudged',
+    place: ['recipes/config/storage/commit', 'commit'],
+    broken: (commit) => {
+      let sends = 0;
+      return (context, ...args) => {
+        const txn = async (/** @type {unknown[]} */ ...request) => {
+          if (++sends % 5 === 0) await context.kv.txn(...request);
+          return context.kv.txn(...request);
+        };
+        return commit(withKvMethod(context, 'txn', txn), ...args);
+      };
+    },
+    why: 'a resent transaction loses the compare against its own first copy, and the change is planned again',
+    seed: 1,
+    world,
+  },
+  {
+    name: 'config-deaf-after-outage',
+    place: ['recipes/config/client/feed', 'Feed.subscribe'],
+    broken: (subscribe) =>
+      function (fn) {
+        let deaf = false;
+        return subscribe.call(this, () => {
+          deaf ||= this.state !== undefined && !this.connected;
+          if (!deaf) fn();
+        });
+      },
+    why: 'a client gets no more releases after its first outage',
+    seed: 2,
+    world: { ...world, simulatedMs: 40_000, remotes: 3, families: ['clients', 'network'] },
+  },
+];
