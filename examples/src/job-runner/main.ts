@@ -75,7 +75,8 @@ async function run(): Promise<number> {
   return faults.length === 0 ? 0 : 1;
 }
 
-const replicas = new Replicas(names, await freePorts(names.length), folder, '* * * * * *', hear);
+const program = new URL('./replica.js', import.meta.url);
+const replicas = new Replicas(program, names, await freePorts(names.length), folder, { SCHEDULE: '* * * * * *' }, hear);
 process.on('exit', () => replicas.killAll());
 for (const signal of ['SIGINT', 'SIGTERM'] as const) {
   process.once(signal, () => interrupted.abort(new Error(`interrupted by ${signal}`)));

@@ -4,7 +4,6 @@ import path from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 
-const program = fileURLToPath(new URL('./replica.js', import.meta.url));
 /** Not a part of the service: nobody is left behind when the process that starts the replicas is killed. */
 const guard = new URL('./end-with-parent.js', import.meta.url).href;
 /** An orderly close takes at most closeTimeoutMs of the peer, 5 s. */
@@ -13,6 +12,7 @@ const closeMsMax = 8_000;
 /** Processes of one service, each with its name, port and data, which stay when a process is started anew. */
 export class Replicas {
   readonly names: readonly string[];
+  readonly #program: string;
   readonly #ports: readonly number[];
   readonly #environment: Readonly<Record<string, string>>;
   readonly #folder: string;
@@ -21,18 +21,20 @@ export class Replicas {
 
   /** @param onLine told of each line that a replica prints */
   constructor(
+    program: URL,
     names: readonly string[],
     ports: readonly number[],
     folder: string,
-    schedule: string,
+    environment: Readonly<Record<string, string>>,
     onLine: (name: string, line: string) => void,
   ) {
     this.names = names;
+    this.#program = fileURLToPath(program);
     this.#ports = ports;
     this.#folder = folder;
     this.#onLine = onLine;
     const peers = names.map((name, i) => `${name}=ws://127.0.0.1:${ports[i]!}/peers`);
-    this.#environment = { PEERS: peers.join(','), SCHEDULE: schedule };
+    this.#environment = { PEERS: peers.join(','), ...environment };
   }
 
   url(name: string): string {
@@ -42,7 +44,7 @@ export class Replicas {
   start(name: string): void {
     const port = String(this.#ports[this.names.indexOf(name)]!);
     const own = { NAME: name, PORT: port, DATA: path.join(this.#folder, name) };
-    const child = spawn(process.execPath, ['--import', guard, program], {
+    const child = spawn(process.execPath, ['--import', guard, this.#program], {
       env: { ...process.env, ...this.#environment, ...own },
       stdio: ['ignore', 'pipe', 'inherit', 'ipc'],
     });
