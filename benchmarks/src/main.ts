@@ -19,6 +19,7 @@ const suites: Readonly<Record<string, () => Promise<Suite>>> = {
   lock: async () => (await import('./turns/turn-suite.js')).lockSuite,
   election: async () => (await import('./turns/turn-suite.js')).electionSuite,
   registry: async () => (await import('./registry/registry-suite.js')).registrySuite,
+  config: async () => (await import('./config/config-suite.js')).configSuite,
   failover: async () => (await import('./failover/failover-suite.js')).failoverSuite,
   footprint: async () => (await import('./footprint/footprint-suite.js')).footprintSuite,
   'raft-micro': async () => (await import('./micro/raft-suite.js')).raftSuite,

@@ -3,6 +3,7 @@ import { pbkdf2 } from 'node:crypto';
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { promisify } from 'node:util';
 import type { Budget } from '../budget/budget.js';
+import type { ConfigWork } from '../config/config-work.js';
 import type { FootprintOrder } from '../footprint/footprint-orders.js';
 import type { RegistryWork } from '../registry/registry-work.js';
 import { takeTurns, type Take, type TurnOptions } from '../turns/turn.js';
@@ -29,6 +30,8 @@ export interface Served {
   turns?(options: TurnOptions): Take;
   /** What is done with a registry of services, where there is one. */
   readonly registry?: RegistryWork;
+  /** The live configuration workload, if the system has one. */
+  readonly config?: ConfigWork;
   /** What a member whose footprint is measured does besides. */
   footprint?(order: FootprintOrder): Promise<unknown>;
   /** Where the processor time of this process goes, where its program can tell. */
@@ -101,6 +104,8 @@ class ServedWorker {
         return takeTurns(this.#served.turns(request.turns), request.turns);
       case 'registry':
         return this.#served.registry?.do(request.registry);
+      case 'config':
+        return this.#served.config?.do(request.config);
       case 'footprint':
         return this.#served.footprint?.(request.footprint);
       case 'close':

@@ -1,3 +1,4 @@
+import type { ConfigOrder } from '../config/config-work.js';
 import type { FootprintOrder } from '../footprint/footprint-orders.js';
 import type { RegistryOrder } from '../registry/registry-work.js';
 import type { TurnOptions } from '../turns/turn.js';
@@ -35,6 +36,7 @@ export type WorkerRequest =
   /** Takes turns at something, and tells of each. */
   | { readonly type: 'turns'; readonly turns: TurnOptions }
   | { readonly type: 'registry'; readonly registry: RegistryOrder }
+  | { readonly type: 'config'; readonly config: ConfigOrder }
   | { readonly type: 'footprint'; readonly footprint: FootprintOrder }
   | { readonly type: 'close' };
 

@@ -3,6 +3,7 @@ import { createElections, createLocks } from '@coterie/recipes';
 import { openPeer } from 'coterie';
 import { Budget } from '../budget/budget.js';
 import { ThreadTimes } from '../budget/thread-times.js';
+import { ConfigWork } from '../config/config-work.js';
 import { fill } from '../load/fill.js';
 import { keyName, PutLoad, randomValues } from '../load/put-load.js';
 import { RegistryWork } from '../registry/registry-work.js';
@@ -57,6 +58,7 @@ serveWorker({
     };
   },
   registry: new RegistryWork(peer),
+  config: new ConfigWork(peer),
   budget: new Budget(times),
   close: () => peer.close(),
 });
