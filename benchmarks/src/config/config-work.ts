@@ -77,9 +77,11 @@ export class ConfigWork {
   }
 
   async #await(round: number): Promise<number> {
-    for (const untilMs = machineMs() + deliveryMsMax; machineMs() < untilMs; await sleep(5)) {
+    const untilMs = machineMs() + deliveryMsMax;
+    while (machineMs() < untilMs) {
       const delivery = this.#deliveries.get(round);
       if (delivery?.calls === this.#clients.length) return delivery.lastMs;
+      await sleep(5);
     }
     throw new Error(`release ${round} did not reach every listener within ${deliveryMsMax} ms`);
   }
