@@ -284,6 +284,14 @@ const recipes = [
     world: contended(['mutex', 'read-write lock']),
   },
   {
+    name: 'deletion-unnoticed',
+    place: ['recipes/kernel/session', 'Session.guard'],
+    broken: () => () => undefined,
+    why: 'a holder whose key was deleted is never notified',
+    seed: 1,
+    world: contended(['mutex', 'deletion']),
+  },
+  {
     name: 'drained-without-waiting',
     place: ['recipes/kernel/until', 'until'],
     broken: () => () => Promise.resolve(),

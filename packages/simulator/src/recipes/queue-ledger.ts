@@ -51,6 +51,8 @@ export class QueueLedger {
   readonly #written = new Map<string, number>();
   /** Tokens that somebody else is taking away, or is handing on: those who had them hear of it later. */
   readonly #takenAway = new Set<number>();
+  /** Tokens whose keys an operator deletes. */
+  readonly #doomed = new Set<number>();
   #claims: Claim[] = [];
   #revision = 0;
 
@@ -126,6 +128,12 @@ export class QueueLedger {
     this.#takenAway.add(token);
   }
 
+  /** An operator deletes this entry's key. */
+  deleting(token: number): void {
+    this.#takenAway.add(token);
+    this.#doomed.add(token);
+  }
+
   /**
    * Holders count their time by their own clocks, which have to run at about the same rate. A machine that sleeps is
    * known by its calendar, unless somebody sets that back meanwhile.
@@ -186,7 +194,7 @@ export class QueueLedger {
       const queue = this.#queueAt(found[0], (found[1] ?? found[2]) as QueueKind);
       changed.add(queue);
       const gone = queue.take(changeOf(event, revision));
-      if (gone !== undefined && event.type === 'delete' && event.reason === 'deleted')
+      if (gone !== undefined && event.type === 'delete' && event.reason === 'deleted' && !this.#doomed.has(gone.token))
         deleted.push({ entry: gone, queue });
     }
     for (const queue of changed) queue.settle(revision);

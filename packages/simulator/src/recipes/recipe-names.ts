@@ -10,6 +10,7 @@ export const recipeNames = [
   'cron',
   'singleton',
   'registry',
+  'deletion',
 ] as const;
 
 export type RecipeName = (typeof recipeNames)[number];

@@ -5,6 +5,7 @@ import type { RunUntil } from '../sim-liveness.js';
 import type { ClientHost } from '../clients/client-host.js';
 import type { SimWorld } from '../sim-world.js';
 import { SimBarriers } from './barriers.js';
+import { Deletions } from './deletions.js';
 import { Discovery } from './discovery.js';
 import { DoubleBarriers } from './double-barriers.js';
 import { Elections } from './elections.js';
@@ -29,6 +30,7 @@ const uses: readonly RecipeUseClass[] = [
   Jobs,
   Services,
   Discovery,
+  Deletions,
 ];
 
 /** In ms. */
