@@ -296,7 +296,7 @@ const recipes = [
     place: ['recipes/kernel/until', 'until'],
     broken: () => () => Promise.resolve(),
     why: 'an instance leaves before all who pick instances know of it: requests go to who has left',
-    seed: 181441126,
+    seed: 227873233,
     world: { ...contended(['registry']), members: 5, recipeClients: 15, drills: ['deposed'], drillEveryMs: 200 },
   },
 ];

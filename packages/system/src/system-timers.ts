@@ -11,7 +11,7 @@ export const clearTimeout = timers.clearTimeout;
 export const clearInterval = timers.clearInterval;
 
 /** `setTimeout` of the running process, for any duration. `Infinity` never fires. */
-export function setTimeout(fn: (value: void) => void, ms: number): NodeJS.Timeout {
+export function setTimeout(fn: (value?: undefined) => void, ms: number): NodeJS.Timeout {
   if (!(ms > timerMsMax)) return nodeSetTimeout(fn, ms);
   const timer = setInterval(() => {
     clearInterval(timer);
