@@ -14,6 +14,8 @@ export interface ErrorFields {
   /** `issues` lists the schema violations of a configuration. */
   ERR_INVALID_ARGUMENT: {
     readonly argument: string;
+    /** The line of an imported file. */
+    readonly line?: number;
     readonly issues?: readonly { readonly path: readonly string[]; readonly message: string }[];
   };
   /** `problems` lists the known reasons why peers are not participating. */

@@ -84,8 +84,8 @@ test('a gray is started, widened, promoted and abandoned while watch follows it'
   await json('gray start d all - --format env --percent 100 --author ann', 'a=bad');
   await json('gray abandon d all --author ann');
   expect(await json('gray list d')).toEqual([]);
-  await using _client = await namespaceOf('d').client({ instanceId: 'pay-1' });
-  expect(await json('gray instances d')).toMatchObject([{ instanceId: 'pay-1', version: 2 }]);
+  await using client = await namespaceOf('d').client({ instanceId: 'pay-1' });
+  expect(await json('gray instances d')).toMatchObject([{ instanceId: 'pay-1', version: 2, reason: client.reason }]);
   watching.child.kill('SIGINT');
   expect((await watching.ended).code).toBe(130);
 });

@@ -151,7 +151,13 @@ describe('limits', () => {
 });
 
 describe('export', () => {
-  const pieces = [...'\'"`\\#$=:! \t\n\r-{,é😀\0\x1b\x7f\x85\xa0\u2028\u202e\ufeff\ud800n', '\\n', '007', ' #', '\n\n'];
+  const pieces = [
+    ...Array.from('\'"`\\#$=:! \t\n\r-{,é😀\0\x1b\x7f\x85\xa0\u2028\u202e\ufeff\ud800n'),
+    '\\n',
+    '007',
+    ' #',
+    '\n\n',
+  ];
   const pairs = pieces.flatMap((first) => pieces.map((second) => first + second));
   const texts = ['', 'NO', '1e3', 'null', 'true', '5', '---', '{"a":"#b"}', "'a'\n'b'", 'a\n# @type json', ...pieces];
   const others = [0, 8080, -0.5, 1e21, 1e-7, 2 ** 53, true, null, [], {}, [[1, '2']], { '<<': { a: "it's" }, '': 1 }];

@@ -118,7 +118,7 @@ export const watch: Command = async (call) => {
   using interruption = onInterruption();
   const signal = AbortSignal.any([interruption.signal, out.closed]);
   let wake = (): void => undefined;
-  using _subscription = view.subscribe(() => wake());
+  view.subscribe(() => wake());
   signal.addEventListener('abort', () => wake());
   let shown: Release | undefined;
   let stale = false;

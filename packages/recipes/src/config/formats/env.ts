@@ -66,7 +66,7 @@ function bareValue(rest: string, line: number): string {
   if (insideJsonString || !/\s$/.test(value))
     throw badLine(
       line,
-      '"#" in an unquoted value starts a comment in some .env dialects but not in others: put the value in single quotes',
+      '"#" in an unquoted value starts a comment in only some .env dialects: put the value in single quotes',
     );
   return value.trim();
 }

@@ -122,10 +122,7 @@ export class YamlValues {
     if (booleans.test(text)) return text.toLowerCase() === 'true';
     if (isPlainNumber(text)) return Number(text);
     if (retypedElsewhere.test(text))
-      this.#warn(
-        line,
-        `${quoteKey(key)} is kept as text, although some YAML parsers read a number or boolean; quote it, or write true, false or a plain number`,
-      );
+      this.#warn(line, `${quoteKey(key)} is kept as text; quote it, or write true, false or a plain number`);
     return text;
   }
 }

@@ -59,7 +59,7 @@ export function createConfigHandler(config: ConfigCentre, opts?: ConfigHandlerOp
       return answer === true;
     };
     if (!(await allows(authenticate ?? true)))
-      return exchange.fail(401, 'ERR_UNAUTHENTICATED', 'the request is not allowed to read this namespace');
+      return void exchange.fail(401, 'ERR_UNAUTHENTICATED', 'the request is not allowed to read this namespace');
     const withSecrets = await allows(allowSecrets);
     const view = exchange.open ? await views.acquire(query.namespace, exchange) : undefined;
     if (view === undefined || !exchange.open) return;
@@ -71,18 +71,19 @@ export function createConfigHandler(config: ConfigCentre, opts?: ConfigHandlerOp
   function handle(request: IncomingMessage, response: ServerResponse, next?: () => void): void {
     const { url = '', method } = request;
     const matches = url.startsWith(prefix);
-    if (!matches && typeof next === 'function') return next();
+    if (!matches && typeof next === 'function') return void next();
     const exchange = new Exchange(request, response, clock);
-    if (!matches) return exchange.fail(404, 'ERR_NOT_FOUND', `the path must start with ${prefix}`);
-    if (method !== 'GET') return exchange.fail(405, 'ERR_INVALID_ARGUMENT', 'only GET is allowed', { allow: 'GET' });
-    if (closed) return refuseAsClosed(exchange);
+    if (!matches) return void exchange.fail(404, 'ERR_NOT_FOUND', `the path must start with ${prefix}`);
+    if (method !== 'GET')
+      return void exchange.fail(405, 'ERR_INVALID_ARGUMENT', 'only GET is allowed', { allow: 'GET' });
+    if (closed) return void refuseAsClosed(exchange);
     if (exchanges.size >= waitersMax)
-      return exchange.fail(503, 'ERR_OVERLOADED', `waitersMax (${waitersMax}) is reached`);
+      return void exchange.fail(503, 'ERR_OVERLOADED', `waitersMax (${waitersMax}) is reached`);
     let query: ConfigQuery;
     try {
       query = parseQuery(url.slice(prefix.length));
     } catch (error) {
-      return exchange.fail(400, (error as CoterieError).code, (error as CoterieError).message);
+      return void exchange.fail(400, (error as CoterieError).code, (error as CoterieError).message);
     }
     exchanges.add(exchange);
     exchange.defer(() => exchanges.delete(exchange));
