@@ -1,6 +1,6 @@
-// `node scripts/released/make.mjs COMMIT [VERSION]`: makes the fixtures of a release, by which the tests know that what it
-// stored, exported and said to its peers still works. It builds that commit in a temporary folder, where it
-// takes the third-party packages of this checkout or, where its lock file names others, installs its own, and writes to
+// `node scripts/released/make.mjs COMMIT [VERSION]`: creates the fixtures with which the tests check that a release's
+// data, exports and protocols still work. It builds the commit in a temporary folder, with this checkout's third-party
+// packages if the lock files are equal, and writes to
 // packages/coterie/test/released/COMMIT/:
 //
 // - `build.br`, the packages as they run; `data.br`, data directories and backups that they wrote, with what they read
