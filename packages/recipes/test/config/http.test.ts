@@ -134,7 +134,7 @@ test('hooks decide on access and on secrets', async () => {
   expect((await request(`${path}?access_token=user`)).body.items).toEqual({ a: 1 });
   expect(await request(`${path}?access_token=throw`)).toEqual({
     status: 500,
-    body: { code: 'ERR_INTERNAL', message: 'the request failed' },
+    body: { message: 'the request failed' },
   });
   expect(logger.error).toHaveBeenCalledOnce();
 });

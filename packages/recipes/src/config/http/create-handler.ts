@@ -73,7 +73,7 @@ export function createConfigHandler(config: ConfigCentre, opts?: ConfigHandlerOp
     const matches = url.startsWith(prefix);
     if (!matches && typeof next === 'function') return void next();
     const exchange = new Exchange(request, response, clock);
-    if (!matches) return void exchange.fail(404, 'ERR_NOT_FOUND', `the path must start with ${prefix}`);
+    if (!matches) return void exchange.fail(404, undefined, `the path must start with ${prefix}`);
     if (method !== 'GET')
       return void exchange.fail(405, 'ERR_INVALID_ARGUMENT', 'only GET is allowed', { allow: 'GET' });
     if (closed) return void refuseAsClosed(exchange);
@@ -91,7 +91,7 @@ export function createConfigHandler(config: ConfigCentre, opts?: ConfigHandlerOp
       if (closed) return;
       report(logger, 'a configuration request failed', error);
       // The message stays in the log: it can name members and addresses.
-      if (!(error instanceof CoterieError)) exchange.fail(500, 'ERR_INTERNAL', 'the request failed');
+      if (!(error instanceof CoterieError)) exchange.fail(500, undefined, 'the request failed');
       else exchange.fail(error.code === 'ERR_PERMISSION' ? 403 : 503, error.code, 'the namespace cannot be read');
     });
   }

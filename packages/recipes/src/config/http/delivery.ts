@@ -24,7 +24,7 @@ export function longPoll(delivery: Delivery, waitMs: number): void {
     if (release === undefined && problem !== undefined)
       exchange.fail(503, 'ERR_CORRUPT', 'the release cannot be read or decrypted');
     else if ((release?.version ?? 0) === query.version) return;
-    else if (release === undefined) exchange.fail(404, 'ERR_NOT_FOUND', 'the namespace has no release');
+    else if (release === undefined) exchange.fail(404, undefined, 'the namespace has no release');
     else exchange.reply(200, documentOf(delivery, assignment, release));
   });
   if (waitMs === 0) exchange.reply(304);

@@ -1,4 +1,5 @@
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
+import type { ErrorCode } from '@coterie/errors';
 import type { RecipeClock } from '../../kernel/system-clock.js';
 
 /** How long a reader may take to accept a response or an event before it is disconnected, in ms. */
@@ -56,8 +57,8 @@ export class Exchange {
     this.every(writeTimeoutMs, () => this.disconnect());
   }
 
-  /** Replies with an error document. */
-  fail(status: number, code: string, message: string, headers?: OutgoingHttpHeaders): void {
+  /** Replies with an error document. It has a `code` only if one applies. */
+  fail(status: number, code: ErrorCode | undefined, message: string, headers?: OutgoingHttpHeaders): void {
     const retry = status === 503 && { 'retry-after': '1', connection: 'close' };
     this.reply(status, [Buffer.from(`${JSON.stringify({ code, message })}\n`)], { ...retry, ...headers });
   }
