@@ -330,7 +330,10 @@ export class MemberPool {
       found.link.close();
       return;
     }
-    this.#ports.logger.debug({ member: silent.member, url: silent.url }, 'silent, so another one is taken');
+    this.#ports.logger.debug(
+      { member: silent.member, url: silent.url },
+      'the member is not responding; switching to another one',
+    );
     this.#patience.lost();
     this.#use(found);
     // Reads that wait there begin anew at once; writes are numbered, so those that it may still pass on are done once.

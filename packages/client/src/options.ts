@@ -61,9 +61,9 @@ export function checkClientOptions(options: ClientOptions): Readonly<Record<keyo
   checkOptionNames('cluster.', cluster, knownOfCluster);
   checkName('cluster.id', cluster['id']);
   if (cluster['secret'] !== undefined && (typeof cluster['secret'] !== 'string' || cluster['secret'].length < 16))
-    throw invalid('cluster.secret', 'must be a text of 16 characters or more');
+    throw invalid('cluster.secret', 'must be a string of 16 characters or more');
   if (name !== undefined && (typeof name !== 'string' || name === ''))
-    throw invalid('name', 'must be a name that the members know');
+    throw invalid('name', "must be a name in the members' clients option");
   checkMethods('logger', options.logger, ['debug', 'info', 'warn', 'error']);
   const complete: Partial<Record<keyof typeof times, number>> = {};
   for (const each of Object.keys(times) as (keyof typeof times)[]) {

@@ -343,7 +343,7 @@ function isTimeout(error: unknown): boolean {
 
 /** The last try had only what those before it had left: the caller knows the time of the whole. */
 function timeoutError(what: string, timeoutMs: number, cause: unknown): CoterieError {
-  return new CoterieError('ERR_TIMEOUT', { message: `${what} was not done within ${timeoutMs} ms`, cause });
+  return new CoterieError('ERR_TIMEOUT', { message: `${what} did not finish within ${timeoutMs} ms`, cause });
 }
 
 async function all<T>(stream: EngineStream<T>): Promise<readonly T[]> {

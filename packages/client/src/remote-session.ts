@@ -104,7 +104,7 @@ export class RemoteSession implements SessionReplica, SessionLookup {
     // Nobody else gives up a command that somebody waits for; why it did was lost with the connection.
     if (error !== undefined || code !== 'ERR_ABORTED') return error;
     return new CoterieError('ERR_PERMISSION', {
-      message: 'the role of this client does not cover the write; for which key was lost with a connection',
+      message: "this client's roles do not permit the write; the details were lost with a connection",
       outcome: 'not-applied',
     });
   }
@@ -194,7 +194,7 @@ export class RemoteSession implements SessionReplica, SessionLookup {
         for (const each of news) this.#tell(each);
       }
     } catch (error) {
-      this.#ports.logger.debug({ error: String(error) }, 'the session is not heard of any more');
+      this.#ports.logger.debug({ error: String(error) }, 'the session is no longer responding');
     } finally {
       stream.close();
       if (this.#attaching === link) this.#attaching = undefined;

@@ -48,7 +48,7 @@ const sameSignalMs = 300;
  *   Unknown options only cause a warning.
  */
 export function closeOnSignals(things: readonly Closing[], opts: CloseOnSignalsOptions = {}): Disposable {
-  if (opts === null) refuse('opts', 'must be an object such as { timeoutMs: 5000 }, or left out, not null');
+  if (opts === null) refuse('opts', 'must be an object such as { timeoutMs: 5000 }, or omitted, not null');
   const signals = opts.signals ?? (['SIGTERM', 'SIGINT'] as const);
   const timeoutMs = opts.timeoutMs ?? defaultTimeoutMs;
   check(things, signals, timeoutMs);
@@ -69,7 +69,7 @@ export function closeOnSignals(things: readonly Closing[], opts: CloseOnSignalsO
   const onSignal = (signal: NodeJS.Signals): void => {
     if (firstAtMs !== undefined) {
       if (performance.now() - firstAtMs < sameSignalMs) return;
-      logger.warn({ signal }, 'a second signal: the process ends without waiting for what is still closing');
+      logger.warn({ signal }, 'received a second signal: exiting without waiting for closing to finish');
       end(signal);
       return;
     }
@@ -78,7 +78,7 @@ export function closeOnSignals(things: readonly Closing[], opts: CloseOnSignalsO
     const timers = [
       after(timeoutMs * inOrderShare, () => closing.hurry()),
       after(timeoutMs, () => {
-        logger.warn({ signal, timeoutMs }, 'closing took too long: the process ends');
+        logger.warn({ signal, timeoutMs }, 'closing took too long: exiting');
         end(signal);
       }),
     ];
@@ -117,19 +117,19 @@ const refuse = (argument: string, reason: string): never => {
 };
 
 function check(things: readonly Closing[], signals: readonly NodeJS.Signals[], timeoutMs: number): void {
-  if (!Array.isArray(things)) refuse('things', 'must be a list of what to close, in this order');
+  if (!Array.isArray(things)) refuse('things', 'must be a list of the things to close, in order');
   for (const [i, thing] of things.entries()) {
     const { close, [Symbol.asyncDispose]: dispose } = (thing ?? {}) as { close?: unknown } & Partial<AsyncDisposable>;
     if (typeof close !== 'function' && typeof dispose !== 'function') refuse(`things[${i}]`, 'has no close()');
   }
   if (typeof timeoutMs !== 'number' || Number.isNaN(timeoutMs) || timeoutMs < 0) {
-    refuse('timeoutMs', `must be a number of ms from 0, or Infinity to wait without end, not ${String(timeoutMs)}`);
+    refuse('timeoutMs', `must be a non-negative number of ms, or Infinity for no timeout, not ${String(timeoutMs)}`);
   }
-  if (!Array.isArray(signals)) refuse('signals', 'must be a list of names of signals');
+  if (!Array.isArray(signals)) refuse('signals', 'must be a list of signal names');
   for (const signal of signals) {
     // Windows knows fewer than a program for several platforms may name.
     const known = process.platform === 'win32' || Object.hasOwn(os.constants.signals, signal);
-    if (!known) refuse('signals', `has '${signal}', which is no signal`);
+    if (!known) refuse('signals', `has '${signal}', which is not a signal`);
     if (signal === 'SIGKILL' || signal === 'SIGSTOP') refuse('signals', `has ${signal}, which no process can handle`);
   }
 }

@@ -5,7 +5,7 @@ const warned = new Set<string>();
 
 /** What an option that is set does not do, by its name. */
 function idleOptions({ autopilot, cluster, listen, transport }: PeerOptions): Readonly<Record<string, string>> {
-  const alone = 'has no effect beside cluster.solo: a peer alone has no links, and listens to nobody';
+  const alone = 'has no effect with cluster.solo: a solo peer does not use the network';
   return {
     ...(autopilot === undefined ? {} : { autopilot: 'has no effect in this version' }),
     ...(cluster.solo === true && listen !== undefined ? { listen: alone } : {}),
@@ -16,10 +16,7 @@ function idleOptions({ autopilot, cluster, listen, transport }: PeerOptions): Re
 /** Warns of options that are taken and do nothing, or less than somebody may count on. */
 export function warnOfIdleOptions(options: PeerOptions, logger: Logger): void {
   if (options.cluster.lenient === true)
-    logger.warn(
-      { option: 'cluster.lenient' },
-      'peers that prove nothing are served until cluster.lenient is taken away',
-    );
+    logger.warn({ option: 'cluster.lenient' }, 'unauthenticated peers are accepted until cluster.lenient is removed');
   for (const [option, why] of Object.entries(idleOptions(options)))
     warnOfIdle(option, `openPeer: the option ${option} ${why}`, options.logger && logger);
 }

@@ -152,7 +152,7 @@ export function checkPeerOptions(options: PeerOptions): void {
   checkOptionNames('', options, known.options);
   checkName('name', options.name);
   checkOptionalString('dataDir', options.dataDir);
-  if (options.dataDir?.includes('\0') === true) throw invalid('dataDir', 'must be a path, which has no NUL character');
+  if (options.dataDir?.includes('\0') === true) throw invalid('dataDir', 'must be a path without NUL characters');
   checkOptionalString('advertise', options.advertise);
   checkAdvertise(options);
   checkMethods('clock', options.clock, ['now', 'setInterval', 'clearInterval']);
@@ -209,22 +209,19 @@ function checkCluster(options: PeerOptions): void {
   if (ways[0] === 'join' || ways[0] === 'dns') {
     throw invalid(
       `cluster.${ways[0]}`,
-      `is not part of this version: list all peers with their addresses in cluster.peers`,
+      'is not supported in this version: list all peers with their addresses in cluster.peers',
     );
   }
   checkSecret(cluster['secret']);
   if (cluster['lenient'] !== undefined && typeof cluster['lenient'] !== 'boolean')
     throw invalid('cluster.lenient', `must be a boolean, not ${shown(cluster['lenient'])}`);
   if (cluster['lenient'] === true && cluster['secret'] === undefined && options.listen?.tls === undefined)
-    throw invalid('cluster.lenient', 'is for the change to a cluster.secret or to listen.tls: set one of them');
+    throw invalid('cluster.lenient', 'is only for migrating to cluster.secret or listen.tls: set one of them');
   if (cluster['secret'] !== undefined && options.transport !== undefined)
-    throw invalid(
-      'cluster.secret',
-      'has no effect beside transport: give that one its own proof of who may talk to it',
-    );
+    throw invalid('cluster.secret', 'has no effect with transport: a custom transport must do its own authentication');
   if (ways[0] === 'solo') {
     if (cluster['solo'] !== true)
-      throw invalid('cluster.solo', `must be true or left out, not ${shown(cluster['solo'])}`);
+      throw invalid('cluster.solo', `must be true or omitted, not ${shown(cluster['solo'])}`);
     return;
   }
   checkPeers(options.name, cluster['peers'], options.transport !== undefined);
@@ -240,11 +237,14 @@ function checkSecret(given: unknown): void {
   if (given === undefined) return;
   const secrets: readonly unknown[] = Array.isArray(given) ? given : [given];
   if (secrets.length < 1 || secrets.length > 2)
-    throw invalid('cluster.secret', `must be one, or a list of the new and the old one, not of ${secrets.length}`);
+    throw invalid(
+      'cluster.secret',
+      `must be one secret, or a list of the new and the old one, not a list of ${secrets.length}`,
+    );
   if (secrets.some((secret) => typeof secret !== 'string' || secret.length < 16))
     throw invalid(
       'cluster.secret',
-      'must be a text of 16 characters or more, such as `openssl rand -base64 32` prints',
+      'must be a string of 16 characters or more, such as `openssl rand -base64 32` prints',
     );
 }
 
@@ -280,7 +280,7 @@ function checkPeers(name: string, peers: unknown, anyScheme: boolean): void {
 function checkReach({ name, cluster, listen, transport }: PeerOptions): void {
   if (transport !== undefined || cluster.insecure === true || cluster.lenient === true) return;
   const proves = cluster.secret !== undefined || asksForCertificates(listen);
-  const missing = proves ? 'without TLS' : 'without a cluster.secret that peers prove to each other';
+  const missing = proves ? 'without TLS' : 'without a cluster.secret to authenticate peers';
   const open = `beyond this machine, ${missing}: see docs/security.md, or set cluster.insecure to allow it`;
   for (const [peer, url] of Object.entries(cluster.peers ?? {}))
     if (peer !== name && !isLoopback(new URL(url).hostname) && !(proves && /^wss:/i.test(url)))
@@ -300,7 +300,7 @@ export function asksForCertificates(listen: ListenOptions | undefined): boolean 
 function checkListen(options: PeerOptions): void {
   const solo = options.cluster.solo === true;
   if (options.transport !== undefined) {
-    if (options.listen !== undefined) throw invalid('listen', 'and transport exclude each other');
+    if (options.listen !== undefined) throw invalid('listen', 'cannot be combined with transport');
     if (!isObject(options.transport) || typeof (options.transport as Partial<Transport>).start !== 'function') {
       throw invalid('transport', `must be a Transport, not ${shown(options.transport)}`);
     }
@@ -310,7 +310,7 @@ function checkListen(options: PeerOptions): void {
     if (!solo)
       throw invalid(
         'listen',
-        'is required beside cluster.peers: { port: 7001 }, or { server, path } for a server of the application',
+        "is required with cluster.peers: { port: 7001 }, or { server, path } to share the application's server",
       );
     return;
   }
@@ -325,7 +325,7 @@ function checkListen(options: PeerOptions): void {
   if (listen['server'] !== undefined) {
     // With a path it is clear what is meant: the port has no effect.
     if (listen['port'] !== undefined && listen['path'] === undefined)
-      throw invalid('listen', 'takes either port, or server and path: a server of the application has a port already');
+      throw invalid('listen', "takes either port, or server and path: the application's server already has a port");
     if (typeof listen['path'] !== 'string' || !listen['path'].startsWith('/'))
       throw invalid('listen.path', `must be a path that begins with '/', not ${shown(listen['path'])}`);
     return;
@@ -345,7 +345,7 @@ function checkTls(tls: unknown, serves: boolean): void {
   for (const name of ['certFile', 'keyFile', 'caFile'])
     for (const given of Object.keys(tls))
       if (given !== name && given.toLowerCase() === name.toLowerCase())
-        throw invalid(`listen.tls.${given}`, `is no option: did you mean listen.tls.${name}?`);
+        throw invalid(`listen.tls.${given}`, `is not an option: did you mean listen.tls.${name}?`);
   const has = (...names: readonly string[]): boolean => names.some((name) => tls[name] !== undefined);
   if (serves && !(has('cert', 'certFile') && has('key', 'keyFile')) && !has('pfx'))
     throw invalid('listen.tls', `needs a certificate and its key: ${example}`);

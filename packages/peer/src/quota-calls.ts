@@ -9,7 +9,7 @@ export function quotaCalls(engine: Pick<Engine, 'write' | 'quotas'>): Quotas {
     set: async (quota, opts?: CallOptions): Promise<void> => {
       const { bytes } = plain(quota, ['prefix', 'bytes']);
       if (typeof bytes !== 'number' || !Number.isSafeInteger(bytes) || bytes < 0) {
-        throw invalidWrite('bytes', 'must be a whole number of bytes from 0 on');
+        throw invalidWrite('bytes', 'must be a non-negative whole number of bytes');
       }
       const prefix = prefixOf(quota);
       await engine.write({ kind: 'setQuota', prefix, bytes, range: prefixRange(prefix) }, callControl(opts));
@@ -30,6 +30,6 @@ function prefixOf({ prefix }: { readonly prefix?: string | undefined }): string 
 function plain(given: unknown, names: readonly string[]): Readonly<Record<string, unknown>> {
   if (typeof given !== 'object' || given === null) throw invalidWrite('quota', 'must be an object');
   for (const name of Object.keys(given))
-    if (!names.includes(name)) throw invalidWrite(`quota.${name}`, 'is no property');
+    if (!names.includes(name)) throw invalidWrite(`quota.${name}`, 'is not a known property');
   return given as Readonly<Record<string, unknown>>;
 }

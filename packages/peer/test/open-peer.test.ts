@@ -45,7 +45,7 @@ describe('a data directory that cannot be used is named with what to do', () => 
     await using peer = await openPeer({ ...solo, dataDir });
     await peer.put('k', 'v');
     expect(await refusal(openPeer({ ...solo, dataDir }))).toBe(
-      `CoterieError [ERR_DATA_DIR_IN_USE]: the data directory ${fs.realpathSync(dataDir)} is in use by this process: close what has it open first, or choose another directory`,
+      `CoterieError [ERR_DATA_DIR_IN_USE]: the data directory ${fs.realpathSync(dataDir)} is in use by this process: close the peer or store that has it open, or choose another directory`,
     );
     expect(await peer.get('k')).toMatchObject({ value: 'v' });
   });

@@ -29,16 +29,16 @@ describe('options that cannot be', () => {
     ['dataDir', { ...solo, dataDir: '' }],
     ['dataDir', { ...solo, dataDir: 'a\0b' }],
     ['dataDir', { ...solo, dataDir: new URL('file:///x') }, 'must be a non-empty string, not an object of URL'],
-    ['datadir', { ...solo, datadir: 'x' }, 'is no option: did you mean dataDir?'],
-    ['dataDirectory', { ...solo, dataDirectory: 'x' }, 'is no option: there are name, dataDir, listen'],
+    ['datadir', { ...solo, datadir: 'x' }, 'is not an option: did you mean dataDir?'],
+    ['dataDirectory', { ...solo, dataDirectory: 'x' }, 'is not an option: the options are name, dataDir, listen'],
     ['cluster', { name: 'a' }],
     ['cluster', { name: 'a', cluster: { id: 'x' } }, 'needs peers or solo'],
     ['cluster', listWith({ solo: true }), 'takes only one of peers, solo'],
     ['cluster.id', { name: 'a', cluster: { solo: true } }],
     ['cluster.solo', { name: 'a', cluster: { id: 'x', solo: false } }],
     ['cluster.peer', { ...solo, cluster: { ...solo.cluster, peer: {} } }],
-    ['cluster.join', { ...list, cluster: { id: 'x', join: [peers.b] } }, 'is not part of this version: list all'],
-    ['cluster.secret', listWith({ secret: 's3' }), 'must be a text of 16 characters or more'],
+    ['cluster.join', { ...list, cluster: { id: 'x', join: [peers.b] } }, 'is not supported in this version: list all'],
+    ['cluster.secret', listWith({ secret: 's3' }), 'must be a string of 16 characters or more'],
     ['cluster.secret', listWith({ secret: [] }), 'a list of the new and the old one'],
     ['cluster.lenient', listWith({ lenient: 'yes' })],
     ['cluster.lenient', listWith({ lenient: true }), 'set one of them'],
@@ -56,7 +56,7 @@ describe('options that cannot be', () => {
     ['cluster.peers.b', listWith({ peers: { ...peers, b: 'ws://peer-b:7001' } })],
     ['cluster.peers.a', listWith({ peers: { a: 'localhost:1' } }), 'did you mean ws://localhost:1?'],
     ['cluster.peers.a', listWith({ peers: { a: 'https://a.b:1' } }), 'did you mean wss://a.b:1?'],
-    ['listen', { ...list, listen: undefined }, 'is required beside cluster.peers: { port: 7001 }'],
+    ['listen', { ...list, listen: undefined }, 'is required with cluster.peers: { port: 7001 }'],
     ['listen', { ...list, listen: { port: 7001, server: {} } }, 'takes either port, or server and path'],
     ['listen.port', { ...list, listen: { port: '7001' } }, "not '7001': make it a number with Number()"],
     ['listen.port', { ...list, listen: { port: undefined } }, 'must be a whole number from 0 to 65535, not undefined'],
@@ -103,7 +103,7 @@ it('options without effect are warned of in the log, or by the process where the
   const emitWarning = vi.spyOn(process, 'emitWarning').mockImplementation(() => undefined);
   const idle = { ...solo, autopilot: { cleanup: true }, listen: { port: 0 } };
   for (const options of [{ ...idle, logger }, idle, idle, solo]) await (await openPeer(options)).close();
-  const texts = [/option autopilot has no effect in this version/, /option listen has no effect beside cluster.solo/];
+  const texts = [/option autopilot has no effect in this version/, /option listen has no effect with cluster.solo/];
   expect(warn.mock.calls.map(([, text]) => text)).toEqual(texts.map((text) => expect.stringMatching(text)));
   expect(emitWarning.mock.calls.map(([text]) => text)).toEqual(texts.map((text) => expect.stringMatching(text)));
   emitWarning.mockRestore();

@@ -125,7 +125,7 @@ export class Deadlines {
 }
 
 function timedOut(what: string, timeoutMs: number): CoterieError {
-  return new CoterieError('ERR_TIMEOUT', { message: `${what} was not done within ${Math.round(timeoutMs)} ms` });
+  return new CoterieError('ERR_TIMEOUT', { message: `${what} did not finish within ${Math.round(timeoutMs)} ms` });
 }
 
 function aborted(what: string, signal: AbortSignal): CoterieError {

@@ -20,15 +20,15 @@ export function closedError(): CoterieError {
 /** What ends a call that could not even be submitted before its deadline: the cure is not to wait longer. */
 const refusals = {
   noLeader: ['ERR_NO_LEADER', 'no leader was found before the deadline'],
-  transferring: ['ERR_NO_LEADER', 'the leader was handing over until the deadline'],
+  transferring: ['ERR_NO_LEADER', 'a leadership transfer was in progress until the deadline'],
   removed: ['ERR_NO_LEADER', 'the leader has been removed from the cluster'],
   quota: ['ERR_OVERLOADED', 'the leader had too many bytes uncommitted until the deadline'],
   overloaded: ['ERR_OVERLOADED', 'the disk, the store or the queue did not keep up until the deadline'],
   closed: ['ERR_CLOSED', 'the member has stopped'],
   crowded: [
     'ERR_OVERLOADED',
-    `${replicatedLimits.sessions} processes have written and were not closed, as many as there may be: there is room ` +
-      'when one of them is closed, or has been silent for some minutes',
+    `the limit of ${replicatedLimits.sessions} sessions (open processes that have written) is reached: a session is freed ` +
+      'when its process closes, or has been silent for some minutes',
   ],
 } as const satisfies Readonly<Record<SubmitRefusal | 'crowded', readonly [ErrorCode, string]>>;
 
@@ -47,14 +47,14 @@ export function timeoutError(
 
 export function overloadedError(open: number, bytes: number): CoterieError {
   return new CoterieError('ERR_OVERLOADED', {
-    message: `${open} operations with ${bytes} bytes are open already`,
+    message: `${open} operations with ${bytes} bytes are already pending`,
     outcome: 'not-applied',
   });
 }
 
 export function resultGoneError(): CoterieError {
   return new CoterieError('ERR_RESULT_GONE', {
-    message: 'the write was applied, its result is not kept any more',
+    message: 'the write was applied, but its result is no longer stored',
     outcome: 'applied',
   });
 }
@@ -62,7 +62,7 @@ export function resultGoneError(): CoterieError {
 /** What a write ends with whose session is gone, where nobody can tell whether it was applied. */
 export function sessionExpiredError(): CoterieError {
   return new CoterieError('ERR_SESSION_EXPIRED', {
-    message: 'the session ended while this process was away; the write may have been applied before',
+    message: 'the session expired while this process was unreachable; the write may have been applied',
     outcome: 'unknown',
   });
 }

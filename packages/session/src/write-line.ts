@@ -149,7 +149,7 @@ export class WriteLine {
     if (this.size < waitingWrites && this.#bytes < waitingBytes) return undefined;
     const limit = this.size < waitingWrites ? 'waitingBytes' : 'waitingWrites';
     return new CoterieError('ERR_OVERLOADED', {
-      message: `${this.size} writes with ${this.#bytes} bytes wait for room already (limit ${limit})`,
+      message: `${this.size} writes with ${this.#bytes} bytes are already waiting for capacity (limit ${limit})`,
       outcome: 'not-applied',
     });
   }
@@ -217,9 +217,9 @@ export class WriteLine {
 
   #late(): CoterieError {
     if (this.#options.leaderKnown?.() === false) return timeoutError('not-applied', 'noLeader');
-    const why = this.#why?.message ?? 'the writes before it took all of it';
+    const why = this.#why?.message ?? 'earlier writes used all of it';
     return new CoterieError('ERR_OVERLOADED', {
-      message: `there was no room for the write in its time: ${why}`,
+      message: `the write timed out while waiting for capacity: ${why}`,
       outcome: 'not-applied',
     });
   }

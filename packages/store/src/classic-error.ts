@@ -11,7 +11,7 @@ export function levelError(what: string, error: unknown, directory?: string): Er
   const cause = codeOf((error as { cause?: unknown }).cause);
   const message = `${what}: ${String((error as { cause?: unknown }).cause ?? error)}`;
   if (cause === 'LEVEL_LOCKED' && !systemRefusesLocks(message)) {
-    const text = `the store in ${directory ?? 'this directory'} is open already, in this process or in another one`;
+    const text = `the store in ${directory ?? 'this directory'} is already open, in this process or in another one`;
     return new CoterieError('ERR_DATA_DIR_IN_USE', { message: text, cause: error });
   }
   if (code === 'LEVEL_CORRUPTION' || cause === 'LEVEL_CORRUPTION')

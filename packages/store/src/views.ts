@@ -7,7 +7,9 @@ import type { PointReads } from './point-reads.js';
 import type { StoreLimits } from './store-limits.js';
 
 const heldTooLong = (): Error =>
-  new CoterieError('ERR_OVERLOADED', { message: 'the view was open for too long: what it holds back is needed' });
+  new CoterieError('ERR_OVERLOADED', {
+    message: 'the view was open for too long: the memory that it retains had to be reclaimed',
+  });
 
 /** The open views of a store, and the memory that old ones hold back. */
 export class Views {

@@ -32,8 +32,9 @@ export function parsePeerAddress(address: string, insecure = false, argument = '
   };
   if (url.protocol !== 'ws:' && url.protocol !== 'wss:') refuse('is neither ws: nor wss:');
   if (url.hostname === '') refuse('has no host');
-  if (url.username !== '' || url.password !== '' || url.hash !== '') refuse('must hold no user, password or fragment');
+  if (url.username !== '' || url.password !== '' || url.hash !== '')
+    refuse('must not contain a user, password or fragment');
   if (!insecure && !isLoopback(url.hostname))
-    refuse('is beyond loopback and nobody proves who he is: set insecure to allow it');
+    refuse('is beyond loopback without authentication: set insecure to allow it');
   return url;
 }

@@ -37,19 +37,19 @@ export function callerFault(
       return { ...peer, fault: { reason: 'other-version', detail } };
     }
     case closeCodes.otherCluster: {
-      const detail = `it is of the cluster ${quoted(hello.clusterId)}, this peer of ${quoted(clusterId)}`;
+      const detail = `it belongs to the cluster ${quoted(hello.clusterId)}, this peer to ${quoted(clusterId)}`;
       return { ...peer, fault: { reason: 'other-cluster', detail } };
     }
     case closeCodes.misdirected:
     case closeCodes.stranger: {
       if (hello.to.name !== self.name) {
         const at = reachedAt === undefined ? '' : ` at ${quoted(reachedAt)}`;
-        const detail = `it looked for ${quoted(hello.to.name)}${at} and found this peer${sharedPortHint}`;
+        const detail = `it dialed ${quoted(hello.to.name)}${at} and reached this peer${sharedPortHint}`;
         return { ...peer, fault: { reason: 'misdirected', detail } };
       }
       if (listed === undefined) return { fault: { reason: 'other-list', detail: 'it is not listed here' } };
       const ids = { peer: hello.from.id, self: hello.to.id };
-      const detail = `it numbers itself ${ids.peer} and this peer ${ids.self}; here they are ${listed.id} and ${self.id}`;
+      const detail = `it uses the id ${ids.peer} for itself and ${ids.self} for this peer; here they are ${listed.id} and ${self.id}`;
       return { ...peer, fault: { reason: 'other-list', detail, ids } };
     }
     default:

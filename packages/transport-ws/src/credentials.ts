@@ -77,7 +77,7 @@ export class Credentials<Given extends SecureContextOptions = SecureContextOptio
     } catch (error) {
       const fault = String(error);
       if (fault !== this.#fault)
-        this.#logger.warn({ error: fault }, 'the new certificate cannot be used; the old one stays');
+        this.#logger.warn({ error: fault }, 'the new certificate cannot be used; keeping the old one');
       this.#fault = fault;
       return false;
     }

@@ -37,17 +37,17 @@ export function faultOfError(error: Error, peer: TransportPeer): LinkFault {
   const url = new URL(peer.address);
   if (code === 'ECONNREFUSED') return { reason: 'refused', detail: 'nothing listens there (ECONNREFUSED)' };
   if (lookupCodes.has(code))
-    return { reason: 'unresolved', detail: `the host name ${quoted(url.hostname)} is not known (${code})` };
-  if (routeCodes.has(code)) return { reason: 'no-answer', detail: `there is no way to that host (${code})` };
+    return { reason: 'unresolved', detail: `the host name ${quoted(url.hostname)} cannot be resolved (${code})` };
+  if (routeCodes.has(code)) return { reason: 'no-answer', detail: `there is no route to that host (${code})` };
   if (code === 'ERR_SSL_TLSV13_ALERT_CERTIFICATE_REQUIRED')
     return { reason: 'not-admitted', detail: 'it requires a client certificate, and none was presented' };
   // OpenSSL's own codes, and those of Node's checks of a certificate (https://nodejs.org/api/tls.html).
   if (url.protocol === 'wss:' && !/^(ECONNRESET|EPIPE|HPE_.*)$/.test(code) && code !== '')
-    return { reason: 'tls', detail: `no TLS connection came about (${code})` };
+    return { reason: 'tls', detail: `the TLS handshake failed (${code})` };
   if (url.protocol === 'wss:' && code === 'ECONNRESET')
     return { reason: 'tls', detail: 'the connection was closed during the TLS handshake' };
   const why = error.message === '' ? code : clipped(error.message);
-  return { reason: 'foreign', detail: `what listens there does not answer as a peer does (${why})` };
+  return { reason: 'foreign', detail: `the server there does not respond like a peer (${why})` };
 }
 
 export function faultOfStatus(status: number, peer: TransportPeer): LinkFault {
@@ -63,9 +63,9 @@ export function faultOfStatus(status: number, peer: TransportPeer): LinkFault {
  */
 export function faultOfSilence({ connecting }: Socket, namePending: boolean, timeoutMs: number): LinkFault {
   if (namePending)
-    return { reason: 'unresolved', detail: `no name server told the address of that host within ${timeoutMs} ms` };
+    return { reason: 'unresolved', detail: `the DNS lookup of that host did not finish within ${timeoutMs} ms` };
   if (connecting) return { reason: 'no-answer', detail: `no answer within ${timeoutMs} ms` };
-  const detail = `something takes the connection there and does not answer as a peer within ${timeoutMs} ms`;
+  const detail = `a server there accepts the connection but does not respond like a peer within ${timeoutMs} ms`;
   return { reason: 'foreign', detail };
 }
 
@@ -75,13 +75,13 @@ export function faultOfClose(code: number, said: string, peer: TransportPeer, cl
     case closeCodes.otherVersion:
       return { reason: 'other-version', detail: 'it speaks another version of the protocol' };
     case closeCodes.otherCluster:
-      return { reason: 'other-cluster', detail: `it is of another cluster than ${quoted(clusterId)}` };
+      return { reason: 'other-cluster', detail: `it belongs to another cluster than ${quoted(clusterId)}` };
     case closeCodes.stranger:
-      return { reason: 'other-list', detail: 'it does not list this peer, or in another order' };
+      return { reason: 'other-list', detail: 'it does not list this peer, or lists the peers in another order' };
     case closeCodes.misdirected:
       return {
         reason: 'misdirected',
-        detail: `who answers there is not ${quoted(peer.name)}, or lists other peers${sharedPortHint}`,
+        detail: `the peer at that address is not ${quoted(peer.name)}, or lists other peers${sharedPortHint}`,
       };
     case closeCodes.notAdmitted:
       return { reason: 'not-admitted', detail: `it does not admit this peer (${clipped(said)})` };

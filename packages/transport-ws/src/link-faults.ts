@@ -139,5 +139,5 @@ function worst({ connected, dial, seen, oneWay }: Standing): LinkFault | undefin
   if (seen !== undefined && outranks) return seen.fault;
   if (dial !== undefined) return dial;
   if (oneWay < oneWayBeats) return undefined;
-  return { reason: 'one-way', detail: 'it takes our connection and makes none to this peer' };
+  return { reason: 'one-way', detail: "it accepts this peer's connection but does not connect back" };
 }

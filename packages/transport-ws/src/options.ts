@@ -202,11 +202,10 @@ export function completeOptions(options: WsTransportOptions): CompleteOptions {
 }
 
 function checkSecrets(secrets: readonly string[]): void {
-  if (secrets.length > secretsMax)
-    invalid('secrets', `secrets must be ${secretsMax} at the most, while one replaces the other`);
+  if (secrets.length > secretsMax) invalid('secrets', `secrets must have at most ${secretsMax} entries, for rotation`);
   for (const secret of secrets)
     if (typeof secret !== 'string' || secret.length < secretCharactersMin)
-      invalid('secrets', `each of secrets must have ${secretCharactersMin} characters or more`);
+      invalid('secrets', `each secret must have ${secretCharactersMin} characters or more`);
 }
 
 /** Whether callers have to show a certificate that names them. */
@@ -259,7 +258,7 @@ function checkListen(listen: ListenOnPort | AttachToServer | undefined): void {
 function checkReach(listen: ListenOnPort | AttachToServer, insecure: boolean, proves: boolean): void {
   if ('server' in listen || insecure || isLoopback(listen.host ?? '127.0.0.1')) return;
   if (listen.tls !== undefined && proves) return;
-  const missing = listen.tls === undefined ? 'listen.tls is not set' : 'nobody proves who he is';
+  const missing = listen.tls === undefined ? 'listen.tls is not set' : 'peers are not authenticated';
   invalid('listen.host', `listen.host ${listen.host} is beyond loopback and ${missing}: set insecure to allow it`);
 }
 

@@ -45,7 +45,7 @@ export class OwnEnd {
     const { server, serving, dialling } = this.#host;
     // An application may attach us before its server listens, and forget that.
     if (!server.listening)
-      return { reason: 'not-listening', detail: 'the HTTP server that this peer is attached to does not listen' };
+      return { reason: 'not-listening', detail: 'the HTTP server that this peer is attached to is not listening' };
     const now = wallNow();
     const detail = serving?.whyRenew(now) ?? dialling.whyRenew(now);
     return detail === undefined ? undefined : { reason: 'certificate', detail };

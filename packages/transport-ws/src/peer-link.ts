@@ -209,7 +209,7 @@ export class PeerLink {
     this.#host.logger[level]({ peer: name, why }, 'connection lost');
     if (code === closeCodes.replaced) {
       // The far end takes one connection a name, and we have made no other.
-      const detail = 'another process of the same name as this peer has taken its place there';
+      const detail = "another process with this peer's name has replaced it there";
       this.#host.faults.seen(id, { reason: 'name-taken', detail }, true);
     } else if (!this.#proven) {
       this.#dropped = true;

@@ -27,7 +27,7 @@ export interface LinkStatus {
 
 const twoOfOneName: LinkFault = {
   reason: 'name-taken',
-  detail: 'two processes of this name connect to this peer, and each takes the place of the other',
+  detail: 'two processes with this name connect to this peer, and keep replacing each other',
 };
 
 /** The raft lane: for each listed peer the connection we send on and the one it sends on. */

@@ -36,7 +36,7 @@ export class SaidOnce {
     if (level === 'warn' && lines.size === linesMax)
       this.#logger.warn(
         { kind, minutes: rememberedMs / 60_000 },
-        'more refusals of this kind are left out for a while',
+        'further refusals of this kind are not logged for a while',
       );
   }
 }

@@ -174,7 +174,7 @@ export class PeerServer {
         const reason = authorizationError ?? (error as NodeJS.ErrnoException).code ?? error.message;
         const remote = addressBeneath(socket);
         const kind = authorizationError === undefined || authorizationError === null ? 'TLS' : 'certificate';
-        this.#said.warn(kind, `${remote} ${String(reason)}`, { remote, reason }, 'no TLS connection came about');
+        this.#said.warn(kind, `${remote} ${String(reason)}`, { remote, reason }, 'the TLS handshake failed');
       });
     }
     port.tcp.maxConnections = maxConnections;
@@ -325,9 +325,9 @@ function addressBeneath(socket: TLSSocket): string | undefined {
 
 function cureOf(cause: NodeJS.ErrnoException): string {
   if (cause.code === 'EADDRINUSE')
-    return '. Another server has that port, perhaps another worker of node:cluster: give each peer a port of its own';
-  if (cause.code === 'EADDRNOTAVAIL') return '. That is no address of this machine';
-  return cause.code === 'EACCES' ? '. This process may not use that port: take one above 1023' : '';
+    return '. Another server uses that port, perhaps another worker of node:cluster: give each peer its own port';
+  if (cause.code === 'EADDRNOTAVAIL') return '. That is not an address of this machine';
+  return cause.code === 'EACCES' ? '. This process may not use that port: choose one above 1023' : '';
 }
 
 function hostOf({ address, family }: AddressInfo): string {

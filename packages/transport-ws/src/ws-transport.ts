@@ -294,7 +294,7 @@ export class WsTransport implements Transport {
     if (!lenient) return dialAt(peer.address);
     return dialEitherWay(peer.address, dialAt, ({ detail }) => {
       const fields = { peer: peer.name, address: peer.address, reason: detail };
-      const message = 'this peer is talked to without TLS, and will not be once the cluster is secured';
+      const message = 'the connection to this peer is without TLS, and will be refused once the cluster is secured';
       this.#said.warn('certificate', `${peer.name} ${detail}`, fields, message);
     });
   }
@@ -354,7 +354,7 @@ export class WsTransport implements Transport {
 function checkName(argument: string, name: string): void {
   if (typeof name === 'string' && name !== '' && Buffer.byteLength(name) <= maxNameBytes) return;
   throw new CoterieError('ERR_INVALID_ARGUMENT', {
-    message: `${argument} must be text of 1 to ${maxNameBytes} bytes`,
+    message: `${argument} must be a string of 1 to ${maxNameBytes} bytes`,
     argument,
   });
 }

@@ -84,9 +84,9 @@ describe('what a peer says itself', () => {
   const friend = { id: 7, name: 'friend' };
 
   it.each<[string, Partial<Hello>, string, string]>([
-    ['another cluster', { clusterId: 'two' }, 'other-cluster', "it is of the cluster 'two', this peer of 'c'"],
+    ['another cluster', { clusterId: 'two' }, 'other-cluster', "it belongs to the cluster 'two', this peer to 'c'"],
     ['another protocol', { version: 99 }, 'other-version', 'version 99'],
-    ['other ids', { from: { id: 8, name: 'friend' } }, 'other-list', 'numbers itself 8'],
+    ['other ids', { from: { id: 8, name: 'friend' } }, 'other-list', 'uses the id 8 for itself'],
     ['somebody else in our place', { to: { id: 4, name: 'n4' } }, 'misdirected', "looked for 'n4' at '127.0.0.1:"],
   ])('%s: tells more than its refusal of us', async (_, change, reason, detail) => {
     const end = await open(1, { limits });
@@ -229,5 +229,5 @@ it('two workers of node:cluster do not share a port without a word', async () =>
   let out = '';
   child.stdout.on('data', (chunk: Buffer) => (out += chunk.toString()));
   await once(child, 'close');
-  expect(out).toMatch(/^ERR_LISTEN .*EADDRINUSE.*a port of its own/);
+  expect(out).toMatch(/^ERR_LISTEN .*EADDRINUSE.*its own port/);
 });

@@ -141,7 +141,7 @@ describe('certificates', () => {
     b.transport.setPeers([a.peer]);
     await until('b is refused', () => b.unreachable.length > 0);
     expect(a.journal.lines.join('\n')).toMatch(
-      /no TLS connection came about .*"remote":"127\.0\.0\.1".*UNABLE_TO_VERIFY_LEAF_SIGNATURE/,
+      /the TLS handshake failed .*"remote":"127\.0\.0\.1".*UNABLE_TO_VERIFY_LEAF_SIGNATURE/,
     );
   });
 
@@ -181,7 +181,7 @@ describe('certificates', () => {
     };
     const before = await shown();
     renew('crt', 'n2-renewed');
-    await until('it is told', () => end.journal.lines.some((line) => line.includes('the old one stays')));
+    await until('it is told', () => end.journal.lines.some((line) => line.includes('keeping the old one')));
     expect(await shown()).toBe(before);
     // As a full disk leaves it.
     writeFileSync(certFile, '');

@@ -44,7 +44,7 @@ export function options<T extends object>(opts: T | undefined, argument = 'optio
   if (opts === undefined) return undefined;
   if (!isPlainObject(opts)) throw invalid(argument, `must be a plain object, not ${kindOf(opts)}`);
   // A misspelt condition must not be a write without one.
-  for (const name in opts) if (!optionNames.has(name)) throw invalid(`${argument}.${name}`, 'is no option');
+  for (const name in opts) if (!optionNames.has(name)) throw invalid(`${argument}.${name}`, 'is not an option');
   return opts;
 }
 
@@ -69,7 +69,7 @@ export function choice<const T extends string>(
 export function integer(value: unknown, argument: string, min = Number.MIN_SAFE_INTEGER): number {
   if (typeof value !== 'number') throw invalid(argument, `must be a number, not ${kindOf(value)}`);
   if (!Number.isSafeInteger(value) || value < min) {
-    const from = min === Number.MIN_SAFE_INTEGER ? '' : ` from ${min} on`;
+    const from = min === Number.MIN_SAFE_INTEGER ? '' : ` of at least ${min}`;
     throw invalid(argument, `must be a safe integer${from}, not ${value}`);
   }
   // -0 is not told apart from 0 here, and must not be on the wire either.

@@ -37,7 +37,7 @@ export function callControl(given: CallOptions | undefined): CallControl {
   if (typeof timeoutMs !== 'number' || Number.isNaN(timeoutMs) || timeoutMs < 0) {
     throw invalid(
       'timeoutMs',
-      `must be a number from 0 on, not ${typeof timeoutMs === 'number' ? timeoutMs : kindOf(timeoutMs)}`,
+      `must be a non-negative number, not ${typeof timeoutMs === 'number' ? timeoutMs : kindOf(timeoutMs)}`,
     );
   }
   if (timeoutMs === 0) throw new CoterieError('ERR_TIMEOUT', { message: 'timeoutMs is 0: nothing was sent' });

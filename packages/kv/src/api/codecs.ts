@@ -27,7 +27,8 @@ function isWellFormed(text: string): boolean {
 function wellFormed(text: unknown, argument: string): string {
   if (typeof text !== 'string') {
     const other = ArrayBuffer.isView(text) ? 'bytes' : 'json';
-    const cure = argument !== 'value' || text === undefined ? '' : `; withEncoding({ value: '${other}' }) takes that`;
+    const cure =
+      argument !== 'value' || text === undefined ? '' : `; use withEncoding({ value: '${other}' }) for this type`;
     throw invalid(argument, `must be a string, not ${kindOf(text)}${cure}`);
   }
   // A lone surrogate has no UTF-8: it would silently become U+FFFD, and two different keys one.
@@ -98,7 +99,7 @@ function encodeWith(codec: Codec<unknown>, value: unknown, argument: string): Ui
   try {
     encoded = codec.encode(value);
   } catch (cause) {
-    throw invalid(argument, 'is refused by the encoding of its view', cause);
+    throw invalid(argument, "cannot be encoded with the view's encoding", cause);
   }
   if (typeof encoded === 'string') return wellFormed(encoded, argument);
   if (!isBytes(encoded)) throw invalid(argument, `was encoded to ${kindOf(encoded)} instead of bytes or text`);

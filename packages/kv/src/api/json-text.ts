@@ -32,7 +32,7 @@ function whatIsLost(value: object | number | null, text: string): string | undef
   const said: unknown = toJSON.call(value, '');
   if (typeof said === 'object' && said !== null) return whatAnObjectLoses(said, text);
   // Dates are numbers to whoever asks, those of libraries as well.
-  return said !== null || isNoNumber(value) ? 'it is an invalid date or no number' : undefined;
+  return said !== null || isNoNumber(value) ? 'it is an invalid date or not a finite number' : undefined;
 }
 
 function whatAnObjectLoses(value: object, text: string): string | undefined {
@@ -43,7 +43,7 @@ function whatAnObjectLoses(value: object, text: string): string | undefined {
   const kind = isMap(value) ? 'Map' : isSet(value) ? 'Set' : text === '{}' ? tagOf(value) : 'Object';
   // An array of numbers that is empty is no other value than one that is not.
   if (kind === 'Object' || isTypedArray(value)) return undefined;
-  return `the contents of a value of type ${kind} would be lost; make a plain object or an array of it`;
+  return `the contents of a value of type ${kind} would be lost; convert it to a plain object or an array`;
 }
 
 const tagOf = (value: object): string => Object.prototype.toString.call(value).slice('[object '.length, -1);

@@ -42,7 +42,7 @@ export function parseRange(range: unknown, argument: string, namespace: BinaryKe
   if (lte !== undefined && lt !== undefined) throw invalid(`${argument}.lt`, 'excludes lte');
   const noBound = gte === undefined && gt === undefined && lt === undefined && lte === undefined;
   if (prefix === undefined && noBound) {
-    throw invalid(argument, 'has no bound; every key is { all: true }');
+    throw invalid(argument, 'has no bound; use { all: true } to select every key');
   }
   let { start, end } =
     prefix === undefined ? namespaceRange(namespace) : prefixRange(encode(prefix, `${argument}.prefix`));
@@ -54,7 +54,7 @@ export function parseRange(range: unknown, argument: string, namespace: BinaryKe
 }
 
 function wholeRange(range: Readonly<Record<string, unknown>>, argument: string, namespace: BinaryKey): KeyRange {
-  if (range['all'] !== true) throw invalid(`${argument}.all`, 'must be true or left out');
+  if (range['all'] !== true) throw invalid(`${argument}.all`, 'must be true or omitted');
   for (const [name, value] of Object.entries(range)) {
     if (name !== 'all' && value !== undefined) throw invalid(`${argument}.${name}`, 'excludes all');
   }

@@ -99,16 +99,16 @@ export class KvLease implements Lease {
 
   async renew(opts?: CallOptions): Promise<void> {
     const control = callControl(opts);
-    if (!this.held) throw notFound(this.id, 'it is gone, or may be');
+    if (!this.held) throw notFound(this.id, 'it has ended, or may have expired');
     await this.#keeper.renew(this, control);
-    if (!this.held) throw notFound(this.id, 'it is gone, or may be');
+    if (!this.held) throw notFound(this.id, 'it has ended, or may have expired');
   }
 
   async keys(opts?: CallOptions): Promise<readonly string[]> {
     const keys = await this.#keeper.keysOf(this, callControl(opts));
     if (keys === undefined || this.#invalid) {
-      this.lose('the store does not have it');
-      throw notFound(this.id, 'the store does not have it');
+      this.lose('it expired, was revoked or never existed');
+      throw notFound(this.id, 'it expired, was revoked or never existed');
     }
     const { namespace } = this.#codec;
     const text = this.#codec.withKeys(keyCodec('utf8'));

@@ -97,8 +97,11 @@ export class KvWatch implements Endable {
   #endedEarly(end: End): CoterieError {
     this.#finish();
     return end === 'signal'
-      ? new CoterieError('ERR_ABORTED', { message: 'the watch was ended before it stood', cause: this.#signal?.reason })
-      : new CoterieError('ERR_CLOSED', { message: 'the watch was closed before it stood' });
+      ? new CoterieError('ERR_ABORTED', {
+          message: 'the watch was ended before it was established',
+          cause: this.#signal?.reason,
+        })
+      : new CoterieError('ERR_CLOSED', { message: 'the watch was closed before it was established' });
   }
 
   #fail(error: unknown): unknown {
@@ -133,7 +136,7 @@ export class KvWatch implements Endable {
    * @param handle whose call it is
    */
   async next(handle: object): Promise<IteratorResult<WatchBatch<unknown, unknown>, undefined>> {
-    if (this.#pulling) throw invalid('next', 'was called again before it had answered: a watch has one consumer');
+    if (this.#pulling) throw invalid('next', 'was called while an earlier call was pending: a watch has one consumer');
     this.#pulling = true;
     this.holder = handle;
     try {

@@ -141,7 +141,7 @@ export class LeaseKeeper {
     const shortest = due.reduce((least, { ttlMs }) => Math.min(least, ttlMs), Infinity);
     this.#send(due, { timeoutMs: Math.max(patienceMsMin, shortest / 3) }).catch((error: unknown) => {
       // What else went wrong shows in the handles, if none of the next ones comes through either.
-      if (isForbidden(error)) for (const lease of due) lease.lose('this process may not keep it alive');
+      if (isForbidden(error)) for (const lease of due) lease.lose('this process is not permitted to renew it');
     });
   }
 
@@ -163,7 +163,7 @@ export class LeaseKeeper {
     }
     const lost = new Set(result.lost);
     leases.forEach((lease, position) => {
-      if (lost.has(position)) lease.lose('the store does not have it for this process any more');
+      if (lost.has(position)) lease.lose('it no longer exists for this process');
       else lease.renewed(sent);
     });
   }

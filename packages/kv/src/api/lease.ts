@@ -86,7 +86,7 @@ export function leaseChoice(opts: LeaseOptions | undefined): { lease?: number | 
   if (opts === undefined) return undefined;
   const { lease, ttlMs } = opts;
   if (ttlMs !== undefined) {
-    if (lease !== undefined) throw invalid('ttlMs', 'makes a lease of the key’s own and does not go with lease');
+    if (lease !== undefined) throw invalid('ttlMs', 'cannot be combined with lease: it creates a lease for the key');
     return { ttlMs: integer(ttlMs, 'ttlMs', 1) };
   }
   if (lease === undefined) return undefined;

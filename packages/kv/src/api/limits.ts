@@ -21,7 +21,7 @@ export function resolveKvLimits(overrides: { readonly [P in keyof KvLimits]?: nu
   const updateAttempts = overrides.updateAttempts ?? defaultKvLimits.updateAttempts;
   if (!Number.isSafeInteger(updateAttempts) || updateAttempts < 1) {
     const given = typeof updateAttempts === 'number' ? updateAttempts : kindOf(updateAttempts);
-    throw invalid('limits.updateAttempts', `must be an integer from 1 on, not ${given}`);
+    throw invalid('limits.updateAttempts', `must be a positive integer, not ${given}`);
   }
   return { ...resolveLimits(overrides), updateAttempts };
 }

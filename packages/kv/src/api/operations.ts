@@ -164,7 +164,7 @@ function listOf(list: unknown, argument: string): readonly unknown[] {
   if (list === undefined) return [];
   if (!Array.isArray(list)) throw invalid(argument, `must be an array, not ${kindOf(list)}`);
   if (list.length > listMax) {
-    const message = `${argument} has ${list.length} operations; no txn may have that many`;
+    const message = `${argument} has ${list.length} operations, more than a transaction allows`;
     throw new CoterieError('ERR_TOO_MANY_OPS', { message, limit: replicatedLimits.txnOps });
   }
   return [...(list as readonly unknown[])];
@@ -174,7 +174,7 @@ function listOf(list: unknown, argument: string): readonly unknown[] {
 export function txnParts(spec: unknown): TxnParts {
   if (!isPlainObject(spec)) throw invalid('spec', `must be a plain object, not ${kindOf(spec)}`);
   const { compare, success, failure, ...unknown } = spec;
-  for (const name of Object.keys(unknown)) throw invalid(`spec.${name}`, 'is no part of a txn');
+  for (const name of Object.keys(unknown)) throw invalid(`spec.${name}`, 'is not a property of a transaction');
   return {
     compare: listOf(compare, 'compare'),
     success: listOf(success, 'success'),

@@ -2,7 +2,7 @@ import { invalid } from '@coterie/errors';
 
 /** A value as a message can show it: what was given, so that it is found in the program. */
 export function shown(value: unknown): string {
-  if (typeof value === 'string') return value.length <= 60 ? `'${value}'` : `a text of ${value.length} characters`;
+  if (typeof value === 'string') return value.length <= 60 ? `'${value}'` : `a string of ${value.length} characters`;
   if (typeof value === 'number') return String(value);
   if (value === undefined || value === null || typeof value === 'boolean') return String(value);
   if (Array.isArray(value)) return 'a list';
@@ -38,10 +38,10 @@ export function checkOptionNames(prefix: string, given: object, known: object): 
   for (const name of Object.keys(given)) {
     if (Object.hasOwn(known, name)) continue;
     const near = nearestName(name, Object.keys(known));
-    const others = `there are ${Object.keys(known).join(', ')}`;
+    const others = `the options are ${Object.keys(known).join(', ')}`;
     throw invalid(
       `${prefix}${name}`,
-      `is no option: ${near === undefined ? others : `did you mean ${prefix}${near}?`}`,
+      `is not an option: ${near === undefined ? others : `did you mean ${prefix}${near}?`}`,
     );
   }
 }

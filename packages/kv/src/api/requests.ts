@@ -54,7 +54,7 @@ export function deleteRequest(
   const prev = flag(opts?.prev, 'prev');
   const ifRevision = optionalInteger(opts?.ifRevision, 'ifRevision', 0);
   if (ifRevision === undefined) return { kind: 'delete', range, prev };
-  if (ranged) throw invalid('ifRevision', 'is of one key and does not go with a range');
+  if (ranged) throw invalid('ifRevision', 'applies to a single key and cannot be used with a range');
   return { kind: 'delete', range, prev, ifRevision };
 }
 
@@ -112,7 +112,7 @@ function watchTargets(codec: ViewCodec, what: unknown): WatchRequest['ranges'] {
   if (!('anyOf' in what)) return [codec.range(what, 'range')];
   const { anyOf, ...rest } = what;
   const stray = Object.keys(rest)[0];
-  if (stray !== undefined) throw invalid(stray, 'does not go with anyOf');
+  if (stray !== undefined) throw invalid(stray, 'cannot be combined with anyOf');
   if (!Array.isArray(anyOf)) throw invalid('anyOf', `must be an array, not ${kindOf(anyOf)}`);
   if (anyOf.length === 0) throw invalid('anyOf', 'must not be empty');
   const { watchRanges } = codec.limits;
@@ -126,7 +126,7 @@ export function watchRequest(codec: ViewCodec, what: unknown, given: WatchOption
   const from = optionalInteger(opts?.fromRevision, 'fromRevision', 0);
   const initial = flag(opts?.initial, 'initial');
   if (initial && from !== undefined)
-    throw invalid('initial', 'does not go with fromRevision: it begins with the present state');
+    throw invalid('initial', 'cannot be combined with fromRevision: it starts from the current state');
   const only = choice(opts?.only, ['put', 'delete'], 'only');
   return {
     ranges,

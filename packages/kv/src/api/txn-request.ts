@@ -93,7 +93,7 @@ export class TxnCompiler {
 
   #bound<T>(spec: { view?: ViewCodec; compile(view: ViewCodec): T }, place: string): { value: T; view: ViewCodec } {
     const view = spec.view ?? this.#view;
-    if (view.store !== this.#view.store) throw invalid(place, 'is of a view of another store');
+    if (view.store !== this.#view.store) throw invalid(place, 'belongs to a view of another store');
     try {
       return { value: spec.compile(view), view };
     } catch (error) {

@@ -104,7 +104,7 @@ export function tooLarge(what: string, name: keyof KvLimits, limit: number): Cot
 
 function undecodable(part: string, key: BinaryKey, revision: number, cause: unknown): CoterieError<'ERR_DECODING'> {
   return new CoterieError('ERR_DECODING', {
-    message: `the ${part} of an entry of revision ${revision} does not decode by the encoding of this view`,
+    message: `the ${part} of an entry at revision ${revision} cannot be decoded with this view's encoding`,
     key: keyToBytes(key),
     revision,
     cause,

@@ -28,7 +28,7 @@ export function checkLeaseRequest(request: LeaseRequest): void {
 /** @throws CoterieError ERR_INVALID_ARGUMENT, with outcome 'not-applied' */
 export function checkLeaseOfPut({ lease, ttlMs }: PutOperation): void {
   if (ttlMs !== undefined) {
-    if (lease !== undefined) throw invalidWrite('ttlMs', 'does not go with lease');
+    if (lease !== undefined) throw invalidWrite('ttlMs', 'cannot be combined with lease');
     checkTtl(ttlMs);
   } else if (lease !== undefined && lease !== 'keep') {
     checkId(lease, 'lease', 1);
@@ -38,10 +38,10 @@ export function checkLeaseOfPut({ lease, ttlMs }: PutOperation): void {
 function checkTtl(ttlMs: number): void {
   const { leaseTtlMsMin: min, leaseTtlMsMax: max } = replicatedLimits;
   if (Number.isSafeInteger(ttlMs) && ttlMs >= min && ttlMs <= max) return;
-  throw invalidWrite('ttlMs', `must be whole ms from ${min} to ${max}, not ${String(ttlMs)}`);
+  throw invalidWrite('ttlMs', `must be a whole number of ms from ${min} to ${max}, not ${String(ttlMs)}`);
 }
 
 function checkId(id: number, argument: string, min: number): void {
   if (Number.isSafeInteger(id) && id >= min) return;
-  throw invalidWrite(argument, `must be a safe integer from ${min} on, not ${String(id)}`);
+  throw invalidWrite(argument, `must be a safe integer of at least ${min}, not ${String(id)}`);
 }

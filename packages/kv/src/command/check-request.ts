@@ -90,7 +90,7 @@ class RequestCheck {
     if (request.ifRevision === undefined) return;
     checkInteger(request.ifRevision, 'ifRevision');
     if (request.kind === 'delete' && onlyKey(request.range) === undefined) {
-      throw invalidWrite('ifRevision', 'goes with a single key, not with a range');
+      throw invalidWrite('ifRevision', 'applies to a single key and cannot be used with a range');
     }
   }
 
@@ -224,7 +224,7 @@ function checkAddition(operation: AddOperation): void {
 
 function checkInteger(value: number, argument: string): void {
   if (!Number.isSafeInteger(value) || value < 0) {
-    throw invalidWrite(argument, `must be a safe integer from 0 on, not ${String(value)}`);
+    throw invalidWrite(argument, `must be a non-negative safe integer, not ${String(value)}`);
   }
 }
 

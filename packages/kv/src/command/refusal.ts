@@ -21,20 +21,20 @@ export type Refusal = { readonly kind: 'refused' } & (
 export type CommandOutcome = WriteResult | Refusal;
 
 const texts: Readonly<Record<Refusal['code'], string>> = {
-  ERR_COMPACTED: 'the revision is compacted already',
+  ERR_COMPACTED: 'the revision is already compacted',
   ERR_FUTURE_REVISION: 'the revision has not been reached yet',
-  ERR_TOO_LARGE: 'the operation reads or changes more than one command may',
-  ERR_TOO_MANY_OPS: 'the transaction has more operations than one may have',
-  ERR_NO_SPACE: 'the write would go beyond a quota of live bytes: delete keys, or raise the quota',
+  ERR_TOO_LARGE: 'the operation reads or changes more data than one command allows',
+  ERR_TOO_MANY_OPS: 'the transaction has too many operations',
+  ERR_NO_SPACE: 'the write would exceed a quota of live bytes: delete keys, or raise the quota',
   ERR_NOT_A_NUMBER: 'the value is not a decimal integer',
   ERR_DUPLICATE_KEY: 'the transaction changes one key twice',
-  ERR_CONFLICT: 'an addition of the failure branch leaves its bounds',
+  ERR_CONFLICT: 'an addition in the failure branch would exceed its bounds',
   ERR_CORRUPT: 'the command cannot be decoded by this version',
-  ERR_LEASE_NOT_FOUND: 'there is no such lease (any more)',
-  ERR_LEASE_EXISTS: 'a lease has this id already',
-  ERR_OVERLOADED: `the cluster has ${replicatedLimits.leases} leases already (limit leases): let some end first`,
+  ERR_LEASE_NOT_FOUND: 'the lease expired, was revoked or never existed',
+  ERR_LEASE_EXISTS: 'a lease with this id already exists',
+  ERR_OVERLOADED: `the cluster already has ${replicatedLimits.leases} leases (limit leases): revoke some, or let them expire`,
   ERR_PERMISSION: 'the lease has keys that this client may not write',
-  ERR_ABORTED: 'the call was given up before it was sent',
+  ERR_ABORTED: 'the call was canceled before it was sent',
 };
 
 /** The error that a caller sees. Its outcome is always known: not applied. */

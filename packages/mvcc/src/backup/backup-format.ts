@@ -53,7 +53,7 @@ export function encodePrefix(): Uint8Array {
 
 /** @throws CoterieError ERR_CORRUPT; ERR_STORAGE for a version that this build cannot read */
 export function checkPrefix(bytes: Uint8Array): void {
-  if (!magic.equals(bytes.subarray(0, magic.length))) throw corruptBackup('it does not begin as one');
+  if (!magic.equals(bytes.subarray(0, magic.length))) throw corruptBackup('it does not start with a backup signature');
   const version = Buffer.from(bytes.buffer, bytes.byteOffset).readUInt32LE(magic.length);
   if (version === backupVersion) return;
   throw new CoterieError('ERR_STORAGE', {
@@ -101,7 +101,7 @@ export function decodeHeader(content: Uint8Array): BackupHeader {
   try {
     parsed = JSON.parse(Buffer.from(content).toString('utf8')) as typeof parsed;
   } catch {
-    throw corruptBackup('its header is no JSON');
+    throw corruptBackup('its header is not valid JSON');
   }
   const { source, clusterId, uid, revision, wallMs } = parsed;
   if (

@@ -106,7 +106,7 @@ function nodeTaker(sink: Writable): Taker {
     failed?.(error);
   };
   sink.on('error', onError);
-  sink.on('close', () => onError(new Error('the stream was closed before it had everything')));
+  sink.on('close', () => onError(new Error('the stream closed before the backup was complete')));
   const step = (begin: (done: () => void) => void): Promise<void> =>
     new Promise((resolve, reject) => {
       if (fault !== undefined) {
@@ -175,7 +175,7 @@ class Patience {
     const stalled = limitMs === undefined ? undefined : AbortSignal.timeout(limitMs);
     return new Promise<T>((resolve, reject) => {
       this.#give = reject;
-      stalled?.addEventListener('abort', () => reject(timedOut(`the stream did not move for ${limitMs} ms`)));
+      stalled?.addEventListener('abort', () => reject(timedOut(`the stream made no progress for ${limitMs} ms`)));
       step.then(resolve, reject);
     });
   }
@@ -190,7 +190,7 @@ class Patience {
     } catch (error) {
       return error as Error;
     }
-    return timedOut(`it was not done within ${this.#timeoutMs} ms`);
+    return timedOut(`it did not finish within ${this.#timeoutMs} ms`);
   }
 }
 

@@ -66,7 +66,7 @@ class BackupReader {
         this.#need = block.need;
         break;
       }
-      if (this.#ended) throw corruptBackup('bytes stand behind its end');
+      if (this.#ended) throw corruptBackup('it has extra bytes after its end');
       const part = this.#part(block.kind, block.content);
       this.#count(bytes, at, at + block.bytes);
       at += block.bytes;
@@ -77,8 +77,8 @@ class BackupReader {
 
   finish(): void {
     this.#unread = this.#joined();
-    if (this.#unread.length > 0 && this.#ended) throw corruptBackup('bytes stand behind its end');
-    if (!this.#ended) throw corruptBackup(`it ends after ${this.#bytes + this.#unread.length} bytes, before its end`);
+    if (this.#unread.length > 0 && this.#ended) throw corruptBackup('it has extra bytes after its end');
+    if (!this.#ended) throw corruptBackup(`it is truncated after ${this.#bytes + this.#unread.length} bytes`);
   }
 
   #joined(): Uint8Array {
@@ -97,10 +97,10 @@ class BackupReader {
     }
     if (this.#header === undefined) throw corruptBackup(`its first block is of kind ${kind}`);
     if (kind === backupKinds.state && this.#state === undefined) return this.#takeState(this.#header, content);
-    if (this.#state === undefined) throw corruptBackup(`a block of kind ${kind} stands before its state`);
+    if (this.#state === undefined) throw corruptBackup(`a block of kind ${kind} comes before its state`);
     if (kind === backupKinds.keys) return { kind: 'keys', items: this.#takeKeys(content) };
     if (kind === backupKinds.end) return this.#takeEnd(this.#state, content);
-    throw corruptBackup(`a block of kind ${kind} stands where none may`);
+    throw corruptBackup(`it has an unexpected block of kind ${kind}`);
   }
 
   #takeState(header: BackupHeader, content: Uint8Array): BackupPart {
@@ -125,7 +125,7 @@ class BackupReader {
   #takeEnd({ keys, contentSum }: StoreState, content: Uint8Array): BackupPart {
     const end = decodeEnd(content);
     if (end.bytes !== this.#bytes || end.crc32c !== this.#sum) {
-      throw corruptBackup('the checksum of the whole does not match');
+      throw corruptBackup('its overall checksum does not match');
     }
     if (this.#content.keys !== end.keys || keys !== end.keys || contentSum !== this.#content.sum) {
       throw corruptBackup(`it holds ${this.#content.keys} keys, its end names ${end.keys}, its state ${keys}`);

@@ -84,7 +84,7 @@ export async function restoreDirectory(request: RestoreRequest): Promise<Restore
 function refuseData({ dir, dirArgument }: RestoreRequest): void {
   const identity = dir.identity();
   if (identity === undefined ? !dir.holdsData() : identity['restoring'] === true) return;
-  throw invalid(dirArgument, `${dir.path} holds data already: a backup is restored into a directory of its own`);
+  throw invalid(dirArgument, `${dir.path} already holds data: restore the backup into an empty directory`);
 }
 
 /** Where even this fails, the directory still says that it is not whole. */

@@ -54,7 +54,7 @@ function absolute(dir: string): string {
   try {
     return path.resolve(dir);
   } catch (error) {
-    throw storageError(`${dir} is relative to a working directory that is gone`, error);
+    throw storageError(`${dir} is relative to a working directory that no longer exists`, error);
   }
 }
 

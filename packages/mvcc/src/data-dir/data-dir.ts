@@ -66,7 +66,7 @@ export class DataDir {
     const identity = this.identity();
     if (identity !== undefined) {
       if (identity['restoring'] !== true) return identity;
-      const message = `a restore into ${dir} did not come to its end: run it again, or empty the directory`;
+      const message = `a restore into ${dir} was interrupted: run it again, or empty the directory`;
       throw new CoterieError('ERR_CORRUPT', { message });
     }
     // Without an identity nothing here is ours, unless it was lost: then what stands here must not be taken for an
@@ -155,7 +155,7 @@ export class DataDir {
     try {
       writeFileAtomically(this.#ports.files, this.#path(condemnedName), encodeCondemned(why));
     } catch (error) {
-      throw storageError('cannot note that the store is damaged', error);
+      throw storageError('cannot mark the store as damaged', error);
     }
   }
 
@@ -180,7 +180,7 @@ export class DataDir {
       files.unlink(this.#path(condemnedName));
       files.syncDirectory(dir);
     } catch (error) {
-      throw storageError('cannot take back the note that the store was damaged', error);
+      throw storageError("cannot clear the store's damage marker", error);
     }
   }
 

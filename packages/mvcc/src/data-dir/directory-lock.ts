@@ -181,8 +181,8 @@ function inUse(dir: string, pid?: number): CoterieError {
   }
   const [by, cure] =
     pid === process.pid
-      ? ['this process', 'close what has it open first']
-      : [pid === undefined ? 'another process' : `process ${pid}`, 'end that first'];
+      ? ['this process', 'close the peer or store that has it open']
+      : [pid === undefined ? 'another process' : `process ${pid}`, 'stop that process first'];
   const message = `the data directory ${dir} is in use by ${by}: ${cure}, or choose another directory`;
   return new CoterieError('ERR_DATA_DIR_IN_USE', { message });
 }

@@ -1,12 +1,12 @@
 import { CoterieError } from '@coterie/errors';
 import { storageError } from '@coterie/wal';
 
-const wrongOwner = 'its owner or its permissions keep this process out';
+const wrongOwner = 'this process lacks permission to access it';
 
 /** What the system's codes mean for somebody who has just chosen a directory, and what to do. */
 const troubles: Readonly<Record<string, { readonly what: string; readonly cure: string }>> = {
-  EACCES: { what: wrongOwner, cure: 'give it to the user of this process (chown)' },
-  EPERM: { what: wrongOwner, cure: 'give it to the user of this process (chown)' },
+  EACCES: { what: wrongOwner, cure: "make this process's user its owner (chown)" },
+  EPERM: { what: wrongOwner, cure: "make this process's user its owner (chown)" },
   EROFS: { what: 'it is on a file system that is mounted read-only', cure: 'mount it writable' },
   ENOTDIR: { what: 'it is a file, or below one', cure: 'move the file away' },
 };

@@ -33,7 +33,7 @@ export function localIdentity(
   if (typeof found['store'] === 'string') return found as unknown as LocalIdentity;
   if (typeof found['incarnation'] === 'string') {
     throw new CoterieError('ERR_DATA_DIR_MISMATCH', {
-      message: `${dir} is of the peer '${String(found['name'])}' of a cluster, not of a store; open it with openPeer()`,
+      message: `${dir} belongs to the cluster peer '${String(found['name'])}', not to a store; open it with openPeer()`,
     });
   }
   throw new CoterieError('ERR_CORRUPT', { message: `the identity file in ${dir} names no store` });

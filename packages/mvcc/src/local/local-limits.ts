@@ -26,7 +26,7 @@ export function sortStoreLimits(given: unknown): LocalLimits {
   const names = [...Object.keys(defaultKvLimits), ...Object.keys(defaultLocalLogLimits), ...ownNames];
   const chosen: Record<string, number> = {};
   for (const [name, value] of Object.entries(limits)) {
-    if (!names.includes(name)) throw invalid(`limits.${name}`, 'is no limit');
+    if (!names.includes(name)) throw invalid(`limits.${name}`, 'is not a known limit');
     if (value === undefined) continue;
     if (typeof value !== 'number' || !Number.isSafeInteger(value) || value < 1) {
       throw invalid(`limits.${name}`, 'must be a positive whole number');

@@ -79,7 +79,7 @@ async function replayed(
   const { appliedIndex, appliedTerm } = store.recovered();
   const { lastIndex } = loaded;
   if (appliedIndex > lastIndex) {
-    const message = `the store stands at entry ${appliedIndex}, and the log ends at ${lastIndex}: a part of it is missing`;
+    const message = `the store is at entry ${appliedIndex}, but the log ends at ${lastIndex}: part of the log is missing`;
     throw new CoterieError('ERR_CORRUPT', { message });
   }
   const machine = new MvccStateMachine({ store, clock, scheduler: turns, limits });

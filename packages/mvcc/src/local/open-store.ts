@@ -107,7 +107,7 @@ export async function openStoreEngine(options: OpenStoreOptions = {}): Promise<O
 
 function checkOptions(options: OpenStoreOptions): void {
   if (!isPlainObject(options)) throw invalid('options', `must be a plain object, not ${kindOf(options)}`);
-  for (const name of Object.keys(options)) if (!Object.hasOwn(known, name)) throw invalid(name, 'is no option');
+  for (const name of Object.keys(options)) if (!Object.hasOwn(known, name)) throw invalid(name, 'is not an option');
   const { dir, durability } = options as { readonly dir?: unknown; readonly durability?: unknown };
   if (dir !== undefined && (typeof dir !== 'string' || dir === '' || dir.includes('\0'))) {
     throw invalid('dir', 'must be the path of a directory');

@@ -20,7 +20,9 @@ export async function physicallyDeleted(
       let unlisten: (() => void) | undefined;
       const onTimeout = (): void =>
         end(() => {
-          throw new CoterieError('ERR_TIMEOUT', { message: 'what was compacted was not gone from the disk in time' });
+          throw new CoterieError('ERR_TIMEOUT', {
+            message: 'the compacted history was not removed from the disk in time',
+          });
         });
       const timer = timeoutMs === undefined || timeoutMs === 0 ? undefined : clock.setInterval(onTimeout, timeoutMs);
       const end = (check: () => void): void => {
@@ -43,7 +45,10 @@ export async function physicallyDeleted(
       );
     });
   } catch (cause) {
-    const { code, message } = storageError('what was compacted cannot be removed from the disk', cause) as CoterieError;
+    const { code, message } = storageError(
+      'the compacted history cannot be removed from the disk',
+      cause,
+    ) as CoterieError;
     throw new CoterieError(code, { message, cause, outcome: 'applied' });
   }
 }

@@ -173,7 +173,7 @@ const closedError = (): CoterieError => new CoterieError('ERR_CLOSED', { message
 
 function checkRevision(revision: number, current: number, compactRevision: number): void {
   if (!Number.isSafeInteger(revision) || revision < 1) {
-    const message = `revision must be a safe integer from 1 on, not ${String(revision)}`;
+    const message = `revision must be a positive safe integer, not ${String(revision)}`;
     throw new CoterieError('ERR_INVALID_ARGUMENT', { message, argument: 'revision' });
   }
   if (revision > current) {

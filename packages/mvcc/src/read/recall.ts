@@ -106,7 +106,7 @@ async function scanned(view: StoreView, range: KeyRange, limit: number): Promise
 
 function gone(revision: number, cause?: unknown): CoterieError {
   return new CoterieError('ERR_RESULT_GONE', {
-    message: `the write was applied; revision ${revision}, which its result is read from, is not kept any more`,
+    message: `the write was applied, but its result is lost: revision ${revision} is no longer stored`,
     outcome: 'applied',
     ...(cause === undefined ? undefined : { cause }),
   });

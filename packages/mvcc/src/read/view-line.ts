@@ -38,7 +38,7 @@ export class ViewLine {
 
   #wait(): Promise<void> {
     if (this.#waiting.size >= waitingMax) {
-      const message = `${this.#waiting.size} reads wait for others to end already`;
+      const message = `${this.#waiting.size} reads are already waiting for other reads to finish`;
       return Promise.reject(new CoterieError('ERR_OVERLOADED', { message }));
     }
     return new Promise((enter, refuse) => this.#waiting.add({ enter, refuse }));

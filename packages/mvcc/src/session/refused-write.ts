@@ -33,7 +33,7 @@ export function whyBehind(way: WayOfWrites, behind: boolean): CoterieError | und
   if (noSpace !== undefined)
     return new CoterieError('ERR_NO_SPACE', { message: noSpace.message, cause: noSpace, outcome: 'not-applied' });
   return new CoterieError('ERR_OVERLOADED', {
-    message: 'the disk or the store does not keep up',
+    message: 'the disk or the store cannot keep up',
     outcome: 'not-applied',
   });
 }

@@ -9,5 +9,5 @@ export interface SpaceTakers {
 
 /** What finds no room on the disk just now, if anything does: the next segment of the log, or a checkpoint. */
 export function whyNoSpace({ machine, log }: SpaceTakers): CoterieError | undefined {
-  return log.outOfSpace ? noSpaceError('the disk has no room for the next segment of the log') : machine.noSpace;
+  return log.outOfSpace ? noSpaceError('the disk has no space for the next segment of the log') : machine.noSpace;
 }

@@ -26,14 +26,14 @@ export class SpaceKeeper {
   look(): void {
     const { noSpace } = this.#machine;
     if (noSpace === undefined) {
-      if (this.#told) this.#logger.info({}, 'the disk has room again: checkpoints go on');
+      if (this.#told) this.#logger.info({}, 'the disk has free space again: checkpoints resume');
       this.#told = false;
       this.#rest = 1;
       this.#looks = 0;
       return;
     }
     if (!this.#told) {
-      const message = 'the disk is full: no checkpoint can be written, and the log grows; it is tried again';
+      const message = 'the disk is full: checkpoints cannot be written and the log keeps growing; retrying';
       this.#logger.error({ error: noSpace.message }, message);
       this.#told = true;
     }

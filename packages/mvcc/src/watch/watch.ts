@@ -67,7 +67,7 @@ export class Watch implements EngineStream<RawBatch>, LateWatch {
     if (this.#waiting !== undefined) {
       return Promise.reject(
         new CoterieError('ERR_INVALID_ARGUMENT', {
-          message: 'a watch has one consumer, which asks once at a time',
+          message: 'a watch allows only one pending next() call',
           argument: 'next',
         }),
       );
@@ -157,7 +157,7 @@ export class Watch implements EngineStream<RawBatch>, LateWatch {
       this.#fallBehind(revision);
       return;
     }
-    const message = `the consumer is slower than the writes; everything before revision ${revision} was handed out`;
+    const message = `the consumer is slower than the writes; everything before revision ${revision} was delivered`;
     this.#end(new CoterieError('ERR_WATCH_OVERFLOW', { message, revision: revision - 1 }));
   }
 

@@ -7,8 +7,8 @@ const system = (code: string): Error =>
   Object.assign(new Error(`${code}: no, mkdir '/d/lock'`), { code, syscall: 'mkdir' });
 
 it.each([
-  ['EACCES', /^cannot use the data directory \/d( \(as user \d+\))?: its owner or its permissions .*chown/],
-  ['EPERM', /^cannot use the data directory \/d( \(as user \d+\))?: its owner or its permissions .*chown/],
+  ['EACCES', /^cannot use the data directory \/d( \(as user \d+\))?: this process lacks permission .*chown/],
+  ['EPERM', /^cannot use the data directory \/d( \(as user \d+\))?: this process lacks permission .*chown/],
   ['EROFS', /^cannot use the data directory \/d: it is on a file system that is mounted read-only.*mount it writable/],
   ['ENOTDIR', /^cannot use the data directory \/d: it is a file/],
   ['EIO', /^cannot open the data directory \/d: EIO/],

@@ -221,7 +221,7 @@ export class PeerEngine implements Engine {
         const refusing = this.#refusing;
         // A close ends watches normally; a peer that has failed ended nothing.
         if (refusing?.code === 'ERR_CLOSED' || (refusing === undefined && this.replica === replica)) return items;
-        const message = 'the state that was read from is being built anew, or has been: begin again';
+        const message = "the peer's state was rebuilt during the read, or is being rebuilt: start the read again";
         throw refusing ?? new CoterieError('ERR_CORRUPT', { message, retryable: true });
       },
       close: () => {

@@ -28,15 +28,18 @@ export function checkClients(clients: unknown, clusterSecret: unknown, certifica
       if (!fields.includes(field))
         throw invalid(
           `${argument}.${field}`,
-          `is no option: did you mean ${nearestName(field, fields) ?? fields.join(', ')}?`,
+          `is not an option: did you mean ${nearestName(field, fields) ?? fields.join(', ')}?`,
         );
     if (account['secret'] === undefined && !certificates)
-      throw invalid(`${argument}.secret`, 'is missing: without listen.tls there are no certificates to know it by');
+      throw invalid(
+        `${argument}.secret`,
+        'is required: without listen.tls, the client cannot authenticate with a certificate',
+      );
     checkSecrets(`${argument}.secret`, account['secret'], clusterSecret);
     checkRoles(argument, account);
     const other = byShare.get(shareOf(name));
     if (other !== undefined)
-      throw invalid(argument, `must have another name: its leases could not be told from those of '${other}'`);
+      throw invalid(argument, `must have another name: its lease ids would collide with those of '${other}'`);
     byShare.set(shareOf(name), name);
   }
 }
@@ -45,20 +48,23 @@ function checkSecrets(argument: string, given: unknown, clusterSecret: unknown):
   if (given === undefined) return;
   const secrets: readonly unknown[] = Array.isArray(given) ? given : [given];
   if (secrets.length < 1 || secrets.length > 2)
-    throw invalid(argument, `must be one, or a list of the new and the old one, not of ${secrets.length}`);
+    throw invalid(
+      argument,
+      `must be one secret, or a list of the new and the old one, not a list of ${secrets.length}`,
+    );
   if (secrets.some((secret) => typeof secret !== 'string' || secret.length < 16))
-    throw invalid(argument, 'must be a text of 16 characters or more, such as `openssl rand -base64 32` prints');
+    throw invalid(argument, 'must be a string of 16 characters or more, such as `openssl rand -base64 32` prints');
   const normalized = (secrets as readonly string[]).map(normalizeSecret);
   if (
     [clusterSecret].flat().some((secret) => typeof secret === 'string' && normalized.includes(normalizeSecret(secret)))
   )
-    throw invalid(argument, 'must not be cluster.secret: whoever knows that one is a peer, with all rights');
+    throw invalid(argument, 'must differ from cluster.secret, which grants full access as a peer');
 }
 
 function checkRoles(argument: string, account: Readonly<Record<string, unknown>>): void {
   const { roles: granted, allow } = account;
   if ((granted === undefined) === (allow === undefined))
-    throw invalid(argument, "needs either roles such as { 'billing/': 'write' }, or allow, a function that decides");
+    throw invalid(argument, "needs either roles such as { 'billing/': 'write' }, or an allow function");
   if (allow !== undefined && typeof allow !== 'function')
     throw invalid(`${argument}.allow`, `must be a function, not ${shown(allow)}`);
   if (granted === undefined) return;
@@ -68,7 +74,7 @@ function checkRoles(argument: string, account: Readonly<Record<string, unknown>>
   const bytes = prefixes.reduce((sum, prefix) => sum + Buffer.byteLength(prefix), 0);
   if (prefixes.length > replicatedLimits.leaseRanges || bytes > prefixBytesMax) {
     const limits = `${replicatedLimits.leaseRanges} prefixes of ${prefixBytesMax} bytes together`;
-    throw invalid(`${argument}.roles`, `has more than ${limits}: use allow, a function that decides`);
+    throw invalid(`${argument}.roles`, `has more than ${limits}: use an allow function instead`);
   }
   for (const [prefix, role] of Object.entries(granted))
     if (!roles.includes(role as string))

@@ -103,7 +103,7 @@ export class ClientDesk implements MemberEngine {
         // What the client has seen elsewhere is not new to it, and here as soon as all that is committed is.
         await this.#engine.fresh('a watch', { consistency: 'linearizable' }, { signal });
         const { revision } = machine;
-        const message = `the cluster is at revision ${revision} and was at ${minRevision}: it began anew without its data`;
+        const message = `the cluster is at revision ${revision} but was at ${minRevision}: it restarted without its data`;
         if (revision < minRevision) throw new CoterieError('ERR_FUTURE_REVISION', { message, revision });
       }
       return this.#engine.watch(watch);

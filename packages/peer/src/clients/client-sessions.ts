@@ -44,7 +44,7 @@ export class SessionFollower implements EngineStream<SessionNews> {
     this.#news.push(news);
     if (this.#news.length > newsMax) {
       this.#news = [];
-      const message = `more than ${newsMax} answers wait for a client that does not take them`;
+      const message = `more than ${newsMax} responses are waiting for a client that is not reading them`;
       this.end(new CoterieError('ERR_OVERLOADED', { message }));
       return;
     }

@@ -118,7 +118,10 @@ export class Rights {
   checkLease(asked: LeaseUse, keysOf: KeysOfLease): void {
     if (this.#mayUse(asked, keysOf)) return;
     const role = asked.use === 'see' ? 'read' : 'write';
-    throw this.#refusal(role, `lease ${asked.id}: it is not its own, or has keys that this client may not ${role}`);
+    throw this.#refusal(
+      role,
+      `lease ${asked.id}: it belongs to another owner, or has keys that this client may not ${role}`,
+    );
   }
 
   /**
@@ -154,7 +157,7 @@ export class Rights {
   checkNewLease(id: number): void {
     const may =
       id === 0 || this.leases.owns(id) ? this.#mayWriteSomething : this.#allows({ role: 'write', range: everything });
-    const subject = id === 0 ? 'any key, as a lease takes' : `all keys, as a lease with the id ${id} takes`;
+    const subject = id === 0 ? 'any key, which a lease requires' : `all keys, which a lease with the id ${id} requires`;
     if (!may) throw this.#refusal('write', subject);
   }
 
@@ -199,7 +202,7 @@ export class Rights {
     const named = this.#grants.slice(0, grantsNamed).map(({ text }) => text);
     const more = this.#grants.length - named.length;
     const has = named.length === 0 ? 'no role' : named.join(', ') + (more > 0 ? `, and ${more} more` : '');
-    const may = this.#allow !== undefined ? 'its hook says no' : `it has ${has}`;
+    const may = this.#allow !== undefined ? 'its allow function denies it' : `it has ${has}`;
     const message = `the client '${this.#client}' may not ${what} ${subject}: ${may}`;
     return new CoterieError('ERR_PERMISSION', { message });
   }

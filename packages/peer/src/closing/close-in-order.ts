@@ -52,7 +52,8 @@ export class CloseInOrder {
       // Whoever would end them has had the time for it.
       watch?.endSockets();
     }
-    if (this.#late && open.size > 0) this.#logger.warn({ open: [...open] }, 'closing takes long: sockets were ended');
+    if (this.#late && open.size > 0)
+      this.#logger.warn({ open: [...open] }, 'closing is taking too long: the remaining sockets were destroyed');
     await Promise.all(closing);
   }
 

@@ -40,7 +40,7 @@ export function settledIdentity(
 /** @throws CoterieError ERR_CORRUPT for a member's directory whose log is gone, and with it what it voted */
 export function requireLog(storage: Pick<PeerStorage, 'hasLog'>, identity: Identity): void {
   if (storage.hasLog(identity)) return;
-  throw new CoterieError('ERR_CORRUPT', { message: 'the data directory is of a member, and its log is missing' });
+  throw new CoterieError('ERR_CORRUPT', { message: 'the data directory belongs to a member, but its log is missing' });
 }
 
 /**
@@ -59,19 +59,19 @@ export function checkIdentity(
   const mismatch = (message: string): CoterieError => new CoterieError('ERR_DATA_DIR_MISMATCH', { message });
   if (identity.clusterId !== clusterId) {
     throw mismatch(
-      `${directory} is of the cluster '${identity.clusterId}', not of '${clusterId}': mend cluster.id, or choose another directory`,
+      `${directory} belongs to the cluster '${identity.clusterId}', not to '${clusterId}': correct cluster.id, or choose another directory`,
     );
   }
   if (identity.name !== name) {
     throw mismatch(
-      `${directory} is of the member '${identity.name}', not of '${name}': each peer has a directory of its own`,
+      `${directory} belongs to the member '${identity.name}', not to '${name}': each peer needs its own directory`,
     );
   }
   const founders = identity.founders?.map((founder) => founder.name).sort();
   if (founders !== undefined && !peers.isSameList(founders)) {
     throw mismatch(
-      `${directory} is of a cluster that was founded by ${founders.join(', ')}; cluster.peers lists ${peers.names.join(', ')}. ` +
-        'This version cannot change the members: list those, or begin a new cluster in empty directories',
+      `${directory} belongs to a cluster that was bootstrapped with ${founders.join(', ')}; cluster.peers lists ${peers.names.join(', ')}. ` +
+        'This version cannot change the members: list the original ones, or start a new cluster in empty directories',
     );
   }
 }

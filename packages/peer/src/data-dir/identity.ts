@@ -35,7 +35,7 @@ export interface Identity {
 export function parseIdentity(found: Readonly<Record<string, unknown>>, dir: string): Identity {
   if (typeof found['store'] === 'string') {
     throw new CoterieError('ERR_DATA_DIR_MISMATCH', {
-      message: `${dir} is of a store that was opened with openStore(), not of a peer`,
+      message: `${dir} belongs to a store that was opened with openStore(), not to a peer`,
     });
   }
   if (typeof found['name'] === 'string' && typeof found['incarnation'] === 'string')

@@ -136,14 +136,14 @@ export class Integrity {
     this.#splitSince = verdict.kind === 'split' ? this.#splitSince + 1 : 0;
     if (verdict.kind === 'split' && this.#splitSince === splitTicks) {
       const message =
-        `the members' states differ at entry ${verdict.index}, and no majority of them agrees: nothing is written ` +
+        `the members' states differ at entry ${verdict.index}, and no majority of them agrees: writes are refused ` +
         `until one does (docs/integrity.md)`;
       this.#doubt = new CoterieError('ERR_CORRUPT', { message });
       logger.error({ index: verdict.index }, message);
       this.#host.changed();
     } else if (verdict.kind === 'agree' && this.#doubt !== undefined) {
       this.#doubt = undefined;
-      logger.warn({}, 'a majority of the members agrees again: writes go on');
+      logger.warn({}, 'a majority of the members agrees again: writes resume');
       this.#host.changed();
     }
   }

@@ -234,7 +234,7 @@ export class Rebuild {
 function checkLog({ start, entries }: LoadedLog, checkpoint: number): void {
   const last = entries.at(-1)?.index ?? start.index;
   if (last >= checkpoint) return;
-  const message = `the log ends at entry ${last}, and a checkpoint stood at ${checkpoint}: the log is damaged too`;
+  const message = `the log ends at entry ${last}, but a checkpoint was at ${checkpoint}: the log is damaged too`;
   throw new CoterieError('ERR_CORRUPT', { message });
 }
 
@@ -254,6 +254,6 @@ function mark(log: MemberLog, { hardState, start }: LoadedLog, meta: SnapshotMet
 function nobodyHelps(attempts: number, minIndex: number): CoterieError {
   const message =
     `no member sent a snapshot of entry ${minIndex} or later in ${attempts} attempts: the damaged state of this member ` +
-    `cannot be rebuilt without a leader. Bring back a majority, then open this peer again: it goes on with the rebuild`;
+    'cannot be rebuilt without a leader. Bring back a majority, then reopen this peer to resume the rebuild';
   return new CoterieError('ERR_CORRUPT', { message });
 }

@@ -20,7 +20,7 @@ const pollMs = 5;
 function memberNamed(members: readonly Member[], name: string): NodeId {
   const id = members.findLast((member) => member.name === name)?.id;
   if (id !== undefined) return id;
-  const message = `'${name}' is no member (${members.map((member) => member.name).join(', ')})`;
+  const message = `'${name}' is not a member (${members.map((member) => member.name).join(', ')})`;
   throw new CoterieError('ERR_INVALID_ARGUMENT', { message, argument: 'to' });
 }
 
@@ -87,8 +87,8 @@ export async function transfer(
 }
 
 function whyNot(leader: NodeId): string {
-  if (leader === 0) return 'there is no leader that could hand leadership over';
-  return 'there is no such voter to hand leadership to';
+  if (leader === 0) return 'there is no leader to transfer leadership from';
+  return 'there is no such voter to transfer leadership to';
 }
 
 /**

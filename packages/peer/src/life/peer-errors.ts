@@ -41,7 +41,7 @@ export function noLeaderError(
   member: boolean,
 ): CoterieError {
   // The one thing about a first start that is not like any later one.
-  const first = member ? '' : ' (a new cluster begins when all its peers have met)';
+  const first = member ? '' : ' (a new cluster starts only when all its peers are connected)';
   const message = `no leader within ${timeoutMs} ms${first}. ${problems.describe()}`;
   const known = outcome === undefined ? {} : { outcome };
   return new CoterieError('ERR_NO_LEADER', { message, problems: problems.list(), cause, ...known });

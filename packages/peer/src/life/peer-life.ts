@@ -267,7 +267,7 @@ export class PeerLife {
   #fail(error: unknown): void {
     if (this.#stage.name === 'stopped') return;
     const shown = asCoterieError(error, 'the peer stopped itself');
-    this.#parts.logger.error({ error: shown.message, code: shown.code }, 'the peer stops serving');
+    this.#parts.logger.error({ error: shown.message, code: shown.code }, 'the peer has stopped serving');
     this.#stop('failed', shown);
   }
 

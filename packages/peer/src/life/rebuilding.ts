@@ -48,7 +48,7 @@ export class Rebuilding {
     this.#host = host;
     this.identity = identity;
     this.#reason = reason;
-    const message = `the stored state is not to be used, and is being built anew: ${reason.message}`;
+    const message = `the stored state is unusable and is being rebuilt: ${reason.message}`;
     this.refusing = new CoterieError('ERR_CORRUPT', { message, retryable: true, cause: reason });
   }
 
@@ -74,7 +74,7 @@ export class Rebuilding {
       await replica?.close(this.refusing);
       throw error;
     }
-    logger.error({ error: this.#reason.message }, 'the state of this peer is rebuilt from another member');
+    logger.error({ error: this.#reason.message }, 'rebuilding the state of this peer from another member');
     const condemned = storage.condemned();
     if (condemned === undefined) {
       const differs = replica !== undefined && replica.machine.damage === undefined;
@@ -96,7 +96,7 @@ export class Rebuilding {
     });
     const replaced = await this.#rebuild.run().then(() => undefined, whyReplaced);
     this.#rebuild = undefined;
-    if (replaced === undefined) logger.warn({ attempts: this.#attempts }, 'the state of this peer is rebuilt');
+    if (replaced === undefined) logger.warn({ attempts: this.#attempts }, 'the state of this peer has been rebuilt');
     return replaced;
   }
 

@@ -280,7 +280,7 @@ export function checkFit(
 ): void {
   const term = log.termAt(appliedIndex);
   if (term === appliedTerm || appliedIndex === 0) return;
-  const stands = `the store stands at entry ${appliedIndex} of term ${appliedTerm}`;
-  const holds = `the log holds ${log.start.index + 1} to ${log.lastIndex}, there of term ${term ?? 'none'}`;
+  const stands = `the store is at entry ${appliedIndex} of term ${appliedTerm}`;
+  const holds = `the log holds entries ${log.start.index + 1} to ${log.lastIndex}, and its term for that entry is ${term ?? 'none'}`;
   throw new CoterieError('ERR_CORRUPT', { message: `${stands}; ${holds}` });
 }

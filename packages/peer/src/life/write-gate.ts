@@ -92,7 +92,7 @@ function tooLow(level: number, machine: Replica['machine'], admission: Admission
     admission?.holdsBelow(level) === true
       ? 'featureLevelMax of this peer holds it'
       : names === ''
-        ? 'it rises when every member runs a build that knows it'
+        ? 'it rises when every member runs a build that supports it'
         : `it is held by ${names}, where featureLevelMax is set or an earlier build runs`;
   const message = `this needs feature level ${level}, the cluster is at ${supported}: ${why}`;
   return new CoterieError('ERR_FEATURE_LEVEL', { message, level, supported, outcome: 'not-applied' });

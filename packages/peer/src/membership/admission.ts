@@ -288,7 +288,7 @@ export class Admission {
     if (this.#host.status().leader !== 0 || former.length === 0) return;
     if (former.some((member) => member.incarnation === incarnation)) return;
     const message =
-      'its data directory is new, so it has no vote until a majority of those who kept theirs lets it in: bring the old ' +
+      'its data directory is new, so it cannot vote until a majority of members with intact data admits it: bring the old ' +
       'directory back, or see docs/recovery.md';
     this.#host.problem(new CoterieError('ERR_NO_LEADER', { message }), { name, reason: 'wiped' });
   }
@@ -298,7 +298,7 @@ export class Admission {
     const { directory } = this.#host;
     if (directory.isSameList(names)) return;
     const here = directory.names.join(', ');
-    const message = `its cluster.peers lists ${names.join(', ')}, the one here ${here}: give it this one`;
+    const message = `its cluster.peers lists ${names.join(', ')}, but this peer's lists ${here}: give it this list`;
     const error = new CoterieError('ERR_INVALID_ARGUMENT', { message, argument: 'cluster.peers' });
     this.#host.problem(error, { name, reason: 'other-list' });
   }
@@ -309,8 +309,8 @@ export class Admission {
     this.#host.problem(
       new CoterieError('ERR_NO_LEADER', {
         message:
-          `'${message.name}' is of another cluster '${clusterId}' (uid ${message.uid}) than '${name}' (uid ${uid}): one of the two was ` +
-          `recovered by force or founded anew. Empty the data directory of the peer that is to join the other`,
+          `'${message.name}' belongs to another cluster '${clusterId}' (uid ${message.uid}) than '${name}' (uid ${uid}): one of the two was ` +
+          'force-recovered or bootstrapped again. Empty the data directory of the peer that should join the other',
         retryable: false,
       }),
       { name: message.name, reason: 'other-founding' },

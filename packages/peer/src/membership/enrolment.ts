@@ -166,7 +166,7 @@ export class Enrolment {
     if ((member.featureLevel ?? 1) > supportedLevel) {
       this.#host.problem(
         new CoterieError('ERR_FEATURE_LEVEL', {
-          message: `the cluster is at feature level ${member.featureLevel}, this build knows ${supportedLevel}: install a newer one`,
+          message: `the cluster is at feature level ${member.featureLevel}, this build supports ${supportedLevel}: install a newer one`,
           level: member.featureLevel,
           supported: supportedLevel,
         }),

@@ -109,7 +109,7 @@ export class PeerProblems {
     });
     if (clauses.length === 0) return 'There are no other peers';
     // Whoever founds the cluster, or holds its majority, may miss somebody whom we do not.
-    const elsewhere = this.list().length === 0 ? '. Nothing is wrong from here: the others may know more' : '';
+    const elsewhere = this.list().length === 0 ? '. This peer sees no problem: check the status of the others' : '';
     return clauses.join('; ') + elsewhere;
   }
 
@@ -178,7 +178,7 @@ export class PeerProblems {
     standing.inOrderSinceMs = Infinity;
     const level = logged.has(detail) || logged.size >= loggedMax ? 'debug' : 'warn';
     if (level === 'warn') logged.add(detail);
-    const text = reason === 'certificate' ? 'a certificate has to be renewed' : 'a peer does not take part';
+    const text = reason === 'certificate' ? 'a certificate must be renewed' : 'a peer is not participating';
     this.#logger[level]({ peer: peer.name, url: peer.address, reason, problem: message() }, text);
   }
 }

@@ -24,39 +24,36 @@ type Cure = (peer: TransportPeer, context: ProblemContext, fault: LinkFault) => 
 const cures: Readonly<Record<Exclude<LinkFaultReason, 'other-list'>, Cure>> = {
   refused: (peer, _, { callsFrom }) => {
     if (callsFrom !== undefined)
-      return `correct its address in cluster.peers, or let the server listen that it is attached to`;
+      return 'correct its address in cluster.peers, or call listen() on the server that it is attached to';
     const start = `start '${peer.name}', or correct its address in cluster.peers`;
     // The default host is the first trap of every container.
-    return onThisMachine(peer)
-      ? start
-      : `${start}; it listens on 127.0.0.1 alone unless its listen.host says otherwise`;
+    return onThisMachine(peer) ? start : `${start}; it listens only on 127.0.0.1 unless its listen.host is set`;
   },
-  unresolved: ({ name }) => `correct the host of '${name}' in cluster.peers, or start what gives it that name`,
+  unresolved: ({ name }) => `correct the host of '${name}' in cluster.peers, or make that host name resolvable`,
   'no-answer': ({ name }) => `look for a firewall or a host that is down, or correct the address of '${name}'`,
   http: ({ name }, _, { status }) => {
     if (status === 403)
       return `it serves only loopback until '${name}' has TLS and a cluster.secret, or cluster.insecure`;
-    if (status === 503) return 'too many connections wait there; it is tried again';
+    if (status === 503) return 'it has too many pending connections; retrying';
     return `the address of '${name}' in cluster.peers must end in its listen.path, on the server that it was given`;
   },
-  foreign: ({ name }) =>
-    `correct the address of '${name}' in cluster.peers; it begins with wss:// where its server speaks HTTPS`,
+  foreign: ({ name }) => `correct the address of '${name}' in cluster.peers; use wss:// if its server uses HTTPS`,
   tls: ({ name }) =>
-    'each end needs a certificate that stands for its name or the host of its address, of an authority in the ' +
-    `listen.tls.caFile of the other; if the server of '${name}' speaks no TLS, its address begins with ws://`,
-  'other-version': () => 'run builds of Coterie that speak the same one',
+    'each peer needs a certificate for its name or the host of its address, issued by a CA in the ' +
+    `other's listen.tls.caFile; if the server of '${name}' does not use TLS, its address must begin with ws://`,
+  'other-version': () => 'run builds of Coterie that share a protocol version',
   'other-cluster': ({ name }) =>
     `set the same cluster.id on both, or correct the address of '${name}' if it is another cluster's`,
   misdirected: (_, { directory }) =>
     `compare cluster.peers on both sides (here ${addresses(directory)}), and the name under which each process is opened`,
   'not-admitted': () => 'give it the same cluster.secret, and a certificate for its name or the host of its address',
   'name-taken': () =>
-    'was its data directory copied, or was it started twice? Each process needs a name and a directory of its own',
+    'was its data directory copied, or was it started twice? Each process needs its own name and directory',
   'one-way': ({ name }, { directory, url }) =>
-    `cluster.peers of '${name}' must have '${directory.self.name}' at an address that it can reach, as ${url} is meant to be`,
+    `cluster.peers of '${name}' must list '${directory.self.name}' at an address that it can reach; this peer advertises ${url}`,
   'not-listening': () => 'call its listen()',
-  certificate: () => 'renew it; files named in listen.tls are read again every minute',
-  dropped: ({ name }) => `the log of '${name}' says why`,
+  certificate: () => 'renew it; the files in listen.tls are reloaded every minute',
+  dropped: ({ name }) => `see the log of '${name}' for the cause`,
 };
 
 /**
@@ -70,7 +67,7 @@ function otherList(peer: TransportPeer, { detail, ids }: LinkFault, { directory 
   const places = Array.from({ length: Math.max(ids.peer, ids.self) }, () => '?');
   places[ids.peer - 1] = peer.name;
   places[ids.self - 1] = directory.self.name;
-  return `its cluster.peers lists ${places.join(', ')} and perhaps more, the one here ${here}: list the same names everywhere`;
+  return `its cluster.peers lists ${places.join(', ')} and perhaps more, but this peer's lists ${here}: list the same names everywhere`;
 }
 
 /** Faults that a wrong address may have. */

@@ -198,13 +198,13 @@ export class Recall {
     if (fresh && leads && term >= status.term && status.commit > lastIndex)
       return `'${name}' leads with a log up to entry ${lastIndex}, and up to ${status.commit} is committed here`;
     if (own === undefined || own[0] !== committed?.[0] || isSame(own, committed)) return undefined;
-    return `entry ${own[0]} is committed here and at '${name}', and is not the same`;
+    return `entry ${own[0]} is committed both here and at '${name}', but differs`;
   }
 
   #onDifference({ name, leads }: Standing, why: string): void {
     const message =
-      `${why}: the disk of a member went back in time, and a majority went on without what it had acknowledged. ` +
-      'Nothing was thrown away; which of the two histories counts is for a person to say (docs/recovery.md)';
+      `${why}: a member's disk was rolled back, and a majority continued without entries that it had acknowledged. ` +
+      'Nothing was discarded; an operator must choose which history to keep (docs/recovery.md)';
     const error = new CoterieError('ERR_CORRUPT', { message, retryable: false });
     if (this.#host.transport.held || leads) this.#host.divided(error);
     else this.#host.problems.object({ name, reason: 'rolled-back' }, error);
@@ -218,8 +218,8 @@ export class Recall {
     if (2 * problems.list().length >= directory.names.length) return;
     if (!transport.floor.isAbove({ term: node.termAt(lastIndex) ?? 0, index: lastIndex })) return;
     const message =
-      `it knows of committed entries behind ${lastIndex}, where the log of this peer ends, and nobody who has them can ` +
-      'be elected. Bring it back; if its disk is gone for good, start the others again (docs/recovery.md)';
+      `it knows of committed entries after ${lastIndex}, where this peer's log ends, and no member that has them can ` +
+      'be elected. Bring it back; if its disk is lost, restart the others (docs/recovery.md)';
     problems.object({ name: this.#keeper, reason: 'rolled-back' }, new CoterieError('ERR_NO_LEADER', { message }));
   }
 }
@@ -236,8 +236,8 @@ interface Saying {
 
 function forgottenError(name: string, status: CoreStatus, term: number, index: number): CoterieError {
   const message =
-    `the data directory of this peer is older than what it has promised: it ends at term ${status.term}, entry ` +
-    `${status.lastIndex}, and '${name}' knows it to have had term ${term}, entry ${index}. Was a snapshot or a copy put ` +
-    'back? It counts as a new, empty one, and joins again as a new member (docs/recovery.md)';
+    `the data directory of this peer is older than what it has acknowledged: it ends at term ${status.term}, entry ` +
+    `${status.lastIndex}, but '${name}' saw it at term ${term}, entry ${index}. Was a snapshot or a copy ` +
+    'restored? It is treated as empty, and the peer rejoins as a new member (docs/recovery.md)';
   return new CoterieError('ERR_CORRUPT', { message, retryable: true });
 }

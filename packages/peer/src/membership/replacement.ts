@@ -22,8 +22,8 @@ export function replacement(
   const successor = Math.max(0, ...members.filter((member) => member.name === name).map(({ id }) => id));
   if (successor <= memberId || supportedLevel < featureLevels.endings) return undefined;
   const message =
-    `the data directory of this peer is of member ${memberId}, and '${name}' has been member ${successor} since: was a ` +
-    'snapshot or a copy put back? It counts as a new, empty one, and joins again as a new member, once no other process ' +
+    `the data directory of this peer belongs to member ${memberId}, but '${name}' has since become member ${successor}: was a ` +
+    'snapshot or a copy restored? It is treated as empty, and the peer rejoins as a new member once no other process ' +
     `runs as '${name}' (docs/recovery.md)`;
   return new CoterieError('ERR_CORRUPT', { message, retryable: true });
 }

@@ -70,7 +70,7 @@ async function whileHeld<T>(storage: PeerStorage, work: (identity: Identity) => 
   await storage.untilLeft();
   const identity = storage.inspect();
   if (identity?.memberId === undefined) {
-    const what = identity === undefined ? 'is empty or not there' : 'is of a peer that never became a member';
+    const what = identity === undefined ? 'is empty or does not exist' : 'belongs to a peer that never became a member';
     throw new CoterieError('ERR_INVALID_ARGUMENT', { message: `the data directory ${what}`, argument: 'dataDir' });
   }
   await storage.open();

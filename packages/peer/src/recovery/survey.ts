@@ -48,11 +48,13 @@ export interface Survey {
  */
 export async function survey(storage: PeerStorage, identity: Identity): Promise<Survey> {
   if (!storage.hasLog(identity)) {
-    throw new CoterieError('ERR_CORRUPT', { message: 'the data directory is of a member, and its log is missing' });
+    throw new CoterieError('ERR_CORRUPT', {
+      message: 'the data directory belongs to a member, but its log is missing',
+    });
   }
   const condemned = storage.condemned();
   if (condemned !== undefined) {
-    const message = `the store of this member is condemned and not rebuilt yet: ${condemned.reason}`;
+    const message = `the store of this member is marked as damaged and is not rebuilt yet: ${condemned.reason}`;
     throw new CoterieError('ERR_CORRUPT', { message });
   }
   const log = storage.openLog(identity);

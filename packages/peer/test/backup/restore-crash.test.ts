@@ -166,5 +166,5 @@ test('the directory says what it is while a restore is under way', async () => {
   await dir.open();
   dir.saveIdentity({ format: 1, restoring: true });
   await dir.release();
-  expect(() => dir.inspect()).toThrow(/a restore into data did not come to its end/);
+  expect(() => dir.inspect()).toThrow(/a restore into data was interrupted/);
 });

@@ -31,7 +31,7 @@ test('a peer without room for a checkpoint goes on, then refuses writes, says so
   free = 1e12;
   await until('it heals', async () => (await codeOf(cluster.put('a', 'after', '2'))) === undefined);
   await until('the status says so', () => engine.status.noSpace === undefined);
-  await until('it is logged', () => said.some((message) => message.startsWith('the disk has room again')));
+  await until('it is logged', () => said.some((message) => message.startsWith('the disk has free space again')));
   expect(engine.replica!.machine.checkpointIndex).toBeGreaterThan(0);
 });
 

@@ -154,7 +154,7 @@ describe('closeOnSignals', () => {
       await once(server, 'connection');
     `);
     expect(lines).toEqual(expect.arrayContaining(['server closed', 'peer closed']));
-    expect(lines.at(-1)).toBe('warn: closing took too long: the process ends');
+    expect(lines.at(-1)).toBe('warn: closing took too long: exiting');
     expect(by).toBe('SIGTERM');
   }, 30_000);
 
@@ -189,7 +189,7 @@ describe('closeOnSignals', () => {
     const { lines, by } = await closing.end();
     expect(lines).toEqual([
       'still here',
-      'warn: a second signal: the process ends without waiting for what is still closing',
+      'warn: received a second signal: exiting without waiting for closing to finish',
     ]);
     expect(by).toBe('SIGINT');
   }, 30_000);

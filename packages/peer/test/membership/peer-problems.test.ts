@@ -45,7 +45,7 @@ test('a certificate that is to be renewed keeps nobody out, and the log does not
   const context = { directory: new LinkDirectory('a', { a: 'ws://h:1' }), url: 'ws://h:1', recordedUrl: none };
   const problems = new PeerProblems(context as never, logger, () => 0, 3000);
   problems.link(1, { reason: 'certificate', detail: 'its certificate expires on 2027-01-01' });
-  expect(texts).toEqual(['a certificate has to be renewed']);
+  expect(texts).toEqual(['a certificate must be renewed']);
 });
 
 test('what a peer said itself counts more than its link, for as long as it says so', () => {
@@ -88,7 +88,7 @@ describe('a sentence names the cure', () => {
     ['other-version', /builds/],
     ['other-cluster', /cluster\.id/],
     ['other-list', /here a, b, c/],
-    ['other-list', /lists a, \?, b and perhaps more, the one here a, b, c/, { ids: { peer: 3, self: 1 } }],
+    ['other-list', /lists a, \?, b and perhaps more, but this peer's lists a, b, c/, { ids: { peer: 3, self: 1 } }],
     ['other-list', /here a, b, c/, { ids: { peer: 2 ** 40, self: 1 } }],
     ['misdirected', /here a: ws:\/\/h:1, b: ws:\/\/h:2, c: ws:\/\/h:3/],
     ['not-admitted', /cluster\.secret/],

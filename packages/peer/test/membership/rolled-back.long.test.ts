@@ -58,7 +58,7 @@ test.each(['follower', 'leader'])(
     await until('it says so', () => engine.status.problems?.some(({ reason }) => reason === 'rolled-back') === true);
     await ready;
     expect(idOf(name)).toBeGreaterThan(before);
-    expect(JSON.stringify(logged)).toMatch(/older than what it has promised/);
+    expect(JSON.stringify(logged)).toMatch(/older than what it has acknowledged/);
     for (const each of ['a', 'b', 'c']) expect(await read(each, 'k')).toBe('new');
     await until('it votes again', () => engine.status.members.filter(({ voter }) => voter).length === 3);
   },
@@ -227,6 +227,6 @@ test.each([
   }
   putBack('c', killed);
   const c = await cluster.open('c');
-  const refusal = { code: 'ERR_CORRUPT', message: expect.stringContaining('is not the same') };
+  const refusal = { code: 'ERR_CORRUPT', message: expect.stringContaining('but differs') };
   await expect(c.ready(null, { timeoutMs: 20_000 })).rejects.toMatchObject(refusal);
 });

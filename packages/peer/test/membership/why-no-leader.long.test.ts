@@ -126,8 +126,10 @@ describe('ready() says why it waits', () => {
     const trio = await Trio.make();
     const peers = { a: trio.peers.a, c: trio.peers.c };
     const [a, , c] = [await trio.open('a'), await trio.open('b'), await trio.open('c', {}, { peers })];
-    expect(await readySays(a, 'c', 'other-list')).toMatch(/lists a, c and perhaps more, the one here a, b, c/);
-    expect(await readySays(c, 'a', 'other-list')).toMatch(/lists a, \?, c and perhaps more, the one here a, c/);
+    expect(await readySays(a, 'c', 'other-list')).toMatch(/lists a, c and perhaps more, but this peer's lists a, b, c/);
+    expect(await readySays(c, 'a', 'other-list')).toMatch(
+      /lists a, \?, c and perhaps more, but this peer's lists a, c/,
+    );
   });
 
   test('names swapped: whom it looked for, and where', async () => {

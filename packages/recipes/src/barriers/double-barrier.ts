@@ -73,7 +73,7 @@ export class StoredDoubleBarrier implements DoubleBarrier {
       round = await this.#begin(entries, lost, call);
       return true;
     });
-    if (holding === undefined) throw lockLost(name, 'its place was taken away');
+    if (holding === undefined) throw lockLost(name, 'its entry in the barrier was removed');
     const close = () => holding.close();
     const leave = (options?: CallOptions) => this.#leave(holding, round, options);
     return { signal: holding.signal, leave, close, [Symbol.asyncDispose]: close };
@@ -91,11 +91,11 @@ export class StoredDoubleBarrier implements DoubleBarrier {
     const round = roundOf(there[place]);
     if (round !== undefined) return { round };
     if (isNew && place >= 0 && limit !== count) {
-      const message = `${name} is for ${limit} parties, as the first of them says, and not for ${count}`;
+      const message = `${name} is for ${limit} parties, as set by the first to enter, not for ${count}`;
       throw new CoterieError('ERR_CONFLICT', { message, outcome: 'not-applied', retryable: false });
     }
     if (place >= count) {
-      const message = `${name} is for ${count}, who are there already`;
+      const message = `${name} is full: ${count} parties have already entered`;
       throw new CoterieError('ERR_CONFLICT', { message, outcome: 'not-applied', retryable: false });
     }
     const busy = all.some((party) => roundOf(party) !== undefined);

@@ -72,7 +72,7 @@ export function latchAt(kv: Kv<string, LatchState>, name: string, key: string, c
       const { value } = await kv.update(
         key,
         (state) => {
-          if (state === undefined) throw conflict('is not there yet: init() makes it');
+          if (state === undefined) throw conflict('does not exist yet: call init() first');
           if (missing(state) === 0 || state.done.includes(party)) return undefined;
           return { ...state, done: [...state.done, party] };
         },

@@ -82,7 +82,7 @@ class StoredCounter implements Counter {
     const { ok, value } = await this.#kv.add(this.#key, asNumber(n), { ...given, max });
     if (ok) return value;
     throw new CoterieError('ERR_CONFLICT', {
-      message: `'${this.name}' is ${value}: with ${n} it would leave its bounds`,
+      message: `'${this.name}' is ${value}: adding ${n} would exceed its bounds`,
       outcome: 'not-applied',
     });
   }
@@ -92,7 +92,7 @@ class StoredCounter implements Counter {
     if (entry === undefined) return 0;
     const number = Number(entry.value);
     if (entry.value !== '' && Number.isSafeInteger(number)) return number;
-    throw new CoterieError('ERR_NOT_A_NUMBER', { message: `'${this.name}' holds something else than a number` });
+    throw new CoterieError('ERR_NOT_A_NUMBER', { message: `'${this.name}' holds a value that is not a number` });
   }
 
   addOp(n: number | bigint, bounds?: CounterBounds): AddOp<string, string> {

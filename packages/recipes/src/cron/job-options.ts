@@ -57,7 +57,7 @@ export function policyOf(opts: JobOptions = {}): JobPolicy {
   if (!['forbid', 'allow', 'replace'].includes(overlap))
     throw invalidWrite('overlap', "must be 'forbid', 'allow' or 'replace'");
   if (claim !== 'before' && claim !== 'after') throw invalidWrite('claim', "must be 'before' or 'after'");
-  if (!isDuration(startDeadlineMs)) throw invalidWrite('startDeadlineMs', 'must be a number from 0 on');
+  if (!isDuration(startDeadlineMs)) throw invalidWrite('startDeadlineMs', 'must be a non-negative number');
   return { catchUp: caughtUp(misfire), overlap, again: claim === 'after', startDeadlineMs };
 }
 

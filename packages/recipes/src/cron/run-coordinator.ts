@@ -27,7 +27,7 @@ export function createRunCoordinator(kv: AnyKv): RunCoordinator {
   const texts = kv.withEncoding({ key: 'utf8', value: 'utf8' });
   return {
     async shouldRun(key, ttlMs) {
-      if (!isDuration(ttlMs)) throw invalidWrite('ttlMs', 'must be a number from 0 on');
+      if (!isDuration(ttlMs)) throw invalidWrite('ttlMs', 'must be a non-negative number');
       const ttl = Math.min(mostMs, Math.max(leastMs, Math.ceil(ttlMs)));
       const { ok } = await texts.put(keyOf('node-cron', key), member, { ifRevision: 0, ttlMs: ttl });
       return ok;

@@ -20,9 +20,9 @@ let library: Promise<typeof import('croner')> | undefined;
  * @throws CoterieError ERR_INVALID_ARGUMENT
  */
 export async function timesOf(expression: string, tz: string | undefined): Promise<Times> {
-  if (typeof expression !== 'string') throw invalidWrite('expression', 'must be a text');
+  if (typeof expression !== 'string') throw invalidWrite('expression', 'must be a string');
   if (tz !== undefined && !isTimeZone(tz))
-    throw invalidWrite('tz', 'must be the name of a time zone, as Europe/Berlin');
+    throw invalidWrite('tz', 'must be the name of a time zone, such as Europe/Berlin');
   const { Cron } = await (library ??= import('croner'));
   const options = {
     paused: true,

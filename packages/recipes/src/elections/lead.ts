@@ -72,7 +72,7 @@ export class HeldLead<T extends AnyKv, D> extends HeldLock<T> implements Lead<T,
   }
 
   #lost(): CoterieError {
-    const why = 'the store had given it to somebody else, or to nobody';
+    const why = 'it is no longer held in the store';
     this.#holding.lost(why);
     return lockLost(this.#holding.name, why);
   }
@@ -86,7 +86,9 @@ export class HeldLead<T extends AnyKv, D> extends HeldLock<T> implements Lead<T,
       const { entries } = await readQueue(tickets, queue, call.rest());
       if (!this.#behind(entries).some(({ ticket }) => ticket.member === id)) throw this.#nobody(id);
       this.#successor = id;
-      this.#holding.stopWork(new CoterieError('ERR_LOCK_LOST', { message: `${queue.name}: it goes to '${id}'` }));
+      this.#holding.stopWork(
+        new CoterieError('ERR_LOCK_LOST', { message: `${queue.name}: leadership is being transferred to '${id}'` }),
+      );
       return;
     }
     await this.#handTo(id, call);
@@ -97,7 +99,7 @@ export class HeldLead<T extends AnyKv, D> extends HeldLock<T> implements Lead<T,
   }
 
   #nobody(id: string): CoterieError<'ERR_CONFLICT'> {
-    const message = `${this.#parts.queue.name}: '${id}' is no candidate`;
+    const message = `${this.#parts.queue.name}: '${id}' is not a candidate`;
     return new CoterieError('ERR_CONFLICT', { message, outcome: 'not-applied', retryable: false });
   }
 
@@ -132,7 +134,7 @@ export class HeldLead<T extends AnyKv, D> extends HeldLock<T> implements Lead<T,
       if (!this.#holding.held) throw this.#lost();
     }
     throw new CoterieError('ERR_CONFLICT', {
-      message: `${queue.name}: '${id}' comes and goes`,
+      message: `${queue.name}: the candidacy of '${id}' kept changing during the transfer`,
       outcome: 'not-applied',
     });
   }

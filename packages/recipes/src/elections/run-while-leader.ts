@@ -56,7 +56,7 @@ export async function runWhileLeader<T extends AnyKv, D, R>(
     drainMs = defaultDrainMs,
     onError = 'reject',
   } = endlessOptions(opts, ['value', 'drainMs', 'onError']);
-  if (!isDuration(drainMs)) throw invalidWrite('drainMs', 'must be a number from 0 on');
+  if (!isDuration(drainMs)) throw invalidWrite('drainMs', 'must be a non-negative number');
   if (onError !== 'reject' && onError !== 'retry') throw invalidWrite('onError', "must be 'reject' or 'retry'");
   const pauses = new Pauses();
   while (!signal.aborted) {

@@ -67,7 +67,7 @@ export function idBlockSettings(name: string, key: string, opts?: IdBlockOptions
   if (!Number.isSafeInteger(size) || size < 1 || size > sizeMax) {
     throw invalidWrite('size', `must be an integer from 1 to ${sizeMax}`);
   }
-  if (!Number.isSafeInteger(max) || max < 1) throw invalidWrite('max', 'must be a safe integer from 1 on');
+  if (!Number.isSafeInteger(max) || max < 1) throw invalidWrite('max', 'must be a positive safe integer');
   return { name, key, size, max };
 }
 
@@ -105,7 +105,7 @@ export class CounterIdBlock implements IdBlock {
     if (id !== undefined) return id;
     if (this.#exhausted) throw this.#end();
     throw new CoterieError('ERR_OVERLOADED', {
-      message: `no id of '${this.name}' is at hand yet: await ready(), or take larger blocks (size)`,
+      message: `no id of '${this.name}' is available yet: await ready(), or use a larger block size`,
     });
   }
 
@@ -176,7 +176,7 @@ export class CounterIdBlock implements IdBlock {
       }
       want = Math.min(size, max - value);
     }
-    throw new CoterieError('ERR_CONFLICT', { message: `others were faster with the last ids of '${this.name}'` });
+    throw new CoterieError('ERR_CONFLICT', { message: `other callers took the last ids of '${this.name}'` });
   }
 
   #end(): CoterieError<'ERR_CONFLICT'> {

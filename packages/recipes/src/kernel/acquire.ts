@@ -61,7 +61,7 @@ export async function acquire(wanted: Wanted, call: Call): Promise<Holding> {
     const holding = await occupy(wanted, entered, call, ready);
     if (holding !== undefined) return holding;
     // Ends: each round somebody else has moved it, and was the leader then.
-    if (wanted.returns !== true) throw lockLost(wanted.name, 'its place in the queue was taken away');
+    if (wanted.returns !== true) throw lockLost(wanted.name, 'its entry in the queue was removed');
   }
 }
 
@@ -125,7 +125,7 @@ class Waiting implements Tenant {
 
   stop(): Promise<void> {
     this.#reject(
-      new CoterieError('ERR_CLOSED', { message: `${this.#name}: the store closes`, outcome: 'not-applied' }),
+      new CoterieError('ERR_CLOSED', { message: `${this.#name}: the store is closing`, outcome: 'not-applied' }),
     );
     return Promise.resolve();
   }

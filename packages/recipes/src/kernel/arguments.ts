@@ -13,7 +13,7 @@ export function optionsOf<T extends object>(opts: T | undefined, names: readonly
   const known: readonly string[] = names;
   for (const name in opts)
     if (!known.includes(name) && (opts as Readonly<Record<string, unknown>>)[name] !== undefined)
-      throw invalidWrite(`options.${name}`, `is no option here; there are ${known.join(', ')}`);
+      throw invalidWrite(`options.${name}`, `is not an option; the options are ${known.join(', ')}`);
   return opts;
 }
 
@@ -39,7 +39,8 @@ export function callOptions<T extends CallOptions>(
   const checked = optionsOf(opts, ['signal', 'timeoutMs', ...own]);
   const { timeoutMs } = checked;
   checkSignal(checked);
-  if (timeoutMs !== undefined && !isDuration(timeoutMs)) throw invalidWrite('timeoutMs', 'must be a number from 0 on');
+  if (timeoutMs !== undefined && !isDuration(timeoutMs))
+    throw invalidWrite('timeoutMs', 'must be a non-negative number');
   return checked;
 }
 
@@ -95,6 +96,6 @@ export function checkKv(kv: unknown): asserts kv is AnyKv {
 /** A text that people or programs name things by. @throws CoterieError ERR_INVALID_ARGUMENT */
 export function checkText(value: unknown, argument: string, lengthMax: number): asserts value is string {
   if (typeof value !== 'string' || value === '' || value.length > lengthMax)
-    throw invalidWrite(argument, `must be a text of 1 to ${lengthMax} characters`);
+    throw invalidWrite(argument, `must be a string of 1 to ${lengthMax} characters`);
   if (/\p{Surrogate}/u.test(value)) throw invalidWrite(argument, 'is ill-formed text: it has a lone surrogate');
 }

@@ -81,8 +81,8 @@ class Fenced {
       throw asNamed(error, depth);
     }
     if (done.succeeded) return done.results[0] as Done;
-    this.#holding.lost('the store had given it to somebody else, or to nobody');
-    throw lockLost(this.#holding.name, 'the store refused a write that came too late');
+    this.#holding.lost('it is no longer held in the store');
+    throw lockLost(this.#holding.name, 'the store refused a write because it is no longer held');
   }
 
   async put(key: unknown, value: unknown, opts?: PutOptions): Promise<unknown> {

@@ -82,7 +82,7 @@ export class Holding implements Hold, Tenant {
   /** @throws CoterieError ERR_LOCK_LOST */
   assertHeld(): void {
     if (this.held) return;
-    const why = this.#over ?? (this.#giving ? 'it is being given away' : 'its session was not renewed in time');
+    const why = this.#over ?? (this.#giving ? 'it is being handed over' : 'its session was not renewed in time');
     throw lockLost(this.name, why);
   }
 
@@ -127,7 +127,7 @@ export class Holding implements Hold, Tenant {
   }
 
   async stop(): Promise<void> {
-    this.stopWork(new CoterieError('ERR_CLOSED', { message: `${this.name}: the store closes` }));
+    this.stopWork(new CoterieError('ERR_CLOSED', { message: `${this.name}: the store is closing` }));
     await this.#work?.catch(() => undefined);
   }
 
@@ -144,7 +144,7 @@ export class Holding implements Hold, Tenant {
     try {
       await ask();
     } catch (error) {
-      if (mayBeApplied(error)) this.#giveUp('it may have been given away');
+      if (mayBeApplied(error)) this.#giveUp('it may have been handed over');
       throw error;
     } finally {
       this.#giving = false;

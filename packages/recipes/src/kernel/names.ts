@@ -53,7 +53,7 @@ export const escaped = (name: string): string => name.replaceAll('%', '%25').rep
 
 /** @throws CoterieError ERR_INVALID_ARGUMENT for what is no text, empty, too long, or cannot be written as UTF-8 */
 export function wellFormed(argument: string, text: unknown, bytesMax = nameBytesMax): asserts text is string {
-  if (typeof text !== 'string' || text === '') throw invalidWrite(argument, 'must be a string and not empty');
+  if (typeof text !== 'string' || text === '') throw invalidWrite(argument, 'must be a non-empty string');
   if (/\p{Surrogate}/u.test(text)) throw invalidWrite(argument, 'is ill-formed text: it has a lone surrogate');
   if (Buffer.byteLength(text) > bytesMax) throw invalidWrite(argument, `must have at most ${bytesMax} bytes`);
 }

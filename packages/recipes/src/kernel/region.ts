@@ -112,7 +112,7 @@ function firstOpen(innermost: Frame | undefined): Frame | undefined {
 /** The error of whoever would wait for itself, or may. */
 export function deadlock(
   name: string,
-  why = 'is held by the caller already: pass the held lock down, or make it reentrant',
+  why = 'is already held by the caller: pass the held lock down, or make it reentrant',
 ): CoterieError<'ERR_DEADLOCK'> {
   return new CoterieError('ERR_DEADLOCK', { message: `${name} ${why}`, outcome: 'not-applied' });
 }

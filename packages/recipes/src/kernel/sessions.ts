@@ -51,7 +51,9 @@ export class Sessions {
   /** Waits for a leader, however long that takes: whoever waits with it has limits of its own. */
   open(): Promise<Session> {
     if (this.#current?.closing === true)
-      return Promise.reject(new CoterieError('ERR_CLOSED', { message: 'the store closes', outcome: 'not-applied' }));
+      return Promise.reject(
+        new CoterieError('ERR_CLOSED', { message: 'the store is closing', outcome: 'not-applied' }),
+      );
     if (this.#current?.held === true) return Promise.resolve(this.#current);
     this.#opening ??= this.#open().finally(() => (this.#opening = undefined));
     return this.#opening;

@@ -16,7 +16,7 @@ export function patience(opts: CallOptions = {}): Patience {
   if (signal !== undefined && typeof signal?.addEventListener !== 'function')
     throw invalidWrite('signal', 'must be an AbortSignal');
   if (timeoutMs !== undefined && !(typeof timeoutMs === 'number' && timeoutMs >= 0)) {
-    throw invalidWrite('timeoutMs', 'must be a number from 0 on');
+    throw invalidWrite('timeoutMs', 'must be a non-negative number');
   }
   if (signal?.aborted === true) throw aborted(signal);
   return { signal, timeoutMs: timeoutMs === Infinity ? undefined : timeoutMs };
@@ -56,7 +56,7 @@ export async function within<T>(
 
 /** The error of a wait that took too long. */
 export function timedOut(timeoutMs: number): CoterieError<'ERR_TIMEOUT'> {
-  return new CoterieError('ERR_TIMEOUT', { message: `nothing came within ${Math.ceil(timeoutMs)} ms` });
+  return new CoterieError('ERR_TIMEOUT', { message: `the wait timed out after ${Math.ceil(timeoutMs)} ms` });
 }
 
 /** Waits. @returns at once when the signal fires */

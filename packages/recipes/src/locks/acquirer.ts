@@ -70,11 +70,10 @@ async function goIn(region: Region, call: Call, isHandle: boolean): Promise<() =
   }
   if (region.holding.held) return leave;
   leave();
-  throw lockLost(region.holding.name, 'it was lost while somebody else was inside');
+  throw lockLost(region.holding.name, 'it was lost while waiting for another nested call');
 }
 
-const handleIsOut =
-  'was taken from inside by acquire(), and is not given back yet: release that first, or take it by run()';
+const handleIsOut = 'has a nested handle from acquire() that is still held: release it first, or use run()';
 
 /** Takes locks of one kind. */
 export class LockAcquirer<T extends AnyKv> {

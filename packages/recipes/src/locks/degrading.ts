@@ -114,7 +114,7 @@ function isCode(error: unknown, codes: readonly ErrorCode[]): boolean {
 
 function tell(logger: Logger | undefined, lock: string): void {
   try {
-    logger?.warn({ lock }, 'the cluster could not be reached: a lock is held among callers of this process alone');
+    logger?.warn({ lock }, 'the cluster could not be reached: a lock is held only within this process');
   } catch {
     // A logger that throws is the application's fault, and must not become ours.
   }

@@ -47,7 +47,7 @@ export class LocalHolding implements Hold {
   }
 
   cmp(): never {
-    const message = `${this.name} is held among callers of this process alone: the cluster could not be reached, and cannot check it`;
+    const message = `${this.name} is held only within this process: the cluster could not be reached, and cannot verify it`;
     throw new CoterieError('ERR_DEGRADED', { message, outcome: 'not-applied' });
   }
 
@@ -69,7 +69,7 @@ export class LocalHolding implements Hold {
   }
 
   async #stop(): Promise<void> {
-    this.stopWork(new CoterieError('ERR_CLOSED', { message: `${this.name}: the store closes` }));
+    this.stopWork(new CoterieError('ERR_CLOSED', { message: `${this.name}: the store is closing` }));
     await this.#work?.catch(() => undefined);
     this.lost('the store is closed');
   }

@@ -15,7 +15,7 @@ export interface Acquired {
 export function acquiredOf(what: Acquired): Acquired {
   if (typeof what !== 'object' || what === null) throw invalidWrite('what', 'must be { name, token }');
   if (Number.isSafeInteger(what.token) && what.token >= 1) return what;
-  throw invalidWrite('token', 'must be that of a lock, an integer from 1 on');
+  throw invalidWrite('token', 'must be the token of a lock, a positive integer');
 }
 
 /**
@@ -37,7 +37,7 @@ export async function releaseOther(
     const { entries } = await readQueue(tickets, queue, call.rest());
     for (const { key, revision, ticket } of entries) {
       if (revision !== token) continue;
-      const why = `'${name}' was taken away by ${sessions.member}`;
+      const why = `'${name}' was force-released by ${sessions.member}`;
       const done = await tickets.txn(
         {
           compare: [tickets.cmp.createRevision(key, '==', token)],

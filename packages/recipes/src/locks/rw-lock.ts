@@ -77,13 +77,13 @@ class HeldWriteLock<T extends AnyKv> extends HeldLock<T> implements WriteLock<T>
       const { succeeded, revision } = await kv.txn({ compare: [this.#holding.cmp()], success }, call);
       if (succeeded) {
         seenAt = revision;
-        this.#holding.lost('it was changed into a read lock');
+        this.#holding.lost('it was downgraded to a read lock');
         return;
       }
-      this.#holding.lost('the store had given it to somebody else');
-      throw lockLost(name, 'it was lost before it could be changed');
+      this.#holding.lost('it is no longer held in the store');
+      throw lockLost(name, 'it was lost before it could be downgraded');
     });
-    if (this.#holding.released) throw lockLost(name, 'it was given back while it was changed');
+    if (this.#holding.released) throw lockLost(name, 'it was released during the downgrade');
     return new HeldLock(this.#view, new Holding(kv, session, name, entries, seenAt));
   }
 }

@@ -127,7 +127,7 @@ export class StoredSemaphore<T extends AnyKv> implements Semaphore<T> {
       this.#agreed = true;
       return;
     }
-    throw new CoterieError('ERR_CONFLICT', { message: `others set the limit of ${this.#queue.name} at the same time` });
+    throw new CoterieError('ERR_CONFLICT', { message: `the limit of ${this.#queue.name} was changed concurrently` });
   }
 }
 
@@ -139,6 +139,6 @@ function permitsOf(value: unknown, argument: string): number {
 /** One that waits for more than there is would keep everybody behind it waiting. */
 function tooMany(name: string, { permits = 1 }: Ticket | { permits: number }, limit: number): CoterieError | undefined {
   if (permits <= limit) return undefined;
-  const message = `${name} has ${limit} permits in all; ${permits} were asked for`;
+  const message = `${name} has ${limit} permits in total; ${permits} were requested`;
   return new CoterieError('ERR_CONFLICT', { message, outcome: 'not-applied', retryable: false });
 }

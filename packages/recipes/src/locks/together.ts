@@ -21,15 +21,15 @@ export async function acquireTogether<T extends AnyKv>(
   queues: readonly Queue[],
   opts: CallOptions | undefined,
 ): Promise<Lock<T>> {
-  if (queues.length === 0) throw invalidWrite('names', 'must have one name at least');
+  if (queues.length === 0) throw invalidWrite('names', 'must have at least one name');
   if (queues.length > togetherMax) {
-    const message = `${queues.length} locks were asked for together; ${togetherMax} are allowed`;
+    const message = `${queues.length} locks were requested together; ${togetherMax} are allowed`;
     throw new CoterieError('ERR_TOO_MANY_OPS', { message, limit: togetherMax, outcome: 'not-applied' });
   }
   const { store, namespace } = placeIn(kv);
   for (const { name, prefix } of queues)
     if (Region.of(store, namespace + prefix) !== undefined)
-      throw deadlock(name, 'is held by the caller already: pass the held lock down');
+      throw deadlock(name, 'is already held by the caller: pass the held lock down');
   const name = queues.map((queue) => queue.name).join(', ');
   const ticket = { also: queues.map(({ prefix }) => prefix) };
   const call = new Call(opts, sessions.clock);

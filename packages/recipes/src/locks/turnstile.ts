@@ -28,7 +28,7 @@ export class Turnstile {
    */
   async enter(name: string, call: Call): Promise<() => void> {
     if (this.#count > waitersMax) {
-      const message = `${waitersMax} callers of this process wait for ${name} already`;
+      const message = `${waitersMax} callers in this process are already waiting for ${name}`;
       throw new CoterieError('ERR_OVERLOADED', { message, outcome: 'not-applied' });
     }
     this.#count++;

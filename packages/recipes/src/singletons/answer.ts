@@ -86,13 +86,13 @@ export function resultOf(answer: Answer, service: string, method: string): unkno
     case 'result':
       return answer.value;
     case 'no-method':
-      throw invalidWrite('method', `must be one that ${service} has; '${method}' is not`);
+      throw invalidWrite('method', `must be a method of ${service}; '${method}' is not`);
     case 'too-large': {
       const message = `${service}: the result of '${method}' has ${answer.bytes} bytes as JSON; ${jsonBytesMax} are allowed`;
       throw new CoterieError('ERR_TOO_LARGE', { message, limit: jsonBytesMax, outcome: 'applied' });
     }
     case 'overloaded': {
-      const message = `${service}: ${answer.waiting} calls wait for it already, and there is no room for more`;
+      const message = `${service}: its queue is full, with ${answer.waiting} calls waiting`;
       throw new CoterieError('ERR_OVERLOADED', { message, outcome: 'not-applied' });
     }
     case 'error': {

@@ -26,7 +26,9 @@ class Waiting implements Tenant {
   }
 
   stop(): Promise<void> {
-    this.#reject(new CoterieError('ERR_CLOSED', { message: `${this.#what}: the store closes`, outcome: 'unknown' }));
+    this.#reject(
+      new CoterieError('ERR_CLOSED', { message: `${this.#what}: the store is closing`, outcome: 'unknown' }),
+    );
     return Promise.resolve();
   }
 }
@@ -44,7 +46,7 @@ export async function callLeader(service: Service, request: Request, call: Call)
     if (!session.held) {
       // The store may still take the request, and the method would run for a caller who was told that it failed.
       if (attempt < sessionsMax) continue;
-      const message = `${name}: '${request.method}': the store takes longer to answer than a session lives (ttlMs)`;
+      const message = `${name}: '${request.method}': the store's response time exceeds the session's ttlMs`;
       throw new CoterieError('ERR_SESSION_EXPIRED', { message, outcome: 'not-applied' });
     }
     const id = session.nextId();

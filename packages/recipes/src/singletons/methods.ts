@@ -22,7 +22,7 @@ export type MethodName<M> = {
 /** @throws CoterieError ERR_INVALID_ARGUMENT */
 export function checkMethods(methods: unknown): object {
   if (typeof methods === 'object' && methods !== null) return methods;
-  throw invalidWrite('methods', 'must be an object with methods, or a function that makes one');
+  throw invalidWrite('methods', 'must be an object with methods, or a function that returns one');
 }
 
 /**

@@ -42,7 +42,7 @@ export function keysOf(
 
 /** The error of a caller whose leader was lost while it worked on the call. */
 export function leaderLost(service: string, method: string): CoterieError<'ERR_LEADER_LOST'> {
-  const message = `${service}: its leader was lost while it ran '${method}', which may have happened or not`;
+  const message = `${service}: its leader was lost while it ran '${method}', which may or may not have taken effect`;
   return new CoterieError('ERR_LEADER_LOST', { message, outcome: 'unknown' });
 }
 

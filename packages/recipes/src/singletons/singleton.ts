@@ -85,7 +85,7 @@ export class StoredSingleton<T extends AnyKv, M extends object> implements Singl
     if (this.#closing.signal.aborted)
       throw new CoterieError('ERR_CLOSED', { message: `${name} is closed here`, outcome: 'not-applied' });
     if (this.#waiting >= callsMax) {
-      const message = `${name}: ${callsMax} calls wait for their answers already`;
+      const message = `${name}: ${callsMax} calls are already waiting for a response`;
       throw new CoterieError('ERR_OVERLOADED', { message, outcome: 'not-applied' });
     }
     this.#waiting++;

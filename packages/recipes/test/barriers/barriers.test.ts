@@ -103,7 +103,7 @@ describe('a double barrier', () => {
   test('trap 26: is not for one more than there may be', async () => {
     const { world, a, b, c } = threeProcesses();
     const rounds = await Promise.all([enter(a), enter(b)]);
-    expect((await failure(enter(c))).message).toMatch(/is for 2, who are there already/);
+    expect((await failure(enter(c))).message).toMatch(/is full: 2 parties have already entered/);
     await Promise.all(rounds.map((round) => round.leave()));
     await world.settle();
     expect(await world.keys()).toEqual([]);
@@ -154,7 +154,7 @@ test('a double barrier tells a party that comes with another count, and the othe
   const error = await failure(barriersOf(b).doubleBarrier('x', 3).enter());
   expect([error.code, error.message]).toEqual([
     'ERR_CONFLICT',
-    "barrier 'x' is for 2 parties, as the first of them says, and not for 3",
+    "barrier 'x' is for 2 parties, as set by the first to enter, not for 3",
   ]);
   expect(await has(world, first)).toBe(false);
   const rounds = await Promise.all([first, barriersOf(c).doubleBarrier('x', 2).enter()]);

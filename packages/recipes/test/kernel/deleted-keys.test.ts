@@ -204,7 +204,7 @@ describe('the watches of a session', () => {
         .acquire();
       await locksOf(b, b.kv.namespace(`${user}/`)).release({ name: 'm', token: lock.token });
       await world.pass(guardMs);
-      expect(String(lock.signal.reason)).toContain('taken away by b');
+      expect(String(lock.signal.reason)).toContain('force-released by b');
     }
     expect(a.openWatches).toBeLessThanOrEqual(4);
     expect((await b.kv.range({ all: true })).entries).toEqual([]);

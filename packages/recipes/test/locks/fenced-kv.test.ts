@@ -20,7 +20,7 @@ test('times in messages are whole milliseconds, those of the call', async () => 
   const waits = failure(mutex.acquire({ timeoutMs: 99.5 }));
   await world.settle();
   await world.pass(200);
-  expect((await waits).message).toBe('nothing came within 100 ms');
+  expect((await waits).message).toBe('the wait timed out after 100 ms');
   await lock.release();
 });
 

@@ -319,7 +319,7 @@ describe('trap', () => {
     await world.settle();
     expect((await failure(gpu.setLimit(2, { expect: 3 }))).code).toBe('ERR_CONFLICT');
     await gpu.setLimit(2, { expect: 4 });
-    expect((await large).message).toMatch(/2 permits in all; 3/);
+    expect((await large).message).toMatch(/2 permits in total; 3/);
     const small = other.acquire();
     await world.settle();
     expect(held.every((lock) => lock.held)).toBe(true);
@@ -400,7 +400,10 @@ describe('a lock that is taken away from outside', () => {
     expect(await locksOf(c).release({ name: 'x', token: lock.token })).toBe(true);
     expect((await next).held).toBe(true);
     await world.settle();
-    expect([lock.held, (lock.signal.reason as Error).message]).toEqual([false, "lock 'x': 'x' was taken away by c"]);
+    expect([lock.held, (lock.signal.reason as Error).message]).toEqual([
+      false,
+      "lock 'x': 'x' was force-released by c",
+    ]);
     expect((await failure(lock.kv.put('k', 'v'))).code).toBe('ERR_LOCK_LOST');
     await (await next).release();
     expect(await world.keys()).toEqual([]);

@@ -42,9 +42,7 @@ export class ChangeAssembler {
         return { used: at, need: frame.need };
       }
       if (frame.sub !== this.#expectSub || !this.#follows(frame)) {
-        throw corruptHistory(
-          `event ${frame.sub} of revision ${frame.revision} stands behind revision ${this.#revision}`,
-        );
+        throw corruptHistory(`event ${frame.sub} of revision ${frame.revision} comes after revision ${this.#revision}`);
       }
       this.#revision = frame.revision;
       this.#expectSub = frame.last ? 0 : frame.sub + 1;

@@ -84,7 +84,7 @@ export class History {
       const noDescriptor = isOutOfDescriptors(cause);
       if (!noDescriptor && !isOutOfSpace(cause)) throw error;
       await this.giveUp();
-      const lack = noDescriptor ? 'this process has no file descriptor left' : 'the disk has no room';
+      const lack = noDescriptor ? 'this process has no file descriptor left' : 'the disk is full';
       throw noSpaceError(`${lack} for the history`, error);
     }
   }

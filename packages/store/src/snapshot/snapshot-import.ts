@@ -141,7 +141,7 @@ export class SnapshotImport implements SnapshotSink {
   }
 
   async #end(): Promise<void> {
-    this.#fault ??= new CoterieError('ERR_ABORTED', { message: 'the snapshot was given up' });
+    this.#fault ??= new CoterieError('ERR_ABORTED', { message: 'the snapshot transfer was aborted' });
     // What it builds is removed, so nothing may be added to it any more.
     await this.#step;
     this.#batches.discard();
@@ -174,7 +174,7 @@ export class SnapshotImport implements SnapshotSink {
   async #take({ kind, content }: Block): Promise<void> {
     const first = this.#state === undefined;
     if (kind < this.#lastKind || first !== (kind === blockKinds.state) || this.#totals !== undefined) {
-      throw corruptSnapshot(`a block of kind ${kind} stands behind one of kind ${this.#lastKind}`);
+      throw corruptSnapshot(`a block of kind ${kind} follows one of kind ${this.#lastKind}`);
     }
     this.#lastKind = kind;
     if (kind === blockKinds.state) this.#state = decodeCheckpoint(content).state;

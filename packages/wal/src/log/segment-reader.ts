@@ -205,7 +205,7 @@ class SegmentReader {
         throw corrupt(
           path,
           this.#end,
-          `a batch is damaged that was synced before the record at byte ${at} was written`,
+          `a batch is damaged, although it was synced before the record at byte ${at} was written`,
         );
       }
     }

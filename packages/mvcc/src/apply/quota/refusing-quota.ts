@@ -84,6 +84,6 @@ function sum(operations: readonly Operation[]): number {
 export function beyondQuota({ prefix, bytes }: Exceeded): CoterieError {
   const text = JSON.stringify(Buffer.from(prefix, 'latin1').toString('utf8'));
   const whose = prefix === '' ? 'the store' : `the prefix ${text}`;
-  const message = `the write would go beyond the quota of ${whose}, ${bytes} bytes: delete keys, or raise the quota`;
+  const message = `the write would exceed the quota of ${whose}, ${bytes} bytes: delete keys, or raise the quota`;
   return new CoterieError('ERR_NO_SPACE', { message, limit: bytes, outcome: 'not-applied' });
 }

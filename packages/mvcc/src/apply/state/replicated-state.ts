@@ -277,7 +277,7 @@ export class ReplicatedState implements TxnState {
   #checkLevel(level: number): void {
     if (level <= this.#supportedLevel) return;
     throw new CoterieError('ERR_FEATURE_LEVEL', {
-      message: `the cluster is at feature level ${level}, this build knows ${this.#supportedLevel}: install a newer one`,
+      message: `the cluster is at feature level ${level}, this build supports ${this.#supportedLevel}: install a newer one`,
       level,
       supported: this.#supportedLevel,
     });

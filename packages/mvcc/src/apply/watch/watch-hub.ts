@@ -281,9 +281,9 @@ export class WatchHub implements WatchSource {
       });
     }
     if (fromRevision !== undefined && (!Number.isSafeInteger(fromRevision) || fromRevision < 1)) {
-      throw invalid('fromRevision', `fromRevision must be a safe integer from 1 on, not ${String(fromRevision)}`);
+      throw invalid('fromRevision', `fromRevision must be a positive safe integer, not ${String(fromRevision)}`);
     }
-    if (fromRevision !== undefined && initial) throw invalid('initial', 'initial and fromRevision exclude each other');
+    if (fromRevision !== undefined && initial) throw invalid('initial', 'initial cannot be combined with fromRevision');
     if (this.#watches.size >= this.#limits.watches) {
       throw new CoterieError('ERR_OVERLOADED', { message: `${this.#limits.watches} watches are open already` });
     }
