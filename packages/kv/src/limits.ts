@@ -68,7 +68,7 @@ export const replicatedLimits = {
 } as const;
 
 /**
- * Limits of one process. Lower them freely; those that stand in `replicatedLimits` too cannot be raised above it.
+ * Per-process limits. Any can be lowered. Those that are also in `replicatedLimits` cannot be raised above that value.
  */
 export interface MvccLimits {
   readonly keyBytes: number;
@@ -76,35 +76,35 @@ export interface MvccLimits {
   readonly commandBytes: number;
   readonly txnOps: number;
   readonly txnDepth: number;
-  /** Operations of this process without a known fate. */
+  /** Pending operations of this process. */
   readonly openOperations: number;
-  /** Bytes of their commands. */
+  /** The total size of their commands, in bytes. */
   readonly openBytes: number;
-  /** Writes of this process that wait until there is room among those. */
+  /** Writes of this process that are waiting for capacity. */
   readonly waitingWrites: number;
-  /** Bytes of their keys and values. */
+  /** The total size of their keys and values, in bytes. */
   readonly waitingBytes: number;
-  /** Entries of a `range` that names no limit. */
+  /** Entries returned by a `range` without `limit`. */
   readonly rangeEntries: number;
-  /** Bytes of entries that one `range` gives back. */
+  /** Bytes of entries returned by one `range`. */
   readonly rangeBytes: number;
   /** Open watches of this process. */
   readonly watches: number;
   /** Ranges of one watch. */
   readonly watchRanges: number;
-  /** Bytes that one watch holds for a slow reader. */
+  /** Bytes that one watch buffers for a slow consumer. */
   readonly watchBytes: number;
-  /** Steps of taking changes to watches (a microsecond each, about) after which the event loop is given back. */
+  /** Steps of watch delivery (about a microsecond each) before yielding to the event loop. */
   readonly watchSteps: number;
-  /** Revisions without an event after which a watch with `progress` is told where it stands. */
+  /** Revisions without an event after which a watch with `progress` gets a progress batch. */
   readonly progressRevisions: number;
   /** Reads that wait for a revision. */
   readonly revisionWaiters: number;
-  /** Sequential reads (`iterate`) that hold their state while nobody asks them for more. */
+  /** Idle `iterate` reads that keep their state between `next()` calls. */
   readonly iterators: number;
 }
 
-/** The limits of a process that sets none. */
+/** The default limits. */
 export const defaultLimits: MvccLimits = {
   keyBytes: replicatedLimits.keyBytes,
   valueBytes: replicatedLimits.valueBytes,

@@ -9,18 +9,18 @@ import { systemClock, systemRandom, systemScheduler } from './system-time.js';
 import { KvView, type Core } from './kv-view.js';
 import { ViewCodec } from './view-codec.js';
 
-/** What the owner of a store gives to its `Kv`. */
+/** Options of `createKv`. */
 export interface CreateKvOptions {
-  /** In the owner's hands: it runs the onClose handlers and ends what runs. Default: one that nobody closes. */
+  /** Lets the store's owner run the `onClose` hooks and end running watches. By default, the `Kv` is never closed. */
   readonly lifecycle?: KvLifecycle | undefined;
   readonly limits?: { readonly [P in keyof KvLimits]?: number | undefined } | undefined;
-  /** For the pauses of `update`, for leases and for giving way. Default: `performance.now` and timers. */
+  /** The clock for `update` backoff, leases and yielding. Default: `performance.now` and timers. */
   readonly clock?: KvClock | undefined;
-  /** For giving way. Default: `setImmediate`. */
+  /** Yields to the event loop. Default: `setImmediate`. */
   readonly scheduler?: KvScheduler | undefined;
-  /** For the pauses of `update`. Default: `Math.random`. */
+  /** The jitter for `update` backoff. Default: `Math.random`. */
   readonly random?: (() => number) | undefined;
-  /** The name of the peer, where the store is one: recipes show who holds something. */
+  /** The peer's name, if the store is a peer. Recipes report it as the holder's name. */
   readonly member?: string | undefined;
   /** Called once with the leases of the `Kv`, for an engine whose store can be replaced while it is open. */
   readonly trackLeases?: ((leases: HeldLeases) => void) | undefined;
@@ -60,9 +60,9 @@ class RootView extends KvView {
 export const KvRoot = RootView as unknown as new (engine: KvEngine, options?: CreateKvOptions) => Kv;
 
 /**
- * The view of a whole store with texts for keys and values.
+ * Creates a view of a whole store, with string keys and values.
  *
- * @throws CoterieError ERR_INVALID_ARGUMENT for a limit that cannot be
+ * @throws CoterieError ERR_INVALID_ARGUMENT for an invalid limit
  */
 export function createKv(engine: KvEngine, options?: CreateKvOptions): Kv {
   return new KvRoot(engine, options);

@@ -57,27 +57,28 @@ export interface LeaseInfo {
   readonly remainingMs: number;
 }
 
-/** What puts can be tied to. */
+/** The lease options of a put. */
 export interface LeaseOptions {
   lease?: Lease | number | 'keep' | undefined;
   ttlMs?: number | undefined;
 }
 
-/** How to make a lease. */
+/** Options for creating a lease. */
 export interface NewLeaseOptions extends CallOptions {
   /**
-   * In ms, at least 100. One that is kept alive is renewed each third of it, so below a second a slow disk loses it.
+   * The time to live in ms, at least 100. Automatic renewal runs every third of it, so a slow disk can make a lease of
+   * under a second expire.
    */
   ttlMs: number;
-  /** Below 2^32, so that it cannot meet one that the store picks. Left out: it picks one. */
+  /** A custom id below 2^32, which cannot collide with generated ids. By default, the store generates one. */
   id?: number | undefined;
-  /** Renews it until it is closed. Default true. */
+  /** Renews the lease automatically until it is closed. Default true. */
   keepAlive?: boolean | undefined;
 }
 
-/** How to attach to a lease. */
+/** Options of `attachLease`. */
 export interface AttachLeaseOptions extends CallOptions {
-  /** Renews it from now on. Default false. */
+  /** Renews the lease automatically from now on. Default false. */
   keepAlive?: boolean | undefined;
 }
 

@@ -2,13 +2,13 @@ import { invalid } from '@coterie/errors';
 import { kindOf } from './arguments.js';
 import { defaultLimits, resolveLimits, type MvccLimits } from '../limits.js';
 
-/** Bounds of what a `Kv` takes and does. Each is named in the message of the error that it leads to. */
+/** The limits of a `Kv`. An error caused by a limit names it in its message. */
 export interface KvLimits extends MvccLimits {
-  /** How often `update` tries unless told; then `ERR_CONFLICT`. */
+  /** The default number of `update` attempts before `ERR_CONFLICT`. */
   readonly updateAttempts: number;
 }
 
-/** The bounds unless told. */
+/** The default limits. */
 export const defaultKvLimits: KvLimits = { ...defaultLimits, updateAttempts: 32 };
 
 /**

@@ -11,33 +11,36 @@ export interface StoreClosed {
 }
 
 /**
- * A store inside this process, without a cluster. An open store keeps the process alive (see `unref`); no fault of it
- * throws out of a timer: it shows in `closed` and in the error of the next call.
+ * A single-process store without a cluster.
+ *
+ * An open store keeps the process alive (see `unref`). A failure never throws from a timer: it appears in `closed` and
+ * in the next call's error.
  */
 export interface KvStore extends Kv, AsyncDisposable {
-  /** Resolves, never rejects, when this store has stopped serving: why. */
+  /** Resolves with the reason once this store has stopped serving. Never rejects. */
   readonly closed: Promise<StoreClosed>;
-  /** Figures for tests, benchmarks and support: state hash, syncs, writes under way. */
+  /** Returns internal metrics for tests, benchmarks and support, such as the state hash, syncs and pending writes. */
   diagnostics(opts?: CallOptions): Promise<LocalDiagnostics>;
   /**
-   * Writes everything at one revision to a stream and ends it, while the store goes on: at the stream's pace, with one
-   * page in memory. `restoreStore` and `restoreBackup` read it; `docs/backup-format.md` has the bytes.
+   * Writes a consistent online backup, at one revision, to a stream and ends the stream. It respects backpressure and
+   * keeps one page in memory. On failure, the stream is destroyed.
    *
-   * When anything fails the stream is destroyed. @throws CoterieError ERR_STORAGE for what the stream says, ERR_TIMEOUT
-   *   (also when it takes nothing for a minute), ERR_ABORTED, ERR_CORRUPT, ERR_CLOSED; ERR_OVERLOADED when writes
-   *   since it began hold back too much memory
+   * Restore it with `restoreStore` or `restoreBackup`. `docs/backup-format.md` describes the format.
+   *
+   * @throws CoterieError ERR_STORAGE for a stream error; ERR_TIMEOUT, also if the stream accepts nothing for a minute;
+   *   ERR_OVERLOADED if writes during the backup retain too much memory; ERR_ABORTED, ERR_CORRUPT, ERR_CLOSED
    */
   backup(to: ByteSink, opts?: BackupOptions): Promise<BackupReport>;
   /**
-   * Runs what `onClose` registered, finishes the writes under way, writes a checkpoint so that the next start has
-   * nothing to replay, and lets go of the directory. Resolves within `closeTimeoutMs`, always. Idempotent.
+   * Runs the `onClose` hooks, finishes pending writes, and releases the directory. It writes a checkpoint first, so the
+   * next start has nothing to replay. Always resolves within `closeTimeoutMs`. Idempotent.
    */
   close(): Promise<void>;
-  /** Keeps the process alive again (the default). */
+  /** Makes the open store keep the process alive (the default). */
   ref(): this;
   /**
-   * Lets the process end although the store is open: when no call is under way. Watches and leases that are kept alive
-   * do not hold it.
+   * Lets the process exit while the store is open, once no call is pending. Watches and lease renewals do not count as
+   * pending calls.
    */
   unref(): this;
 }

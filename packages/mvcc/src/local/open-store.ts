@@ -20,32 +20,37 @@ import { LocalStore, type KvStore } from './local-store.js';
 import { StoreEngine } from './store-engine.js';
 import { SystemClock, systemRandom, systemWall } from '@coterie/system';
 
-/** What {@link openStore} takes. An option that is `undefined` is as if left out. */
+/** Options of {@link openStore}. `undefined` selects the default. */
 export interface OpenStoreOptions {
-  /** The data directory, made when it is missing. Left out: everything is in memory. One process at a time. */
+  /**
+   * The data directory, created if it does not exist. One process can use it at a time. Without it, all data is in
+   * memory.
+   */
   readonly dir?: string | undefined;
   /**
-   * When a write resolves. `'fsync'`, the default: when it is on the disk. `'os'`: when the operating system has it,
-   * and the sync follows within about a second: a killed process loses nothing, a power loss may take the newest
-   * writes.
+   * When a write resolves.
+   *
+   * - `'fsync'` (default): once it is on disk.
+   * - `'os'`: once the operating system has it. The sync follows within about a second. A process crash loses nothing,
+   *   but a power failure may lose the latest writes.
    */
   readonly durability?: Durability | undefined;
   /**
-   * Default for every read and write, in ms. Default 10,000; left out, a write that waits behind others has as long
-   * again after each that is done.
+   * The default `timeoutMs` of reads and writes. Default 10,000. If this option is unset, the timeout of a queued write
+   * restarts whenever a write ahead of it completes.
    */
   readonly requestTimeoutMs?: number | undefined;
-  /** `close()` resolves within this time, in ms, always. Default 5,000. */
+  /** `close()` always resolves within this many ms. Default 5,000. */
   readonly closeTimeoutMs?: number | undefined;
   /**
-   * Holds the feature level: the store does not rise above it, so that an earlier build, which knows no more, can open
-   * the directory again. One that is higher already stays so. Default: the newest level that this build knows.
+   * Caps the feature level, so that an older build can still open the directory. A level already reached is never
+   * lowered. Default: the newest level that this build supports.
    */
   readonly featureLevelMax?: number | undefined;
   readonly logger?: Logger | undefined;
   /** Monotonic time, in ms. Default: `performance.now` and timers. */
   readonly clock?: Clock | undefined;
-  /** `docs/limits.md` has each. */
+  /** See `docs/limits.md`. */
   readonly limits?: Readonly<Record<string, number | undefined>> | undefined;
 }
 
@@ -55,19 +60,19 @@ const known: Readonly<Record<keyof OpenStoreOptions, true>> = {
 };
 
 /**
- * Opens the store of one process: the same `Kv` as a peer's, on a write-ahead log of its own, without a cluster.
+ * Opens a single-process store. It has the same `Kv` API as a peer, with its own write-ahead log and no cluster.
  *
- * Resolves when the log is replayed. The directory is locked until `close()`.
+ * Resolves once the log is replayed. The directory stays locked until `close()`.
  *
- * @throws CoterieError ERR_INVALID_ARGUMENT before anything is touched; ERR_DATA_DIR_IN_USE and ERR_DATA_DIR_MISMATCH
- *   (the directory of a peer) before anything is written; ERR_CORRUPT, ERR_STORAGE
+ * @throws CoterieError ERR_INVALID_ARGUMENT before anything is opened; ERR_DATA_DIR_IN_USE, or ERR_DATA_DIR_MISMATCH
+ *   for a peer's directory, before anything is written; ERR_CORRUPT, ERR_STORAGE
  */
 export async function openStore(options: OpenStoreOptions = {}): Promise<KvStore> {
   const open = await openStoreEngine(options);
   return new LocalStore({ ...open, closeTimeoutMs: options.closeTimeoutMs ?? 5000 });
 }
 
-/** What stands behind a store, without its handle: for handles in other threads, and for tests of the boundary. */
+/** A store's engine without its handle, for handles in other threads and for tests of the engine boundary. */
 export interface OpenStoreEngine {
   readonly engine: StoreEngine;
   readonly limits: KvLimits;
@@ -75,7 +80,7 @@ export interface OpenStoreEngine {
   keepAlive(on: boolean): void;
 }
 
-/** As {@link openStore}, up to the engine. */
+/** Like {@link openStore}, but returns only the engine. */
 export async function openStoreEngine(options: OpenStoreOptions = {}): Promise<OpenStoreEngine> {
   checkOptions(options);
   const limits = sortStoreLimits(options.limits);

@@ -8,20 +8,20 @@ import { freshLocalIdentity, localLogOwner } from './local-identity.js';
 import { localLogName } from './open-replica.js';
 import { systemRandom } from '@coterie/system';
 
-/** What {@link restoreStore} takes beside the backup. */
+/** Options of {@link restoreStore}. */
 export interface RestoreStoreOptions extends CallOptions {
-  /** A directory that holds no data yet; made when it is missing. */
+  /** A directory without data. It is created if it does not exist. */
   readonly dir: string;
-  /** How far revisions go on behind those of the backup. Default 1,000,000,000; `docs/backup.md` says why. */
+  /** How far to advance the revision beyond the backup's. Default 1,000,000,000. See `docs/backup.md`. */
   readonly bumpRevisions?: number | undefined;
 }
 
 /**
- * Makes the directory of a store of a backup, of a store or of a peer. Everything is checked before the directory can
- * be opened; a restore that fails leaves nothing that opens.
+ * Restores a backup of a store or peer into the directory of a single-process store. The whole backup is verified
+ * before the directory can be opened. A failed restore leaves nothing that can be opened.
  *
- * @throws CoterieError ERR_INVALID_ARGUMENT, also for a directory that holds data; ERR_DATA_DIR_IN_USE; ERR_CORRUPT for
- *   a backup that was cut or changed; ERR_STORAGE, ERR_TIMEOUT, ERR_ABORTED
+ * @throws CoterieError ERR_INVALID_ARGUMENT, also if the directory has data; ERR_DATA_DIR_IN_USE; ERR_CORRUPT for a
+ *   truncated or modified backup; ERR_STORAGE, ERR_TIMEOUT, ERR_ABORTED
  */
 export async function restoreStore(from: ByteSource, options: RestoreStoreOptions): Promise<RestoreReport> {
   if (!isPlainObject(options)) throw invalid('options', `must be an object, not ${kindOf(options)}`);

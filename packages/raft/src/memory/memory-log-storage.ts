@@ -3,9 +3,9 @@ import type { ConfState, Entry, Index, Term } from '../core/messages.js';
 import type { AppendBatch, HardState } from '../core/ready.js';
 import type { LoadedLog, LogStorage } from '../ports/log-storage.js';
 
-/** When a log in memory says that a batch is done. */
+/** Options of {@link MemoryLogStorage}. */
 export interface MemoryLogStorageOptions {
-  /** Calls `fn` once, later: what was appended until then is "durable" together. */
+  /** Calls `fn` once, asynchronously. All batches appended until then become "durable" together. */
   readonly defer: (fn: () => void) => void;
 }
 
@@ -18,10 +18,10 @@ interface Pending {
 }
 
 /**
- * A log that keeps everything in memory: for peers that keep nothing, and for tests.
+ * An in-memory log, for peers without a data directory and for tests.
  *
- * It behaves as one on a disk does, grouping included. After `close` it can be loaded again: what was done is still
- * there, as if the process had started anew; so a test can restart a peer. What {@link crash} finds on its way is lost.
+ * It behaves like a log on disk, including group commit. After `close` it can be loaded again with all acknowledged
+ * batches, so a test can restart a peer. {@link crash} loses the pending batches.
  */
 export class MemoryLogStorage implements LogStorage {
   readonly #defer: (fn: () => void) => void;
@@ -43,7 +43,7 @@ export class MemoryLogStorage implements LogStorage {
     return this.#syncCount;
   }
 
-  /** Bytes of entries that were given and are not done. */
+  /** Bytes of entries that were appended but not acknowledged yet. */
   get backlogBytes(): number {
     return this.#backlogBytes;
   }
@@ -103,7 +103,7 @@ export class MemoryLogStorage implements LogStorage {
     return Promise.resolve();
   }
 
-  /** The process dies: what is on its way is lost and nobody is told. */
+  /** Simulates a crash: pending batches are lost, and their callbacks never run. */
   crash(): void {
     this.#pending = [];
     this.#backlogBytes = 0;

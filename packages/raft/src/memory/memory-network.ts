@@ -11,21 +11,22 @@ import { changeFaults, newCounters, type NetworkCounters, type NetworkFaults } f
 import { systemRandom } from '@coterie/system';
 import { scheduleOnEventLoop } from './system-network.js';
 
-/** What drives a {@link MemoryNetwork} and what it does to its traffic. */
+/** Options of {@link MemoryNetwork}: its scheduler, randomness and faults. */
 export interface MemoryNetworkOptions {
   /**
-   * Runs `fn` after `delayMs`. Default: `setImmediate` without a delay, a timer that does not hold the process with
-   * one. A simulator gives its virtual time.
+   * Runs `fn` after `delayMs`. Default: `setImmediate` for no delay, otherwise an unreferenced timer. A simulator
+   * passes its virtual time.
    */
   readonly schedule?: ((delayMs: number, fn: () => void) => void) | undefined;
-  /**
-   * Default: the system's. With a seeded one and a deterministic scheduler the same calls give the same deliveries.
-   */
+  /** Default: system randomness. A seeded source and a deterministic scheduler make deliveries reproducible. */
   readonly random?: Random | undefined;
   readonly faults?: Partial<NetworkFaults> | undefined;
-  /** Frames on the way from one member to another; more are dropped and reported as `overflow`. Default 10,000. */
+  /**
+   * The maximum frames in flight from one member to another. More are dropped and reported as `overflow`. Default
+   * 10,000.
+   */
   readonly maxFrames?: number | undefined;
-  /** Bytes of a snapshot that travel in one step. Default 64 KiB. */
+  /** The size of one snapshot chunk, in bytes. Default 64 KiB. */
   readonly snapshotChunkBytes?: number | undefined;
 }
 
@@ -54,10 +55,9 @@ interface Transfer {
 }
 
 /**
- * Many transports in one process, joined by a network that can be slow, lose, repeat, reorder and cut.
+ * An in-process network of transports that can simulate latency, loss, duplication, reordering and partitions.
  *
- * A connection never reorders; a new connection may overtake an old one. Delivery never happens inside the sender's
- * call.
+ * A connection never reorders, but a new connection may overtake an old one. Delivery is always asynchronous.
  */
 export class MemoryNetwork {
   readonly counters: NetworkCounters = newCounters();
@@ -85,7 +85,7 @@ export class MemoryNetwork {
     this.#snapshotChunkBytes = options.snapshotChunkBytes ?? 64 << 10;
   }
 
-  /** A new transport on this network. Who it is, it learns when it starts. */
+  /** Creates a transport on this network. It gets its identity when it starts. */
   transport(): Transport {
     return new MemoryTransport(this);
   }
@@ -95,22 +95,20 @@ export class MemoryNetwork {
   }
 
   /**
-   * Changes some faults; those not named stay. What is on the way keeps its time.
+   * Changes the given faults and keeps the others. Frames in flight keep their delivery time.
+   *
    * @throws CoterieError ERR_INVALID_ARGUMENT
    */
   setFaults(change: Partial<NetworkFaults>): void {
     this.#faults = changeFaults(change, this.#faults);
   }
 
-  /**
-   * Cuts one direction: nothing sent and nothing on the way arrives, and the sender is told nothing, as with a silent
-   * firewall.
-   */
+  /** Silently drops all traffic in one direction, including frames in flight, like a firewall. */
   cut(from: NodeId, to: NodeId): void {
     this.#cuts.add(from, to);
   }
 
-  /** Cuts both directions between members of different groups. Those in no group keep all their ways. */
+  /** Cuts both directions between members of different groups. Members in no group are unaffected. */
   partition(...groups: readonly (readonly NodeId[])[]): void {
     for (const group of groups) {
       const others = groups.filter((other) => other !== group).flat();
@@ -118,18 +116,18 @@ export class MemoryNetwork {
     }
   }
 
-  /** Opens one direction again, or, without arguments, every way. */
+  /** Restores one direction, or all links if called without arguments. */
   heal(from?: NodeId, to?: NodeId): void {
     if (from === undefined || to === undefined) this.#cuts.clear();
     else this.#cuts.delete(from, to);
   }
 
-  /** From now on nothing gets through in one direction, nothing is lost either, and the sender is not told. */
+  /** Holds back all traffic in one direction, without losing it or notifying the sender. */
   clog(from: NodeId, to: NodeId): void {
     this.#clogs.add(from, to);
   }
 
-  /** What waited arrives now, in order. Without arguments on every way. */
+  /** Delivers the held traffic in order, on all links if called without arguments. */
   unclog(from?: NodeId, to?: NodeId): void {
     if (from === undefined || to === undefined) this.#clogs.clear();
     else this.#clogs.delete(from, to);
@@ -141,8 +139,8 @@ export class MemoryNetwork {
   }
 
   /**
-   * The connections between two members break in the middle of what they carry, snapshots too; both are told. The next
-   * frame opens new ones.
+   * Breaks the connections between two members mid-transfer, including snapshots, and notifies both. The next frame
+   * opens a new connection.
    */
   reset(a: NodeId, b: NodeId): void {
     for (const [from, to] of [
@@ -156,7 +154,7 @@ export class MemoryNetwork {
     }
   }
 
-  /** Snapshots on the way. */
+  /** The snapshot transfers in progress. */
   get transfers(): readonly (readonly [from: NodeId, to: NodeId])[] {
     return [...this.#snapshots.values()].map(({ from, to }) => [from, to]);
   }

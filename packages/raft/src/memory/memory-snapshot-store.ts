@@ -5,16 +5,16 @@ import { checksum } from './checksum.js';
 
 /** Limits of a {@link MemorySnapshotStore}. */
 export interface MemorySnapshotStoreOptions {
-  /** Longest snapshot that is kept or received, in bytes; a longer one is ERR_TOO_LARGE. Default 256 MiB. */
+  /** The largest snapshot stored or received, in bytes. A larger one is `ERR_TOO_LARGE`. Default 256 MiB. */
   readonly bytesMax?: number;
 }
 
-/** A snapshot as its state machine made it. */
+/** A snapshot produced by a state machine. */
 export interface KeptSnapshot {
   readonly index: Index;
   readonly term: Term;
   readonly conf: ConfState;
-  /** What the state machine wrote and can read again. */
+  /** The encoded state. */
   readonly state: Uint8Array;
 }
 
@@ -34,10 +34,10 @@ interface Part {
 const checksumBytes = 4;
 
 /**
- * Snapshots in memory: the newest own one, and one that is received.
+ * An in-memory snapshot store. It holds the latest local snapshot and one incoming snapshot.
  *
- * It stands for a disk: given to the next {@link MemoryStateMachine} after the first is gone, it is what a restart
- * finds. An image is never changed once it is complete, so that a source needs no copy to stay at its point in time.
+ * It stands in for a disk: pass it to a new {@link MemoryStateMachine} to simulate a restart. A complete snapshot is
+ * immutable, so a source needs no copy.
  */
 export class MemorySnapshotStore implements SnapshotStore {
   readonly #bytesMax: number;
@@ -52,13 +52,12 @@ export class MemorySnapshotStore implements SnapshotStore {
   }
 
   /**
-   * A state machine comes up and takes what is here.
+   * Attaches a starting state machine to this store.
    *
-   * @param logStart where the log begins: a snapshot that was received whole becomes the state exactly if its mark is
-   *   in the log
-   * @param restore called with a snapshot that is installed
-   * @returns the newest snapshot, if there is one
-   * @throws CoterieError ERR_CORRUPT when the log begins behind everything that is here
+   * @param logStart the start of the log. A fully received snapshot becomes the state only if its mark is in the log.
+   * @param restore called with each snapshot that is installed
+   * @returns the latest snapshot, if there is one
+   * @throws CoterieError ERR_CORRUPT if the log starts after every stored snapshot
    */
   open(logStart: Index, restore: (snapshot: KeptSnapshot) => void): KeptSnapshot | undefined {
     this.#restore = restore;
@@ -73,7 +72,11 @@ export class MemorySnapshotStore implements SnapshotStore {
     return this.#newest === undefined ? undefined : open(this.#newest);
   }
 
-  /** Keeps a snapshot of the running state machine in place of the older one. @throws CoterieError ERR_TOO_LARGE */
+  /**
+   * Stores a snapshot of the running state machine, replacing the older one.
+   *
+   * @throws CoterieError ERR_TOO_LARGE
+   */
   keep({ index, term, conf, state }: KeptSnapshot): void {
     const size = state.length + checksumBytes;
     this.#checkSize(size);

@@ -4,35 +4,36 @@ import type { ClusterState, CommittedEntry, StateMachine, StateMachineHost } fro
 import type { KeptSnapshot, MemorySnapshotStore } from './memory-snapshot-store.js';
 import { decodeImage, encodeImage } from './state-image.js';
 
-/** What a {@link MemoryStateMachine} keeps and how commands change it. */
+/** Options of {@link MemoryStateMachine}: its state, and how commands change it. */
 export interface MemoryStateMachineOptions<S> {
-  /** The state before the first entry; a new one at each call. */
+  /** Returns a new initial state on each call. */
   readonly initial: () => S;
   /**
-   * The state after a command: the same object, changed, or a new one. Deterministic: no clock, no chance, nothing but
-   * its arguments. It does not change the command, and copies what it keeps of it. A throw stops the member.
+   * Returns the state after a command, either mutated or new. It must be deterministic: no clock, randomness or input
+   * other than its arguments. It must not modify the command, and must copy what it keeps. Throwing stops the member.
    */
   readonly fold: (state: S, command: Uint8Array, entry: CommittedEntry) => S;
-  /** The state as bytes; called between two applies. */
+  /** Serializes the state. Called between applies. */
   readonly encode: (state: S) => Uint8Array;
-  /** What `encode` wrote; the result shares nothing with the bytes. */
+  /** Deserializes the output of `encode`. The result must not share memory with `bytes`. */
   readonly decode: (bytes: Uint8Array) => S;
-  /** Where checkpoints go, and what a restart finds. One for each member. */
+  /** Stores the checkpoints that a restart loads. Each member needs its own. */
   readonly snapshots: MemorySnapshotStore;
-  /** Calls `fn` once, later: when a checkpoint is told of. `setImmediate` serves. */
+  /** Calls `fn` once, asynchronously, to report a checkpoint. `setImmediate` works. */
   readonly defer: (fn: () => void) => void;
-  /** Where the loaded log begins: `load().start.index`. Default 0, a log that goes back to the first entry. */
+  /** The start of the loaded log: `load().start.index`. Default 0, for a log that has all entries. */
   readonly logStart?: Index;
   /** Entries between two checkpoints. Default 1,000. */
   readonly checkpointEntries?: number;
 }
 
 /**
- * A state machine in memory: a fold over the commands of the log, with checkpoints in a {@link MemorySnapshotStore}.
+ * An in-memory state machine that folds the log's commands into a state, with checkpoints in a
+ * {@link MemorySnapshotStore}.
  *
- * It keeps every rule of the port, so that it serves small states (a register, a counter, a few thousand settings) as
- * it is, and is the pattern for larger ones. A checkpoint encodes the whole state at once; while one waits for the log
- * to be durable no other is made.
+ * It implements the whole contract. Use it directly for small states (a register, a counter, a few thousand settings),
+ * or as a model for larger ones. A checkpoint encodes the whole state at once. No other checkpoint starts while one
+ * waits for the log to become durable.
  *
  * @example
  * ```ts
@@ -64,7 +65,7 @@ export class MemoryStateMachine<S> implements StateMachine {
   #host: StateMachineHost | undefined;
   #closed = false;
 
-  /** @throws CoterieError ERR_INVALID_ARGUMENT; ERR_CORRUPT when log and snapshots do not meet */
+  /** @throws CoterieError ERR_INVALID_ARGUMENT; ERR_CORRUPT if there is a gap between the snapshots and the log */
   constructor(options: MemoryStateMachineOptions<S>) {
     const every = options.checkpointEntries ?? 1_000;
     if (!Number.isSafeInteger(every) || every < 1) {
@@ -80,7 +81,7 @@ export class MemoryStateMachine<S> implements StateMachine {
     if (found !== undefined) this.#restore(found);
   }
 
-  /** The state as of `applied()`. Not to be changed. */
+  /** The state as of `applied()`. Do not modify it. */
   get state(): S {
     return this.#state;
   }

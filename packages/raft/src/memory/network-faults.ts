@@ -1,61 +1,59 @@
 import { CoterieError } from '@coterie/errors';
 
-/** What a {@link MemoryNetwork} does to what it carries. Chances are in [0, 1]. */
+/** The faults that a {@link MemoryNetwork} injects. Probabilities are in [0, 1]. */
 export interface NetworkFaults {
-  /** Shortest time on the way, in ms. Default 0. */
+  /** The minimum latency, in ms. Default 0. */
   readonly minLatencyMs: number;
-  /** Longest time on the way, in ms; each frame draws its own. Default 0. */
+  /** The maximum latency, in ms. Each frame gets a random latency. Default 0. */
   readonly maxLatencyMs: number;
-  /** Mean of an exponential time that comes on top of that, in ms. Default 0. */
+  /** The mean of an additional, exponentially distributed delay, in ms. Default 0. */
   readonly meanExtraMs: number;
-  /** Chance that a frame takes twenty times its time: the heavy tail of real networks. Default 0. */
+  /** The probability that a frame takes twenty times as long, to model tail latency. Default 0. */
   readonly tail: number;
-  /** Chance that one message is lost. Default 0. */
+  /** The probability that a message is lost. Default 0. */
   readonly loss: number;
   /**
-   * Chance that a frame arrives a second time, on a connection of its own and therefore perhaps after newer ones.
-   * Default 0.
+   * The probability that a frame is delivered twice. The copy uses its own connection, so it may arrive after newer
+   * frames. Default 0.
    */
   readonly duplicate: number;
-  /**
-   * Chance that a frame opens a new connection: what follows may overtake what still travels on the old one. Default 0.
-   */
+  /** The probability that a frame opens a new connection, which may overtake frames on the old one. Default 0. */
   readonly reconnect: number;
   /**
-   * Chance that a frame comes a second time up to `staleMs` later, to whoever then has the receiver's id: words of an
-   * old term, of a process that is gone, to a process that has started since. No TCP connection does this; a relay may.
-   * Default 0; while it is 0 those held back are dropped when their time comes.
+   * The probability that a frame is replayed up to `staleMs` later, to the process that then has the receiver's id.
+   * This models messages from an old term or a dead process reaching a restarted one, as a relay can cause but TCP
+   * cannot. Default 0. While it is 0, frames that were held back are dropped when due.
    */
   readonly stale: number;
-  /** Longest time such a frame is held back, in ms. Default 10,000. */
+  /** The longest delay of a replayed frame, in ms. Default 10,000. */
   readonly staleMs: number;
 }
 
-/** How often each thing happened. Messages are counted one by one; a piece of opaque bytes counts as one. */
+/** Traffic and fault counters. Each message, and each `sendBytes` payload, counts as one. */
 export interface NetworkCounters {
   sent: number;
   delivered: number;
-  /** Dropped by chance. */
+  /** Dropped at random. */
   lost: number;
-  /** Dropped because the way was cut, when sent or while on the way. */
+  /** Dropped because the link was cut, at sending or in flight. */
   cut: number;
-  /** Dropped because nobody was there, or one end does not list the other. */
+  /** Dropped because the receiver was not running, or one end does not list the other. */
   refused: number;
-  /** Dropped because too much was on the way to one peer. */
+  /** Dropped because too many frames were in flight to one peer. */
   overflow: number;
   duplicated: number;
   /** Connections replaced by a new one. */
   reconnects: number;
-  /** Frames delivered while an older one was still on the way. */
+  /** Frames delivered while an older one was still in flight. */
   overtaken: number;
-  /** Frames delivered a second time, long after. */
+  /** Frames replayed after a long delay. */
   stale: number;
-  /** Frames that waited on a clogged way. */
+  /** Frames held back on a clogged link. */
   clogged: number;
-  /** Lost in the middle of a connection that was reset. */
+  /** Lost in flight when a connection was reset. */
   reset: number;
   snapshots: number;
-  /** Transfers that ended without success after they had begun. */
+  /** Snapshot transfers that started and failed. */
   snapshotsBroken: number;
 }
 
