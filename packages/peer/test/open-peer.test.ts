@@ -62,7 +62,7 @@ describe('a data directory that cannot be used is named with what to do', () => 
     const before = files();
     const listen = other.cluster !== undefined && 'peers' in other.cluster ? { listen: { port: 0 } } : {};
     const said = await refusal(openPeer({ ...solo, dataDir, ...other, ...listen }));
-    expect(said).toContain(`[ERR_DATA_DIR_MISMATCH]: the data directory ${dataDir} is of`);
+    expect(said).toContain(`[ERR_DATA_DIR_MISMATCH]: the data directory ${dataDir} belongs to`);
     expect(files()).toEqual(before);
     await using again = await openPeer({ ...solo, dataDir });
     expect(await again.get('k')).toMatchObject({ value: 'v' });

@@ -87,7 +87,7 @@ describe('what a peer says itself', () => {
     ['another cluster', { clusterId: 'two' }, 'other-cluster', "it belongs to the cluster 'two', this peer to 'c'"],
     ['another protocol', { version: 99 }, 'other-version', 'version 99'],
     ['other ids', { from: { id: 8, name: 'friend' } }, 'other-list', 'uses the id 8 for itself'],
-    ['somebody else in our place', { to: { id: 4, name: 'n4' } }, 'misdirected', "looked for 'n4' at '127.0.0.1:"],
+    ['somebody else in our place', { to: { id: 4, name: 'n4' } }, 'misdirected', "dialed 'n4' at '127.0.0.1:"],
   ])('%s: tells more than its refusal of us', async (_, change, reason, detail) => {
     const end = await open(1, { limits });
     end.transport.setPeers([{ ...friend, address: await goneAddress() }]);

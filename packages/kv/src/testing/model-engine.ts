@@ -128,7 +128,7 @@ export class ModelEngine implements KvEngine {
       if (this.#closed) throw closed();
       if (signal?.aborted === true) throw aborted(signal);
       const left = until - clock.now();
-      if (left <= 0) throw new CoterieError('ERR_TIMEOUT', { message: `nothing came within ${timeoutMs} ms` });
+      if (left <= 0) throw new CoterieError('ERR_TIMEOUT', { message: `the wait timed out after ${timeoutMs} ms` });
       await this.#woken(left, signal);
     }
   }

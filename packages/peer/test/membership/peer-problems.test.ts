@@ -93,7 +93,7 @@ describe('a sentence names the cure', () => {
     ['misdirected', /here a: ws:\/\/h:1, b: ws:\/\/h:2, c: ws:\/\/h:3/],
     ['not-admitted', /cluster\.secret/],
     ['name-taken', /was its data directory copied/],
-    ['one-way', /cluster\.peers of 'b' must have 'a'.*ws:\/\/h:1/],
+    ['one-way', /cluster\.peers of 'b' must list 'a'.*ws:\/\/h:1/],
     ['not-listening', /listen\(\)/],
     ['dropped', /log of 'b'/],
   ];

@@ -138,7 +138,7 @@ describe('ready() says why it waits', () => {
     const peers = { a: atA, b: atC, c: atB };
     const [a, b] = [await trio.open('a', {}, { peers }), await trio.open('b'), await trio.open('c')];
     expect(await readySays(a, 'b', 'misdirected')).toContain(`b: ${atC}`);
-    expect(await readySays(b, 'a', 'misdirected')).toContain(`looked for 'c' at '${atB.slice(5)}'`);
+    expect(await readySays(b, 'a', 'misdirected')).toContain(`dialed 'c' at '${atB.slice(5)}'`);
   });
 
   test('an application that does not listen yet, or on another path', async () => {
