@@ -58,8 +58,10 @@ export function createConfigHandler(config: ConfigCentre, opts?: ConfigHandlerOp
       const answer: unknown = typeof hook === 'function' ? await hook(request, query.namespace) : hook;
       return answer === true;
     };
-    if (!(await allows(authenticate ?? true)))
-      return void exchange.fail(401, 'ERR_UNAUTHENTICATED', 'the request is not allowed to read this namespace');
+    if (!(await allows(authenticate ?? true))) {
+      exchange.fail(401, 'ERR_UNAUTHENTICATED', 'the request is not allowed to read this namespace');
+      return;
+    }
     const withSecrets = await allows(allowSecrets);
     const view = exchange.open ? await views.acquire(query.namespace, exchange) : undefined;
     if (view === undefined || !exchange.open) return;
@@ -71,19 +73,33 @@ export function createConfigHandler(config: ConfigCentre, opts?: ConfigHandlerOp
   function handle(request: IncomingMessage, response: ServerResponse, next?: () => void): void {
     const { url = '', method } = request;
     const matches = url.startsWith(prefix);
-    if (!matches && typeof next === 'function') return void next();
+    if (!matches && typeof next === 'function') {
+      next();
+      return;
+    }
     const exchange = new Exchange(request, response, clock);
-    if (!matches) return void exchange.fail(404, undefined, `the path must start with ${prefix}`);
-    if (method !== 'GET')
-      return void exchange.fail(405, 'ERR_INVALID_ARGUMENT', 'only GET is allowed', { allow: 'GET' });
-    if (closed) return void refuseAsClosed(exchange);
-    if (exchanges.size >= waitersMax)
-      return void exchange.fail(503, 'ERR_OVERLOADED', `waitersMax (${waitersMax}) is reached`);
+    if (!matches) {
+      exchange.fail(404, undefined, `the path must start with ${prefix}`);
+      return;
+    }
+    if (method !== 'GET') {
+      exchange.fail(405, 'ERR_INVALID_ARGUMENT', 'only GET is allowed', { allow: 'GET' });
+      return;
+    }
+    if (closed) {
+      refuseAsClosed(exchange);
+      return;
+    }
+    if (exchanges.size >= waitersMax) {
+      exchange.fail(503, 'ERR_OVERLOADED', `waitersMax (${waitersMax}) is reached`);
+      return;
+    }
     let query: ConfigQuery;
     try {
       query = parseQuery(url.slice(prefix.length));
     } catch (error) {
-      return void exchange.fail(400, (error as CoterieError).code, (error as CoterieError).message);
+      exchange.fail(400, (error as CoterieError).code, (error as CoterieError).message);
+      return;
     }
     exchanges.add(exchange);
     exchange.defer(() => exchanges.delete(exchange));
