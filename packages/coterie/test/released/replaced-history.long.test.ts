@@ -167,12 +167,17 @@ describe.each(ways)('after a %s', (how) => {
     const instances = collect(registry.service('api').watch());
     const job = await current.createCron(client, options).schedule('tick', '* * * * * *', () => undefined);
     const runs = collect(job.runs());
+    const settings = (kv: current.Kv) => current.createConfig(kv).namespace<{ from: string }>('settings');
+    await (await settings(client).draft()).set('from', 'old').publish({ author: 'ann' });
+    const config = await settings(client).client();
     await vi.waitUntil(() => tokens.length === 1 && runs.seen.length > 0 && instances.seen.length > 0, patience);
 
     await site.replace(how);
     const ran = runs.seen.length;
     await current.createRegistry(site.peer).register({ name: 'api', id: 'new', address: '127.0.0.1', port: 2 });
+    await (await settings(site.peer).draft()).set('from', 'new').publish({ author: 'ann' });
     await vi.waitFor(() => {
+      expect(config.get('from', 'none')).toBe('new');
       expect([leaders.error, instances.error, runs.error]).toEqual([undefined, undefined, undefined]);
       expect(tokens).toHaveLength(2);
       expect(leaders.seen.at(-1)).toMatchObject({ token: tokens[1] });
