@@ -51,15 +51,16 @@ export class ClusterHistory {
   whyUnusable(news: MemberNews): string | undefined {
     if (!this.differs(news)) return undefined;
     // Calls would wait there, and then run in whichever history the peer joins.
-    if (news.history == null) return 'it has not joined a cluster yet';
+    const uid = news.history?.uid;
+    if (uid === undefined) return 'it has not joined a cluster yet';
     // Typically a member of the old cluster that was left running.
-    if (news.leader === undefined) return `it belongs to another cluster (uid ${news.history.uid}) that has no leader`;
-    if (!this.#former.includes(news.history.uid)) return undefined;
+    if (news.leader === undefined) return `it belongs to another cluster (uid ${uid}) that has no leader`;
+    if (!this.#former.includes(uid)) return undefined;
     const now = this.#clock.now();
     this.#refusingSinceMs ??= now;
     // Not for ever: an operator may abandon a restore and start the original members again.
     if (now - this.#refusingSinceMs >= returnAfterMs) return undefined;
-    return `it belongs to a cluster (uid ${news.history.uid}) that was replaced`;
+    return `it belongs to a cluster (uid ${uid}) that was replaced`;
   }
 
   /** A member of the current history was reachable until now. */
@@ -70,7 +71,7 @@ export class ClusterHistory {
   /** Follows the history of the member in use, and notifies the listeners if that replaces another one. */
   adopt({ history }: MemberNews): void {
     this.reached();
-    if (history == null) return;
+    if (history === undefined || history === null) return;
     const before = this.#current;
     this.#current = history;
     if (before === undefined || before.uid === history.uid) return;

@@ -13,7 +13,7 @@ const cluster = { id: 'replaced' };
 
 let root: string;
 let released: Build;
-const opened: { close(): Promise<unknown> }[] = [];
+const opened: { close(): unknown }[] = [];
 
 beforeAll(async () => {
   root = fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-replaced-'));
@@ -153,7 +153,7 @@ describe.each(ways)('after a %s', (how) => {
     await site.save();
     const options = { ttlMs: 600_000 };
     const stop = new AbortController();
-    opened.push({ close: () => Promise.resolve(stop.abort()) });
+    opened.push({ close: () => stop.abort() });
     const election = current.createElections(client, options).election('e');
     const leaders = collect(election.observe());
     const tokens: number[] = [];

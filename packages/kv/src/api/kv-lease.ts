@@ -148,7 +148,10 @@ export class KvLease implements Lease {
 
   async #sendRevoke(control: CallControl): Promise<void> {
     try {
-      if (!this.#invalid) return await this.#keeper.revoke(this, control);
+      if (!this.#invalid) {
+        await this.#keeper.revoke(this, control);
+        return;
+      }
     } catch (error) {
       if (!this.#invalid) throw error;
     }
