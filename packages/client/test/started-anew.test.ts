@@ -56,11 +56,11 @@ it('a watch ends, and reads go on, when a cluster in memory was started anew', a
     let seen = 0;
     for await (const { events } of watch) seen += events.length;
     return seen;
-  })();
+  })().catch((error: unknown) => error);
   await before.close();
   const after = await open();
   try {
-    await expect(rest).rejects.toMatchObject({ code: 'ERR_FUTURE_REVISION' });
+    expect(await rest).toMatchObject({ code: 'ERR_FUTURE_REVISION' });
     await client.put('k', 'new');
     const again = client.watch({ prefix: 'k' }, { initial: true });
     expect((await again.next()).value).toBeDefined();
