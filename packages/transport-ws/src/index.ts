@@ -32,8 +32,8 @@ export { isLoopback, parsePeerAddress } from './address.js';
 export type { ClientService, RemoteClient } from './clients/client-gate.js';
 export { lastingFault, MemberDialler, type MemberDiallerOptions } from './clients/member-dialler.js';
 export type { ClientPort } from './clients/client-port.js';
-export type { CertificateFiles } from './credentials.js';
-export { decodeMessages, encodeMessages } from './frame.js';
+export type { CertificateFiles } from './auth/credentials.js';
+export { decodeMessages, encodeMessages } from './wire/frame.js';
 export type {
   AttachToServer,
   ListenOnPort,
@@ -42,7 +42,7 @@ export type {
   WsTransportLimits,
   WsTransportOptions,
 } from './options.js';
-export type { LinkState } from './peer-link.js';
-export type { LinkStatus } from './peer-links.js';
-export { normalizeSecret } from './secret-text.js';
+export type { LinkState } from './links/peer-link.js';
+export type { LinkStatus } from './links/peer-links.js';
+export { normalizeSecret } from './auth/secret-text.js';
 export { WsTransport } from './ws-transport.js';

@@ -5,8 +5,8 @@ import { CoterieError } from '@coterie/errors';
 import type { Random, TransportPeer } from '@coterie/raft';
 import { isLoopback } from './address.js';
 import type { ClientService } from './clients/client-gate.js';
-import type { CertificateFiles } from './credentials.js';
-import { secretCharactersMin, secretsMax } from './cluster-secret.js';
+import type { CertificateFiles } from './auth/credentials.js';
+import { secretCharactersMin, secretsMax } from './auth/cluster-secret.js';
 
 /** A logger for connection events, with pino's call signature. It never receives secrets or payloads. */
 export interface Logger {

@@ -12,14 +12,14 @@ import { wallNow } from '@coterie/system';
 import { parsePeerAddress } from './address.js';
 import { ClientGate } from './clients/client-gate.js';
 import { ClientPorts } from './clients/client-ports.js';
-import type { OpenSocket } from './connection.js';
-import { ClusterSecret } from './cluster-secret.js';
-import { Credentials, ofSameFiles } from './credentials.js';
-import { dialEitherWay } from './dial-either-way.js';
-import { dial, type DialHost } from './dial.js';
-import type { HandshakeRules } from './handshake.js';
-import { Heart } from './heart.js';
-import { closeCodes, maxNameBytes, type HelloJudge, type Lane } from './hello.js';
+import type { OpenSocket } from './connection/connection.js';
+import { ClusterSecret } from './auth/cluster-secret.js';
+import { Credentials, ofSameFiles } from './auth/credentials.js';
+import { dialEitherWay } from './connection/dial-either-way.js';
+import { dial, type DialHost } from './connection/dial.js';
+import type { HandshakeRules } from './auth/handshake.js';
+import { Heart } from './connection/keepalive.js';
+import { closeCodes, maxNameBytes, type HelloJudge, type Lane } from './wire/hello.js';
 import {
   completeOptions,
   silentLogger,
@@ -27,13 +27,13 @@ import {
   type TlsListenOptions,
   type WsTransportOptions,
 } from './options.js';
-import { OwnEnd } from './own-end.js';
-import { LinkFaults } from './link-faults.js';
-import { PeerLinks, type LinkStatus } from './peer-links.js';
-import { SaidOnce } from './said-once.js';
-import { PeerServer, type Admitted } from './server.js';
-import { SnapshotLane } from './snapshot-lane.js';
-import { Sockets } from './sockets.js';
+import { OwnEnd } from './server/listener-monitor.js';
+import { LinkFaults } from './links/link-faults.js';
+import { PeerLinks, type LinkStatus } from './links/peer-links.js';
+import { SaidOnce } from './warning-limiter.js';
+import { PeerServer, type Admitted } from './server/server.js';
+import { SnapshotLane } from './snapshot/snapshot-lane.js';
+import { Sockets } from './connection/sockets.js';
 import { clearTimeout, setTimeout } from '@coterie/system';
 
 /** Everything that lives between `start` and `close`. */

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { createSecureContext } from 'node:tls';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import { Credentials } from '../src/credentials.js';
+import { Credentials } from '../src/auth/credentials.js';
 import { WsTransport } from '../src/ws-transport.js';
 import { Journal, open, quick, until } from './ends.js';
 

@@ -11,7 +11,7 @@ import type {
 } from '@coterie/raft';
 import { afterEach } from 'vitest';
 import { WebSocket } from 'ws';
-import { encodeHello, protocolVersion, type Hello } from '../src/hello.js';
+import { encodeHello, protocolVersion, type Hello } from '../src/wire/hello.js';
 import type { Logger, WsTransportOptions } from '../src/options.js';
 import { WsTransport } from '../src/ws-transport.js';
 import { TcpProxy } from './tcp-proxy.js';

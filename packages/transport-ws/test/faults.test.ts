@@ -7,8 +7,8 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import type { LinkFault } from '@coterie/raft';
 import { describe, expect, it } from 'vitest';
-import { faultOfError, faultOfSilence } from '../src/dial-fault.js';
-import type { Hello } from '../src/hello.js';
+import { faultOfError, faultOfSilence } from '../src/connection/dial-fault.js';
+import type { Hello } from '../src/wire/hello.js';
 import { Caller, closeAfterwards, hello, listen, open, openPair, pause, quick, until, type End } from './ends.js';
 
 const limits = { ...quick, connectTimeoutMs: 200 };

@@ -3,7 +3,7 @@ import type { Message } from '@coterie/raft';
 import fc from 'fast-check';
 import { unpack } from 'msgpackr';
 import { describe, expect, it } from 'vitest';
-import { decodeMessages, encodeMessages } from '../src/frame.js';
+import { decodeMessages, encodeMessages } from '../src/wire/frame.js';
 import { message } from './message-arbitrary.js';
 
 describe('encodeMessages and decodeMessages', () => {

@@ -1,6 +1,6 @@
 import type { LinkFault } from '@coterie/raft';
 import { expect, it } from 'vitest';
-import { LinkFaults } from '../src/link-faults.js';
+import { LinkFaults } from '../src/links/link-faults.js';
 
 const refused: LinkFault = { reason: 'refused', detail: 'nothing listens there' };
 

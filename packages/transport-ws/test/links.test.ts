@@ -1,7 +1,7 @@
 import { createServer, type AddressInfo } from 'node:net';
 import { describe, expect, it } from 'vitest';
 import { WebSocketServer, type WebSocket } from 'ws';
-import { encodeWelcome, protocolVersion } from '../src/hello.js';
+import { encodeWelcome, protocolVersion } from '../src/wire/hello.js';
 import { beat, Caller, closeAfterwards, listen, open, openPair, openWired, pause, quick, until } from './ends.js';
 import { TcpProxy } from './tcp-proxy.js';
 

@@ -3,13 +3,13 @@ import { readFileSync } from 'node:fs';
 import type { TLSSocket } from 'node:tls';
 import type { Message } from '@coterie/raft';
 import { expect, it } from 'vitest';
-import { ClusterSecret } from '../src/cluster-secret.js';
-import { decodeMessages, encodeMessages } from '../src/frame.js';
-import { Handshake } from '../src/handshake.js';
-import { closeCodes, decodeHello, decodeWelcome } from '../src/hello.js';
-import { bytesFrame } from '../src/lane-frame.js';
-import { formatOffer, parseOffer, type Offer } from '../src/protocol-header.js';
-import { encodeBegin, encodeChunk, encodeEnd, encodeReceiverNote } from '../src/snapshot-wire.js';
+import { ClusterSecret } from '../src/auth/cluster-secret.js';
+import { decodeMessages, encodeMessages } from '../src/wire/frame.js';
+import { Handshake } from '../src/auth/handshake.js';
+import { closeCodes, decodeHello, decodeWelcome } from '../src/wire/hello.js';
+import { bytesFrame } from '../src/wire/bytes-frame.js';
+import { formatOffer, parseOffer, type Offer } from '../src/wire/protocol-header.js';
+import { encodeBegin, encodeChunk, encodeEnd, encodeReceiverNote } from '../src/snapshot/snapshot-wire.js';
 
 const page = readFileSync(new URL('../../../docs/protocol.md', import.meta.url), 'utf8');
 

@@ -6,7 +6,7 @@ import path from 'node:path';
 import { PassThrough } from 'node:stream';
 import { connect as connectTls, type TLSSocket } from 'node:tls';
 import { describe, expect, it } from 'vitest';
-import { closeCodes } from '../src/hello.js';
+import { closeCodes } from '../src/wire/hello.js';
 import type { WsTransportOptions } from '../src/options.js';
 import { WsTransport } from '../src/ws-transport.js';
 import { Caller, closeAfterwards, hello, open, pause, quick, until, type End } from './ends.js';

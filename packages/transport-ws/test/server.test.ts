@@ -1,7 +1,7 @@
 import { connect } from 'node:net';
 import { describe, expect, it } from 'vitest';
-import { encodeMessages } from '../src/frame.js';
-import { closeCodes, type Hello } from '../src/hello.js';
+import { encodeMessages } from '../src/wire/frame.js';
+import { closeCodes, type Hello } from '../src/wire/hello.js';
 import { beat, Caller, End, hello, open, openPair, until } from './ends.js';
 
 const friend = { id: 7, name: 'friend' };

@@ -1,6 +1,6 @@
 import type { SnapshotMeta, SnapshotSink, SnapshotSource } from '@coterie/raft';
 import { describe, expect, it } from 'vitest';
-import { decodeReceiverNote, encodeBegin, encodeChunk, encodeEnd } from '../src/snapshot-wire.js';
+import { decodeReceiverNote, encodeBegin, encodeChunk, encodeEnd } from '../src/snapshot/snapshot-wire.js';
 import { Caller, open, openPair, openWired, pause, quick, until, type End } from './ends.js';
 
 const limits = { ...quick, snapshotChunkBytes: 10_000, snapshotWindowBytes: 40_000 };

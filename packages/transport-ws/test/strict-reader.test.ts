@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { decodeHello, decodeWelcome, encodeWelcome, type Hello } from '../src/hello.js';
-import { packer } from '../src/packing.js';
-import { StrictReader } from '../src/strict-reader.js';
+import { decodeHello, decodeWelcome, encodeWelcome, type Hello } from '../src/wire/hello.js';
+import { packer } from '../src/wire/packing.js';
+import { StrictReader } from '../src/wire/strict-reader.js';
 import { hello } from './ends.js';
 
 const packr = packer();

@@ -1,7 +1,7 @@
 import type { TransportPeer } from '@coterie/raft';
-import { ClusterSecret } from '../cluster-secret.js';
-import type { Handshake } from '../handshake.js';
-import { closeCodes, type CloseCode, type Hello } from '../hello.js';
+import { ClusterSecret } from '../auth/cluster-secret.js';
+import type { Handshake } from '../auth/handshake.js';
+import { closeCodes, type CloseCode, type Hello } from '../wire/hello.js';
 import type { ClientPort } from './client-port.js';
 
 /** A remote client whose connection was accepted. */

@@ -1,7 +1,7 @@
-import type { OpenSocket } from '../connection.js';
-import type { Handshake } from '../handshake.js';
-import type { Heart } from '../heart.js';
-import { closeCodes, type Hello } from '../hello.js';
+import type { OpenSocket } from '../connection/connection.js';
+import type { Handshake } from '../auth/handshake.js';
+import type { Heart } from '../connection/keepalive.js';
+import { closeCodes, type Hello } from '../wire/hello.js';
 import type { ClientGate, ClientRefusal } from './client-gate.js';
 import { SocketPort } from './socket-port.js';
 

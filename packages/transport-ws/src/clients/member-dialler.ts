@@ -4,12 +4,12 @@ import type { Socket } from 'node:net';
 import type { SecureContextOptions } from 'node:tls';
 import { msgpackr, ws } from '#libraries';
 import { parsePeerAddress } from '../address.js';
-import { ClusterSecret } from '../cluster-secret.js';
-import { Credentials, type CertificateFiles } from '../credentials.js';
-import { dial, DialError } from '../dial.js';
-import { Heart } from '../heart.js';
+import { ClusterSecret } from '../auth/cluster-secret.js';
+import { Credentials, type CertificateFiles } from '../auth/credentials.js';
+import { dial, DialError } from '../connection/dial.js';
+import { Heart } from '../connection/keepalive.js';
 import type { Logger } from '../options.js';
-import { Sockets } from '../sockets.js';
+import { Sockets } from '../connection/sockets.js';
 import type { ClientPort } from './client-port.js';
 import { SocketPort } from './socket-port.js';
 

@@ -1,8 +1,8 @@
 import { setImmediate } from '@coterie/system';
 import { msgpackr } from '#libraries';
-import { Connection, type OpenSocket } from '../connection.js';
-import { closeCodes } from '../hello.js';
-import type { Heart } from '../heart.js';
+import { Connection, type OpenSocket } from '../connection/connection.js';
+import { closeCodes } from '../wire/hello.js';
+import type { Heart } from '../connection/keepalive.js';
 import type { ClientPort } from './client-port.js';
 
 type Listener = (message: unknown) => void;

@@ -2,11 +2,11 @@ import { connect } from 'node:net';
 import { SeededRandom, fuzzSuite, type FuzzTarget } from '@coterie/raft/testing';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { decodeMessages, encodeMessages } from '../../src/frame.js';
-import { decodeHello, decodeWelcome, encodeHello, encodeWelcome, type Hello } from '../../src/hello.js';
-import { bytesFrame, readBytesFrame } from '../../src/lane-frame.js';
-import { newestOffer, formatOffer, protocolHeader } from '../../src/protocol-header.js';
-import * as snapshot from '../../src/snapshot-wire.js';
+import { decodeMessages, encodeMessages } from '../../src/wire/frame.js';
+import { decodeHello, decodeWelcome, encodeHello, encodeWelcome, type Hello } from '../../src/wire/hello.js';
+import { bytesFrame, readBytesFrame } from '../../src/wire/bytes-frame.js';
+import { newestOffer, formatOffer, protocolHeader } from '../../src/wire/protocol-header.js';
+import * as snapshot from '../../src/snapshot/snapshot-wire.js';
 import { Caller, hello, open, openPair } from '../ends.js';
 import { message } from '../message-arbitrary.js';
 

@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net';
 import type { RawData, WebSocket } from 'ws';
-import type { CloseCode } from './hello.js';
-import { ReadShare } from './read-share.js';
+import type { CloseCode } from '../wire/hello.js';
+import { ReadShare } from './read-throttle.js';
 
 /** A WebSocket after its hello, and the socket beneath it. */
 export interface OpenSocket {

@@ -1,6 +1,6 @@
 import type { LinkFault } from '@coterie/raft';
 import { wallNow } from '@coterie/system';
-import type { Credentials } from './credentials.js';
+import type { Credentials } from '../auth/credentials.js';
 import type { PeerServer } from './server.js';
 
 export interface OwnEndHost {

@@ -2,7 +2,7 @@ import { createServer as createHttpServer, type Server as HttpServer, type Serve
 import { createServer as createHttpsServer, type Server as HttpsServer } from 'node:https';
 import { createServer as createTcpServer, type Server as TcpServer, type Socket } from 'node:net';
 import type { SecureContextOptions } from 'node:tls';
-import type { TlsListenOptions } from './options.js';
+import type { TlsListenOptions } from '../options.js';
 
 /** The first byte of a TLS record of a handshake (RFC 8446 §5.1); no HTTP request begins with it. */
 const tlsHandshake = 22;

@@ -1,8 +1,8 @@
 import cluster from 'node:cluster';
 import type { Socket } from 'node:net';
 import type { LinkFault, TransportPeer } from '@coterie/raft';
-import { closeCodes } from './hello.js';
-import { quoted } from './quoted.js';
+import { closeCodes } from '../wire/hello.js';
+import { quoted } from '../wire/quoted.js';
 
 /** Workers of `node:cluster` take the connections to one port in turns, whoever is meant. */
 export const sharedPortHint = cluster.isWorker

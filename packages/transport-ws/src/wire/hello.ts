@@ -1,7 +1,7 @@
 import type { LinkFault, TransportPeer } from '@coterie/raft';
 import { packer } from './packing.js';
 import { malformed, StrictReader } from './strict-reader.js';
-import { maxIncarnationBytes } from './options.js';
+import { maxIncarnationBytes } from '../options.js';
 
 /** Spoken with who knows no other. */
 export const protocolVersion = 1;

@@ -1,10 +1,10 @@
 import type { SnapshotMeta, SnapshotSource, TransportPeer } from '@coterie/raft';
-import { Backoff } from './backoff.js';
-import { Connection, type OpenSocket } from './connection.js';
-import type { Heart } from './heart.js';
-import { closeCodes } from './hello.js';
+import { Backoff } from '../connection/backoff.js';
+import { Connection, type OpenSocket } from '../connection/connection.js';
+import type { Heart } from '../connection/keepalive.js';
+import { closeCodes } from '../wire/hello.js';
 import { Mailbox, MailboxClosed } from './mailbox.js';
-import type { CompleteOptions } from './options.js';
+import type { CompleteOptions } from '../options.js';
 import { decodeReceiverNote, encodeBegin, encodeChunk, encodeEnd, maxChunksOnTheWay } from './snapshot-wire.js';
 import type { ReceiverNote } from './snapshot-wire.js';
 import { clearTimeout, setTimeout } from '@coterie/system';

@@ -1,7 +1,7 @@
 import type { LinkFault, TransportPeer } from '@coterie/raft';
-import { sharedPortHint } from './dial-fault.js';
-import { closeCodes, newestProtocolVersion, type CloseCode, type Hello, type HelloJudge } from './hello.js';
-import { quoted } from './quoted.js';
+import { sharedPortHint } from '../connection/dial-fault.js';
+import { closeCodes, newestProtocolVersion, type CloseCode, type Hello, type HelloJudge } from '../wire/hello.js';
+import { quoted } from '../wire/quoted.js';
 
 /** What a refused hello says about a listed peer. */
 export interface CallerFault {

@@ -1,7 +1,7 @@
 import { crc32 } from 'node:zlib';
 import type { ConfState, SnapshotMeta } from '@coterie/raft';
-import { packer } from './packing.js';
-import { malformed, StrictReader } from './strict-reader.js';
+import { packer } from '../wire/packing.js';
+import { malformed, StrictReader } from '../wire/strict-reader.js';
 
 /** What the sender of a snapshot says. */
 export type SenderNote =

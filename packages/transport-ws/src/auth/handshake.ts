@@ -2,8 +2,15 @@ import type { Socket } from 'node:net';
 import { checkServerIdentity, TLSSocket } from 'node:tls';
 import type { TransportPeer } from '@coterie/raft';
 import { channelOf, type ClusterSecret, type Prover, type Transcript } from './cluster-secret.js';
-import { encodeHello, encodeWelcome, protocolVersion, type Credibility, type Hello, type Welcome } from './hello.js';
-import { formatOffer, type Offer } from './protocol-header.js';
+import {
+  encodeHello,
+  encodeWelcome,
+  protocolVersion,
+  type Credibility,
+  type Hello,
+  type Welcome,
+} from '../wire/hello.js';
+import { formatOffer, type Offer } from '../wire/protocol-header.js';
 
 /** What the ends of a connection ask of each other. */
 export interface HandshakeRules {

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { SaidOnce } from '../src/said-once.js';
+import { SaidOnce } from '../src/warning-limiter.js';
 import { Journal } from './ends.js';
 
 it('whoever fills the log with one mistake silences nobody who makes another, and the log says that it is full', () => {

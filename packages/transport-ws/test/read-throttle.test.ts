@@ -1,6 +1,6 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, test } from 'vitest';
-import { ReadShare } from '../src/read-share.js';
+import { ReadShare } from '../src/connection/read-throttle.js';
 
 function connection(): { calls: string[]; handle: (bytes: number, ms: number) => void } {
   const calls: string[] = [];

@@ -1,11 +1,11 @@
 import type { Message, Random, TransportPeer, UnreachableReason } from '@coterie/raft';
-import { Backoff } from './backoff.js';
-import { Connection, type OpenSocket } from './connection.js';
-import { DialError } from './dial.js';
-import type { Heart } from './heart.js';
-import { closeCodes } from './hello.js';
+import { Backoff } from '../connection/backoff.js';
+import { Connection, type OpenSocket } from '../connection/connection.js';
+import { DialError } from '../connection/dial.js';
+import type { Heart } from '../connection/keepalive.js';
+import { closeCodes } from '../wire/hello.js';
 import type { LinkFaults } from './link-faults.js';
-import type { Logger, WsTransportLimits } from './options.js';
+import type { Logger, WsTransportLimits } from '../options.js';
 import { Outbox } from './outbox.js';
 import { clearTimeout, setTimeout } from '@coterie/system';
 

@@ -5,10 +5,10 @@ import type { LinkFault, TransportPeer, UnreachableReason } from '@coterie/raft'
 import type { ClientOptions, RawData } from 'ws';
 import { ws as library } from '#libraries';
 import { explainDialError, faultOfClose, faultOfError, faultOfSilence, faultOfStatus } from './dial-fault.js';
-import { Handshake, legacyWrongSecret, type HandshakeRules } from './handshake.js';
-import { decodeWelcome, judgeWelcome, type Hello, type HelloJudge, type Lane, type Welcome } from './hello.js';
+import { Handshake, legacyWrongSecret, type HandshakeRules } from '../auth/handshake.js';
+import { decodeWelcome, judgeWelcome, type Hello, type HelloJudge, type Lane, type Welcome } from '../wire/hello.js';
 import { pendingPongsMax, type OpenSocket } from './connection.js';
-import { formatOffer, newestOffer, parseOffer, protocolHeader } from './protocol-header.js';
+import { formatOffer, newestOffer, parseOffer, protocolHeader } from '../wire/protocol-header.js';
 import type { Sockets } from './sockets.js';
 import { clearTimeout, setTimeout } from '@coterie/system';
 

@@ -1,6 +1,6 @@
 import type { Message } from '@coterie/raft';
-import { encodeMessages, packedBytesMax } from './frame.js';
-import { bytesFrame, maxPiecesPerFrame, pieceOverheadBytes } from './lane-frame.js';
+import { encodeMessages, packedBytesMax } from '../wire/frame.js';
+import { bytesFrame, maxPiecesPerFrame, pieceOverheadBytes } from '../wire/bytes-frame.js';
 
 type Run = { readonly messages: Message[]; bytes: number } | { readonly pieces: Uint8Array[]; bytes: number };
 

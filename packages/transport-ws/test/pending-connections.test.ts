@@ -1,7 +1,7 @@
 import { EventEmitter } from 'node:events';
 import type { Socket } from 'node:net';
 import { expect, it } from 'vitest';
-import { Lobby } from '../src/lobby.js';
+import { Lobby } from '../src/server/pending-connections.js';
 
 class Caller extends EventEmitter {
   readonly localAddress = '';

@@ -1,5 +1,5 @@
 import type { SnapshotMeta, SnapshotSource, TransportPeer } from '@coterie/raft';
-import type { OpenSocket } from './connection.js';
+import type { OpenSocket } from '../connection/connection.js';
 import { SnapshotReceiver, type SnapshotReceiverHost } from './snapshot-receiver.js';
 import { shipSnapshot, type SnapshotSenderHost } from './snapshot-sender.js';
 

@@ -1,10 +1,10 @@
 import type { SnapshotMeta, SnapshotSink, TransportPeer } from '@coterie/raft';
-import { Connection, type OpenSocket } from './connection.js';
-import type { Heart } from './heart.js';
-import { closeCodes } from './hello.js';
+import { Connection, type OpenSocket } from '../connection/connection.js';
+import type { Heart } from '../connection/keepalive.js';
+import { closeCodes } from '../wire/hello.js';
 import { Mailbox } from './mailbox.js';
-import type { CompleteOptions } from './options.js';
-import { malformed } from './strict-reader.js';
+import type { CompleteOptions } from '../options.js';
+import { malformed } from '../wire/strict-reader.js';
 import { decodeSenderNote, encodeReceiverNote, maxChunksOnTheWay } from './snapshot-wire.js';
 import type { ReceiverNote, SenderNote } from './snapshot-wire.js';
 import { clearInterval, setInterval } from '@coterie/system';

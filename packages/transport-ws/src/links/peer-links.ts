@@ -1,8 +1,8 @@
 import type { LinkFault, Message, TransportPeer } from '@coterie/raft';
-import { Connection, type OpenSocket } from './connection.js';
-import { decodeMessages } from './frame.js';
-import { closeCodes, type CloseCode } from './hello.js';
-import { isBytesFrame, readBytesFrame } from './lane-frame.js';
+import { Connection, type OpenSocket } from '../connection/connection.js';
+import { decodeMessages } from '../wire/frame.js';
+import { closeCodes, type CloseCode } from '../wire/hello.js';
+import { isBytesFrame, readBytesFrame } from '../wire/bytes-frame.js';
 import { PeerLink, type LinkHost, type LinkState } from './peer-link.js';
 
 /** What the links tell. Neither may throw. */
