@@ -1,5 +1,5 @@
 /** Folders below `packages/store/build`, files by how their names begin, whose work is checkpoints. */
-const checkpoints = 'checkpoint|history|level|classic|synced|durable|disk-image|memory/record-c(odec|hecksum)|content';
+const checkpoints = 'checkpoint|history|level|classic|synced|durable|images|memory/record-c(odec|hecksum)|content';
 const reading = 'store/build/(prefetch|point-reads|read-either-way|pool-watch)|mvcc/build/apply/state/entry-loading';
 
 /** Codecs belong to who asked for them: a call encodes a command, apply decodes it. */

@@ -283,7 +283,7 @@ export function simStorage(machine: SimMachine, process: Process): { readonly st
       dir: 'data',
       files,
       background: whileAlive(machine.disk.background, dead),
-      ordered: machine.ordered,
+      ordered: whileAlive(machine.ordered, dead),
       newRunner,
       defer: (fn) => turns.defer(fn),
       segmentBytes: limits.segmentBytes,

@@ -6,7 +6,8 @@ import type { RunPart } from './history/change-run.js';
 import type { History } from './history/history.js';
 import { withoutCompacted } from './history/manifest.js';
 import type { Memtable } from './memory/memtable.js';
-import type { OrderedBatch, OrderedStore } from './ordered-store.js';
+import type { DiskImages, SpillShortage } from './images/disk-images.js';
+import type { OrderedBatch, OrderedKey, OrderedStore } from './ordered-store.js';
 import { encodeRecord } from './memory/record-codec.js';
 import type { StoreLimits } from './store-limits.js';
 import type { StoreCounters } from './store-statistics.js';
@@ -47,6 +48,9 @@ export interface CheckpointJob {
   /** Settles when the own log is durable up to an index. */
   readonly logDurable: (index: number) => Promise<void>;
   readonly room: DiskRoom;
+  readonly images: DiskImages;
+  /** Called before each batch: the store is about to differ from the last checkpoint. */
+  readonly overwriting: () => void;
   /** How many slices one turn takes: more of them, the nearer the next checkpoint is. */
   readonly haste: () => number;
   /** The store is closed or replaced: nothing more is to be written. */
@@ -60,7 +64,7 @@ export interface CheckpointJob {
  * A crash at any point leaves the last checkpoint or this one. History that was written ahead of its checkpoint is not
  * named by any and goes at the next start. Of several batches, each is durable before the next one is written; the
  * first says what the checkpoint will be, and from then on history holds all that is missing: the next start completes
- * it (`recoverCheckpoint`). Until then everybody reads the image of the last one.
+ * it (`recoverCheckpoint`). No reader sees a part of a checkpoint: see `DiskImage`.
  *
  * Batches wait for the own log, so that none holds what a crash of this member could still take back: apply may run
  * ahead of the own disk, because the others' disks made a quorum; a state on disk must not.
@@ -84,7 +88,7 @@ export async function writeCheckpoint(job: CheckpointJob): Promise<CheckpointRec
   const written = await history.append(job.changes, keepFrom, job.haste);
   if (!cancelled()) await job.logDurable(state.appliedIndex);
   if (cancelled()) return undefined;
-  const shortage = await job.room.lackFor(recordBytes, job.store);
+  const shortage = job.room.lackOfFiles() ?? (await lackOfSpace(job, recordBytes));
   if (cancelled()) return undefined;
   if (shortage !== undefined) {
     await history.giveUp();
@@ -95,12 +99,42 @@ export async function writeCheckpoint(job: CheckpointJob): Promise<CheckpointRec
   const same = record.history.segments.length === written.segments.length;
   const sealed = same && unfinished !== undefined ? unfinished : await inSlices(record, job);
   if (cancelled()) return undefined;
-  const batch = await fill(job, unfinished);
-  if (batch === undefined) return undefined;
-  batch.put(checkpointKey, sealed);
-  batch.delete(unfinishedKey);
-  await write(batch);
+  const write = batchWriter(job, recordBytes);
+  const last = await fill(job, unfinished, write);
+  if (last === undefined) return undefined;
+  last.batch.put(checkpointKey, sealed);
+  last.batch.delete(unfinishedKey);
+  await write(last);
   return record;
+}
+
+/** Writes matter more than long reads: the before-images give way, so that the next attempt has their space. */
+async function lackOfSpace({ room, store, images }: CheckpointJob, recordBytes: number): Promise<string | undefined> {
+  const shortage = await room.lackOfSpace(recordBytes, store);
+  if (shortage !== undefined) await images.reclaim(shortage);
+  return shortage;
+}
+
+/** A batch, and the stored keys that it changes. */
+interface KeyBatch {
+  readonly batch: OrderedBatch;
+  readonly keys: OrderedKey[];
+}
+
+type WriteBatch = (filled: KeyBatch) => Promise<void>;
+
+/** Writes the batches of one checkpoint, each after the before-images that old readers need of it. */
+function batchWriter(job: CheckpointJob, recordBytes: number): WriteBatch {
+  const { room, store, images, frozen } = job;
+  let asked: Promise<string | undefined> | undefined;
+  // Once for all batches. The changes in memory include the values that they replaced, which bounds the before-images.
+  const shortage: SpillShortage = (spill) =>
+    (asked ??= room.lackOfSpace(recordBytes + frozen.bytes, store, ...(spill === undefined ? [] : [spill])));
+  return async ({ batch, keys }) => {
+    job.overwriting();
+    if (images.hasOld) await images.preserve(keys, shortage);
+    await completion<undefined>((done) => batch.write({ sync: true }, done));
+  };
 }
 
 /** The state in it is that of the freeze, however long it takes. */
@@ -123,9 +157,14 @@ async function inSlices(record: CheckpointRecord, { defer }: CheckpointJob): Pro
  * @param unfinished what the first of several batches says
  * @returns the last batch, not yet written; undefined when it was cancelled
  */
-async function fill(job: CheckpointJob, unfinished: Uint8Array | undefined): Promise<OrderedBatch | undefined> {
+async function fill(
+  job: CheckpointJob,
+  unfinished: Uint8Array | undefined,
+  write: WriteBatch,
+): Promise<KeyBatch | undefined> {
   const { sliceRecords, sliceBytes, checkpointBatchBytes } = job.limits;
   let batch = job.store.batch();
+  let keys: OrderedKey[] = [];
   if (unfinished !== undefined) batch.put(unfinishedKey, unfinished);
   let records = 0;
   let bytes = 0;
@@ -135,11 +174,13 @@ async function fill(job: CheckpointJob, unfinished: Uint8Array | undefined): Pro
     job.counters.diskWrites++;
     const before = bytes;
     bytes += key.length;
+    const stored = storedKey(key);
+    keys.push(stored);
     if (record === undefined) {
-      batch.delete(storedKey(key));
+      batch.delete(stored);
     } else {
       const encoded = encodeRecord(record);
-      batch.put(storedKey(key), encoded);
+      batch.put(stored, encoded);
       bytes += encoded.length;
     }
     batchBytes += bytes - before;
@@ -149,8 +190,9 @@ async function fill(job: CheckpointJob, unfinished: Uint8Array | undefined): Pro
     records = 0;
     bytes = 0;
     if (full) {
-      await write(batch);
+      await write({ batch, keys });
       batch = job.store.batch();
+      keys = [];
       batchBytes = 0;
     } else {
       await nextTurn(job.defer);
@@ -160,9 +202,5 @@ async function fill(job: CheckpointJob, unfinished: Uint8Array | undefined): Pro
       return undefined;
     }
   }
-  return batch;
-}
-
-function write(batch: OrderedBatch): Promise<void> {
-  return completion<undefined>((done) => batch.write({ sync: true }, done));
+  return { batch, keys };
 }

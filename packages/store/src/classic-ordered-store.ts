@@ -13,7 +13,7 @@ import { LevelFileWalk } from './level/level-file-walk.js';
 import type { LevelVersion } from './level/level-manifest.js';
 import { LevelTables } from './level/level-tables.js';
 import { joinParted } from './level/parted-records.js';
-import { mergedBytes, mergesAtOnce, tableBytes } from './level/table-size.js';
+import { mergedBytes, mergesAtOnce } from './level/merge-space.js';
 import type {
   FileWalk,
   OrderedBatch,
@@ -23,6 +23,7 @@ import type {
   OrderedStore,
   OrderedStores,
 } from './ordered-store.js';
+import { SnapshotFence } from './snapshot-fence.js';
 import { SoundCursor, type PageReader } from './sound-cursor.js';
 
 /**
@@ -74,7 +75,6 @@ async function openClassicOrderedStore(directory: string, bytesMax: number): Pro
   const level: Level = new ClassicLevel(directory, {
     ...{ keyEncoding: 'utf8', valueEncoding: 'view' },
     writeBufferSize: writeBufferBytes,
-    maxFileSize: tableBytes,
     compression: false,
   });
   try {
@@ -84,6 +84,7 @@ async function openClassicOrderedStore(directory: string, bytesMax: number): Pro
   }
   let names: FileHandle | undefined;
   try {
+    if (version !== undefined) await joinParted(level, directory, version);
     names = await openNames(directory);
     await names?.sync();
     const parent = await openNames(dirname(directory));
@@ -92,8 +93,7 @@ async function openClassicOrderedStore(directory: string, bytesMax: number): Pro
     } finally {
       await parent?.close();
     }
-    if (version !== undefined) await joinParted(level, directory, version);
-    return new ClassicOrderedStore(level, names, directory, new LevelTables(level, directory));
+    return new ClassicOrderedStore(level, names, directory, version);
   } catch (error) {
     await names?.close();
     await level.close();
@@ -148,15 +148,27 @@ async function openNames(directory: string): Promise<FileHandle | undefined> {
 }
 
 class ClassicSnapshot implements OrderedSnapshot {
-  #released = false;
+  #release: (() => void) | undefined;
 
-  constructor(readonly level: LevelSnapshot) {}
+  /** @param held the snapshots of the store that are not released yet */
+  constructor(
+    readonly level: LevelSnapshot,
+    fence: SnapshotFence,
+    held: Set<OrderedSnapshot>,
+  ) {
+    const [released, closed] = [fence.explicit(), fence.read()];
+    held.add(this);
+    this.#release = () => {
+      held.delete(this);
+      released();
+      // Reads in progress keep it open until they are done.
+      level.close().then(closed, closed);
+    };
+  }
 
   release(): void {
-    if (this.#released) return;
-    this.#released = true;
-    // It cannot fail: the handle is a number in memory. Reads under way hold it until they are done.
-    this.level.close().catch(() => undefined);
+    this.#release?.();
+    this.#release = undefined;
   }
 }
 
@@ -164,19 +176,21 @@ class ClassicOrderedStore implements OrderedStore {
   readonly #level: Level;
   readonly #names: FileHandle | undefined;
   readonly #directory: string;
+  readonly #fence = new SnapshotFence();
+  readonly #snapshots = new Set<OrderedSnapshot>();
   readonly #tables: LevelTables;
   #closing: Promise<void> | undefined;
 
-  constructor(level: Level, names: FileHandle | undefined, directory: string, tables: LevelTables) {
+  constructor(level: Level, names: FileHandle | undefined, directory: string, opened: LevelVersion | undefined) {
     this.#level = level;
     this.#names = names;
     this.#directory = directory;
-    this.#tables = tables;
+    this.#tables = new LevelTables(level, this.#fence, directory, opened);
   }
 
   snapshot(): OrderedSnapshot {
     try {
-      return new ClassicSnapshot(this.#level.snapshot());
+      return new ClassicSnapshot(this.#level.snapshot(), this.#fence, this.#snapshots);
     } catch (error) {
       throw levelError('cannot take a snapshot', error);
     }
@@ -197,7 +211,14 @@ class ClassicOrderedStore implements OrderedStore {
     snapshot: OrderedSnapshot | undefined,
     done: (error: Error | undefined, values: readonly (Uint8Array | undefined)[]) => void,
   ): void {
-    const reading = tryingAgain(() => this.#level.getMany(keys as string[], over(snapshot)));
+    const reading = tryingAgain(async () => {
+      const released = this.#fence.read();
+      try {
+        return await this.#level.getMany(keys as string[], over(snapshot));
+      } finally {
+        released();
+      }
+    });
     readEitherWay(
       (answer) => settle(reading, 'cannot read', [], answer),
       keys,
@@ -208,21 +229,14 @@ class ClassicOrderedStore implements OrderedStore {
   }
 
   iterate(range: OrderedRange): OrderedCursor {
-    try {
-      const own = range.snapshot === undefined ? this.snapshot() : undefined;
-      const over = (range.snapshot ?? own) as ClassicSnapshot;
-      const open = (rest: OrderedRange): PageReader => new ClassicPage(this.#level, rest, over.level);
-      return new SoundCursor(range, open, () => own?.release(), tryingAgain);
-    } catch (error) {
-      return new SoundCursor(range, () => {
-        throw error as Error;
-      });
-    }
+    const open = (rest: OrderedRange): PageReader =>
+      new ClassicPage(this.#level, this.#fence, rest, over(rest.snapshot));
+    return new SoundCursor(range, open, tryingAgain);
   }
 
   batch(): OrderedBatch {
     try {
-      return new ClassicBatch(this.#level, this.#names, (bytes) => this.#tables.written(bytes));
+      return new ClassicBatch(this.#level, this.#fence, this.#names, (bytes) => this.#tables.written(bytes));
     } catch (error) {
       throw levelError('cannot write', error);
     }
@@ -247,7 +261,10 @@ class ClassicOrderedStore implements OrderedStore {
 
   async #close(): Promise<void> {
     try {
+      for (const snapshot of this.#snapshots) snapshot.release();
       await this.#tables.close();
+      // Batches that wait at the fence are written first.
+      await this.#fence.idle();
       await this.#level.close();
     } finally {
       await this.#names?.close();
@@ -262,6 +279,7 @@ class ClassicBatch implements OrderedBatch {
 
   constructor(
     level: Level,
+    private readonly fence: SnapshotFence,
     private readonly names: FileHandle | undefined,
     private readonly written: (bytes: number) => void,
   ) {
@@ -278,12 +296,13 @@ class ClassicBatch implements OrderedBatch {
   }
 
   write(options: { readonly sync: boolean }, done: (error: Error | undefined) => void): void {
+    this.fence.assertNoExplicit();
     settle(this.#write(options), 'cannot write', undefined, (error) => done(error));
   }
 
   async #write(options: { readonly sync: boolean }): Promise<void> {
     if (this.#fault !== undefined) throw this.#fault;
-    await this.#batch.write(options);
+    await this.fence.writing(() => this.#batch.write(options));
     this.written(this.#bytes);
     if (options.sync) await this.names?.sync();
   }

@@ -2,6 +2,7 @@ import { CoterieError } from '@coterie/errors';
 import type { ClassicLevel } from 'classic-level';
 import { levelReadError } from './classic-error.js';
 import type { OrderedEntry, OrderedRange } from './ordered-store.js';
+import type { SnapshotFence } from './snapshot-fence.js';
 import type { PageReader } from './sound-cursor.js';
 
 export type Level = ClassicLevel<string, Uint8Array>;
@@ -21,9 +22,11 @@ export class ClassicPage implements PageReader {
   readonly #iterator: LevelIterator;
   readonly #signal = new AbortController().signal;
   readonly #pageRecords: number;
+  readonly #released: () => void;
 
   /** @throws an error of classic-level when the store is closed */
-  constructor(level: Level, range: OrderedRange, snapshot: LevelSnapshot) {
+  constructor(level: Level, fence: SnapshotFence, range: OrderedRange, over: { snapshot?: LevelSnapshot }) {
+    this.#released = fence.read();
     this.#pageRecords = Math.min(pageRecords, range.pageRecords ?? pageRecords);
     try {
       this.#iterator = level.iterator({
@@ -33,9 +36,10 @@ export class ClassicPage implements PageReader {
         highWaterMarkBytes: range.pageBytes,
         fillCache: false,
         signal: this.#signal,
-        snapshot,
+        ...over,
       });
     } catch (error) {
+      this.#released();
       throw levelReadError(error);
     }
   }
@@ -68,6 +72,6 @@ export class ClassicPage implements PageReader {
   }
 
   close(): void {
-    this.#iterator.close().catch(() => undefined);
+    this.#iterator.close().then(this.#released, this.#released);
   }
 }

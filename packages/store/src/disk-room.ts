@@ -18,14 +18,18 @@ export class DiskRoom {
     this.#directory = directory;
   }
 
-  /** What it would run out of, if anything. */
-  async lackFor(recordBytes: number, store: OrderedStore): Promise<string | undefined> {
-    if (this.#files.mayOpen?.(filesMax) === false)
-      return `a checkpoint opens up to ${filesMax} files, and this process may not open so many more`;
+  /** A description of the shortage of file descriptors, if there is one. */
+  lackOfFiles(): string | undefined {
+    if (this.#files.mayOpen?.(filesMax) !== false) return undefined;
+    return `a checkpoint opens up to ${filesMax} files, and this process may not open so many more`;
+  }
+
+  /** A description of the shortage of space, if so many bytes of records were written to these stores. */
+  async lackOfSpace(recordBytes: number, ...stores: readonly OrderedStore[]): Promise<string | undefined> {
     const free = await this.#freeBytes();
     if (free === undefined) return undefined;
-    const bytesMin = recordBytes + Math.min(recordBytes, logsBytes) + memoryTableBytes;
-    const bytes = bytesMin + ((await store.mergeBytes?.(recordBytes)) ?? 0);
+    let bytes = recordBytes + Math.min(recordBytes, logsBytes);
+    for (const store of stores) bytes += memoryTableBytes + ((await store.mergeBytes?.(recordBytes)) ?? 0);
     return free < bytes ? `the disk has room for ${free} bytes, a checkpoint wants ${bytes}` : undefined;
   }
 

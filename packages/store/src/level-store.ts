@@ -192,11 +192,14 @@ export class LevelStore implements Store {
     readonly meta: Omit<SnapshotMeta, 'conf'>;
     readonly source: SnapshotSource;
   }> {
+    // Between its batches, the disk holds neither the last checkpoint nor the next one.
+    while (this.#body.checkpointImage === undefined && this.#body.running !== undefined) await this.#body.running;
     this.#checkOpen();
     const body = this.#body;
+    const image = body.checkpointImage;
+    if (image === undefined) throw storageError('cannot export a snapshot', this.#fault);
     const { state } = body.checkpoint;
     const source = await this.#exports.open(state, () => {
-      const { image } = body.layers;
       const { manifest, release } = body.history.hold();
       image.hold();
       return {
@@ -317,8 +320,9 @@ export class LevelStore implements Store {
   }
 
   #newBody(files: BodyFiles): StoreBody {
-    const { background, limits, defer } = this.#parts;
+    const { background, limits, defer, ordered } = this.#parts;
     const host: BodyHost = {
+      ordered,
       counters: this.statistics,
       freeze: () => {
         invariant(this.#host !== undefined, 'a store is attached before it is written to');

@@ -1,6 +1,6 @@
 import { CoterieError } from '@coterie/errors';
 import { completion, nextTurn, type Defer } from './completion.js';
-import type { DiskImage, RecordCursor } from './disk-image.js';
+import type { DiskImage, RecordCursor } from './images/disk-image.js';
 import { mergeOrdered, type Overlay } from './memory/overlay.js';
 import type { PointReads } from './point-reads.js';
 import type { BinaryKey, KeyRange } from '@coterie/kv/commands';
@@ -24,9 +24,9 @@ export const pageRecordBytes = 64;
 /**
  * The state at one revision: the disk as one checkpoint left it, under the memory that was in front of it then.
  *
- * Both stay what they are for it: the image is a snapshot, a frozen memtable does not change, and the active one keeps
- * what it replaces while views are open and says what it had at a revision. So neither writes nor checkpoints move a
- * view.
+ * Both stay what they are for it: checkpoints preserve the image, a frozen memtable does not change, and the active one
+ * keeps what it replaces while views are open and says what it had at a revision. So neither writes nor checkpoints
+ * move a view.
  */
 export class LiveView implements StoreView {
   readonly revision: number;

@@ -3,6 +3,7 @@ import type { Random } from '@coterie/raft';
 import { SimulatedStop } from '@coterie/wal/testing';
 import { completion } from './completion.js';
 import { damagedBlock, ModelContents, read, unreadable, type Change, type Tree } from './model-contents.js';
+import { compactionBytes } from './level/merge-space.js';
 import { ModelFaults, type OrderedSaboteur } from './model-faults.js';
 import type {
   OrderedBatch,
@@ -13,10 +14,8 @@ import type {
   OrderedStore,
   OrderedStores,
 } from './ordered-store.js';
+import { SnapshotFence } from './snapshot-fence.js';
 import { SoundCursor, type PageReader } from './sound-cursor.js';
-
-/** What LevelDB merges in one go with tables of 2 MiB. */
-const smallMergeBytes = 50 * 1024 * 1024;
 
 /** Runs a completion later; a simulator chooses when. Completions of different calls may run in any order. */
 export type Complete = (fn: () => void) => void;
@@ -26,7 +25,7 @@ export type Complete = (fn: () => void) => void;
  *
  * It is as unkind as LevelDB may be: a write is seen some time before it is acknowledged, and a crash loses any subset
  * of the batches that were not synced, also one before another that stays (LevelDB skips a damaged record of its log
- * and goes on behind it).
+ * and goes on behind it). It asserts the rule of {@link SnapshotFence}, on which LevelDB's answers depend.
  */
 export class ModelOrderedStores implements OrderedStores {
   readonly #complete: Complete;
@@ -114,10 +113,18 @@ export class ModelOrderedStores implements OrderedStores {
 }
 
 class ModelSnapshot implements OrderedSnapshot {
-  constructor(readonly tree: Tree) {}
+  #release: (() => void) | undefined;
+
+  constructor(
+    readonly tree: Tree,
+    release: () => void,
+  ) {
+    this.#release = release;
+  }
 
   release(): void {
-    // The tree goes with the last who knows it.
+    this.#release?.();
+    this.#release = undefined;
   }
 }
 
@@ -128,6 +135,10 @@ class ModelOrderedStore implements OrderedStore {
   readonly #gone: () => void;
   /** Writes that were given and have had no effect yet. */
   readonly #underWay = new Set<readonly Change[]>();
+  readonly #fence = new SnapshotFence();
+  /** For each read in progress, how many batches its snapshot sees. Kept apart from the fence, to check it. */
+  readonly #reads = new Set<{ readonly batches: number }>();
+  #batches = 0;
   #state: 'open' | 'closed' | 'dead' = 'open';
   /** After a write that failed LevelDB refuses every later one: what its log holds is not known any more. */
   #broken: Error | undefined;
@@ -141,7 +152,7 @@ class ModelOrderedStore implements OrderedStore {
 
   snapshot(): OrderedSnapshot {
     this.#check();
-    return new ModelSnapshot(this.#contents.tree.clone());
+    return new ModelSnapshot(this.#contents.tree.clone(), this.#fence.explicit());
   }
 
   getSync(key: string, snapshot: OrderedSnapshot | undefined): Uint8Array | undefined {
@@ -156,7 +167,9 @@ class ModelOrderedStore implements OrderedStore {
   ): void {
     // As LevelDB does: without a snapshot the contents at the time of the call.
     const tree = this.#state === 'open' ? this.#tree(snapshot).clone() : undefined;
+    const released = this.#beginRead();
     this.#later((fault) => {
+      released();
       if (fault !== undefined || tree === undefined) {
         done(fault ?? closedError(), []);
         return;
@@ -169,11 +182,22 @@ class ModelOrderedStore implements OrderedStore {
   }
 
   iterate(range: OrderedRange): OrderedCursor {
-    const tree = this.#state === 'open' ? this.#tree(range.snapshot).clone() : undefined;
-    return new SoundCursor(range, (rest) => this.#pageReader(tree, rest));
+    return new SoundCursor(range, (rest) => this.#pageReader(rest));
   }
 
-  #pageReader(tree: Tree | undefined, rest: OrderedRange): PageReader {
+  /** Registers the implicit snapshot of a read. @returns its release */
+  #beginRead(): () => void {
+    const read = { batches: this.#batches };
+    const released = this.#fence.read();
+    this.#reads.add(read);
+    return () => {
+      this.#reads.delete(read);
+      released();
+    };
+  }
+
+  #pageReader(rest: OrderedRange): PageReader {
+    const tree = this.#state === 'open' ? this.#tree(rest.snapshot).clone() : undefined;
     let whole = true;
     return {
       read: () =>
@@ -194,7 +218,7 @@ class ModelOrderedStore implements OrderedStore {
       check: async () => {
         if (!whole) throw damagedBlock();
       },
-      close: () => undefined,
+      close: this.#beginRead(),
     };
   }
 
@@ -205,6 +229,7 @@ class ModelOrderedStore implements OrderedStore {
       put: (key, value) => changes.push([key, Uint8Array.from(value)]),
       delete: (key) => changes.push([key, undefined]),
       write: ({ sync }, done) => {
+        this.#fence.assertNoExplicit();
         const given = changes;
         changes = [];
         this.#write(given, sync, done);
@@ -227,11 +252,11 @@ class ModelOrderedStore implements OrderedStore {
     });
   }
 
-  /** As LevelDB with small tables: all that is stored may be written anew, as long as that is little. */
+  /** As LevelDB: all that is stored may be written anew, as long as that is little. */
   mergeBytes(): Promise<number> {
     return new Promise((resolve) => {
       this.approximateBytes('\0', '\u00ff', (error, bytes) =>
-        resolve(error === undefined ? Math.min(bytes, smallMergeBytes) : Infinity),
+        resolve(error === undefined ? Math.min(bytes, compactionBytes) : Infinity),
       );
     });
   }
@@ -266,8 +291,20 @@ class ModelOrderedStore implements OrderedStore {
       return;
     }
     this.#underWay.add(changes);
+    this.#fence.write((finished) => {
+      this.#apply(changes, sync, (error) => {
+        finished();
+        done(error);
+      });
+    });
+  }
+
+  #apply(changes: readonly Change[], sync: boolean, done: (error: Error | undefined) => void): void {
     this.#schedule(() => {
       if (this.#state === 'dead') return;
+      const stale = [...this.#reads].filter(({ batches }) => batches < this.#batches).length;
+      invariant(stale === 0, 'every live snapshot sees all earlier batches when a batch is written', { stale });
+      this.#batches++;
       const batch = this.#attempt('write', done, () => {
         this.#underWay.delete(changes);
         return this.#contents.write(changes);

@@ -5,7 +5,7 @@ import type { Defer } from './completion.js';
 import { reconcileHistory } from './history/history.js';
 import { LevelStore } from './level-store.js';
 import type { OrderedStore, OrderedStores } from './ordered-store.js';
-import { StoreDirectory } from './store-directory.js';
+import { spillPath, StoreDirectory } from './store-directory.js';
 import { resolveStoreLimits, type StoreLimits } from './store-limits.js';
 import type { Store } from './store.js';
 import { recoverCheckpoint } from './recover-checkpoint.js';
@@ -54,6 +54,7 @@ export async function openLevelStore(options: OpenLevelStoreOptions): Promise<St
     reconcileHistory(options.files, directory.storePath(found.number), checkpoint.history);
     await removeOthers(directory, options, found.number);
     const { number, store } = found;
+    await options.ordered.destroy(spillPath(directory.storePath(number)));
     return new LevelStore({
       directory,
       number,

@@ -9,7 +9,7 @@ export type OrderedKey = string;
 /** One record as it is read in order. */
 export type OrderedEntry = readonly [key: OrderedKey, value: Uint8Array];
 
-/** The contents at one moment, whatever is written later. Holding one costs disk space, so it must be released. */
+/** The contents at one moment. It must be released before the next batch is written: see `SnapshotFence`. */
 export interface OrderedSnapshot {
   /** Idempotent. Reads that began before may still complete. */
   release(): void;
@@ -25,7 +25,7 @@ export interface OrderedRange {
   readonly pageBytes: number;
   /** How many records one page holds at the most; left out: as many as the store thinks good. */
   readonly pageRecords?: number | undefined;
-  /** Left out: the contents when the cursor was opened. */
+  /** Left out: each page shows the contents at the time it is read. */
   readonly snapshot?: OrderedSnapshot | undefined;
 }
 
@@ -44,7 +44,7 @@ export interface OrderedBatch {
   delete(key: OrderedKey): void;
   /**
    * With `sync` the batch is durable when `done` is called without an error; without it a crash may lose it and keep a
-   * later one.
+   * later one. Batches are written one at a time. Asserts that no {@link OrderedSnapshot} is held.
    */
   write(options: { readonly sync: boolean }, done: (error: Error | undefined) => void): void;
   /** Instead of `write`. */

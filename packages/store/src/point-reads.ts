@@ -1,6 +1,6 @@
 import { CoterieError } from '@coterie/errors';
 import type { Defer } from './completion.js';
-import type { DiskImage } from './disk-image.js';
+import type { DiskImage } from './images/disk-image.js';
 import type { BinaryKey } from '@coterie/kv/commands';
 import type { KeyRecord } from './types.js';
 

@@ -1,5 +1,6 @@
+import { InvariantError } from '@coterie/errors';
 import { completion } from './completion.js';
-import type { DiskImage, RecordCursor } from './disk-image.js';
+import type { DiskImage, RecordCursor } from './images/disk-image.js';
 import type { Layers } from './memory/layers.js';
 import { mergeOrdered, newest } from './memory/overlay.js';
 import type { StoreLimits } from './store-limits.js';
@@ -19,8 +20,8 @@ interface LoadedRange {
 const readKeys = 1_000;
 /** Keys of several entries from which on no further entry joins their read: the first of them waits for all. */
 const gatheredKeys = 64;
-/** Checkpoints that may end while something is loaded; after one more, keys are read when they are looked up. */
-const triesMax = 3;
+/** Images from which one load may read; after one more, keys are read when they are looked up. */
+const triesMax = 5;
 /** Starts of ranges of which the first stored keys are known to be gone. */
 const skipEntries = 1_024;
 /** What a loaded record costs beside key and value. */
@@ -119,8 +120,8 @@ export class Prefetch {
     const needed = new Set(wanted.ranges.map(({ range }) => rangeId(range)));
     let { image } = this.#layers;
     await this.#loadFrom(image, keys, ranges, needed);
-    // A checkpoint that ended meanwhile has made what was read of the image before it useless. Ranges are asked for
-    // again anyhow.
+    // A checkpoint that began or ended meanwhile has made what was read of the image before it useless. Ranges are
+    // asked for again anyhow.
     for (let tries = 1; image !== this.#layers.image && tries < triesMax; tries++) {
       image = this.#layers.image;
       await this.#loadFrom(image, this.#onDisk(keys), [], needed);
@@ -154,6 +155,9 @@ export class Prefetch {
         if (bytes > this.#limits.prefetchBytes) break;
         bytes += await this.#loadRange(image, range, limit, needed);
       }
+    } catch (error) {
+      // Nothing is kept of an old image, so the loss of its before-images must not stop apply.
+      if (image === this.#layers.image || error instanceof InvariantError) throw error;
     } finally {
       this.#loads--;
       image.release();

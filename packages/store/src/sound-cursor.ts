@@ -20,7 +20,6 @@ type Attempt = (read: () => Promise<readonly OrderedEntry[]>) => Promise<readonl
  */
 export class SoundCursor implements OrderedCursor {
   readonly #open: (rest: OrderedRange) => PageReader;
-  readonly #closed: () => void;
   readonly #attempt: Attempt;
   #rest: OrderedRange;
 
@@ -28,15 +27,9 @@ export class SoundCursor implements OrderedCursor {
    * @param open begins to read the rest of a range; it may throw
    * @param attempt may read a page again that ended in an error
    */
-  constructor(
-    range: OrderedRange,
-    open: (rest: OrderedRange) => PageReader,
-    closed: () => void = () => undefined,
-    attempt: Attempt = (read) => read(),
-  ) {
+  constructor(range: OrderedRange, open: (rest: OrderedRange) => PageReader, attempt: Attempt = (read) => read()) {
     this.#rest = range;
     this.#open = open;
-    this.#closed = closed;
     this.#attempt = attempt;
   }
 
@@ -48,7 +41,7 @@ export class SoundCursor implements OrderedCursor {
   }
 
   close(): void {
-    this.#closed();
+    // Nothing stays open between two pages.
   }
 
   async #next(): Promise<readonly OrderedEntry[]> {

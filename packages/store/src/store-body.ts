@@ -7,12 +7,13 @@ import type { CheckpointRecord } from './checkpoint-record.js';
 import { ChangeReads, type ChangesRead } from './change-reads.js';
 import { completion, type Defer } from './completion.js';
 import { Deletions } from './deletions.js';
-import { DiskImage } from './disk-image.js';
 import { DiskRoom } from './disk-room.js';
 import { DurableLog } from './durable-log.js';
 import { History } from './history/history.js';
+import type { DiskImage } from './images/disk-image.js';
+import { DiskImages } from './images/disk-images.js';
 import { Layers } from './memory/layers.js';
-import type { FileWalk, OrderedStore } from './ordered-store.js';
+import type { FileWalk, OrderedStore, OrderedStores } from './ordered-store.js';
 import { PointReads } from './point-reads.js';
 import { Prefetch } from './prefetch.js';
 import { RecentChanges } from './memory/recent-changes.js';
@@ -52,6 +53,7 @@ const quietRecentShare = 1 / 4;
 const heldFrom = 3;
 
 export interface BodyHost {
+  readonly ordered: OrderedStores;
   readonly counters: StoreCounters;
   freeze(): FrozenState;
   checkpointed(state: StoreState): void;
@@ -87,10 +89,10 @@ export class StoreBody {
   #held: HeldCheckpoint | undefined;
   readonly #background: BackgroundFiles;
   #running: Promise<void> | undefined;
-  #images = 0;
+  readonly #images: DiskImages;
+  #checkpointImage: DiskImage | undefined;
   #broken = false;
   #closed = false;
-  #drained: (() => void) | undefined;
 
   constructor(files: BodyFiles, background: BackgroundFiles, limits: StoreLimits, defer: Defer, host: BodyHost) {
     const { directory, store, checkpoint } = files;
@@ -104,7 +106,13 @@ export class StoreBody {
     this.#defer = defer;
     this.#checkpoint = checkpoint;
     this.#compactRevision = checkpoint.state.compactRevision;
-    this.layers = new Layers(this.#newImage(), new RecordCache(limits.cacheBytes), checkpoint.state.keys);
+    this.#images = new DiskImages({
+      ...{ directory, store, ordered: host.ordered, counters: host.counters },
+      // The reader gets the error too. But a member with a damaged state must not go on, and least of all lead: it
+      // could neither serve that record nor send its state to another member.
+      damaged: (error) => this.#fail(error),
+    });
+    this.layers = new Layers(this.#nextCheckpointImage(), new RecordCache(limits.cacheBytes), checkpoint.state.keys);
     this.prefetch = new Prefetch(this.layers, limits, (error) => this.#fail(error));
     this.reads = new PointReads(limits.pendingReads, defer, (image, key, record) => {
       this.layers.admit(image, key, record);
@@ -121,6 +129,16 @@ export class StoreBody {
   /** The last durable checkpoint. */
   get checkpoint(): CheckpointRecord {
     return this.#checkpoint;
+  }
+
+  /** The image of {@link checkpoint}. Undefined from the first batch of the next checkpoint until that completes. */
+  get checkpointImage(): DiskImage | undefined {
+    return this.#checkpointImage;
+  }
+
+  /** Resolves when the checkpoint in progress has ended in any way; undefined if there is none. */
+  get running(): Promise<void> | undefined {
+    return this.#running;
   }
 
   get revision(): number {
@@ -281,16 +299,15 @@ export class StoreBody {
     this.#deletions.end(undefined);
     await this.#running;
     this.layers.image.release();
-    await new Promise<void>((resolve) => {
-      this.#drained = resolve;
-      this.#checkDrained();
-    });
+    this.#releaseCheckpointImage();
+    await this.#images.drained();
     await this.#closeFiles();
   }
 
   /** The one is closed however the other fails: a store that stays open keeps its directory locked. */
   async #closeFiles(): Promise<void> {
     try {
+      await this.#images.close();
       await this.history.close();
     } finally {
       await completion<undefined>((done) => this.#store.close(done));
@@ -331,7 +348,7 @@ export class StoreBody {
       state: state.revision,
       store: this.revision,
     });
-    const frozen = this.layers.freeze();
+    const frozen = this.layers.freeze(this.#images.next());
     this.#backlog.frozen();
     return { state, previous, frozen };
   }
@@ -366,13 +383,15 @@ export class StoreBody {
       defer: this.#defer,
       logDurable: (index) => this.#logDurable(index),
       room: new DiskRoom(this.#background, this.directory),
+      images: this.#images,
+      overwriting: () => this.#releaseCheckpointImage(),
       haste: () => hasteFor(this.layers.overlay.active, this.#backlog.entries, this.#limits),
       cancelled: () => this.#closed,
     });
     if (written === undefined || this.#closed) return;
     this.#checkpoint = written;
     this.#host.counters.checkpoints++;
-    this.layers.thaw(this.#newImage());
+    this.layers.thaw(this.#nextCheckpointImage());
     this.recent.trim(state.revision, this.#limits.recentBytes);
     this.history.publish(written.history);
     this.#compactedBytes = this.history.compactedBytes(this.#compactRevision);
@@ -380,23 +399,16 @@ export class StoreBody {
     this.#host.checkpointed(written.state);
   }
 
-  #newImage(): DiskImage {
-    this.#images++;
-    return new DiskImage(
-      this.#store,
-      this.#host.counters,
-      () => {
-        this.#images--;
-        this.#checkDrained();
-      },
-      // Whoever reads gets the error too. But a member that holds a damaged state must not go on, and least of all
-      // lead: it could neither serve that record nor send its state to anybody who needs it.
-      (error) => this.#fail(error),
-    );
+  /** Held once for the layers, and once for exports that begin before the next checkpoint writes its first batch. */
+  #nextCheckpointImage(): DiskImage {
+    this.#checkpointImage = this.#images.next();
+    this.#checkpointImage.hold();
+    return this.#checkpointImage;
   }
 
-  #checkDrained(): void {
-    if (this.#images === 0) this.#drained?.();
+  #releaseCheckpointImage(): void {
+    this.#checkpointImage?.release();
+    this.#checkpointImage = undefined;
   }
 
   #fail(error: Error): void {

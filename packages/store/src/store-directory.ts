@@ -12,6 +12,9 @@ const currentName = 'CURRENT';
 /** Exports that a former process left. */
 const leftoverPattern = /^snapshot-\d+-\d+\.export$/;
 
+/** The temporary store of before-images in a directory `store-<n>`. No restart needs it. */
+export const spillPath = (storePath: string): string => `${storePath}/spill`;
+
 /**
  * The directory that holds `CURRENT` and one directory `store-<n>` for each stored state: one that counts, and while a
  * snapshot is being received the next one beside it.

@@ -17,7 +17,8 @@ beforeEach(async () => {
   await checkpoint();
   await world.schedule.until(writer.store.close());
   // Opened again, so that no cache knows anything.
-  writer.adopt(await world.open({ ...tinyLimits, sliceBytes: 60 }));
+  // One batch per checkpoint: a second one would wait for the read that is held back.
+  writer.adopt(await world.open({ ...tinyLimits, sliceBytes: 60, checkpointBatchBytes: 1_000_000 }));
   expect(writer.store.peek('a')).toBe('on-disk');
 });
 

@@ -133,29 +133,35 @@ describe.each(implementations)('an ordered store: %s', (_, make) => {
     },
   );
 
-  test('a snapshot stays what it was, for every way of reading', async () => {
+  test('a snapshot serves every way of reading, and no batch is written while it is held', async () => {
     await put(store, { a: '1', b: '2' });
     const snapshot = store.snapshot();
-    const batch = store.batch();
-    batch.put('a', bytes('9'));
-    batch.delete('b');
-    await completion((done) => batch.write({ sync: true }, done));
+    await expect(put(store, { a: '8' })).rejects.toThrow(/no snapshot is held when a batch is written/);
     expect(text(store.getSync('b', snapshot))).toBe('2');
     expect(await many(store, ['a', 'b'], snapshot)).toEqual(['1', '2']);
     const found = await all(store.iterate({ start: '', end: 'z', reverse: false, pageBytes: 10, snapshot }));
     expect(found.map(([key, value]) => `${key}${text(value) ?? ''}`)).toEqual(['a1', 'b2']);
     snapshot.release();
     snapshot.release();
+    await put(store, { a: '9' });
     expect(text(store.getSync('a', undefined))).toBe('9');
   });
 
-  test('a cursor without a snapshot sees the contents when it was opened', async () => {
+  test('a cursor holds nothing between two pages', async () => {
     await put(store, { a: '1', b: '2' });
     const cursor = store.iterate({ start: '', end: 'z', reverse: false, pageBytes: 1 });
     const first = await page(cursor);
     await put(store, { c: '3' });
+    await put(store, { d: '4' });
     const rest = await all(cursor);
-    expect([...first, ...rest].map(([key]) => key)).toEqual(['a', 'b']);
+    expect([...first, ...rest].map(([key]) => key)).toEqual(['a', 'b', 'c', 'd']);
+  });
+
+  test('batches that were given before close are written', async () => {
+    const writes = ['a', 'b', 'c'].map((key) => put(store, { [key]: '1' }, false));
+    await Promise.all([...writes, closed(store)]);
+    store = await stores.open(directory);
+    expect(await many(store, ['a', 'b', 'c'])).toEqual(['1', '1', '1']);
   });
 
   test('is there again after a restart, and is open only once at a time', async () => {

@@ -1,5 +1,8 @@
+import { access } from 'node:fs/promises';
 import type { Level } from '../classic-page.js';
-import { PacedSyncs } from './paced-syncs.js';
+import type { SnapshotFence } from '../snapshot-fence.js';
+import type { LevelVersion } from './level-manifest.js';
+import { mergeSpace, oversizedTables } from './merge-space.js';
 
 /**
  * Bytes of batches from which on closing moves them from the log of LevelDB into tables: that of LevelDB's own write
@@ -21,30 +24,35 @@ const ends = ['\0', '\u00ff'] as const;
 /** When LevelDB puts its tables in order, and what that takes. */
 export class LevelTables {
   readonly #level: Level;
-  readonly #syncs: PacedSyncs;
+  readonly #fence: SnapshotFence;
+  /** Paths of the oversized tables that LevelDB may not have split yet. */
+  #oversized: readonly string[];
   /** Since LevelDB was told to make a table of its memory. */
   #writtenBytes = 0;
   #settling: Promise<void> | undefined;
   #closing = false;
 
-  constructor(level: Level, directory: string) {
+  constructor(level: Level, fence: SnapshotFence, directory: string, opened: LevelVersion | undefined) {
     this.#level = level;
-    this.#syncs = new PacedSyncs(directory);
+    this.#fence = fence;
+    const numbers = opened === undefined ? [] : oversizedTables(opened);
+    this.#oversized = numbers.map((number) => `${directory}/${String(number).padStart(6, '0')}.ldb`);
   }
 
   /** A batch of so many bytes was written. */
   written(bytes: number): void {
     this.#writtenBytes += bytes;
-    if (this.#closing) return;
-    this.#syncs.begin();
-    if (this.#writtenBytes < smallSettledFromBytes) return;
+    if (this.#closing || this.#writtenBytes < smallSettledFromBytes) return;
     this.#settling ??= this.#settleSmall().finally(() => (this.#settling = undefined));
   }
 
   /** @see OrderedStore.mergeBytes */
   async mergeBytes(newBytes: number): Promise<number> {
-    // All that is stored: see `mergedBytes`. Where it cannot be told it is asked again in a moment.
-    return newBytes + (await this.#level.approximateSize(...ends).catch(() => Infinity));
+    const paths = this.#oversized;
+    const found = await Promise.allSettled(paths.map((path) => access(path)));
+    this.#oversized = paths.filter((_, at) => found[at]?.status === 'fulfilled');
+    const stored = await this.#level.approximateSize(...ends).catch(() => Infinity);
+    return mergeSpace(stored + newBytes, this.#oversized.length > 0);
   }
 
   /** Before LevelDB is closed. */
@@ -52,7 +60,6 @@ export class LevelTables {
     this.#closing = true;
     await this.#settling;
     if (this.#writtenBytes >= settledFromBytes) await this.#settle();
-    await this.#syncs.stop();
   }
 
   /**
@@ -70,6 +77,6 @@ export class LevelTables {
    */
   async #settle(): Promise<void> {
     this.#writtenBytes = 0;
-    await this.#level.compactRange('\0', '\0').catch(() => undefined);
+    await this.#fence.writing(() => this.#level.compactRange('\0', '\0')).catch(() => undefined);
   }
 }

@@ -1,4 +1,4 @@
-import type { DiskImage } from '../disk-image.js';
+import type { DiskImage } from '../images/disk-image.js';
 import { Memtable } from './memtable.js';
 import { Overlay } from './overlay.js';
 import type { RecordCache } from './record-cache.js';
@@ -57,18 +57,22 @@ export class Layers {
     if (image === this.image && this.peek(key) === 'on-disk') this.cache.put(key, record);
   }
 
-  /** Begins a checkpoint. */
-  freeze(): Memtable {
+  /** Begins a checkpoint. @param image for the readers that see the frozen memtable in front of the disk */
+  freeze(image: DiskImage): Memtable {
     const frozen = this.overlay.active;
-    this.overlay = new Overlay(new Memtable(), frozen);
+    this.#replace(image, new Overlay(new Memtable(), frozen));
     return frozen;
   }
 
   /** The frozen memtable is on disk: the new image holds it. */
   thaw(image: DiskImage): void {
+    this.#replace(image, new Overlay(this.overlay.active, undefined));
+  }
+
+  #replace(image: DiskImage, overlay: Overlay): void {
     const old = this.image;
     this.image = image;
-    this.overlay = new Overlay(this.overlay.active, undefined);
+    this.overlay = overlay;
     old.release();
   }
 }

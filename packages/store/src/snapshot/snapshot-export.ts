@@ -3,7 +3,7 @@ import { type BackgroundFiles, type FileHandle, storageError } from '@coterie/wa
 import { encodeCheckpoint } from '../checkpoint-record.js';
 import { completion } from '../completion.js';
 import { ContentSum } from '../content-sum.js';
-import type { DiskImage } from '../disk-image.js';
+import type { DiskImage } from '../images/disk-image.js';
 import { ListedRun } from '../history/change-run.js';
 import type { History } from '../history/history.js';
 import { emptyManifest, type HistoryManifest } from '../history/manifest.js';

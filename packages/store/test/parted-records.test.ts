@@ -1,15 +1,21 @@
+import { setTimeout } from 'node:timers/promises';
 import { ClassicLevel } from 'classic-level';
 import { SeededRandom } from '@coterie/raft/testing';
-import { expect, test } from 'vitest';
+import { afterEach, expect, test, vi } from 'vitest';
 import { classicOrderedStores } from '../src/classic-ordered-store.js';
+import { ClassicPage } from '../src/classic-page.js';
 import { completion } from '../src/completion.js';
 import { levelVersion } from '../src/level/check-level-files.js';
 import { partedRecords } from '../src/level/parted-records.js';
-import { mergesAtOnce, tableBytes } from '../src/level/table-size.js';
+import { compactionBytes, mergedBytes, mergesAtOnce } from '../src/level/merge-space.js';
 import type { LevelVersion } from '../src/level/level-manifest.js';
 import type { OrderedStore } from '../src/ordered-store.js';
+import { everParted } from './ever-parted.js';
 import { temporaryPaths } from '../../wal/test/files/temporary-paths.js';
 
+afterEach(() => vi.restoreAllMocks());
+
+const MB = 1_000_000;
 const fresh = temporaryPaths();
 const random = new SeededRandom(320);
 const keys = Array.from({ length: 150 }, (_, at) => `k${String(at).padStart(4, '0')}`);
@@ -42,56 +48,87 @@ const parted = async (directory: string): Promise<readonly string[]> =>
   partedRecords((await levelVersion(directory))!).map(({ key }) => key);
 const closed = (store: OrderedStore): Promise<unknown> => completion<undefined>((done) => store.close(done));
 
-test('versions of a record that a snapshot keeps stand in one table', async () => {
-  const directory = fresh();
-  const store = await classicOrderedStores.open(directory);
-  let snapshot = store.snapshot();
-  const write = (changes: ReadonlyMap<string, Uint8Array>): Promise<unknown> => {
+test.each(['get', 'page'])('a %s that stalls in LevelDB delays the second batch after it', async (kind) => {
+  const store = await classicOrderedStores.open(fresh());
+  let resume = (): void => undefined;
+  const stalled = new Promise<never[]>((resolve) => (resume = () => resolve([])));
+  vi.spyOn(ClassicLevel.prototype, 'getMany').mockReturnValue(stalled);
+  vi.spyOn(ClassicPage.prototype, 'read').mockReturnValue(stalled);
+  if (kind === 'get') store.getMany([], undefined, () => undefined);
+  else store.iterate({ start: 'a', end: 'z', reverse: false, pageBytes: 1 }).next(() => undefined);
+  const write = (value: number): Promise<unknown> => {
     const batch = store.batch();
-    for (const [key, value] of changes) batch.put(key, value);
+    batch.put('key', Uint8Array.of(value));
     return completion<undefined>((done) => batch.write({ sync: false }, done));
   };
-  const newest = await overwrite(20, write, async () => {
-    expect(await parted(directory)).toEqual([]);
-    snapshot.release();
-    snapshot = store.snapshot();
-  });
-  expectNewest(store, newest);
-  snapshot.release();
+  await write(1);
+  const second = write(2);
+  await setTimeout(100);
+  expect(store.getSync('key', undefined)?.[0]).toBe(1);
+  resume();
+  await second;
+  expect(store.getSync('key', undefined)?.[0]).toBe(2);
   await closed(store);
 });
 
-/** One with small tables, as it was before: between two of a level stand versions of one record. */
-async function withPartedRecords(directory: string): Promise<ReadonlyMap<string, number>> {
-  const small = await openSmall(directory);
-  let snapshot = small.snapshot();
+test('a directory with the large tables of 0.2.0 is read whole, and its tables are split', async () => {
+  const directory = fresh();
+  const newest = await withSnapshots(directory, 4, { maxFileSize: 600_000_000 });
+  const largest = async (): Promise<number> =>
+    Math.max(...[...(await levelVersion(directory))!.tables.values()].map(({ bytes }) => bytes));
+  expect(await largest()).toBeGreaterThan(10 * MB);
+  const store = await classicOrderedStores.open(directory);
+  expectNewest(store, newest);
+  await closed(store);
+
+  // The large table holds two versions of many keys. Without a snapshot, splitting it drops the older ones.
+  const level = await openLevel(directory);
+  for (const key of ['a', 'z']) await level.put(key, new Uint8Array(1));
+  await level.compactRange('a', 'z');
+  await level.close();
+  expect(await largest()).toBeLessThan(3 * MB);
+  expect(everParted(directory).keys).toEqual([]);
+  const split = await classicOrderedStores.open(directory);
+  expectNewest(split, newest);
+  await closed(split);
+});
+
+/** Writes as the releases did, with a snapshot open during every batch and compaction. */
+async function withSnapshots(directory: string, rounds: number, options = {}): Promise<ReadonlyMap<string, number>> {
+  const level = await openLevel(directory, options);
+  let snapshot = level.snapshot();
   const write = (changes: ReadonlyMap<string, Uint8Array>): Promise<unknown> =>
-    small.batch([...changes].map(([key, value]) => ({ type: 'put', key, value })));
-  const newest = await overwrite(10, write, async () => {
-    await small.compactRange('a', 'z');
+    level.batch([...changes].map(([key, value]) => ({ type: 'put', key, value })));
+  const newest = await overwrite(rounds, write, async () => {
+    await level.compactRange('a', 'z');
     await snapshot.close();
-    snapshot = small.snapshot();
+    snapshot = level.snapshot();
   });
   await snapshot.close();
-  await small.close();
+  await level.close();
   return newest;
 }
 
-async function openSmall(directory: string): Promise<ClassicLevel<string, Uint8Array>> {
-  const small = new ClassicLevel<string, Uint8Array>(directory, { valueEncoding: 'view', compression: false });
-  await small.open();
-  return small;
+async function openLevel(directory: string, options = {}): Promise<ClassicLevel<string, Uint8Array>> {
+  const level = new ClassicLevel<string, Uint8Array>(directory, {
+    valueEncoding: 'view',
+    compression: false,
+    ...options,
+  });
+  await level.open();
+  return level;
 }
 
 test('the newest version of a parted record is written once more when a store is opened', async () => {
   const directory = fresh();
-  const newest = await withPartedRecords(directory);
+  const newest = await withSnapshots(directory, 10);
   const keysApart = await parted(directory);
   expect(keysApart).not.toEqual([]);
+  expect(everParted(directory).keys).toEqual(expect.arrayContaining([...keysApart]));
   await closed(await classicOrderedStores.open(directory));
 
   // LevelDB brings what its log has to level 0 when it is opened.
-  await (await openSmall(directory)).close();
+  await (await openLevel(directory)).close();
   const tables = [...(await levelVersion(directory))!.tables.values()];
   const front = tables.filter(({ level }) => level === 0);
   for (const key of keysApart)
@@ -101,16 +138,16 @@ test('the newest version of a parted record is written once more when a store is
   await closed(store);
 });
 
-const MB = 1_000_000;
-
 /** A table for each of these sizes, one a level. */
 function levels(...sizes: number[]): LevelVersion {
   const tables = sizes.map((bytes, level) => [level, { level, bytes, smallest: 'a', largest: 'z' }] as const);
   return { logNumber: 0, tables: new Map(tables) };
 }
 
-test('LevelDB can count with the size of tables', () => {
-  for (const times of [10, 25]) expect((times * tableBytes) | 0).toBeGreaterThan(tableBytes);
+test('a compaction needs bounded free space, unless a table is oversized', () => {
+  expect(mergedBytes(levels(1 * MB, 2 * MB))).toBe(3 * MB);
+  expect(mergedBytes(levels(...Array.from({ length: 7 }, () => 30 * MB)))).toBe(compactionBytes);
+  expect(mergedBytes(levels(1 * MB, 2 * MB, 600 * MB))).toBe(603 * MB);
 });
 
 test('a parted record is found whatever else its tables hold', () => {

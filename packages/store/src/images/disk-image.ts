@@ -1,10 +1,11 @@
 import { CoterieError } from '@coterie/errors';
-import type { OrderedSnapshot, OrderedStore } from './ordered-store.js';
-import { decodeRecord } from './memory/record-codec.js';
-import type { StoreCounters } from './store-statistics.js';
-import { storedEnd, storedKey, userKey } from './memory/stored-keys.js';
+import { decodeRecord } from '../memory/record-codec.js';
+import type { OrderedEntry } from '../ordered-store.js';
+import type { StoreCounters } from '../store-statistics.js';
+import { storedEnd, storedKey, userKey } from '../memory/stored-keys.js';
 import type { BinaryKey, KeyRange } from '@coterie/kv/commands';
-import type { KeyedRecord, KeyRecord } from './types.js';
+import type { KeyedRecord, KeyRecord } from '../types.js';
+import { imagePages, restoreValues, type ImageSource } from './image-reads.js';
 
 /** Records of one page, and what went wrong instead. */
 export type RecordPage = (error: Error | undefined, page: readonly KeyedRecord[]) => void;
@@ -16,12 +17,15 @@ export interface RecordCursor {
 }
 
 /**
- * The keys as one checkpoint left them. Every read of the disk goes through one, so that it sees one checkpoint and
- * never a part of the next; and every record is checked where it comes in here.
+ * The keys on disk at one moment, whatever later checkpoints write. Every read of the disk goes through an image, and
+ * every record is checked here.
+ *
+ * The exception is the image that begins when a memtable is frozen: a key of that memtable may have its old or its new
+ * value in it. Its readers look in the frozen memtable first, so they never use that value, and a checkpoint need not
+ * preserve anything for them.
  */
 export class DiskImage {
-  readonly #store: OrderedStore;
-  readonly #snapshot: OrderedSnapshot;
+  readonly #source: ImageSource;
   readonly #counters: StoreCounters;
   readonly #freed: () => void;
   readonly #tellDamage: (error: Error) => void;
@@ -31,10 +35,9 @@ export class DiskImage {
    * @param freed called when nobody holds the image any more
    * @param damaged told of damage that a read has found, beside whoever reads
    */
-  constructor(store: OrderedStore, counters: StoreCounters, freed: () => void, damaged: (error: Error) => void) {
-    this.#store = store;
+  constructor(source: ImageSource, counters: StoreCounters, freed: () => void, damaged: (error: Error) => void) {
+    this.#source = source;
     this.#counters = counters;
-    this.#snapshot = store.snapshot();
     this.#freed = freed;
     this.#tellDamage = damaged;
   }
@@ -44,9 +47,7 @@ export class DiskImage {
   }
 
   release(): void {
-    if (--this.#holders > 0) return;
-    this.#snapshot.release();
-    this.#freed();
+    if (--this.#holders === 0) this.#freed();
   }
 
   /** For damage that only somebody sees who has read all of it. @returns the error */
@@ -55,11 +56,11 @@ export class DiskImage {
     return error;
   }
 
-  /** @throws CoterieError ERR_CORRUPT, ERR_STORAGE */
+  /** Only for the current image. @throws CoterieError ERR_CORRUPT, ERR_STORAGE */
   getSync(key: BinaryKey): KeyRecord | undefined {
     this.#counters.diskReads++;
     try {
-      const bytes = this.#store.getSync(storedKey(key), this.#snapshot);
+      const bytes = this.#source.store.getSync(storedKey(key), undefined);
       return bytes === undefined ? undefined : decodeRecord(key, bytes);
     } catch (error) {
       this.#report(error);
@@ -73,40 +74,61 @@ export class DiskImage {
   ): void {
     this.hold();
     this.#counters.diskReads += keys.length;
-    this.#store.getMany(keys.map(storedKey), this.#snapshot, (fault, values) => {
+    const stored = keys.map(storedKey);
+    const answer = (fault: Error | undefined, values: readonly (Uint8Array | undefined)[]): void => {
+      const error = this.#explained(fault);
       this.release();
       this.#answer(
-        fault,
+        error,
         () => values.map((bytes, at) => (bytes === undefined ? bytes : decodeRecord(keys[at] as BinaryKey, bytes))),
         done,
       );
+    };
+    this.#source.store.getMany(stored, undefined, (fault, values) => {
+      const spill = fault === undefined ? this.#source.spill() : undefined;
+      if (spill === undefined) answer(fault, values);
+      else {
+        restoreValues(spill, this.#source.number, stored, values).then(
+          (restored) => answer(undefined, restored),
+          (failure: unknown) => answer(failure as Error, []),
+        );
+      }
     });
   }
 
   iterate(range: KeyRange, reverse: boolean, pageBytes: number, pageRecords?: number): RecordCursor {
     this.hold();
-    const cursor = this.#store.iterate({
-      start: storedKey(range.start),
-      end: storedEnd(range.end),
-      reverse,
-      pageBytes,
-      pageRecords,
-      snapshot: this.#snapshot,
-    });
+    const [start, end] = [storedKey(range.start), storedEnd(range.end)];
+    const pages = imagePages(this.#source, { start, end, reverse, pageBytes, pageRecords });
     let open = true;
+    // Kept, because a generator that has thrown would report the end of the range.
+    let fault: Error | undefined;
+    const answer = (page: readonly OrderedEntry[], done: RecordPage): void => {
+      fault = open ? this.#explained(fault) : new CoterieError('ERR_CLOSED', { message: 'the cursor is closed' });
+      this.#answer(fault, () => page.map(([stored, bytes]) => decodeEntry(stored, bytes)), done);
+    };
     return {
       next: (done) => {
-        cursor.next((fault, page) => {
-          this.#answer(fault, () => page.map(([stored, bytes]) => decodeEntry(stored, bytes)), done);
-        });
+        pages.next().then(
+          ({ value }) => answer(value ?? [], done),
+          (error: unknown) => {
+            fault = error as Error;
+            answer([], done);
+          },
+        );
       },
       close: () => {
         if (!open) return;
         open = false;
-        cursor.close();
+        void pages.return();
         this.release();
       },
     };
+  }
+
+  /** If the image has lost its before-images, that is the reason, whatever the read returned. */
+  #explained(fault: Error | undefined): Error | undefined {
+    return this.#source.lost() ?? fault;
   }
 
   /** Damage found while decoding is an answer like any other fault: nothing is thrown into the caller of a callback. */

@@ -1,0 +1,24 @@
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { LevelLogReader } from '../src/level/level-log.js';
+import { readLevelManifest } from '../src/level/level-manifest.js';
+import { partedRecords } from '../src/level/parted-records.js';
+
+/**
+ * Reads every edit of a LevelDB's MANIFEST since it was last opened. Versions of a key are parted between the outputs
+ * of one compaction, which one edit adds, so this also finds those that a later compaction has merged.
+ *
+ * @returns the keys that were ever parted, and the number of compactions with more than one output table
+ */
+export function everParted(directory: string): { readonly keys: readonly string[]; readonly compactions: number } {
+  const keys: string[] = [];
+  let compactions = 0;
+  const reader = new LevelLogReader((edit) => {
+    const added = readLevelManifest([edit]);
+    if (added.tables.size > 1) compactions++;
+    keys.push(...partedRecords(added).map(({ key }) => key));
+  });
+  reader.read(readFileSync(join(directory, readFileSync(join(directory, 'CURRENT'), 'latin1').trim())));
+  reader.finish();
+  return { keys, compactions };
+}
