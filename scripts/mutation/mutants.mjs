@@ -244,6 +244,22 @@ const state = [
     world: practising(['stall', 'backlog', 'handover'], { checkpointBytes: 4 * kib }),
   },
   {
+    name: 'before-images-not-kept',
+    place: ['store/images/disk-images', 'DiskImages.preserve'],
+    broken: () => () => Promise.resolve(),
+    why: 'a checkpoint overwrites the keys of an open iteration, which then shows later values',
+    seed: 1,
+    world: practising([], { checkpointBytes: 4 * kib }),
+  },
+  {
+    name: 'batch-beside-stale-snapshot',
+    place: ['store/snapshot-fence', 'SnapshotFence.read'],
+    broken: () => () => () => undefined,
+    why: 'batches do not wait for old reads, so LevelDB may part two versions of a key (google/leveldb #320)',
+    seed: 2,
+    world: practising([], { ...reading, checkpointBytes: 4 * kib, checkpointBatchBytes: 256 }),
+  },
+  {
     name: 'damaged-block-passed-over',
     place: ['store/sound-cursor', 'SoundCursor'],
     broken: (SoundCursor) =>

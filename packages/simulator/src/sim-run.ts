@@ -9,6 +9,7 @@ import { ClientHistory } from './clients/client-history.js';
 import { startClients } from './clients/client-loop.js';
 import { SimLeases } from './clients/sim-leases.js';
 import { startQuotas } from './clients/sim-quotas.js';
+import { SimIterations } from './clients/sim-iterations.js';
 import { SimWatchers } from './clients/sim-watchers.js';
 import { SimConfig } from './config/sim-config.js';
 import { loadRecipes } from './recipes/recipe-process.js';
@@ -73,6 +74,7 @@ export async function runSeed(seed: number, options: SimOptions = {}): Promise<S
   startQuotas(world, seed);
   new SimLeases(world, seed);
   const watchers = new SimWatchers(world, seed);
+  const iterations = new SimIterations(world, seed);
   const recipes = parameters.recipeClients > 0 ? new SimRecipes(world, seed) : undefined;
   const config = parameters.configEditors > 0 ? new SimConfig(world, seed) : undefined;
   nemesis.start();
@@ -86,6 +88,7 @@ export async function runSeed(seed: number, options: SimOptions = {}): Promise<S
   if (world.problems.length === 0) {
     checkHistory(history, world.recorder.log, report);
     checkWatches(watchers.sessions, world.recorder.log, report);
+    iterations.check(world.recorder.log, report);
   }
   const count = (state: string): number => history.writes.filter((write) => write.state === state).length;
   for (const machine of world.machines.values()) {
