@@ -269,7 +269,7 @@ const state = [
         return new SoundCursor(range, unchecked, ...more);
       },
     why: 'a page of a range lacks the keys of a damaged block, and nobody says so (iterators of LevelDB)',
-    seed: 181441159,
+    seed: 5,
     // Nobody else looks for damage.
     world: practising(['block'], {
       ...{ simulatedMs: 12_000, checkpointBytes: 4 * kib },
