@@ -35,7 +35,9 @@ export class SnapshotFence {
   /** Registers a snapshot that a caller holds. @returns to be called once, when the caller releases it */
   explicit(): () => void {
     this.#explicit++;
-    return () => void this.#explicit--;
+    return () => {
+      this.#explicit--;
+    };
   }
 
   /** A batch would wait for as long as a caller holds its snapshot, so that is a programming error. */
