@@ -1,6 +1,6 @@
 /** Folders below `packages/store/build`, files by how their names begin, whose work is checkpoints. */
 const checkpoints = 'checkpoint|history|level|classic|synced|durable|images|memory/record-c(odec|hecksum)|content';
-const reading = 'store/build/(prefetch|point-reads|read-either-way|pool-watch)|mvcc/build/apply/state/entry-loading';
+const reading = 'store/build/(prefetch|point-reads|read-either-way|pool-watch)|mvcc/build/apply/state/entry-prefetch';
 
 /** Codecs belong to who asked for them: a call encodes a command, apply decodes it. */
 const ofCaller = /\/kv\/build\/command\/(decode|encode|byte-reader|byte-writer|request-codec|lease-codec)\./;
@@ -18,7 +18,7 @@ const stages: readonly (readonly [stage: string, pattern: RegExp])[] = [
   [readingAhead, new RegExp(`/(${reading})`)],
   ['memtable and cache', /\/store\/build\//],
   ['watches', /\/mvcc\/build\/(apply\/)?watch\//],
-  ['apply', /\/mvcc\/build\/(apply|machine|session\/taken-commands)/],
+  ['apply', /\/mvcc\/build\/(apply|machine|session\/duplicate-filter)/],
   ['call: checks, session, answer', /\/(kv|mvcc|coterie|errors|system)\/build\//],
 ];
 

@@ -35,7 +35,7 @@ export {
   encodeWrite,
   readdress,
 } from './command/encode.js';
-export { changedStore, keptBytes, keptForm, returnsEntries } from './command/kept-form.js';
+export { changedStore, keptBytes, keptForm, returnsEntries } from './command/stored-outcome.js';
 export {
   compareKeys,
   disjointRanges,

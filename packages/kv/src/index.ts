@@ -14,10 +14,10 @@
  *   kv.txn({ compare: [cmp.version(key, '==', 0)], success: [op.put(key, 'first')] });
  * ```
  */
-export { checkMethods, choice, isBytes, isPlainObject, isSignal, kindOf, options } from './api/arguments.js';
-export { callControl, signalOf, throwIfAborted } from './api/call-control.js';
-export type { CallOptions, Closable, EndlessOptions } from './api/call-options.js';
-export { textToKey } from './api/codecs.js';
+export { checkMethods, choice, isBytes, isPlainObject, isSignal, kindOf, options } from './api/options/arguments.js';
+export { callControl, signalOf, throwIfAborted } from './api/options/call-control.js';
+export type { CallOptions, Closable, EndlessOptions } from './api/options/call-options.js';
+export { textToKey } from './api/encoding/codecs.js';
 export { KvRoot, createKv, type CreateKvOptions, type HeldLeases } from './api/create-kv.js';
 export type {
   Codec,
@@ -28,23 +28,23 @@ export type {
   KeyEncoding,
   KeyLike,
   ValueEncoding,
-} from './api/encoding.js';
+} from './api/encoding/encoding.js';
 export type { AddResult, DeleteDone, Entry, KeyEntry, PutDone, RangeResult, Refused } from './api/entry.js';
-export { jsonText } from './api/json-text.js';
+export { jsonText } from './api/encoding/json-text.js';
 export type { AnyKv, Consistency, GetOptions, Kv, PutOptions, RangeOptions, UpdateOptions, Updated } from './api/kv.js';
 export { KvHandle, type KvHandleParts } from './api/kv-handle.js';
-export type { AttachLeaseOptions, Lease, LeaseInfo, LeaseOptions, NewLeaseOptions } from './api/lease.js';
-export { KvLifecycle } from './api/lifecycle.js';
+export type { AttachLeaseOptions, Lease, LeaseInfo, LeaseOptions, NewLeaseOptions } from './api/lease/lease.js';
+export { KvLifecycle } from './api/runtime/lifecycle.js';
 export { defaultKvLimits, resolveKvLimits, type KvLimits } from './api/limits.js';
 export { guardedLogger, type Logger } from './api/logger.js';
-export { cmp, op } from './api/operations.js';
-export { checkName, checkOptionNames, nearestName, shown } from './api/option-checks.js';
+export { cmp, op } from './api/txn/operations.js';
+export { checkName, checkOptionNames, nearestName, shown } from './api/options/option-checks.js';
 export { notSent } from './api/outcome.js';
-export type { KvClock, KvScheduler } from './api/pacing.js';
+export type { KvClock, KvScheduler } from './api/runtime/pacing.js';
 export { placeOf, type Place } from './api/place.js';
 export type { Range } from './api/range.js';
-export { onceAborted } from './api/signal-ends.js';
-export { systemClock, systemScheduler } from './api/system-time.js';
+export { onceAborted } from './api/runtime/abort-listeners.js';
+export { systemClock, systemScheduler } from './api/runtime/system-time.js';
 export type {
   AddOp,
   AnyOp,
@@ -65,9 +65,9 @@ export type {
   TxnResult,
   TxnSpec,
   Unbound,
-} from './api/transaction.js';
-export { updateChoice, updateLoop, type UpdateFn, type UpdateSteps } from './api/update-loop.js';
-export type { DeleteReason, Watch, WatchBatch, WatchEvent, WatchOptions } from './api/watch.js';
+} from './api/txn/transaction.js';
+export { updateChoice, updateLoop, type UpdateFn, type UpdateSteps } from './api/update/update-loop.js';
+export type { DeleteReason, Watch, WatchBatch, WatchEvent, WatchOptions } from './api/watch/watch.js';
 export { connectEngine, type ConnectOptions, type EngineConnection } from './engine/connect-engine.js';
 export type {
   CallControl,

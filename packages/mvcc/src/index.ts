@@ -83,13 +83,13 @@ export {
 export { CoterieError, type ErrorCode, type ErrorFields, type Outcome } from '@coterie/errors';
 
 // ---- what a replicated peer is assembled from
-export type { Condemned } from './data-dir/condemned.js';
+export type { Condemned } from './data-dir/damage-marker.js';
 export { DataDir } from './data-dir/data-dir.js';
 export { isNoteDue, type TimeNote } from './data-dir/time-note.js';
 export { diskPorts, memoryPorts, type DataDirPorts } from './data-dir/data-dir-ports.js';
 export type { DataDirLock } from './data-dir/directory-lock.js';
-export { defaultHistoryLimits, type HistoryLimits } from './upkeep/history-keeper.js';
-export { Upkeep, type UpkeepHost } from './upkeep/upkeep.js';
+export { defaultHistoryLimits, type HistoryLimits } from './maintenance/auto-compaction.js';
+export { Upkeep, type UpkeepHost } from './maintenance/maintenance.js';
 export { crc32c } from '@coterie/wal';
 export type { BackgroundFiles } from '@coterie/wal';
 export { writeFileAtomically, type FileSystem } from '@coterie/wal';
@@ -109,10 +109,10 @@ export {
   type ProposerOptions,
   type WriteLineOptions,
 } from '@coterie/session';
-export { leave, type Leaver } from './session/leave.js';
-export { TakenCommands } from './session/taken-commands.js';
+export { leave, type Leaver } from './session/close-session.js';
+export { TakenCommands } from './session/duplicate-filter.js';
 export { whyNoSpace } from './session/why-no-space.js';
-export { isBehind, whyBehind, whyRefuseWrite, type WriteTaker } from './session/refused-write.js';
+export { isBehind, whyBehind, whyRefuseWrite, type WriteTaker } from './session/write-admission.js';
 export { classicOrderedStores } from '@coterie/store';
 export type { OrderedStores } from '@coterie/store';
 export { openLevelStore, type OpenLevelStoreOptions } from '@coterie/store';

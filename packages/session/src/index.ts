@@ -31,4 +31,4 @@ export { refuseLater } from './refuse-later.js';
 export type { KeptOutcome, SessionListener, SessionLookup, SessionReplica } from './replica.js';
 export { ownerOf } from './session-opening.js';
 export { closedError, sessionExpiredError, withOutcome } from './write-errors.js';
-export { WriteLine, type WriteLineOptions } from './write-line.js';
+export { WriteLine, type WriteLineOptions } from './write-queue.js';

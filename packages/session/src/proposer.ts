@@ -13,7 +13,7 @@ import {
 import type { WriteRequest, WriteResult } from '@coterie/kv/commands';
 import type { CallControl } from '@coterie/kv';
 import { Call } from './call.js';
-import { OpenWindow } from './open-window.js';
+import { OpenWindow } from './inflight-window.js';
 import { complete, type ProposerOptions, type CompleteOptions } from './proposer-options.js';
 import type { KeptOutcome, SessionListener } from './replica.js';
 import { ResendSchedule } from './resend-schedule.js';

@@ -1,13 +1,13 @@
 import type { KvEngine } from '../engine/engine.js';
-import { keyCodec, valueCodec } from './codecs.js';
+import { keyCodec, valueCodec } from './encoding/codecs.js';
 import type { Kv } from './kv.js';
-import { LeaseKeeper } from './lease-keeper.js';
-import { KvLifecycle } from './lifecycle.js';
+import { LeaseKeeper } from './lease/lease-keeper.js';
+import { KvLifecycle } from './runtime/lifecycle.js';
 import { resolveKvLimits, type KvLimits } from './limits.js';
-import { Pacer, type KvClock, type KvScheduler } from './pacing.js';
-import { systemClock, systemRandom, systemScheduler } from './system-time.js';
+import { Pacer, type KvClock, type KvScheduler } from './runtime/pacing.js';
+import { systemClock, systemRandom, systemScheduler } from './runtime/system-time.js';
 import { KvView, type Core } from './kv-view.js';
-import { ViewCodec } from './view-codec.js';
+import { ViewCodec } from './encoding/view-codec.js';
 
 /** Options of `createKv`. */
 export interface CreateKvOptions {

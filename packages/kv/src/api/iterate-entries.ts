@@ -1,13 +1,13 @@
 import { CoterieError } from '@coterie/errors';
 import type { EngineStream, IterateRequest, KvEngine } from '../engine/engine.js';
 import type { RawEntry } from '../command/operation.js';
-import { throwIfAborted } from './call-control.js';
+import { throwIfAborted } from './options/call-control.js';
 import type { Entry } from './entry.js';
-import type { Endable, KvLifecycle } from './lifecycle.js';
-import type { Pacer } from './pacing.js';
-import { onceAborted } from './signal-ends.js';
-import { onceUnreachable } from './unreachable.js';
-import type { ViewCodec } from './view-codec.js';
+import type { Endable, KvLifecycle } from './runtime/lifecycle.js';
+import type { Pacer } from './runtime/pacing.js';
+import { onceAborted } from './runtime/abort-listeners.js';
+import { onceUnreachable } from './runtime/unreachable.js';
+import type { ViewCodec } from './encoding/view-codec.js';
 
 /** What an iteration needs of its store. */
 export interface IterateContext {

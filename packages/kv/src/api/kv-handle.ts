@@ -1,8 +1,8 @@
 import type { KvEngine } from '../engine/engine.js';
 import { KvRoot, type CreateKvOptions } from './create-kv.js';
-import { KvLifecycle } from './lifecycle.js';
+import { KvLifecycle } from './runtime/lifecycle.js';
 import type { KvLimits } from './limits.js';
-import { holdingEngine, ProcessHold } from './process-hold.js';
+import { holdingEngine, ProcessHold } from './runtime/process-hold.js';
 
 /** What a handle needs besides its engine. */
 export interface KvHandleParts extends Pick<CreateKvOptions, 'trackLeases'> {

@@ -1,11 +1,11 @@
 /* eslint-disable @typescript-eslint/no-explicit-any -- as a parameter of both directions only any fits */
-import type { CallOptions, EndlessOptions } from './call-options.js';
-import type { DecodedKey, DecodedValue, KeyEncoding, ValueEncoding } from './encoding.js';
+import type { CallOptions, EndlessOptions } from './options/call-options.js';
+import type { DecodedKey, DecodedValue, KeyEncoding, ValueEncoding } from './encoding/encoding.js';
 import type { AddResult, DeleteDone, Entry, KeyEntry, PutDone, RangeResult, Refused } from './entry.js';
-import type { Lease, LeaseInfo } from './lease.js';
+import type { Lease, LeaseInfo } from './lease/lease.js';
 import type { Range } from './range.js';
-import type { AnyOp, Compares, Ops, TxnResult, TxnSpec } from './transaction.js';
-import type { Watch, WatchOptions } from './watch.js';
+import type { AnyOp, Compares, Ops, TxnResult, TxnSpec } from './txn/transaction.js';
+import type { Watch, WatchOptions } from './watch/watch.js';
 
 /**
  * The consistency level of a read.

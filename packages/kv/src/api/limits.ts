@@ -1,5 +1,5 @@
 import { invalid } from '@coterie/errors';
-import { kindOf } from './arguments.js';
+import { kindOf } from './options/arguments.js';
 import { defaultLimits, resolveLimits, type MvccLimits } from '../limits.js';
 
 /** The limits of a `Kv`. An error caused by a limit names it in its message. */

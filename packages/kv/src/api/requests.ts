@@ -1,13 +1,13 @@
 import { invalid } from '@coterie/errors';
 import type { WriteRequest } from '../command/operation.js';
 import type { GetRequest, IterateRequest, RangeRequest, ReadRequest, WatchRequest } from '../engine/engine.js';
-import { choice, flag, integer, isPlainObject, kindOf, optionalInteger, options } from './arguments.js';
-import { mergeRanges } from './key-range.js';
+import { choice, flag, integer, isPlainObject, kindOf, optionalInteger, options } from './options/arguments.js';
+import { mergeRanges } from './encoding/key-range.js';
 import type { GetOptions, PutOptions, RangeOptions } from './kv.js';
 import { checkLeaseRequest } from '../command/check-lease.js';
-import { leaseChoice, type NewLeaseOptions } from './lease.js';
-import { tooLarge, type ViewCodec } from './view-codec.js';
-import type { WatchOptions } from './watch.js';
+import { leaseChoice, type NewLeaseOptions } from './lease/lease.js';
+import { tooLarge, type ViewCodec } from './encoding/view-codec.js';
+import type { WatchOptions } from './watch/watch.js';
 
 /**
  * Checked and encoded: what goes to the engine. All of these throw CoterieError ERR_INVALID_ARGUMENT or ERR_TOO_LARGE.

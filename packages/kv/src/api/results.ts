@@ -1,10 +1,10 @@
 import { invariant } from '@coterie/errors';
 import type { OperationResult, RawEntry, RawRange, WriteResult } from '../command/operation.js';
 import type { AddResult, DeleteDone, Entry, PutDone, RangeResult, Refused } from './entry.js';
-import type { Pacer } from './pacing.js';
+import type { Pacer } from './runtime/pacing.js';
 import { unreadable } from './outcome.js';
-import type { ResultPlan, TxnPlan } from './txn-request.js';
-import type { ViewCodec } from './view-codec.js';
+import type { ResultPlan, TxnPlan } from './txn/txn-request.js';
+import type { ViewCodec } from './encoding/view-codec.js';
 
 type ResultOf<Kind> = Extract<WriteResult, { kind: Kind }>;
 type AnyEntry = Entry<unknown, unknown>;

@@ -1,6 +1,6 @@
 import { CoterieError, fromPlainError, type PlainError } from '@coterie/errors';
 import type { CallControl, EngineStream, KvEngine } from './engine.js';
-import { onceAborted } from '../api/signal-ends.js';
+import { onceAborted } from '../api/runtime/abort-listeners.js';
 import { ofParts } from './answer-parts.js';
 import { forPort, type FromEngine, type ToEngine } from './port-messages.js';
 import { PortStream } from './port-stream.js';

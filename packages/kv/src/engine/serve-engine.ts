@@ -1,6 +1,6 @@
 import { CoterieError, toPlainError, type PlainError } from '@coterie/errors';
-import { throwIfAborted } from '../api/call-control.js';
-import { systemScheduler } from '../api/system-time.js';
+import { throwIfAborted } from '../api/options/call-control.js';
+import { systemScheduler } from '../api/runtime/system-time.js';
 import { inParts } from './answer-parts.js';
 import type { CallControl, EngineStream, KvEngine } from './engine.js';
 import { forPort, type FromEngine, type ToEngine } from './port-messages.js';

@@ -4,7 +4,7 @@ import { connectEngine } from '../../src/engine/connect-engine.js';
 import type { KvEngine } from '../../src/engine/engine.js';
 import { serveEngine } from '../../src/engine/serve-engine.js';
 import { createKv } from '../../src/api/create-kv.js';
-import { KvLifecycle } from '../../src/api/lifecycle.js';
+import { KvLifecycle } from '../../src/api/runtime/lifecycle.js';
 import { kvSuite, type KvUnderTest } from '../../src/testing/kv-suite.js';
 import { ModelEngine } from '../../src/testing/model-engine.js';
 

@@ -4,9 +4,9 @@ import { describe, expect, it } from 'vitest';
 import type { WriteRequest, WriteResult } from '../../src/command/operation.js';
 import type { CallControl, EngineStream, RawBatch } from '../../src/engine/engine.js';
 import { createKv, KvRoot } from '../../src/api/create-kv.js';
-import { KvLifecycle } from '../../src/api/lifecycle.js';
-import { op } from '../../src/api/operations.js';
-import { Pacer } from '../../src/api/pacing.js';
+import { KvLifecycle } from '../../src/api/runtime/lifecycle.js';
+import { op } from '../../src/api/txn/operations.js';
+import { Pacer } from '../../src/api/runtime/pacing.js';
 import { ModelEngine } from '../../src/testing/model-engine.js';
 
 type Failure = CoterieError & { readonly limit?: number };

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import type { WriteRequest, WriteResult } from '../../src/command/operation.js';
 import type { CallControl } from '../../src/engine/engine.js';
 import { createKv } from '../../src/api/create-kv.js';
-import { KvLifecycle } from '../../src/api/lifecycle.js';
+import { KvLifecycle } from '../../src/api/runtime/lifecycle.js';
 import { replicatedLimits } from '../../src/limits.js';
 import { ModelEngine } from '../../src/testing/model-engine.js';
 import { VirtualClock } from '../../../mvcc/test/machine/virtual-clock.js';

@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { ByteReader } from '../../src/command/byte-reader.js';
 import { ByteWriter } from '../../src/command/byte-writer.js';
-import { keptBytes, keptForm } from '../../src/command/kept-form.js';
+import { keptBytes, keptForm } from '../../src/command/stored-outcome.js';
 import type { OperationResult, RawEntry, WriteResult } from '../../src/command/operation.js';
 import { readOutcome, writeOutcome } from '../../src/command/outcome-codec.js';
 import { type CommandOutcome, type Refusal, refusalError } from '../../src/command/refusal.js';

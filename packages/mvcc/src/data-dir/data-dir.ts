@@ -1,10 +1,10 @@
 import { CoterieError } from '@coterie/errors';
 import { storageError, Wal, writeFileAtomically } from '@coterie/wal';
 import { openLevelStore, type Store, StoreBuilder } from '@coterie/store';
-import { decodeCondemned, encodeCondemned, type Condemned } from './condemned.js';
+import { decodeCondemned, encodeCondemned, type Condemned } from './damage-marker.js';
 import type { DataDirPorts } from './data-dir-ports.js';
 import type { DataDirLock } from './directory-lock.js';
-import { directoryError } from './directory-trouble.js';
+import { directoryError } from './directory-error.js';
 import { decodeIdentityFile, encodeIdentityFile } from './identity-file.js';
 import { readTimeNote, writeTimeNote, type TimeNote } from './time-note.js';
 

@@ -1,6 +1,6 @@
 import { invalid } from '@coterie/errors';
 import { defaultKvLimits, isPlainObject, type KvLimits, resolveKvLimits } from '@coterie/kv';
-import { defaultHistoryLimits, type HistoryLimits } from '../upkeep/history-keeper.js';
+import { defaultHistoryLimits, type HistoryLimits } from '../maintenance/auto-compaction.js';
 import { defaultLocalLogLimits, type LocalLogLimits } from './local-log.js';
 
 /** All limits of one store, complete. */

@@ -1,7 +1,7 @@
 import { invariant, type CoterieError } from '@coterie/errors';
 import type { Clock, CommittedEntry, SubmitResult, TurnScheduler, WallClock } from '@coterie/raft';
 import type { MvccStateMachine } from '../machine.js';
-import { whyBehind } from '../session/refused-write.js';
+import { whyBehind } from '../session/write-admission.js';
 import type { LogToReplay, Wal } from '@coterie/wal';
 import { decodeLocalEntry, encodeLocalEntry, localTerm } from './local-entry.js';
 import { LogClock } from './log-clock.js';

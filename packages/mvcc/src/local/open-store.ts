@@ -13,7 +13,7 @@ import {
   resolveKvLimits,
   systemScheduler,
 } from '@coterie/kv';
-import type { HistoryLimits } from '../upkeep/history-keeper.js';
+import type { HistoryLimits } from '../maintenance/auto-compaction.js';
 import type { Durability } from './local-log.js';
 import { sortStoreLimits } from './local-limits.js';
 import { LocalStore, type KvStore } from './local-store.js';

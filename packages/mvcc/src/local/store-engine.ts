@@ -28,12 +28,12 @@ import {
 } from '@coterie/kv';
 import { storageError, type Wal } from '@coterie/wal';
 import type { MvccStateMachine } from '../machine.js';
-import { leave } from '../session/leave.js';
+import { leave } from '../session/close-session.js';
 import { ownerOf, Proposer, WriteLine } from '@coterie/session';
-import { whyRefuseWrite } from '../session/refused-write.js';
+import { whyRefuseWrite } from '../session/write-admission.js';
 import { whyNoSpace } from '../session/why-no-space.js';
-import type { HistoryLimits } from '../upkeep/history-keeper.js';
-import { Upkeep, type UpkeepHost } from '../upkeep/upkeep.js';
+import type { HistoryLimits } from '../maintenance/auto-compaction.js';
+import { Upkeep, type UpkeepHost } from '../maintenance/maintenance.js';
 import type { LocalDiagnostics, LocalEngine, LocalStop } from './engine.js';
 import { LocalLog, type Durability, type LocalLogLimits } from './local-log.js';
 import { localIdentity, type LocalIdentity } from './local-identity.js';

@@ -5,8 +5,8 @@ import type { BinaryKey, KeyRange, MvccLimits, RawEntry, RawRange } from '@coter
 import type { Store, StoreView } from '@coterie/store';
 import { entryBytes, rawEntry } from '../apply/txn/record.js';
 import { EntryStream, type StreamHost } from './entry-stream.js';
-import { TurnShare } from './turn-share.js';
-import { ViewLine } from './view-line.js';
+import { TurnShare } from './read-pacer.js';
+import { ViewLine } from './view-queue.js';
 
 /** A range of this replica; what its consistency asks for has been done before. */
 export type LocalRange = Omit<RangeRequest, 'consistency' | 'minRevision'>;

@@ -8,7 +8,7 @@ import {
   featureLevels,
   replicatedLimits,
 } from '@coterie/kv/commands';
-import { leave } from '../../src/session/leave.js';
+import { leave } from '../../src/session/close-session.js';
 import { emptyImage, MemoryStore } from '../machine/memory-store.js';
 import { put, Replica } from '../machine/replica.js';
 import { settle } from '../machine/virtual-clock.js';

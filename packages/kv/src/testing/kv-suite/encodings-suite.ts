@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { runInNewContext } from 'node:vm';
-import type { Codec } from '../../api/encoding.js';
-import { cmp, op } from '../../api/operations.js';
+import type { Codec } from '../../api/encoding/encoding.js';
+import { cmp, op } from '../../api/txn/operations.js';
 import { collect, nextOf, rejection, utf8, type SuiteTests } from './suite-test.js';
 
 /** Whole numbers as eight bytes in order, so that ranges of numbers are ranges of keys. */

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Lease } from '../../api/lease.js';
+import type { Lease } from '../../api/lease/lease.js';
 import type { Kv } from '../../api/kv.js';
 import { nextOf, rejection, type SuiteTests } from './suite-test.js';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { op } from '../../api/operations.js';
-import type { Watch, WatchBatch } from '../../api/watch.js';
+import { op } from '../../api/txn/operations.js';
+import type { Watch, WatchBatch } from '../../api/watch/watch.js';
 import { nextOf, rejection, type SuiteTests } from './suite-test.js';
 
 /** What a batch says, in one line. */

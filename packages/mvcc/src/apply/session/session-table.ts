@@ -10,7 +10,7 @@ import {
   replicatedLimits,
   writeOutcome,
 } from '@coterie/kv/commands';
-import { KeptOutcomes } from './kept-outcomes.js';
+import { KeptOutcomes } from './outcome-cache.js';
 import type { KeptOutcome, SessionLookup } from '@coterie/session';
 
 const format = 1;

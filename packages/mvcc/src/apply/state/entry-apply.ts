@@ -14,7 +14,7 @@ import type { RevisionEvents } from '@coterie/store';
 import type { LeaseChange } from '../txn/execution.js';
 import { execute } from '../txn/executor.js';
 import { endOfLease } from '../txn/lease-commands.js';
-import { readsRanges } from '../txn/wants.js';
+import { readsRanges } from '../txn/read-set.js';
 import { applySetting } from './apply-setting.js';
 import type { EntryCommand } from './entry-commands.js';
 import type { EntryEffects, ReplicatedState } from './replicated-state.js';

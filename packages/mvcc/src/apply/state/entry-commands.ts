@@ -2,7 +2,7 @@ import { CoterieError } from '@coterie/errors';
 import type { CommittedEntry } from '@coterie/raft';
 import { type BinaryKey, type Command, decodeCommand, decodeSequencedHead } from '@coterie/kv/commands';
 import type { Wanted } from '@coterie/store';
-import { EntryWants } from '../txn/wants.js';
+import { EntryWants } from '../txn/read-set.js';
 
 /** A write that cannot be read, of which at least the place in its session is known. */
 export interface UnreadableWrite {

@@ -17,7 +17,7 @@ import {
 import type { TxnState } from '../txn/execution.js';
 import { EntryApply } from './entry-apply.js';
 import type { EntryCommand } from './entry-commands.js';
-import { Chain } from './chain.js';
+import { Chain } from './hash-chain.js';
 import { forNewHistory } from './new-history.js';
 import { RevisionTimes, withoutTimes } from './revision-times.js';
 import { defaultHashEvery, type StateHash, StateHashes } from './state-hashes.js';

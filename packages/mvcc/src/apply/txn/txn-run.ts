@@ -17,7 +17,7 @@ import { holds } from './compare.js';
 import { addWithinBounds, counterBytes, counterValue } from './counter.js';
 import { Refused, type TxnState } from './execution.js';
 import { LeaseUse } from './lease-use.js';
-import { Overlay, tooLarge } from './overlay.js';
+import { Overlay, tooLarge } from './write-set.js';
 import { entryBytes, nextRecord, rawEntry } from './record.js';
 
 const emptyValue = new Uint8Array(0);

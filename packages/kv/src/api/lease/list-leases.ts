@@ -1,0 +1,47 @@
+import type { CallControl, KvEngine } from '../../engine/engine.js';
+import { throwIfAborted } from '../options/call-control.js';
+import type { LeaseInfo } from './lease.js';
+import type { Pacer } from '../runtime/pacing.js';
+import { onceAborted } from '../runtime/abort-listeners.js';
+import { CoterieError } from '@coterie/errors';
+
+/** An engine that keeps the deadline itself knows better why nothing came, and is a little late. */
+const graceMs = 50;
+/** A longer timer fires at once. */
+const longestMs = 2 ** 31 - 1;
+
+/**
+ * All leases of a store; there is a limit to them. A stream has no deadline of its own once it has begun, so this keeps
+ * the call's.
+ */
+export async function listLeases(
+  engine: KvEngine,
+  pacer: Pacer,
+  { signal, timeoutMs }: CallControl,
+): Promise<readonly LeaseInfo[]> {
+  const stream = engine.leases(timeoutMs === undefined ? null : { timeoutMs });
+  const late = new AbortController();
+  const end = (): void => stream.close();
+  if (timeoutMs !== undefined && timeoutMs > 0) {
+    void pacer.sleep(Math.min(timeoutMs + graceMs, longestMs), late.signal).then(() => {
+      if (late.signal.aborted) return;
+      late.abort();
+      end();
+    });
+  }
+  const unlisten = signal === undefined ? undefined : onceAborted(signal, end);
+  const leases: LeaseInfo[] = [];
+  try {
+    for (;;) {
+      const page = await stream.next();
+      throwIfAborted(signal);
+      if (late.signal.aborted) throw new CoterieError('ERR_TIMEOUT', { message: `no answer within ${timeoutMs} ms` });
+      if (page === undefined) return leases;
+      leases.push(...(await pacer.map(page, ({ id, ttlMs, remainingMs }) => ({ id, ttlMs, remainingMs }))));
+    }
+  } finally {
+    late.abort();
+    unlisten?.();
+    stream.close();
+  }
+}

@@ -1,0 +1,98 @@
+import { CoterieError, invariant } from '@coterie/errors';
+import type { RawEntry, WriteRequest } from '../../command/operation.js';
+import type { CallControl, KvEngine } from '../../engine/engine.js';
+import type { BinaryKey } from '../../command/binary-key.js';
+import { throwIfAborted } from '../options/call-control.js';
+import type { Updated } from '../kv.js';
+import { notSent } from '../outcome.js';
+import type { Pacer } from '../runtime/pacing.js';
+import { updateLoop, type Seen, type UpdateFn, type UpdateSteps } from './update-loop.js';
+import type { ViewCodec } from '../encoding/view-codec.js';
+
+/** What an update needs of its store. */
+export interface UpdateContext {
+  readonly engine: KvEngine;
+  readonly pacer: Pacer;
+  readonly codec: ViewCodec;
+  /** From 0 on, below 1. */
+  readonly random: () => number;
+}
+export interface UpdateCall {
+  readonly key: BinaryKey;
+  readonly fn: UpdateFn;
+  readonly attempts: number;
+  /** What the put says of leases. */
+  readonly lease: { readonly lease?: number | 'keep'; readonly ttlMs?: number } | undefined;
+  readonly control: CallControl;
+}
+
+/** An update of a key of an engine. */
+export function updateKey(context: UpdateContext, call: UpdateCall): Promise<Updated<unknown>> {
+  const { engine, codec, pacer, random } = context;
+  const { key, control } = call;
+  const left = deadline(control, pacer);
+  const steps: UpdateSteps = {
+    async read() {
+      try {
+        return seenBy(codec, await engine.get({ consistency: 'linearizable', key }, left()));
+      } catch (error) {
+        throw notSent(error);
+      }
+    },
+    async put(value, ifRevision) {
+      const result = await engine.write(putOf(call, encode(codec, value), ifRevision), left());
+      invariant(result.kind === 'put', 'the engine answers the operation that it was given', { got: result.kind });
+      const { revision } = result;
+      if (result.ok) return { revision };
+      return { revision, refused: () => seenBy(codec, { revision, entry: result.current }) };
+    },
+    pause: (ms) => pacer.sleep(ms, control.signal),
+    random,
+  };
+  return updateLoop(steps, call.fn, call.attempts);
+}
+
+function putOf({ key, lease }: UpdateCall, value: Uint8Array, ifRevision: number): WriteRequest {
+  return { kind: 'put', key, value, prev: false, ifRevision, ...lease };
+}
+
+function seenBy(
+  codec: ViewCodec,
+  { revision, entry }: { readonly revision: number; readonly entry?: RawEntry | undefined },
+): Seen {
+  try {
+    return { revision, entry: entry === undefined ? undefined : codec.entry(entry) };
+  } catch (error) {
+    throw notSent(error);
+  }
+}
+
+function encode(codec: ViewCodec, value: unknown): Uint8Array {
+  try {
+    return codec.value(value, 'fn');
+  } catch (error) {
+    throw notSent(error);
+  }
+}
+
+/** `timeoutMs` is for the whole update, so each step gets what is left. */
+function deadline(control: CallControl, pacer: Pacer): () => CallControl {
+  const { timeoutMs, signal } = control;
+  const until = timeoutMs === undefined || timeoutMs === 0 ? undefined : pacer.now() + timeoutMs;
+  return () => {
+    try {
+      throwIfAborted(signal);
+    } catch (error) {
+      throw notSent(error);
+    }
+    if (until === undefined) return control;
+    const left = until - pacer.now();
+    // Never 0: that would be "no limit" to the engine.
+    if (left <= 0)
+      throw new CoterieError('ERR_TIMEOUT', {
+        message: `the update took longer than ${timeoutMs} ms`,
+        outcome: 'not-applied',
+      });
+    return { signal, timeoutMs: left };
+  };
+}

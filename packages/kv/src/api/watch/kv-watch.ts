@@ -1,0 +1,235 @@
+import { CoterieError, invariant, invalid } from '@coterie/errors';
+import type { EngineStream, KvEngine, RawBatch, RawEvent, WatchRequest } from '../../engine/engine.js';
+import type { Endable, KvLifecycle } from '../runtime/lifecycle.js';
+import type { Pacer } from '../runtime/pacing.js';
+import { onceAborted } from '../runtime/abort-listeners.js';
+import type { ViewCodec } from '../encoding/view-codec.js';
+import type { WatchBatch, WatchEvent } from './watch.js';
+
+/** What a watch needs of its store. */
+export interface WatchContext {
+  readonly engine: KvEngine;
+  readonly lifecycle: KvLifecycle;
+  readonly pacer: Pacer;
+  readonly codec: ViewCodec;
+}
+
+type WatchEvents = readonly WatchEvent<unknown, unknown>[];
+
+type End = 'signal' | 'close' | 'store';
+
+/** A watch that never was: its input was bad, or its store is closed. */
+export interface StillbornWatch {
+  readonly error: unknown;
+}
+
+/**
+ * The consumer's side of a watch, behind its handle.
+ *
+ * It holds at most one page of batches: what the engine gave with one pull. The engine bounds the rest, by `overflow`.
+ */
+export class KvWatch implements Endable {
+  readonly ready: Promise<{ readonly revision: number }>;
+  readonly #context: WatchContext;
+  readonly #signal: AbortSignal | undefined;
+  /** Takes its end by the signal back. */
+  #unlisten: (() => void) | undefined;
+  #stream: EngineStream<RawBatch> | undefined;
+  #page: readonly RawBatch[] = [];
+  #at = 0;
+  #revision = 0;
+  #end_: End | undefined;
+  /** Thrown once by `next`, then the watch is over. */
+  #failure: { readonly error: unknown } | undefined;
+  #over = false;
+  #stands = false;
+  #pulling = false;
+  /** The handle, while somebody waits who may have nothing but the promise. */
+  holder: object | undefined;
+
+  constructor(context: WatchContext, request: WatchRequest | StillbornWatch, signal: AbortSignal | undefined) {
+    this.#context = context;
+    this.#signal = signal;
+    this.ready = this.#open(request);
+    // Nobody has to look at `ready`; what broke comes out of `next` as well.
+    this.ready.catch(() => undefined);
+  }
+
+  get revision(): number {
+    return this.#revision;
+  }
+
+  /** Told once, before anybody waits: the watch is as long there as its handle, and this while it opens. */
+  heldBy(handle: object): void {
+    if (!this.#stands && !this.#over) this.holder = handle;
+  }
+
+  async #open(request: WatchRequest | StillbornWatch): Promise<{ readonly revision: number }> {
+    if ('error' in request) throw this.#fail(request.error);
+    const { lifecycle, engine } = this.#context;
+    if (lifecycle.closed) this.#end('store');
+    else if (this.#signal?.aborted === true) this.#end('signal');
+    if (this.#end_ !== undefined) throw this.#endedEarly(this.#end_);
+    lifecycle.enter(this);
+    if (this.#signal !== undefined) this.#unlisten = onceAborted(this.#signal, () => this.#end('signal'));
+    let page: readonly RawBatch[] | undefined;
+    try {
+      this.#stream = engine.watch(request);
+      page = await this.#stream.next();
+    } catch (error) {
+      throw this.#fail(error);
+    }
+    // Whoever opens very many, one after the other or at once, lets timers and sockets run.
+    const pause = this.#context.pacer.pause();
+    if (pause !== undefined) await pause;
+    if (page === undefined || this.#over) throw this.#endedEarly(this.#end_ ?? 'store');
+    const [opened] = page;
+    invariant(opened?.kind === 'opened', 'a watch opens with its revision', { kind: opened?.kind });
+    this.#page = page;
+    this.#at = 1;
+    this.#stands = true;
+    if (!this.#pulling) this.holder = undefined;
+    if (!request.initial)
+      this.#revision = request.fromRevision === undefined ? opened.revision : request.fromRevision - 1;
+    return { revision: opened.revision };
+  }
+
+  #endedEarly(end: End): CoterieError {
+    this.#finish();
+    return end === 'signal'
+      ? new CoterieError('ERR_ABORTED', {
+          message: 'the watch was ended before it was established',
+          cause: this.#signal?.reason,
+        })
+      : new CoterieError('ERR_CLOSED', { message: 'the watch was closed before it was established' });
+  }
+
+  #fail(error: unknown): unknown {
+    // What breaks because it is being ended is not a fault of the watch.
+    if (this.#end_ === undefined) this.#failure ??= { error };
+    this.#finish();
+    return error;
+  }
+
+  #end(end: End): void {
+    this.#end_ ??= end;
+    this.#finish();
+  }
+
+  #finish(): void {
+    if (this.#over) return;
+    this.#over = true;
+    this.holder = undefined;
+    this.#page = [];
+    this.#unlisten?.();
+    this.#context.lifecycle.leave(this);
+    this.#stream?.close();
+  }
+
+  storeClosed(): void {
+    this.#end('store');
+  }
+
+  /**
+   * Many watches see each change, so all of it is one function: each further one that is awaited costs a few promises.
+   *
+   * @param handle whose call it is
+   */
+  async next(handle: object): Promise<IteratorResult<WatchBatch<unknown, unknown>, undefined>> {
+    if (this.#pulling) throw invalid('next', 'was called while an earlier call was pending: a watch has one consumer');
+    this.#pulling = true;
+    this.holder = handle;
+    try {
+      if (!this.#stands) await this.ready.catch(() => undefined);
+      const pause = this.#context.pacer.pause();
+      if (pause !== undefined) await pause;
+      while (!this.#isOver()) {
+        const raw = this.#page[this.#at];
+        if (raw === undefined) {
+          this.#at = 0;
+          this.#page = [];
+          const page = await this.#stream!.next();
+          if (this.#over) break;
+          if (page === undefined) this.#end('store');
+          else this.#page = page;
+          continue;
+        }
+        this.#at++;
+        const events = this.#decoded(raw);
+        const batch = this.#batchOf(raw, events instanceof Promise ? await events : events);
+        if (batch !== undefined) return { done: false, value: batch };
+      }
+    } catch (error) {
+      this.#fail(error);
+    } finally {
+      this.#pulling = false;
+      this.holder = undefined;
+    }
+    const failure = this.#failure;
+    this.#failure = undefined;
+    if (failure !== undefined) throw failure.error;
+    return { done: true, value: undefined };
+  }
+
+  /** It may be one of very many, whose end comes in a later turn. */
+  #isOver(): boolean {
+    if (this.#signal?.aborted === true) this.#end('signal');
+    else if (this.#context.lifecycle.closed) this.#end('store');
+    return this.#over;
+  }
+
+  #decoded(raw: RawBatch): WatchEvents | Promise<WatchEvents> {
+    const { pacer, codec } = this.#context;
+    const failed = (error: unknown): never => {
+      // Whoever watches anew begins behind what cannot be decoded.
+      if (raw.kind === 'change') this.#revision = raw.revision;
+      throw ofBatch(error, raw.revision);
+    };
+    try {
+      const events = pacer.map(raw.events, (event) => decodeEvent(codec, event));
+      return events instanceof Promise ? events.catch(failed) : events;
+    } catch (error) {
+      return failed(error);
+    }
+  }
+
+  /** @returns undefined when it ended while the events were decoded: nothing comes after close() */
+  #batchOf({ kind, revision }: RawBatch, events: WatchEvents): WatchBatch<unknown, unknown> | undefined {
+    invariant(kind !== 'opened', 'a watch opens once');
+    if (this.#over) return undefined;
+    if (kind !== 'initial') this.#revision = revision;
+    return kind === 'synced' || kind === 'progress' ? { kind, revision, events: [] } : { kind, revision, events };
+  }
+
+  return(): Promise<IteratorResult<WatchBatch<unknown, unknown>, undefined>> {
+    this.#end('close');
+    return Promise.resolve({ done: true, value: undefined });
+  }
+
+  close(): Promise<void> {
+    this.#end('close');
+    return Promise.resolve();
+  }
+}
+
+/**
+ * A consumer goes on behind the revision that the error names: it must be the batch's, also for a `prev` of an earlier
+ * one.
+ */
+function ofBatch(error: unknown, revision: number): unknown {
+  if (!(error instanceof CoterieError) || error.code !== 'ERR_DECODING' || error.revision === revision) return error;
+  const { key, cause } = error;
+  return new CoterieError('ERR_DECODING', { message: `revision ${revision}: ${error.message}`, key, revision, cause });
+}
+
+function decodeEvent(codec: ViewCodec, event: RawEvent): WatchEvent<unknown, unknown> {
+  const prev = event.prev === undefined ? {} : { prev: codec.entry(event.prev) };
+  if (event.type === 'put') return { type: 'put', entry: codec.entry(event.entry), ...prev };
+  const { modRevision, reason } = event;
+  return {
+    type: 'delete',
+    entry: { key: codec.decodeKey(event.key, modRevision), modRevision },
+    ...prev,
+    reason,
+  };
+}

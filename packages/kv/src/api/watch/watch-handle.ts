@@ -1,0 +1,48 @@
+import type { KvWatch } from './kv-watch.js';
+import { onceUnreachable } from '../runtime/unreachable.js';
+import type { Watch, WatchBatch } from './watch.js';
+
+/**
+ * What an application holds of a watch: where it lets go of it without closing it, the watch ends. Nothing inside
+ * refers to this, but while somebody waits for an answer of it.
+ */
+export class WatchHandle implements Watch<unknown, unknown> {
+  readonly ready: Promise<{ readonly revision: number }>;
+  readonly #watch: KvWatch;
+
+  constructor(watch: KvWatch) {
+    this.#watch = watch;
+    this.ready = watch.ready;
+    watch.heldBy(this);
+    closeWith(this, watch);
+  }
+
+  get revision(): number {
+    return this.#watch.revision;
+  }
+
+  next(): Promise<IteratorResult<WatchBatch<unknown, unknown>, undefined>> {
+    return this.#watch.next(this);
+  }
+
+  return(): Promise<IteratorResult<WatchBatch<unknown, unknown>, undefined>> {
+    return this.#watch.return();
+  }
+
+  close(): Promise<void> {
+    return this.#watch.close();
+  }
+
+  [Symbol.asyncIterator](): this {
+    return this;
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+}
+
+/** In a function of its own, whose closure does not hold the handle. */
+function closeWith(handle: WatchHandle, watch: KvWatch): void {
+  onceUnreachable(handle, () => void watch.close());
+}

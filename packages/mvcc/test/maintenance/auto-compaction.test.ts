@@ -1,0 +1,40 @@
+import { expect, test } from 'vitest';
+import { RevisionTimes } from '../../src/apply/state/revision-times.js';
+import { compactionDue } from '../../src/maintenance/auto-compaction.js';
+
+/** Ten revisions a second, looked at once a second. @returns the compactions: at which second, to which revision */
+function live(seconds: number, limits: { readonly revisions: number; readonly ms: number }): [number, number][] {
+  const times = new RevisionTimes();
+  const compactions: [number, number][] = [];
+  let compactRevision = 0;
+  for (let second = 1; second <= seconds; second++) {
+    const revision = 10 * second;
+    times.note(1_000 * second, revision);
+    const history = { revision, compactRevision, revisionAt: (ms: number) => times.at(ms) };
+    const target = compactionDue({ ...limits, bytes: 1 << 30 }, history, 1_000 * second, 0);
+    if (target === undefined) continue;
+    times.compacted(target);
+    expect(target).toBeGreaterThan(compactRevision);
+    compactions.push([second, (compactRevision = target)]);
+  }
+  return compactions;
+}
+
+test.each([2_000, 60_000, 599_000, 601_000, 3_600_000, 86_400_000])(
+  'what is older than %d ms goes, and nothing younger',
+  (ms) => {
+    const kept = ms / 1_000;
+    const seconds = 2 * kept + 100;
+    const compactions = live(seconds, { revisions: 10, ms });
+    for (const [second, revision] of compactions) expect(revision).toBeLessThanOrEqual(10 * (second - kept));
+    // Not at once: marks and compactions have their distances.
+    const last = compactions.at(-1)?.[1] ?? 0;
+    expect(10 * (seconds - kept) - last).toBeLessThanOrEqual(20 + kept / 2);
+  },
+);
+
+test('revisions that are to be kept are, however old they are', () => {
+  const compactions = live(1_000, { revisions: 2_000, ms: 1_000 });
+  expect(compactions.length).toBeGreaterThan(10);
+  for (const [second, revision] of compactions) expect(revision).toBeLessThanOrEqual(10 * second - 2_000);
+});
