@@ -18,8 +18,7 @@ const portImplementations = [
   // WalRunner over a thread; a simulator runs the same log without one.
   'packages/wal/src/log/thread-wal-runner.ts',
   // An opt-in helper about the signals of the operating system: it has no place in a simulation.
-  'packages/peer/src/close-on-signals.ts',
-  'packages/peer/src/closing/**',
+  'packages/peer/src/signals/**',
   // All of it implements the Transport port over real sockets; the simulator puts a memory transport in its place.
   'packages/transport-ws/src/**',
   // Suites that authors of transports run against real ones wait in real time.

@@ -12,10 +12,10 @@
  * await peer.close();
  * ```
  */
-export { restoreBackup, type RestoreOptions } from './backup/restore-backup.js';
-export type { ClientAccount } from './clients/client-hall.js';
+export { restoreBackup, type RestoreOptions } from './offline/restore-backup.js';
+export type { ClientAccount } from './clients/client-server.js';
 export type { Access, ClientRole } from './clients/rights.js';
-export { closeOnSignals, type CloseOnSignalsOptions } from './close-on-signals.js';
+export { closeOnSignals, type CloseOnSignalsOptions } from './signals/close-on-signals.js';
 export {
   engineSurface,
   type Engine,
@@ -27,16 +27,16 @@ export {
   type PeerStatus,
   type ProblemReason,
   type QuotaInfo,
-} from './peer-contract.js';
+} from './api/engine.js';
 export { openPeer, openPeerEngine } from './open-peer.js';
-export type { ClusterOptions, ListenOptions, Logger, PeerOptions } from './options.js';
-export type { Members, Peer, PeerClosed, Quotas } from './peer.js';
-export { PeerHandle } from './peer-handle.js';
+export type { ClusterOptions, ListenOptions, Logger, PeerOptions } from './options/peer-options.js';
+export type { Members, Peer, PeerClosed, Quotas } from './api/peer.js';
+export { PeerHandle } from './calls/peer-handle.js';
 export {
   inspectDataDir,
   recoverCluster,
   type RecoverOptions,
   type RecoveredCluster,
-} from './recovery/recover-cluster.js';
-export type { RecoveryReport } from './recovery/recover-storage.js';
-export type { DataDirReport, SurveyedMember } from './recovery/survey.js';
+} from './offline/recover-cluster.js';
+export type { RecoveryReport } from './offline/recover-storage.js';
+export type { DataDirReport, SurveyedMember } from './offline/read-data-dir.js';

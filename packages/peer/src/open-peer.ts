@@ -5,12 +5,12 @@ import { WsTransport } from '@coterie/transport-ws';
 import { diskStorage } from './data-dir/disk-storage.js';
 import { memoryStorage } from './data-dir/memory-storage.js';
 import { PeerEngine } from './calls/peer-engine.js';
-import { ClientHall } from './clients/client-hall.js';
-import { sortLimits } from './peer-limits.js';
-import { warnOfIdleOptions } from './idle-options.js';
-import { asksForCertificates, checkPeerOptions, type Logger, type PeerOptions } from './options.js';
-import { PeerHandle } from './peer-handle.js';
-import type { Peer } from './peer.js';
+import { ClientHall } from './clients/client-server.js';
+import { sortLimits } from './options/peer-limits.js';
+import { warnOfIdleOptions } from './options/ignored-options.js';
+import { asksForCertificates, checkPeerOptions, type Logger, type PeerOptions } from './options/peer-options.js';
+import { PeerHandle } from './calls/peer-handle.js';
+import type { Peer } from './api/peer.js';
 
 /**
  * Opens a cluster member in this process.

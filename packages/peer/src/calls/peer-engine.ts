@@ -20,18 +20,18 @@ import {
 import type { Random } from '@coterie/raft';
 import { Deadlines, type HistoryInfo } from '@coterie/session';
 import { deferredStream } from './deferred-stream.js';
-import type { Engine, MemberInfo, PeerDiagnostics, PeerStatus, QuotaInfo, StopReason } from '../peer-contract.js';
-import { againAs, noLeaderError } from '../life/peer-errors.js';
+import type { Engine, MemberInfo, PeerDiagnostics, PeerStatus, QuotaInfo, StopReason } from '../api/engine.js';
+import { againAs, noLeaderError } from '../replica/peer-errors.js';
 import { withLeaseId } from './lease-ids.js';
 import { deleted } from './physical-compaction.js';
 import { ReadGate, type Freshness } from './read-gate.js';
-import type { Replica } from '../life/replica.js';
-import { transfer } from '../life/hand-over.js';
-import { PeerLife } from '../life/peer-life.js';
-import type { PeerParts } from '../life/peer-parts.js';
-import { untilVoter } from '../life/renounce.js';
-import { diagnosticsOf, quotaInfos } from '../life/status.js';
-import { WriteGate } from '../life/write-gate.js';
+import type { Replica } from '../replica/replica.js';
+import { transfer } from '../replica/leadership-transfer.js';
+import { PeerLife } from '../lifecycle/peer-lifecycle.js';
+import type { PeerParts } from '../lifecycle/peer-parts.js';
+import { untilVoter } from '../lifecycle/renounce.js';
+import { diagnosticsOf, quotaInfos } from '../lifecycle/status.js';
+import { WriteGate } from './write-gate.js';
 
 /**
  * The calls of one peer on top of its {@link PeerLife}: they wait for the first replica, and are refused while there is

@@ -1,7 +1,7 @@
 import { CoterieError } from '@coterie/errors';
 import type { CallControl, WriteResult } from '@coterie/mvcc';
 import type { Deadlines } from '@coterie/session';
-import type { Replica } from '../life/replica.js';
+import type { Replica } from '../replica/replica.js';
 
 /**
  * The result of a compaction; of a physical one when what was compacted is gone from this member's disk.

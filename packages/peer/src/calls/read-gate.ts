@@ -1,8 +1,8 @@
 import type { CallControl, Consistency } from '@coterie/mvcc';
 import type { ReadPolicy, ReadWaiter } from '@coterie/raft';
 import type { Deadlines } from '@coterie/session';
-import type { PeerLife } from '../life/peer-life.js';
-import type { Replica } from '../life/replica.js';
+import type { PeerLife } from '../lifecycle/peer-lifecycle.js';
+import type { Replica } from '../replica/replica.js';
 
 /** How fresh a read must be. */
 export interface Freshness {

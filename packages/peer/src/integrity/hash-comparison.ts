@@ -1,6 +1,6 @@
 import type { StateHash } from '@coterie/mvcc';
 import type { ConfState, NodeId } from '@coterie/raft';
-import type { HashTriple } from '../membership/control-message.js';
+import type { HashTriple } from '../network/control-message.js';
 
 /** What the comparison of all that is known comes to. */
 export type HashVerdict =

@@ -10,9 +10,9 @@ import {
 } from '@coterie/raft';
 import type { Identity } from '../data-dir/identity.js';
 import type { MemberLog, PeerStorage } from '../data-dir/storage.js';
-import { termAt } from '../data-dir/term-at.js';
-import { decodeControl, encodeControl, type ControlMessage } from '../membership/control-message.js';
-import type { LinkDirectory } from '../membership/link-directory.js';
+import { termAt } from '../data-dir/member-log.js';
+import { decodeControl, encodeControl, type ControlMessage } from '../network/control-message.js';
+import type { LinkDirectory } from '../network/link-directory.js';
 import { ReplacedMember, replacement } from '../membership/replacement.js';
 
 /** What a rebuild stands on. */

@@ -1,7 +1,7 @@
 import { CoterieError } from '@coterie/errors';
 import { featureLevels } from '@coterie/mvcc';
 import type { Identity } from '../data-dir/identity.js';
-import type { ControlMessage } from './control-message.js';
+import type { ControlMessage } from '../network/control-message.js';
 
 type Listed = NonNullable<(ControlMessage & { readonly type: 'iam' })['members']>;
 

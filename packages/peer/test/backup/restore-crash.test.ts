@@ -4,7 +4,7 @@ import { ModelOrderedStores, MemoryDisk } from '@coterie/mvcc/testing';
 import { SeededRandom, VirtualTime } from '@coterie/raft/testing';
 import { Writable } from 'node:stream';
 import { expect, test } from 'vitest';
-import { restoreBackupAt } from '../../src/backup/restore-backup.js';
+import { restoreBackupAt } from '../../src/offline/restore-backup.js';
 import { PortStorage } from '../../src/data-dir/port-storage.js';
 import { drainMicrotasks } from '@coterie/simulator';
 

@@ -5,9 +5,9 @@ import os from 'node:os';
 import path from 'node:path';
 import { Readable } from 'node:stream';
 import { afterAll, expect, it } from 'vitest';
-import { restoreBackup, type RestoreOptions } from '../../src/backup/restore-backup.js';
+import { restoreBackup, type RestoreOptions } from '../../src/offline/restore-backup.js';
 import { openPeer } from '../../src/open-peer.js';
-import type { Peer } from '../../src/peer.js';
+import type { Peer } from '../../src/api/peer.js';
 
 const root = fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-restore-'));
 let count = 0;

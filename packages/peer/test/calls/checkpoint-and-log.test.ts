@@ -4,7 +4,7 @@ import { foundingBatch, RaftNode, completeNodeOptions, type Message } from '@cot
 import { InlineWalRunner, MvccStateMachine } from '@coterie/mvcc';
 import { ModelOrderedStores, MemoryDisk } from '@coterie/mvcc/testing';
 import { PortStorage } from '../../src/data-dir/port-storage.js';
-import { encodeMember } from '../../src/membership/member-record.js';
+import { encodeMember } from '../../src/network/member-record.js';
 import { drainMicrotasks } from '@coterie/simulator';
 
 test('a checkpoint never gets ahead of the log in its present form', async () => {

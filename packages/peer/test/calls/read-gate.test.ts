@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { ReadGate } from '../../src/calls/read-gate.js';
-import { KnownBefore } from '../../src/life/known-before.js';
-import type { Replica } from '../../src/life/replica.js';
+import { KnownBefore } from '../../src/replica/restart-barrier.js';
+import type { Replica } from '../../src/replica/replica.js';
 
 const empty = { hardState: { term: 0, vote: 0, commit: 0 }, start: { index: 0, term: 0 }, entries: [] };
 

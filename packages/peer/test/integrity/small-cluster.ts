@@ -5,7 +5,7 @@ import { completeNodeOptions, MemoryNetwork, SystemClock, systemRandom, systemTu
 import { SeededRandom } from '@coterie/raft/testing';
 import { PortStorage } from '../../src/data-dir/port-storage.js';
 import { PeerEngine } from '../../src/calls/peer-engine.js';
-import type { PeerParts } from '../../src/life/peer-parts.js';
+import type { PeerParts } from '../../src/lifecycle/peer-parts.js';
 
 const silent = { debug: () => undefined, info: () => undefined, warn: () => undefined, error: () => undefined };
 const later = (_ms: number, fn: () => void): void => systemTurns.defer(fn);

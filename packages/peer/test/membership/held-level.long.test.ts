@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { openPeer } from '../../src/index.js';
-import type { Peer } from '../../src/peer.js';
+import type { Peer } from '../../src/api/peer.js';
 
 const peers = { a: 'memory://a', b: 'memory://b', c: 'memory://c' };
 type Name = keyof typeof peers;

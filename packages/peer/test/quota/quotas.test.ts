@@ -1,7 +1,7 @@
 import { newestFeatureLevel } from '@coterie/mvcc';
 import { afterEach, expect, test } from 'vitest';
 import { openPeer } from '../../src/open-peer.js';
-import type { Peer } from '../../src/peer.js';
+import type { Peer } from '../../src/api/peer.js';
 
 const refusals = 50;
 

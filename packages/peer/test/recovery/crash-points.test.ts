@@ -5,8 +5,8 @@ import { SeededRandom, VirtualTime } from '@coterie/raft/testing';
 import { expect, test } from 'vitest';
 import type { Identity } from '../../src/data-dir/identity.js';
 import { PortStorage } from '../../src/data-dir/port-storage.js';
-import { encodeMember } from '../../src/membership/member-record.js';
-import { inspectStorage, recoverStorage } from '../../src/recovery/recover-storage.js';
+import { encodeMember } from '../../src/network/member-record.js';
+import { inspectStorage, recoverStorage } from '../../src/offline/recover-storage.js';
 import { drainMicrotasks } from '@coterie/simulator';
 
 const names = ['a', 'b', 'c'];

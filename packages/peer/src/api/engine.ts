@@ -1,0 +1,164 @@
+import type { PlainError } from '@coterie/errors';
+import {
+  kvSurface,
+  type BackupChunk,
+  type BackupRequest,
+  type CallControl,
+  type EngineStream,
+  type KvEngine,
+  type StoreStatistics,
+  type Surface,
+} from '@coterie/mvcc';
+import type { PeerProblem, ProblemReason } from '../network/peer-problems.js';
+
+/** A member's Raft role. */
+export type PeerRole = 'leader' | 'follower' | 'candidate' | 'learner';
+
+/**
+ * A peer's lifecycle state. In `no-quorum`, the peer has lost its leader. In `rebuilding`, its stored state was damaged
+ * or had diverged, and it serves again once it has copied another member's.
+ */
+export type PeerState = 'starting' | 'ready' | 'no-quorum' | 'rebuilding' | 'removed' | 'failed' | 'closed';
+
+export type { PeerProblem, ProblemReason };
+
+/** A member as this peer sees it. */
+export interface MemberInfo {
+  readonly name: string;
+  /**
+   * The address that this peer dials. It comes from `cluster.peers`, even if the member joined with another address.
+   */
+  readonly url: string;
+  readonly voter: boolean;
+  /**
+   * On the leader: the member responded within the last election timeout. On other peers: it was seen since this peer
+   * opened, and no problem was detected since.
+   */
+  readonly healthy: boolean;
+  /** The highest log index known to be replicated on the member. Set on the leader only. */
+  readonly matchIndex?: number;
+}
+
+/** A quota on the live bytes of the keys under `prefix`. An empty prefix covers the whole store. */
+export interface QuotaInfo {
+  readonly prefix: string;
+  /** The limit in bytes. The latest version of each key counts with its key, its value and 64 bytes of metadata. */
+  readonly bytes: number;
+  /** The bytes in use. While `counting`, this covers only the keys counted so far. */
+  readonly used: number;
+  /** True while existing keys are being counted. The quota is not enforced until then. */
+  readonly counting: boolean;
+}
+
+/** A peer's status. Indexes and the revision may be one heartbeat old. */
+export interface PeerStatus {
+  readonly name: string;
+  readonly state: PeerState;
+  readonly role: PeerRole;
+  /** The leader's name, if one is known. */
+  readonly leader?: string;
+  readonly term: number;
+  readonly commitIndex: number;
+  readonly appliedIndex: number;
+  readonly revision: number;
+  readonly members: readonly MemberInfo[];
+  /**
+   * Why peers in `cluster.peers` are not participating, one entry per peer. Also reported before the cluster has
+   * formed. Absent if no problem is known.
+   */
+  readonly problems?: readonly PeerProblem[];
+  /** The cluster's active feature level. 0 until this peer is a member. */
+  readonly featureLevel: number;
+  /** The store-wide quota, followed by the prefix quotas. */
+  readonly quotas: readonly QuotaInfo[];
+  /**
+   * Present while this peer lags far behind, for example after downtime. `entries` is the number of committed entries
+   * left to apply. Its linearizable reads and writes wait until it has caught up.
+   */
+  readonly catchingUp?: { readonly entries: number };
+  /** Present while the state is `rebuilding`. */
+  readonly rebuild?: RebuildStatus;
+  /** Present when writes are refused because members have diverged and no majority agrees. See `docs/integrity.md`. */
+  readonly doubt?: PlainError;
+  /** Present while a full disk prevents a checkpoint or a new log segment. The peer retries. See `docs/limits.md`. */
+  readonly noSpace?: PlainError;
+}
+
+/** The progress of a rebuild from another member. */
+export interface RebuildStatus {
+  readonly reason: PlainError;
+  /** How many times the other members were asked for their state. The peer fails after 40 attempts. */
+  readonly attempts: number;
+}
+
+/** Internal metrics of one peer, for tests, benchmarks and support. */
+export interface PeerDiagnostics {
+  /** A hash chain over all applied entries. It is equal on all members at the same index. */
+  readonly stateHash: {
+    readonly index: number;
+    readonly revision: number;
+    readonly chain: number;
+    /** A checksum of all live records. */
+    readonly content: number;
+  };
+  /** Completed scrubs (checks of all stored data) since the peer opened. */
+  readonly scrubRounds: number;
+  /** Syncs of the write-ahead log since the peer opened. */
+  readonly walSyncs: number;
+  /** Bytes appended to the write-ahead log that are not durable yet. */
+  readonly walBacklogBytes: number;
+  /** Writes from this process whose outcome is not known yet. */
+  readonly openWrites: number;
+  readonly compactRevision: number;
+  /** The store's disk activity since the peer opened. */
+  readonly store: StoreStatistics;
+}
+
+/** Why an engine stopped serving. */
+export interface StopReason {
+  readonly reason: 'closed' | 'removed' | 'failed';
+  readonly error?: PlainError;
+}
+
+/**
+ * All that a peer asks of its engine. Data only, and nothing answers synchronously: the engine may live in another
+ * thread.
+ */
+export interface Engine extends KvEngine {
+  /**
+   * Resolves when a leader is known and what was committed when asked is applied here.
+   * @throws ERR_NO_LEADER, ERR_ABORTED, …
+   */
+  ready(request: null, control: CallControl): Promise<PeerStatus>;
+  members(request: null, control: CallControl): Promise<readonly MemberInfo[]>;
+  /**
+   * `to` is a name; left out: the voter that is furthest. Resolves when another one leads; rejects with ERR_NO_LEADER,
+   * ERR_INVALID_ARGUMENT, ERR_TIMEOUT.
+   */
+  transferLeadership(request: { readonly to?: string }, control: CallControl): Promise<null>;
+  /** The bytes of a backup of the moment in which this peer is as fresh as was asked. */
+  backup(request: BackupRequest): EngineStream<BackupChunk>;
+  /** What was in force when asked, or later. */
+  quotas(request: null, control: CallControl): Promise<readonly QuotaInfo[]>;
+  diagnostics(request: null, control: CallControl): Promise<PeerDiagnostics>;
+  /** Present status first, then the latest after each change. */
+  statuses(request: null): EngineStream<PeerStatus>;
+  /** Settles with the reason when the engine has stopped serving. Never rejects. */
+  stopped(request: null, control: CallControl): Promise<StopReason>;
+  /** Hands leadership over, then stops. Resolves within closeTimeoutMs, always. Idempotent. */
+  close(request: null, control: CallControl): Promise<null>;
+}
+
+/** How the calls of an {@link Engine} cross a port. */
+export const engineSurface: Surface<Engine> = {
+  ...kvSurface,
+  ready: 'read',
+  members: 'read',
+  transferLeadership: 'write',
+  backup: 'stream',
+  quotas: 'read',
+  diagnostics: 'read',
+  statuses: 'stream',
+  stopped: 'read',
+  close: 'read',
+};

@@ -1,0 +1,99 @@
+import type { CoterieError } from '@coterie/errors';
+import type { BackupOptions, BackupReport, ByteSink, CallOptions, EndlessOptions, Kv } from '@coterie/mvcc';
+import type { MemberInfo, PeerDiagnostics, PeerStatus, QuotaInfo } from './engine.js';
+
+/** Why a peer has stopped serving. */
+export interface PeerClosed {
+  readonly reason: 'closed' | 'left' | 'removed' | 'failed';
+  readonly error?: CoterieError;
+}
+
+/** The members of the cluster, as this peer sees them. */
+export interface Members {
+  list(opts?: CallOptions): Promise<readonly MemberInfo[]>;
+}
+
+/**
+ * Quotas on live bytes. Only the latest version of each key counts, not history or file overhead. Quotas are replicated
+ * and survive restarts. A store-wide quota always exists, 2 GiB by default.
+ *
+ * A write that would exceed a quota rejects with `ERR_NO_SPACE` and is not applied. Deletes, compaction and writes that
+ * add no bytes are always accepted. Other writes are accepted again as soon as there is space.
+ */
+export interface Quotas {
+  /**
+   * Sets the quota for the keys under `prefix`, or for the whole store. Existing keys are counted in the background. A
+   * new quota is not enforced until then (`counting` in `list()`).
+   *
+   * @throws CoterieError ERR_TOO_MANY_OPS if 64 prefixes already have a quota; ERR_FEATURE_LEVEL if a member's build
+   *   does not support quotas; ERR_INVALID_ARGUMENT; the errors of any write
+   */
+  set(quota: { readonly prefix?: string | undefined; readonly bytes: number }, opts?: CallOptions): Promise<void>;
+  /** Removes a prefix's quota, or resets the store-wide quota to its default. */
+  remove(quota: { readonly prefix?: string | undefined }, opts?: CallOptions): Promise<void>;
+  /** Lists all quotas with their limits and usage, the store-wide quota first. */
+  list(opts?: CallOptions): Promise<readonly QuotaInfo[]>;
+}
+
+/**
+ * A cluster member that runs in this process, and its key-value store.
+ *
+ * An open peer keeps the process alive (see `unref`). It installs no signal handlers. A failure never throws from a
+ * timer or emits an unhandled `'error'` event: it appears in `status()`, in `closed` and in the next call's error.
+ */
+export interface Peer extends Kv, AsyncDisposable {
+  readonly name: string;
+  /**
+   * Resolves once a leader is known and this peer has applied everything committed before the call. There is no default
+   * timeout.
+   *
+   * @throws CoterieError ERR_NO_LEADER on timeout, with each peer's cause in `problems`, or immediately if the
+   *   surviving members have lost their quorum; ERR_INVALID_ARGUMENT if the other peers have a different
+   *   `cluster.peers`
+   */
+  ready(opts?: CallOptions): Promise<void>;
+  /** Resolves with the reason once this peer has stopped serving. Never rejects. */
+  readonly closed: Promise<PeerClosed>;
+  /** Returns the current status synchronously. Indexes and the revision may be one heartbeat old. */
+  status(): PeerStatus;
+  /**
+   * Yields the current status, then the latest one after each change. A slow consumer skips intermediate values. Ends
+   * when `signal` aborts or the peer closes.
+   */
+  statusChanges(opts?: EndlessOptions): AsyncIterableIterator<PeerStatus>;
+  readonly members: Members;
+  /** Storage quotas for keys and values. */
+  readonly quotas: Quotas;
+  /**
+   * Transfers leadership to the voter named by `to`, by default the most up-to-date one. Resolves once another member
+   * leads. It works on any peer: a follower forwards the request to the leader.
+   *
+   * @throws CoterieError ERR_NO_LEADER if there is no leader or no member can take over; ERR_INVALID_ARGUMENT for an
+   *   unknown name; ERR_TIMEOUT if no member took over in time
+   */
+  transferLeadership(opts?: CallOptions & { to?: string | undefined }): Promise<void>;
+  /**
+   * Writes a consistent online backup, at one revision, to a stream and ends the stream. It respects backpressure and
+   * keeps one page in memory. On failure, the stream is destroyed.
+   *
+   * Restore it with `restoreBackup` or `restoreStore`. `docs/backup-format.md` describes the format.
+   *
+   * @throws CoterieError ERR_STORAGE for a stream error; ERR_TIMEOUT, also if the stream accepts nothing for a minute;
+   *   ERR_OVERLOADED if writes during the backup retain too much memory; ERR_ABORTED, ERR_CORRUPT, ERR_CLOSED
+   */
+  backup(to: ByteSink, opts?: BackupOptions): Promise<BackupReport>;
+  /** Returns internal metrics for tests, benchmarks and support, such as the state hash, syncs and pending writes. */
+  diagnostics(opts?: CallOptions): Promise<PeerDiagnostics>;
+  /**
+   * Runs the `onClose` hooks, transfers leadership and stops the peer, which remains a member. Always resolves within
+   * `closeTimeoutMs` and leaves nothing running. Idempotent.
+   */
+  close(): Promise<void>;
+  /** Makes the open peer keep the process alive (the default). */
+  ref(): this;
+  /**
+   * Lets the process exit while the peer is open, once no call is pending. Watches, `ready()` and lease renewals do not
+   * count as pending calls.
+   */
+  unref(): this;
+}

@@ -1,0 +1,126 @@
+import { CoterieError, fromPlainError } from '@coterie/errors';
+import {
+  backUp,
+  callControl,
+  KvHandle,
+  type BackupOptions,
+  type BackupReport,
+  type ByteSink,
+  type CallOptions,
+  type EndlessOptions,
+  type KvLimits,
+  onceAborted,
+  options,
+  signalOf,
+} from '@coterie/mvcc';
+import type { Engine, PeerDiagnostics, PeerStatus } from '../api/engine.js';
+import type { Members, Peer, PeerClosed, Quotas } from '../api/peer.js';
+import { quotaCalls } from './quota-calls.js';
+
+/** What a handle needs besides the engine. */
+export interface HandleParts {
+  readonly name: string;
+  readonly engine: Engine;
+  readonly limits: Partial<KvLimits>;
+  readonly closeTimeoutMs: number;
+  /** The status before the engine has said one. */
+  readonly initial: PeerStatus;
+  readonly onHandlerError: (error: unknown) => void;
+  /** Holds the process, or lets it go. */
+  keepAlive(on: boolean): void;
+}
+
+/** What an application holds: everything it does goes over the engine's boundary. */
+export class PeerHandle extends KvHandle implements Peer {
+  readonly name: string;
+  readonly closed: Promise<PeerClosed>;
+  readonly members: Members;
+  readonly quotas: Quotas;
+  readonly #parts: HandleParts;
+  #status: PeerStatus;
+
+  constructor(parts: HandleParts) {
+    const { engine, limits, closeTimeoutMs, onHandlerError } = parts;
+    super(engine, {
+      limits,
+      member: parts.name,
+      closeTimeoutMs,
+      onHandlerError,
+      keepAlive: (on) => parts.keepAlive(on),
+      closeEngine: async () => {
+        await engine.close(null, {});
+        this.#status = { ...this.#status, state: 'closed' };
+      },
+    });
+    this.#parts = parts;
+    this.#status = parts.initial;
+    this.name = parts.name;
+    this.closed = parts.engine.stopped(null, {}).then(
+      ({ reason, error }): PeerClosed => (error === undefined ? { reason } : { reason, error: fromPlainError(error) }),
+      () => ({ reason: 'closed' as const }),
+    );
+    this.members = { list: async (opts?: CallOptions) => parts.engine.members(null, callControl(opts)) };
+    this.quotas = quotaCalls({
+      write: (request, control) => this.hold.during(engine.write(request, control)),
+      quotas: (request, control) => this.hold.duringRead(engine.quotas(request, control)),
+    });
+    void this.#follow();
+  }
+
+  async ready(opts?: CallOptions): Promise<void> {
+    // Unlike a read or a write it waits for others, so it has no time limit of its own.
+    this.#status = await this.#parts.engine.ready(null, { timeoutMs: 0, ...callControl(opts) });
+  }
+
+  status(): PeerStatus {
+    return this.#status;
+  }
+
+  async *statusChanges(opts?: EndlessOptions): AsyncIterableIterator<PeerStatus> {
+    const signal = signalOf(options(opts)?.signal);
+    const stream = this.#parts.engine.statuses(null);
+    const stop = (): void => stream.close();
+    const unlisten = signal === undefined ? undefined : onceAborted(signal, stop);
+    try {
+      while (signal?.aborted !== true) {
+        const next = await stream.next();
+        if (next === undefined) return;
+        yield* next;
+      }
+    } finally {
+      unlisten?.();
+      stream.close();
+    }
+  }
+
+  async transferLeadership(opts?: CallOptions & { to?: string | undefined }): Promise<void> {
+    const to: unknown = opts?.to;
+    if (to !== undefined && typeof to !== 'string') {
+      throw new CoterieError('ERR_INVALID_ARGUMENT', { message: 'to must be the name of a member', argument: 'to' });
+    }
+    const control = callControl(opts);
+    await this.hold.during(this.#parts.engine.transferLeadership(to === undefined ? {} : { to }, control));
+  }
+
+  async backup(to: ByteSink, opts?: BackupOptions): Promise<BackupReport> {
+    this.lifecycle.assertOpen();
+    return this.hold.during(backUp((request) => this.#parts.engine.backup(request), to, opts));
+  }
+
+  async diagnostics(opts?: CallOptions): Promise<PeerDiagnostics> {
+    return this.#parts.engine.diagnostics(null, callControl(opts));
+  }
+
+  async #follow(): Promise<void> {
+    const stream = this.#parts.engine.statuses(null);
+    try {
+      for (;;) {
+        const next = await stream.next();
+        if (next === undefined) return;
+        this.#status = next.at(-1)!;
+      }
+    } catch {
+      // The engine is gone; what it said last stands.
+    }
+  }
+}

@@ -1,0 +1,331 @@
+import { CoterieError, toPlainError } from '@coterie/errors';
+import {
+  checkRequest,
+  decodeCommand,
+  encodeSkip,
+  encodeWrite,
+  featureLevels,
+  isSetting,
+  keyAlone,
+  type Command,
+  type KeyRange,
+  type RawEntry,
+  type RawRange,
+  type WriteRequest,
+  type WriteResult,
+} from '@coterie/kv/commands';
+import type {
+  CallControl,
+  EngineStream,
+  GetRequest,
+  IterateRequest,
+  KvEngine,
+  LeasesRequest,
+  RangeRequest,
+  RawBatch,
+  RawLease,
+  WatchRequest,
+} from '@coterie/kv';
+import { withOutcome, type IteratePage, type MemberEngine, type MemberNews, type SessionNews } from '@coterie/session';
+import type { PeerEngine } from '../calls/peer-engine.js';
+import { deferredStream } from '../calls/deferred-stream.js';
+import { withLeaseId } from '../calls/lease-ids.js';
+import type { Replica } from '../replica/replica.js';
+import type { PeerStatus } from '../api/engine.js';
+import { checkRead } from './check-read.js';
+import type { SessionFollower } from '../replica/client-sessions.js';
+import { leasesOf, needsOf, type Rights } from './rights.js';
+
+const everything: KeyRange = { start: '' };
+
+type Write = Extract<Command, { kind: 'write' }>;
+
+/** What one member does for one remote client: each call is checked, and then it is a call like those of the peer. */
+export class ClientDesk implements MemberEngine {
+  readonly #engine: PeerEngine;
+  readonly #rights: Rights | undefined;
+  #follower: SessionFollower | undefined;
+  /** Resolves when the first follower is there, or will not be. */
+  #following: Promise<unknown> | undefined;
+  /** One message may come before it: the opening of a session, which a client sends along. */
+  #early = false;
+  /** Commands that have to wait for a look at leases hold back those behind them. */
+  #before: Promise<unknown> | undefined;
+
+  /** @param rights left out: all that clients can do */
+  constructor(engine: PeerEngine, rights?: Rights) {
+    this.#engine = engine;
+    this.#rights = rights;
+  }
+
+  // ------------------------------------------------------------------------------------------------------------- reads
+
+  async get(
+    request: GetRequest,
+    control: CallControl,
+  ): Promise<{ readonly revision: number; readonly entry?: RawEntry }> {
+    checkRead('get', request);
+    this.#mayRead([keyAlone(request.key)]);
+    return this.#engine.get(request, control);
+  }
+
+  async range(request: RangeRequest, control: CallControl): Promise<{ readonly revision: number } & RawRange> {
+    checkRead('range', request);
+    this.#mayRead([request.range]);
+    return this.#engine.range(request, control);
+  }
+
+  iterate(request: IterateRequest): EngineStream<IteratePage> {
+    checkRead('iterate', request);
+    this.#mayRead([request.range]);
+    return deferredStream(async (signal) => {
+      const replica = await this.#engine.fresh('an iterate', { consistency: 'linearizable' }, { signal });
+      // Said with each page, so that the client can go on through another member.
+      const revision = request.revision ?? replica.machine.revision;
+      const stream = this.#engine.iterate({ ...request, revision });
+      return {
+        next: async () => {
+          const entries = await stream.next();
+          return entries === undefined ? undefined : [{ revision, entries }];
+        },
+        close: () => stream.close(),
+      };
+    });
+  }
+
+  watch(request: WatchRequest & { readonly minRevision?: number }): EngineStream<RawBatch> {
+    checkRead('watch', request);
+    this.#mayRead(request.ranges);
+    const { minRevision = 0, ...watch } = request;
+    return deferredStream(async (signal) => {
+      const { machine } = await this.#engine.fresh('a watch', { consistency: 'serializable' }, { signal });
+      if (machine.revision < minRevision) {
+        // What the client has seen elsewhere is not new to it, and here as soon as all that is committed is.
+        await this.#engine.fresh('a watch', { consistency: 'linearizable' }, { signal });
+        const { revision } = machine;
+        const message = `the cluster is at revision ${revision} but was at ${minRevision}: it restarted without its data`;
+        if (revision < minRevision) throw new CoterieError('ERR_FUTURE_REVISION', { message, revision });
+      }
+      return this.#engine.watch(watch);
+    });
+  }
+
+  async lease(request: { readonly id: number }, control: CallControl): ReturnType<KvEngine['lease']> {
+    checkRead('lease', request);
+    const lease = await this.#engine.lease(request, control);
+    const rights = this.#rights;
+    if (lease === undefined || rights === undefined) return lease;
+    rights.checkLease({ id: request.id, use: 'see' }, () => lease.keys);
+    // Others can attach keys from outside the client's prefixes to a lease that it owns.
+    return { ...lease, keys: lease.keys.filter((key) => rights.reaches(key)) };
+  }
+
+  leases(request: LeasesRequest | null): EngineStream<RawLease> {
+    this.#mayRead([everything]);
+    return this.#engine.leases(request);
+  }
+
+  // ------------------------------------------------------------------------------------------------------------ writes
+
+  session({ nonce }: { readonly nonce?: string }): EngineStream<SessionNews> {
+    checkRead('session', { nonce });
+    const follow = async (signal: AbortSignal): Promise<SessionFollower> => {
+      // All that the client was ever told of its session has to be in this replica.
+      const consistency = nonce === undefined ? 'serializable' : 'linearizable';
+      const replica = await this.#engine.fresh('a session', { consistency }, { signal });
+      this.#follower?.close();
+      this.#follower = replica.clients.follow(nonce);
+      return this.#follower;
+    };
+    return deferredStream((signal) => {
+      const following = follow(signal);
+      this.#following ??= following.catch(() => undefined);
+      return following;
+    });
+  }
+
+  submit(request: { readonly commands: readonly Uint8Array[] }): void {
+    // Where nobody follows a session yet there is nobody to tell, and the client sends again.
+    void this.#submit(request).catch((error: unknown) => this.#follower?.end(asError(error)));
+  }
+
+  async #submit({ commands }: { readonly commands: readonly Uint8Array[] }): Promise<void> {
+    checkRead('submit', { commands });
+    if (this.#follower === undefined && this.#following !== undefined && !this.#early) {
+      this.#early = true;
+      await this.#following;
+    }
+    if (this.#before !== undefined) await this.#before;
+    const replica = this.#engine.replica;
+    const follower = this.#follower;
+    if (replica === undefined || follower === undefined) return;
+    const decoded = commands.map(decodeCommand);
+    if (decoded.some((command) => this.#looksAtLeases(command))) {
+      // Which keys a lease has is known to whoever has applied all of the log.
+      const fresh = this.#engine.fresh('a look at leases', { consistency: 'linearizable' }, {});
+      const before = (this.#before = fresh.finally(() => (this.#before = undefined)));
+      await before;
+    }
+    const result = replica.node.submit(
+      decoded.map((command, at) => this.#pass(command, commands[at]!, replica, follower)),
+    );
+    if (result.ok) return;
+    const first = decoded.find((command) => 'sequence' in command);
+    follower.tell({ kind: 'refused', sequence: first?.sequence ?? 0, reason: result.reason });
+  }
+
+  recall({ request, kept }: Parameters<MemberEngine['recall']>[0]): Promise<WriteResult> {
+    checkRequest(request);
+    this.#rights?.check(needsOf(request));
+    return this.#replica.machine.recall(request, kept);
+  }
+
+  async deleteCompacted({ revision }: { readonly revision: number }): Promise<null> {
+    this.#rights?.check([{ role: 'admin', range: everything }]);
+    await this.#replica.machine.deleteCompacted(revision);
+    return null;
+  }
+
+  // ------------------------------------------------------------------------------------------------- the member itself
+
+  news(_: null): EngineStream<MemberNews> {
+    const stream = this.#engine.statuses(null);
+    let said = '';
+    let saidUid: number | undefined;
+    return {
+      next: async () => {
+        for (;;) {
+          const latest = (await stream.next())?.at(-1);
+          if (latest === undefined) return undefined;
+          const { news, text } = newsOf(latest);
+          const { history } = this.#engine;
+          // A status changes with every heartbeat; what a client does with it does not.
+          if (text === said && history?.uid === saidUid) continue;
+          said = text;
+          saidUid = history?.uid;
+          return [{ ...news, history }];
+        }
+      },
+      close: () => stream.close(),
+    };
+  }
+
+  status(_: null): Promise<Readonly<Record<string, unknown>>> {
+    const { quotas, ...rest } = this.#engine.status;
+    // They name prefixes, and say how much is there.
+    const seen = quotas.filter(({ prefix }) => this.#rights?.sees(prefix) !== false);
+    return Promise.resolve({ ...rest, quotas: seen });
+  }
+
+  get #replica(): Replica {
+    const { replica } = this.#engine;
+    if (replica === undefined)
+      throw new CoterieError('ERR_NO_LEADER', { message: 'this member has no replica yet', retryable: true });
+    return replica;
+  }
+
+  #mayRead(ranges: readonly KeyRange[]): void {
+    this.#rights?.check(ranges.map((range) => ({ role: 'read', range })));
+  }
+
+  /** @returns the command that goes to the log: this one, or one that does nothing in its place */
+  #pass(command: Command, bytes: Uint8Array, replica: Replica, follower: SessionFollower): Uint8Array {
+    if (command.kind === 'openSession') {
+      follower.claim(command.nonce);
+      return bytes;
+    }
+    const known = ['write', 'skip', 'closeSession', 'touch'].includes(command.kind);
+    if (!known || !('session' in command) || !follower.owns(command.session))
+      throw new CoterieError('ERR_PERMISSION', { message: `a client may not send the command '${command.kind}'` });
+    if (command.kind === 'closeSession' && replica.machine.featureLevel < featureLevels.endings)
+      return encodeSkip(command.session, command.sequence, command.ackedBelow);
+    if (command.kind !== 'write') return bytes;
+    try {
+      this.#check(command, replica);
+      return this.#asLogged(command, bytes, replica);
+    } catch (error) {
+      if (!(error instanceof CoterieError)) throw error;
+      const { session, sequence, ackedBelow } = command;
+      const refusal = toPlainError(withOutcome(error, 'not-applied'));
+      follower.tell({ kind: 'forbidden', session, sequence, error: refusal });
+      // Its sequence has to be taken, or everything behind it would wait for ever.
+      return encodeSkip(session, sequence, ackedBelow);
+    }
+  }
+
+  #looksAtLeases(command: Command): boolean {
+    const rights = this.#rights;
+    if (rights === undefined || command.kind !== 'write') return false;
+    const { request } = command;
+    if (request.kind === 'renewLeases') return request.leases.some(({ id }) => !rights.leases.owns(id));
+    for (const { id, use } of leasesOf(request)) if (use === 'end' || !rights.leases.owns(id)) return true;
+    return false;
+  }
+
+  /** A command as the log gets it. Sent again it may be another; the log takes it once. */
+  #asLogged({ session, sequence, ackedBelow, request }: Write, bytes: Uint8Array, { machine }: Replica): Uint8Array {
+    const rights = this.#rights;
+    const encoded = (changed: WriteRequest): Uint8Array => encodeWrite(session, sequence, ackedBelow, changed);
+    if (request.kind === 'grantLease' && request.id === 0) {
+      if (rights === undefined) return encoded(withLeaseId(request, this.#engine.random));
+      // A lease of a client with a name gets an id that tells so.
+      const id = rights.leases.draw(this.#engine.random, (drawn) => machine.lease(drawn) !== undefined);
+      return encoded({ ...request, id });
+    }
+    if (request.kind === 'renewLeases' && rights !== undefined) {
+      const leases = rights.renewable(request.leases, (id, generation) => keysIn(machine, id, generation));
+      return encoded({ ...request, leases });
+    }
+    if (request.kind === 'revokeLease' && machine.featureLevel >= featureLevels.reach) {
+      // Somebody may tie a key to it after the look at its keys, so apply looks again.
+      const within = rights?.reach;
+      if (within !== undefined) return encoded({ ...request, within });
+    }
+    return bytes;
+  }
+
+  #check({ request }: Write, { machine }: Replica): void {
+    // With a level that nobody knows, one client would stop every member for good.
+    if (isSetting(request))
+      throw new CoterieError('ERR_PERMISSION', { message: `'${request.kind}' is for peers`, outcome: 'not-applied' });
+    checkRequest(request);
+    const rights = this.#rights;
+    if (rights === undefined) return;
+    rights.check(needsOf(request));
+    if (request.kind === 'grantLease') rights.checkNewLease(request.id);
+    // A transaction may tie many keys to one lease, which is looked at once.
+    const looked = new Map<number, readonly string[] | undefined>();
+    const keysOf = (id: number, generation?: number): readonly string[] | undefined => {
+      if (!looked.has(id)) looked.set(id, keysIn(machine, id, generation));
+      return looked.get(id);
+    };
+    for (const use of leasesOf(request)) rights.checkLease(use, keysOf);
+  }
+}
+
+/** Undefined where there is no such lease (any more), though its id may have been given again. */
+function keysIn(machine: Replica['machine'], id: number, generation = 0): readonly string[] | undefined {
+  const found = machine.lease(id);
+  return generation === 0 || found?.generation === generation ? found?.keys : undefined;
+}
+
+/** Put together once for all clients: a status is told to each of them. */
+const newsOfStatus = new WeakMap<PeerStatus, { readonly news: MemberNews; readonly text: string }>();
+
+function newsOf(status: PeerStatus): { readonly news: MemberNews; readonly text: string } {
+  const known = newsOfStatus.get(status);
+  if (known !== undefined) return known;
+  const { name, state, leader, members, featureLevel } = status;
+  const news: MemberNews = {
+    ...{ name, state, featureLevel },
+    ...(leader === undefined ? {} : { leader }),
+    members: members.map((member) => ({ name: member.name, url: member.url })),
+  };
+  const made = { news, text: JSON.stringify(news) };
+  newsOfStatus.set(status, made);
+  return made;
+}
+
+function asError(error: unknown): CoterieError {
+  return error instanceof CoterieError ? error : new CoterieError('ERR_PROTOCOL', { message: String(error) });
+}

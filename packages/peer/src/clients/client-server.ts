@@ -1,0 +1,51 @@
+import { serveEngine, type Logger } from '@coterie/kv';
+import { memberPortLimits, memberSurface, type MemberEngine } from '@coterie/session';
+import type { ClientService, RemoteClient, ClientPort } from '@coterie/transport-ws';
+import type { PeerEngine } from '../calls/peer-engine.js';
+import { ClientDesk } from './client-handler.js';
+import { Rights, type RightsOptions } from './rights.js';
+
+/** The credentials and permissions of a named remote client. */
+export interface ClientAccount extends RightsOptions {
+  /**
+   * The client's secret. List two during rotation. Without a secret, the client authenticates with a certificate for
+   * its name, which requires `listen.tls.ca`.
+   */
+  readonly secret?: string | readonly string[] | undefined;
+}
+
+/** Serves the remote clients of one peer. */
+export class ClientHall implements ClientService {
+  readonly #accounts: ReadonlyMap<string, ClientAccount>;
+  readonly #logger: Logger;
+  #engine: PeerEngine | undefined;
+
+  constructor(accounts: Readonly<Record<string, ClientAccount>> = {}, logger: Logger) {
+    this.#accounts = new Map(Object.entries(accounts));
+    this.#logger = logger;
+  }
+
+  /** From now on somebody answers. */
+  open(engine: PeerEngine): void {
+    this.#engine = engine;
+  }
+
+  proofOf(name: string): readonly string[] | 'certificate' | undefined {
+    const account = this.#accounts.get(name);
+    if (account === undefined) return undefined;
+    return account.secret === undefined ? 'certificate' : [account.secret].flat();
+  }
+
+  accept(port: ClientPort, { name, address }: RemoteClient): void {
+    const engine = this.#engine;
+    if (engine === undefined) {
+      port.close();
+      return;
+    }
+    const account = this.#accounts.get(name);
+    const desk = new ClientDesk(engine, account && new Rights(name, account));
+    serveEngine<MemberEngine>(desk, port, { surface: memberSurface, limits: memberPortLimits });
+    this.#logger.debug({ client: name, remote: address }, 'client connected');
+    port.on('close', () => this.#logger.debug({ client: name, remote: address, why: port.whyClosed }, 'client gone'));
+  }
+}

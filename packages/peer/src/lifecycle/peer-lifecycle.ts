@@ -1,0 +1,322 @@
+import { CoterieError, toPlainError } from '@coterie/errors';
+import type { Identity } from '../data-dir/identity.js';
+import { checkIdentity, requireLog, settledIdentity } from '../membership/identity-check.js';
+import type { MemberLog } from '../data-dir/storage.js';
+import { LinkDirectory } from '../network/link-directory.js';
+import { MemberTransport } from '../network/member-transport.js';
+import { noTransport } from '../network/no-transport.js';
+import type { PeerStatus, StopReason } from '../api/engine.js';
+import type { CallControl } from '@coterie/mvcc';
+import type { Deadlines } from '@coterie/session';
+import { Enrolling } from './joining.js';
+import { LatestValue } from './latest-value.js';
+import { asCoterieError, closedError, DamagedStore, removedError } from '../replica/peer-errors.js';
+import type { PeerParts } from './peer-parts.js';
+import { RebuildBudget, Rebuilding } from './rebuilding.js';
+import { renounced } from './renounce.js';
+import { Replica } from '../replica/replica.js';
+import { Running, type RunningHost } from './running.js';
+import type { Stage, Stopped } from './stage.js';
+import { statusOf } from './status.js';
+import { Surroundings } from '../network/cluster-view.js';
+import { takeLeave } from './prepare-to-stop.js';
+import { WaitingRoom } from './pending-calls.js';
+
+/** What a peer goes through from its start to its end: which {@link Stage} follows which, and why. */
+export class PeerLife {
+  readonly around: Surroundings;
+  readonly status: LatestValue<PeerStatus>;
+  /** Calls that came before there was a replica. */
+  readonly callers: WaitingRoom<Replica>;
+  readonly stopped: Promise<StopReason>;
+  readonly #settleStopped: (stopped: StopReason) => void;
+  readonly #parts: PeerParts;
+  readonly #deadlines: Deadlines;
+  readonly #transport: MemberTransport;
+  readonly #host: RunningHost;
+  readonly #rebuilds: RebuildBudget;
+  #stage: Stage = { name: 'starting', replica: undefined, refusing: undefined };
+  /** The way from the present stage to the next one. Never rejects. */
+  #underWay: Promise<void> = Promise.resolve();
+  /** Of the replica that was given up last: it may still be closing, in a stage that has none. */
+  #pastLog: MemberLog | undefined;
+  #shownRevision = 0;
+  #begunAnew = false;
+  #closing: Promise<null> | undefined;
+
+  constructor(parts: PeerParts, deadlines: Deadlines) {
+    const directory = new LinkDirectory(parts.name, parts.peers);
+    const around = new Surroundings(parts, directory);
+    const links = parts.transport ?? noTransport;
+    const transport = new MemberTransport(links, directory, parts.clusterId, around.problems);
+    this.#parts = parts;
+    this.#deadlines = deadlines;
+    this.around = around;
+    this.#transport = transport;
+    this.callers = new WaitingRoom(deadlines);
+    this.#rebuilds = new RebuildBudget(parts.ports.clock);
+    this.status = new LatestValue(statusOf(parts.name, this.#stage, around));
+    let settle!: (stopped: StopReason) => void;
+    this.stopped = new Promise((resolve) => (settle = resolve));
+    this.#settleStopped = settle;
+    const ends = (stage: Stage, end: () => void): void => {
+      if (stage === this.#stage) end();
+    };
+    this.#host = {
+      ...{ parts, around, transport },
+      status: () => this.status.value,
+      lasts: (stage) => stage === this.#stage,
+      during: (stage, work) => this.#during(stage, work),
+      changed: () => this.publish(),
+      refuse: (error) => this.callers.fail(error),
+      removed: (stage) => ends(stage, () => this.#stop('removed', removedError())),
+      failed: (stage, error) => ends(stage, () => this.#fail(error)),
+      damaged: (member, error) => ends(member, () => this.#rebuild(member.identity, error, member.replica)),
+      forgotten: (member, error) => ends(member, () => this.#beginAnew(member.replica, error)),
+    };
+  }
+
+  get stage(): Stage {
+    return this.#stage;
+  }
+
+  /**
+   * The state up to here has been shown and is being built anew: what takes its place begins at the last entry that
+   * this member surely knew to be committed, and must not be read before it has come as far.
+   */
+  get shownRevision(): number {
+    return this.#shownRevision;
+  }
+
+  /**
+   * It gave up its id in this life: until the new one votes, another member that does so too would leave no majority.
+   */
+  get begunAnew(): boolean {
+    return this.#begunAnew;
+  }
+
+  /**
+   * Waits while this peer gives up its id, and resolves at once where it does not.
+   * @throws CoterieError ERR_TIMEOUT, ERR_ABORTED, ERR_CLOSED
+   */
+  async renounced(control: CallControl): Promise<void> {
+    if (this.#stage.name !== 'renouncing') return;
+    await this.#deadlines.run<undefined>('giving up the old id', control, 0, (resolve) => {
+      void this.#underWay.then(() => resolve(undefined));
+      return undefined;
+    });
+  }
+
+  publish(): void {
+    this.status.set(statusOf(this.#parts.name, this.#stage, this.around));
+  }
+
+  // ------------------------------------------------------------------------------------------------------------- start
+
+  /**
+   * Opens the data and listens; does not wait for others. Nothing is written before the directory's owner and the
+   * address were looked at.
+   *
+   * @throws CoterieError ERR_DATA_DIR_IN_USE, ERR_DATA_DIR_MISMATCH, ERR_CORRUPT, ERR_STORAGE, ERR_LISTEN
+   */
+  async start(): Promise<void> {
+    const { storage, clusterId, ports } = this.#parts;
+    const { directory } = this.around;
+    const found = storage.inspect();
+    if (found !== undefined) checkIdentity(found, clusterId, directory, storage.path);
+    await this.#listen();
+    try {
+      await storage.open();
+      const identity = settledIdentity(found, clusterId, directory, ports.random);
+      if (identity !== found) storage.saveIdentity(identity);
+      if (identity.memberId !== undefined) {
+        requireLog(storage, identity);
+        this.#transport.hold();
+        await this.#open(identity);
+      } else if (directory.others.length === 0) await this.#foundAlone(identity);
+      else this.#enrol(identity);
+    } catch (error) {
+      await this.#transport.close();
+      await storage.release();
+      throw asCoterieError(error, 'the data directory cannot be opened');
+    }
+  }
+
+  #listen(): Promise<void> {
+    return this.#transport.listen({
+      onMessages: (messages) => this.#stage.replica?.node.receive(messages),
+      onForwarded: (bytes) => this.#stage.replica?.node.receiveForwarded(bytes),
+      onControl: (link, bytes) => this.#during(this.#stage, () => this.#stage.onControl?.(link, bytes)),
+      onSnapshot: (from, meta) =>
+        this.#stage.onSnapshot?.(from, meta) ?? Promise.reject(new Error('no snapshot is wanted now')),
+      onUnreachable: (member, reason) => this.#stage.replica?.node.unreachable(member, reason),
+      onProblems: () => this.publish(),
+    });
+  }
+
+  // ------------------------------------------------------------------------------------------------------------- ways
+
+  #enter<Next extends Stage>(next: Next): Next {
+    const past = this.#stage;
+    this.#stage = next;
+    past.leave?.(next.refusing);
+    return next;
+  }
+
+  /** @param after why a directory that was a member's begins anew */
+  #enrol(identity: Identity, after?: CoterieError): void {
+    const enrolled = (next: Identity): void => {
+      this.#underWay = this.#enrolled(next);
+    };
+    this.#enter(new Enrolling(this.#host, identity, after, enrolled));
+  }
+
+  async #foundAlone(identity: Identity): Promise<void> {
+    const { ports, url } = this.#parts;
+    const founders = [{ name: identity.name, url, incarnation: identity.incarnation }];
+    await this.#enrolled({ ...identity, uid: 1 + ports.random.nextInt(2 ** 47), memberId: 1, founders });
+    if (this.#stage.name === 'stopped') throw this.#stage.refusing;
+  }
+
+  async #enrolled(identity: Identity): Promise<void> {
+    const { storage } = this.#parts;
+    try {
+      await Replica.make(storage, identity);
+      // Only now, when the log is there: a crash before this line begins the enrolment again, one after it finds a
+      // whole member.
+      storage.saveIdentity(identity);
+      if (this.#stage.name !== 'stopped') await this.#open(identity);
+    } catch (error) {
+      this.#fail(error);
+    }
+  }
+
+  /** Runs as the member of this directory, or builds its state anew where that is damaged. */
+  async #open(identity: Identity): Promise<void> {
+    const { directory } = this.around;
+    directory.begin(identity.founders ?? []);
+    this.#transport.enter(identity.uid!, identity.memberId!);
+    const condemned = this.#parts.storage.condemned();
+    if (condemned !== undefined) {
+      this.#rebuild(identity, new CoterieError('ERR_CORRUPT', { message: condemned.reason }), undefined);
+      return;
+    }
+    const running = this.#enter(new Running(this.#host, identity));
+    try {
+      const replica = await running.open();
+      if (replica === undefined) return;
+      this.callers.admit(replica);
+      this.publish();
+    } catch (error) {
+      const mendable = error instanceof DamagedStore && directory.others.length > 0;
+      if (!mendable || this.#stage !== running) throw error;
+      this.#rebuild(identity, error.cause, undefined);
+    }
+  }
+
+  /** Nothing is served from here on, until the state has been built anew. */
+  #rebuild(identity: Identity, reason: CoterieError, replica: Replica | undefined): void {
+    const rebuilding = this.#enter(new Rebuilding(this.#host, identity, reason));
+    // What a state that differs has shown is no measure of anything.
+    if (replica?.machine.damage !== undefined) this.#hasShown(replica);
+    replica?.halt(rebuilding.refusing);
+    this.#pastLog = replica?.log;
+    this.#underWay = rebuilding
+      .run(replica, this.#rebuilds)
+      .then(async (replaced) => {
+        if (this.#stage !== rebuilding) return;
+        if (replaced === undefined) await this.#open(identity);
+        else this.#beginAnew(undefined, replaced);
+      })
+      .catch((error: unknown) => this.#fail(error));
+    this.callers.fail(rebuilding.refusing);
+    this.publish();
+  }
+
+  /** A disk that lacks what it promised is a wiped one under an old name: it must never vote under its id again. */
+  #beginAnew(replica: Replica | undefined, reason: CoterieError): void {
+    const fresh = renounced(this.#parts, reason);
+    // Of an old state, but of this cluster: what takes its place must not be read before it has come as far.
+    if (replica !== undefined) this.#hasShown(replica);
+    this.#begunAnew = true;
+    this.#pastLog = replica?.log;
+    const renouncing = this.#enter({ name: 'renouncing', replica: undefined, refusing: reason });
+    this.#underWay = Promise.resolve(replica?.close(reason))
+      .then(() => {
+        if (this.#stage === renouncing) this.#enrol(fresh, reason);
+      })
+      .catch((error: unknown) => this.#fail(error));
+    this.publish();
+  }
+
+  #hasShown({ machine }: Replica): void {
+    this.#shownRevision = Math.max(this.#shownRevision, machine.revision);
+  }
+
+  // --------------------------------------------------------------------------------------------------------------- end
+
+  #during(stage: Stage, work: () => void): void {
+    if (stage !== this.#stage) return;
+    try {
+      work();
+    } catch (error) {
+      this.#fail(error);
+    }
+  }
+
+  #fail(error: unknown): void {
+    if (this.#stage.name === 'stopped') return;
+    const shown = asCoterieError(error, 'the peer stopped itself');
+    this.#parts.logger.error({ error: shown.message, code: shown.code }, 'the peer has stopped serving');
+    this.#stop('failed', shown);
+  }
+
+  /** No other stage follows. */
+  #end(state: Stopped['state'], error: CoterieError): Stopped {
+    const stopped: Stopped = { name: 'stopped', state, replica: this.#stage.replica, refusing: error };
+    this.#enter(stopped);
+    this.callers.fail(error);
+    return stopped;
+  }
+
+  /** Leaves the quorum for good; the data directory stays this process's until `close`. */
+  #stop(state: 'removed' | 'failed', error: CoterieError): void {
+    const { replica } = this.#end(state, error);
+    replica?.halt(error);
+    this.publish();
+    this.#settleStopped({ reason: state, error: toPlainError(error) });
+    void this.#transport.close().catch(() => undefined);
+    void replica?.machine.close().catch(() => undefined);
+  }
+
+  /** Hands leadership over, then stops. Resolves within `closeTimeoutMs`, always. Idempotent. */
+  close(): Promise<null> {
+    return (this.#closing ??= this.#close());
+  }
+
+  async #close(): Promise<null> {
+    const closed = closedError();
+    const deadlines = this.#deadlines;
+    const { storage, closeTimeoutMs: limitMs } = this.#parts;
+    const serving = this.#stage.name === 'running' ? this.#stage.replica : undefined;
+    await takeLeave(serving, this.#parts, deadlines, limitMs / 4);
+    if (serving !== undefined) await deadlines.within(serving.machine.checkpointIfWorth(), limitMs / 8);
+    const stopped = this.#stage.name === 'stopped' ? this.#stage : this.#end(undefined, closed);
+    const { replica } = stopped;
+    const transport = this.#transport.close();
+    await deadlines.within(this.#underWay, limitMs / 4);
+    const ending = Promise.allSettled([replica?.close(closed), this.#underWay]);
+    await deadlines.within(Promise.allSettled([ending, transport]), (limitMs * 3) / 8);
+    // Nothing more where everything ended; a disk that does not answer is given up.
+    replica?.log.abandon();
+    this.#pastLog?.abandon();
+    const released = ending.then(() => storage.release());
+    await deadlines.within(released, limitMs / 8);
+    this.#stage = { ...stopped, state: 'closed' };
+    this.publish();
+    this.status.close();
+    deadlines.close(closed);
+    this.#settleStopped({ reason: 'closed' });
+    return null;
+  }
+}

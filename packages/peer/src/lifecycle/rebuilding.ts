@@ -1,0 +1,125 @@
+import { CoterieError, toPlainError } from '@coterie/errors';
+import type { Clock, NodeId, SnapshotMeta, SnapshotSink } from '@coterie/raft';
+import type { Identity } from '../data-dir/identity.js';
+import { Rebuild } from '../integrity/rebuild.js';
+import { ReplacedMember } from '../membership/replacement.js';
+import type { RebuildStatus } from '../api/engine.js';
+import type { Replica } from '../replica/replica.js';
+import { supportedLevel } from './peer-parts.js';
+import type { StageHost } from './stage-host.js';
+
+/**
+ * A state that is damaged again and again has a cause that no rebuild mends: so many in so long, then the peer fails.
+ */
+const rebuildsMax = 8;
+const withinMs = 3_600_000;
+
+/** Counts the rebuilds of one peer. */
+export class RebuildBudget {
+  readonly #clock: Clock;
+  #begunMs: number[] = [];
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** @throws CoterieError ERR_CORRUPT when there were too many */
+  spend(reason: CoterieError): void {
+    const now = this.#clock.now();
+    this.#begunMs = [...this.#begunMs.filter((begun) => now - begun < withinMs), now];
+    if (this.#begunMs.length <= rebuildsMax) return;
+    const message = `the stored state was damaged ${this.#begunMs.length} times within an hour: ${reason.message}`;
+    throw new CoterieError('ERR_CORRUPT', { message, cause: reason });
+  }
+}
+
+/** A member whose state is damaged, or unlike a majority's, serves nothing and builds it anew. */
+export class Rebuilding {
+  readonly name = 'rebuilding';
+  readonly replica = undefined;
+  readonly identity: Identity;
+  readonly refusing: CoterieError;
+  readonly #host: StageHost;
+  readonly #reason: CoterieError;
+  #rebuild: Rebuild | undefined;
+  #attempts = 0;
+
+  constructor(host: StageHost, identity: Identity, reason: CoterieError) {
+    this.#host = host;
+    this.identity = identity;
+    this.#reason = reason;
+    const message = `the stored state is unusable and is being rebuilt: ${reason.message}`;
+    this.refusing = new CoterieError('ERR_CORRUPT', { message, retryable: true, cause: reason });
+  }
+
+  get status(): RebuildStatus {
+    return { reason: toPlainError(this.refusing), attempts: this.#attempts };
+  }
+
+  /**
+   * Condemns the store, durably, and builds it anew.
+   *
+   * @param replica the one that holds the state, halted; undefined where it was never opened
+   * @returns why the peer must begin anew instead; undefined: the state is sound
+   * @throws CoterieError ERR_CORRUPT, ERR_STORAGE, ERR_CLOSED; a later start goes on where it ended
+   */
+  async run(replica: Replica | undefined, budget: RebuildBudget): Promise<CoterieError | undefined> {
+    const { parts, around, transport } = this.#host;
+    const { storage, logger } = parts;
+    const { directory } = around;
+    try {
+      budget.spend(this.#reason);
+      if (directory.others.length === 0) throw alone(this.#reason);
+    } catch (error) {
+      await replica?.close(this.refusing);
+      throw error;
+    }
+    logger.error({ error: this.#reason.message }, 'rebuilding the state of this peer from another member');
+    const condemned = storage.condemned();
+    if (condemned === undefined) {
+      const differs = replica !== undefined && replica.machine.damage === undefined;
+      const checkpoint = replica?.checkpointIndex ?? 0;
+      storage.condemnStore({ reason: this.#reason.message, checkpoint, differs });
+    }
+    await replica?.close(this.refusing);
+    if (!this.#host.lasts(this)) return undefined;
+    this.#rebuild = new Rebuild({
+      ...{ storage, identity: this.identity, url: parts.url, directory, clock: parts.ports.clock },
+      electionTimeoutMs: parts.options.electionTimeoutMs,
+      supportedLevel: supportedLevel(parts),
+      send: (link, bytes) => transport.sendControl(link, bytes),
+      asked: (attempts) => {
+        this.#attempts = attempts;
+        this.#host.changed();
+      },
+      removed: () => this.#host.removed(this),
+    });
+    const replaced = await this.#rebuild.run().then(() => undefined, whyReplaced);
+    this.#rebuild = undefined;
+    if (replaced === undefined) logger.warn({ attempts: this.#attempts }, 'the state of this peer has been rebuilt');
+    return replaced;
+  }
+
+  onControl(link: NodeId, bytes: Uint8Array): void {
+    this.#rebuild?.onControl(link, bytes);
+  }
+
+  onSnapshot(_from: NodeId, meta: SnapshotMeta): Promise<SnapshotSink> | undefined {
+    return this.#rebuild?.receive(meta);
+  }
+
+  leave(why: CoterieError | undefined): void {
+    if (why !== undefined) this.#rebuild?.close(why);
+  }
+}
+
+/** @throws whatever else ended the rebuild */
+function whyReplaced(error: unknown): CoterieError {
+  if (error instanceof ReplacedMember) return error.cause;
+  throw error;
+}
+
+function alone(reason: CoterieError): CoterieError {
+  const message = `${reason.message}; there is no other member to rebuild the state from: restore a backup`;
+  return new CoterieError('ERR_CORRUPT', { message, cause: reason });
+}

@@ -1,0 +1,107 @@
+import { toPlainError } from '@coterie/errors';
+import { whyNoSpace, type QuotaUse } from '@coterie/mvcc';
+import type { MemberInfo, PeerDiagnostics, PeerRole, PeerStatus, QuotaInfo } from '../api/engine.js';
+import type { Replica } from '../replica/replica.js';
+import type { Stage } from './stage.js';
+import type { Surroundings } from '../network/cluster-view.js';
+
+/** So many entries may be on their way to a member that keeps up: those of a moment in which it stood still. */
+const keepsUpEntries = 200;
+/** Or so many bytes: twice what a leader sends without an answer. */
+const keepsUpBytes = 8 * 1024 * 1024;
+
+/** What a member lacks of what it knows to be committed, where that is more than a moment's. */
+export function catchingUp({ behind, behindBytes }: Replica['node']): Pick<PeerStatus, 'catchingUp'> {
+  return behind > keepsUpEntries || behindBytes > keepsUpBytes ? { catchingUp: { entries: behind } } : {};
+}
+
+/** What a peer tells of its inside. */
+export function diagnosticsOf({ machine, log, proposer }: Replica, scrubRounds: number): PeerDiagnostics {
+  return {
+    stateHash: machine.stateHash(),
+    walSyncs: log.syncCount,
+    walBacklogBytes: log.backlogBytes,
+    openWrites: proposer.open,
+    compactRevision: machine.compactRevision,
+    scrubRounds,
+    store: { ...machine.storeStatistics },
+  };
+}
+
+/** A quota as applications see it. Prefixes are set as texts, so they are texts. */
+function quotaInfo({ prefix, bytes, used, counting }: QuotaUse): QuotaInfo {
+  return { prefix: Buffer.from(prefix, 'latin1').toString('utf8'), bytes, used, counting };
+}
+
+export function quotaInfos(replica: Replica): readonly QuotaInfo[] {
+  return replica.machine.quotas().map(quotaInfo);
+}
+
+/** Puts the status of a peer together. */
+export function statusOf(name: string, stage: Stage, around: Surroundings): PeerStatus {
+  const known = around.problems.list();
+  const troubles = known.length === 0 ? {} : { problems: known };
+  const { replica } = stage;
+  if (replica === undefined) {
+    return {
+      name,
+      state: stage.name === 'rebuilding' ? 'rebuilding' : (stage.name === 'stopped' && stage.state) || 'starting',
+      role: 'follower',
+      term: 0,
+      commitIndex: 0,
+      appliedIndex: 0,
+      revision: 0,
+      members: [],
+      ...troubles,
+      ...(stage.name === 'rebuilding' ? { rebuild: stage.status } : {}),
+      featureLevel: 0,
+      quotas: [],
+    };
+  }
+  const { node, machine } = replica;
+  const core = node.status();
+  around.look(core);
+  const voters = new Set([...core.conf.voters, ...core.conf.votersOutgoing]);
+  const { directory } = around;
+  const { members } = directory;
+  const leader = members.find((member) => member.id === core.leader)?.name;
+  const running = core.leader !== 0 ? 'ready' : around.led ? 'no-quorum' : 'starting';
+  const candidate = core.role === 'candidate' || core.role === 'preCandidate';
+  const role: PeerRole =
+    core.role === 'leader'
+      ? 'leader'
+      : core.conf.learners.includes(core.id)
+        ? 'learner'
+        : candidate
+          ? 'candidate'
+          : 'follower';
+  const noSpace = whyNoSpace(replica);
+  const doubt = stage.name === 'running' ? stage.doubt : undefined;
+  return {
+    name,
+    state: (stage.name === 'stopped' && stage.state) || running,
+    role,
+    ...(leader === undefined ? {} : { leader }),
+    term: core.term,
+    commitIndex: core.commit,
+    appliedIndex: node.appliedIndex,
+    revision: machine.revision,
+    featureLevel: machine.featureLevel,
+    quotas: quotaInfos(replica),
+    ...catchingUp(node),
+    ...(noSpace === undefined ? {} : { noSpace: toPlainError(noSpace) }),
+    ...(doubt === undefined ? {} : { doubt: toPlainError(doubt) }),
+    ...troubles,
+    members: members.map((member): MemberInfo => {
+      const progress = core.progress.find((p) => p.id === member.id);
+      const self = member.id === core.id;
+      return {
+        name: member.name,
+        url: directory.linkNamed(member.name)?.address ?? member.url,
+        voter: voters.has(member.id),
+        healthy: self || around.healthy(member, core.role === 'leader'),
+        ...(progress === undefined || self ? {} : { matchIndex: progress.match }),
+      };
+    }),
+  };
+}

@@ -1,0 +1,77 @@
+import { CoterieError } from '@coterie/errors';
+import type { Random } from '@coterie/raft';
+import type { LinkDirectory } from '../network/link-directory.js';
+import type { Identity } from '../data-dir/identity.js';
+import type { PeerStorage } from '../data-dir/storage.js';
+
+/** A directory that is nobody yet, under an incarnation that no other directory has. */
+export function freshIdentity(clusterId: string, name: string, random: Random): Identity {
+  const word = (): string =>
+    random
+      .nextInt(2 ** 32)
+      .toString(16)
+      .padStart(8, '0');
+  return { format: 1, clusterId, name, incarnation: word() + word() + word() + word() };
+}
+
+/**
+ * Who a peer is as it starts: as its directory says, or somebody new.
+ *
+ * A restored directory may have been made without a list of peers: the first list that it is opened with is its own
+ * from then on. None of the others has founded anything, so no incarnation stands for them, and they join as new
+ * members.
+ */
+export function settledIdentity(
+  found: Identity | undefined,
+  clusterId: string,
+  { links, self }: LinkDirectory,
+  random: Random,
+): Identity {
+  if (found === undefined) return freshIdentity(clusterId, self.name, random);
+  if (found.memberId === undefined || found.founders !== undefined) return found;
+  const founders = links.map((link) => ({
+    name: link.name,
+    url: link.address,
+    incarnation: link === self ? found.incarnation : '',
+  }));
+  return { ...found, founders };
+}
+
+/** @throws CoterieError ERR_CORRUPT for a member's directory whose log is gone, and with it what it voted */
+export function requireLog(storage: Pick<PeerStorage, 'hasLog'>, identity: Identity): void {
+  if (storage.hasLog(identity)) return;
+  throw new CoterieError('ERR_CORRUPT', { message: 'the data directory belongs to a member, but its log is missing' });
+}
+
+/**
+ * A directory of somebody else is refused before anything is written to it.
+ *
+ * @throws CoterieError ERR_DATA_DIR_MISMATCH
+ */
+export function checkIdentity(
+  identity: Identity,
+  clusterId: string,
+  peers: Pick<LinkDirectory, 'self' | 'names' | 'isSameList'>,
+  dir = '',
+): void {
+  const { name } = peers.self;
+  const directory = `the data directory${dir === '' ? '' : ` ${dir}`}`;
+  const mismatch = (message: string): CoterieError => new CoterieError('ERR_DATA_DIR_MISMATCH', { message });
+  if (identity.clusterId !== clusterId) {
+    throw mismatch(
+      `${directory} belongs to the cluster '${identity.clusterId}', not to '${clusterId}': correct cluster.id, or choose another directory`,
+    );
+  }
+  if (identity.name !== name) {
+    throw mismatch(
+      `${directory} belongs to the member '${identity.name}', not to '${name}': each peer needs its own directory`,
+    );
+  }
+  const founders = identity.founders?.map((founder) => founder.name).sort();
+  if (founders !== undefined && !peers.isSameList(founders)) {
+    throw mismatch(
+      `${directory} belongs to a cluster that was bootstrapped with ${founders.join(', ')}; cluster.peers lists ${peers.names.join(', ')}. ` +
+        'This version cannot change the members: list the original ones, or start a new cluster in empty directories',
+    );
+  }
+}

@@ -1,0 +1,100 @@
+import type { LinkFault, LinkFaultReason, TransportPeer } from '@coterie/raft';
+import { isLoopback } from '@coterie/transport-ws';
+import { peersMax } from '../options/peer-options.js';
+import type { LinkDirectory } from './link-directory.js';
+
+/** What the cure of a fault may have to name. */
+export interface ProblemContext {
+  readonly directory: LinkDirectory;
+  /** The address that this peer tells the others. */
+  readonly url: string;
+  /** Where the cluster's own record has a peer, if it has one. */
+  recordedUrl(name: string): string | undefined;
+}
+
+/** What is wrong with the link to a peer and what to do about it, in one sentence that begins in its middle. */
+export function problemText(peer: TransportPeer, fault: LinkFault, context: ProblemContext): string {
+  if (fault.reason === 'other-list') return otherList(peer, fault, context);
+  const cure = cures[fault.reason](peer, context, fault);
+  return `${fault.detail}${whereElse(peer, fault, context)}: ${cure}`;
+}
+
+type Cure = (peer: TransportPeer, context: ProblemContext, fault: LinkFault) => string;
+
+const cures: Readonly<Record<Exclude<LinkFaultReason, 'other-list'>, Cure>> = {
+  refused: (peer, _, { callsFrom }) => {
+    if (callsFrom !== undefined)
+      return 'correct its address in cluster.peers, or call listen() on the server that it is attached to';
+    const start = `start '${peer.name}', or correct its address in cluster.peers`;
+    // The default host is the first trap of every container.
+    return onThisMachine(peer) ? start : `${start}; it listens only on 127.0.0.1 unless its listen.host is set`;
+  },
+  unresolved: ({ name }) => `correct the host of '${name}' in cluster.peers, or make that host name resolvable`,
+  'no-answer': ({ name }) => `look for a firewall or a host that is down, or correct the address of '${name}'`,
+  http: ({ name }, _, { status }) => {
+    if (status === 403)
+      return `it serves only loopback until '${name}' has TLS and a cluster.secret, or cluster.insecure`;
+    if (status === 503) return 'it has too many pending connections; retrying';
+    return `the address of '${name}' in cluster.peers must end in its listen.path, on the server that it was given`;
+  },
+  foreign: ({ name }) => `correct the address of '${name}' in cluster.peers; use wss:// if its server uses HTTPS`,
+  tls: ({ name }) =>
+    'each peer needs a certificate for its name or the host of its address, issued by a CA in the ' +
+    `other's listen.tls.caFile; if the server of '${name}' does not use TLS, its address must begin with ws://`,
+  'other-version': () => 'run builds of Coterie that share a protocol version',
+  'other-cluster': ({ name }) =>
+    `set the same cluster.id on both, or correct the address of '${name}' if it is another cluster's`,
+  misdirected: (_, { directory }) =>
+    `compare cluster.peers on both sides (here ${addresses(directory)}), and the name under which each process is opened`,
+  'not-admitted': () => 'give it the same cluster.secret, and a certificate for its name or the host of its address',
+  'name-taken': () =>
+    'was its data directory copied, or was it started twice? Each process needs its own name and directory',
+  'one-way': ({ name }, { directory, url }) =>
+    `cluster.peers of '${name}' must list '${directory.self.name}' at an address that it can reach; this peer advertises ${url}`,
+  'not-listening': () => 'call its listen()',
+  certificate: () => 'renew it; the files in listen.tls are reloaded every minute',
+  dropped: ({ name }) => `see the log of '${name}' for the cause`,
+};
+
+/**
+ * The list of a peer that numbers the others in another way never comes over: its numbering gives the places of two
+ * names away, and with them how it begins.
+ */
+function otherList(peer: TransportPeer, { detail, ids }: LinkFault, { directory }: ProblemContext): string {
+  const here = directory.names.join(', ');
+  if (ids === undefined || Math.max(ids.peer, ids.self) > peersMax)
+    return `${detail}: cluster.peers must list the same names everywhere (here ${here})`;
+  const places = Array.from({ length: Math.max(ids.peer, ids.self) }, () => '?');
+  places[ids.peer - 1] = peer.name;
+  places[ids.self - 1] = directory.self.name;
+  return `its cluster.peers lists ${places.join(', ')} and perhaps more, but this peer's lists ${here}: list the same names everywhere`;
+}
+
+/** Faults that a wrong address may have. */
+const wrongPlaces: ReadonlySet<LinkFaultReason> = new Set<LinkFaultReason>([
+  ...(['refused', 'unresolved', 'no-answer', 'http', 'foreign', 'misdirected'] as const),
+]);
+
+/** What is known of the address that the peer really has. */
+function whereElse(peer: TransportPeer, { reason, callsFrom }: LinkFault, context: ProblemContext): string {
+  const recorded = wrongPlaces.has(reason) ? context.recordedUrl(peer.name) : undefined;
+  const calls = callsFrom === undefined ? '' : `, although '${peer.name}' is up and connects from ${callsFrom}`;
+  const moved =
+    recorded === undefined || placeOf(recorded) === placeOf(peer.address)
+      ? ''
+      : ` (it joined the cluster at ${recorded})`;
+  return calls + moved;
+}
+
+/** An address without how it is spoken to: that changes when a cluster is secured. */
+function placeOf(address: string): string {
+  return address.replace(/^wss?:/i, '');
+}
+
+function addresses({ links }: LinkDirectory): string {
+  return links.map(({ name, address }) => `${name}: ${address}`).join(', ');
+}
+
+function onThisMachine({ address }: TransportPeer): boolean {
+  return URL.canParse(address) && isLoopback(new URL(address).hostname);
+}

@@ -1,0 +1,65 @@
+import { CoterieError } from '@coterie/errors';
+import { diskStorage } from '../data-dir/disk-storage.js';
+import { checkedBump } from '@coterie/mvcc';
+import { systemRandom } from '@coterie/raft';
+import { inspectStorage, recoverStorage, type RecoveryReport } from './recover-storage.js';
+import { settle } from './finish-recovery.js';
+import type { DataDirReport } from './read-data-dir.js';
+
+/** The result of {@link recoverCluster}. */
+export interface RecoveredCluster extends RecoveryReport {
+  /** The recovered store's revision. The next write gets the following one. */
+  readonly revision: number;
+}
+
+/** Options of {@link recoverCluster}. */
+export interface RecoverOptions {
+  /** The surviving member's data directory. It must not be in use. */
+  readonly dataDir: string;
+  /** Allows recovery from a learner. Default false, because a learner may lack acknowledged writes that a voter has. */
+  readonly allowLearner?: boolean | undefined;
+  /**
+   * How far to advance the revision beyond the survivor's. This prevents reuse of revisions, which serve as the fencing
+   * tokens of locks and elections. Default 1,000,000,000.
+   */
+  readonly bumpRevisions?: number | undefined;
+}
+
+/**
+ * Inspects the data directory of a stopped member. Recover from the survivor with the highest `lastTerm`, and among
+ * those the highest `lastIndex`.
+ *
+ * @throws CoterieError ERR_INVALID_ARGUMENT, ERR_DATA_DIR_IN_USE, ERR_CORRUPT, ERR_STORAGE
+ */
+export async function inspectDataDir(options: { readonly dataDir: string }): Promise<DataDirReport> {
+  return inspectStorage(diskStorage(checkedDir(options), undefined));
+}
+
+/**
+ * Turns one survivor of a lost quorum into a new single-member cluster. This is an offline last resort, and is never
+ * reverted automatically.
+ *
+ * Every entry in the survivor's log becomes committed. Acknowledged writes that never reached it are lost, so choose
+ * the survivor with {@link inspectDataDir}. Empty every other data directory of the old cluster before you restart its
+ * peer. `docs/recovery.md` has the steps.
+ *
+ * @throws CoterieError ERR_INVALID_ARGUMENT, ERR_DATA_DIR_IN_USE, ERR_REMOVED, ERR_CORRUPT, ERR_STORAGE
+ */
+export async function recoverCluster(options: RecoverOptions): Promise<RecoveredCluster> {
+  const dataDir = checkedDir(options);
+  const { allowLearner = false } = options;
+  if (typeof allowLearner !== 'boolean') throw invalid('allowLearner', 'allowLearner is not a boolean');
+  const bumpRevisions = checkedBump(options.bumpRevisions);
+  const report = await recoverStorage(diskStorage(dataDir, undefined), systemRandom, { allowLearner, bumpRevisions });
+  return { ...report, revision: await settle(diskStorage(dataDir, undefined)) };
+}
+
+function checkedDir(options: { readonly dataDir: string }): string {
+  const dataDir: unknown = (options as { readonly dataDir?: unknown } | undefined)?.dataDir;
+  if (typeof dataDir === 'string' && dataDir !== '' && !dataDir.includes('\0')) return dataDir;
+  throw invalid('dataDir', 'dataDir is not the path of a directory');
+}
+
+function invalid(argument: string, message: string): CoterieError {
+  return new CoterieError('ERR_INVALID_ARGUMENT', { message, argument });
+}

@@ -1,0 +1,122 @@
+import { invalid } from '@coterie/errors';
+import {
+  callControl,
+  checkedBump,
+  checkSource,
+  DataDir,
+  diskPorts,
+  readAll,
+  restoreDirectory,
+  type ByteSource,
+  type CallOptions,
+  type DataDirPorts,
+  type RestoreOwner,
+  type RestoreReport,
+} from '@coterie/mvcc';
+import { systemRandom, type Random } from '@coterie/raft';
+import { freshIdentity } from '../membership/identity-check.js';
+import type { Identity } from '../data-dir/identity.js';
+import { logMetadata } from '../data-dir/log-metadata.js';
+import { encodeMember } from '../network/member-record.js';
+import { checkPeerOptions } from '../options/peer-options.js';
+
+/** Options of {@link restoreBackup}. */
+export interface RestoreOptions extends CallOptions {
+  /** A directory without data. It is created if it does not exist. */
+  readonly dataDir: string;
+  /** The name of the peer that will use the directory. */
+  readonly name: string;
+  /**
+   * The new cluster. With `peers` or `solo`, the directory can be opened only with that member list. Otherwise it
+   * adopts the list that it is first opened with.
+   */
+  readonly cluster: {
+    readonly id: string;
+    readonly peers?: Readonly<Record<string, string>> | undefined;
+    readonly solo?: true | undefined;
+  };
+  /** How far to advance the revision beyond the backup's. Default 1,000,000,000. See `docs/backup.md`. */
+  readonly bumpRevisions?: number | undefined;
+}
+
+/**
+ * Restores a backup of a peer or store into a data directory, as the first member of a new cluster. Restore on one peer
+ * only. Start the others with empty directories, and they join it.
+ *
+ * The whole backup is verified before the directory can be opened. A failed restore leaves nothing that can be opened,
+ * and an interrupted one can be repeated.
+ *
+ * @throws CoterieError ERR_INVALID_ARGUMENT, also if the directory has data; ERR_DATA_DIR_IN_USE; ERR_CORRUPT for a
+ *   truncated or modified backup; ERR_STORAGE, ERR_TIMEOUT, ERR_ABORTED
+ */
+export async function restoreBackup(from: ByteSource, options: RestoreOptions): Promise<RestoreReport> {
+  if (typeof options !== 'object' || options === null) throw invalid('options', 'must be an object');
+  const { dataDir } = options;
+  if (typeof dataDir !== 'string' || dataDir === '' || dataDir.includes('\0')) {
+    throw invalid('dataDir', 'must be the path of a directory');
+  }
+  return restoreBackupAt(from, diskPorts(dataDir, undefined), systemRandom, options);
+}
+
+/** As {@link restoreBackup}, on given disks. */
+export async function restoreBackupAt(
+  from: ByteSource | AsyncIterable<Uint8Array>,
+  ports: DataDirPorts,
+  random: Random,
+  { name, cluster, bumpRevisions, signal, timeoutMs }: Omit<RestoreOptions, 'dataDir'>,
+): Promise<RestoreReport> {
+  checkSource(from);
+  checkCluster(name, cluster);
+  const control = callControl({ signal, timeoutMs });
+  const fresh = freshIdentity(cluster.id, name, random);
+  // Another uid than any before: members of the old cluster speak of another one, and are told so.
+  const uid = 1 + random.nextInt(2 ** 47);
+  return restoreDirectory({
+    dir: new DataDir(ports),
+    dirArgument: 'dataDir',
+    chunks: readAll(from, control),
+    bumpRevisions: checkedBump(bumpRevisions),
+    random,
+    signal,
+    owner: ({ index }) => owner(fresh, uid, index, cluster),
+  });
+}
+
+/** A member's id is the index of the entry that added it: here, of the one that the restored log begins behind. */
+function owner(
+  fresh: Identity,
+  uid: number,
+  memberId: number,
+  { peers, solo }: RestoreOptions['cluster'],
+): RestoreOwner {
+  const { name, incarnation } = fresh;
+  const url = peers?.[name] ?? '';
+  const listed = peers ?? (solo === true ? { [name]: '' } : undefined);
+  const founders =
+    listed === undefined
+      ? undefined
+      : Object.keys(listed)
+          .sort()
+          .map((each) => ({ name: each, url: listed[each]!, incarnation: each === name ? incarnation : '' }));
+  const identity: Identity = { ...fresh, uid, memberId, ...(founders === undefined ? {} : { founders }) };
+  return {
+    identity,
+    logName: 'wal',
+    logOwner: logMetadata(identity),
+    cluster: {
+      conf: { voters: [memberId], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false },
+      members: [{ id: memberId, data: encodeMember({ name, url, incarnation }) }],
+    },
+  };
+}
+
+/** As the options of the peer that will run on it. */
+function checkCluster(name: string, cluster: RestoreOptions['cluster']): void {
+  const given = (cluster as RestoreOptions['cluster'] | undefined) ?? { id: '' };
+  if (given.peers === undefined) {
+    checkPeerOptions({ name, cluster: { id: given.id, solo: given.solo ?? true } });
+  } else {
+    checkPeerOptions({ name, cluster: { ...given, peers: given.peers, solo: undefined }, listen: { port: 0 } });
+    if (given.solo !== undefined) throw invalid('cluster', 'takes one of peers and solo');
+  }
+}

@@ -1,0 +1,86 @@
+import { normalizeSecret } from '@coterie/transport-ws';
+import { invalid } from '@coterie/errors';
+import { nearestName, shown } from '@coterie/kv';
+import { replicatedLimits } from '@coterie/kv/commands';
+import { shareOf } from '../clients/client-leases.js';
+
+const fields = ['secret', 'roles', 'allow'];
+/** All prefixes of a client stand in one command when it ends a lease. */
+const prefixBytesMax = 100_000;
+const roles = ['read', 'write', 'admin'];
+const example = "{ billing: { secret: '…', roles: { 'billing/': 'write' } } }";
+
+/**
+ * @param certificates whether a client may be known by one
+ * @throws CoterieError ERR_INVALID_ARGUMENT that names the option; never shows a secret
+ */
+export function checkClients(clients: unknown, clusterSecret: unknown, certificates: boolean): void {
+  if (clients === undefined) return;
+  if (!isObject(clients)) throw invalid('clients', `must be an object such as ${example}, not ${shown(clients)}`);
+  const byShare = new Map<number, string>();
+  for (const [name, account] of Object.entries(clients)) {
+    const argument = `clients.${name}`;
+    if (!/^[A-Za-z0-9][A-Za-z0-9._-]{0,127}$/.test(name))
+      throw invalid(argument, 'must have a name of 1 to 128 letters, digits, dots, dashes or underscores');
+    if (!isObject(account))
+      throw invalid(argument, `must be an object such as the one in ${example}, not ${shown(account)}`);
+    for (const field of Object.keys(account))
+      if (!fields.includes(field))
+        throw invalid(
+          `${argument}.${field}`,
+          `is not an option: did you mean ${nearestName(field, fields) ?? fields.join(', ')}?`,
+        );
+    if (account['secret'] === undefined && !certificates)
+      throw invalid(
+        `${argument}.secret`,
+        'is required: without listen.tls, the client cannot authenticate with a certificate',
+      );
+    checkSecrets(`${argument}.secret`, account['secret'], clusterSecret);
+    checkRoles(argument, account);
+    const other = byShare.get(shareOf(name));
+    if (other !== undefined)
+      throw invalid(argument, `must have another name: its lease ids would collide with those of '${other}'`);
+    byShare.set(shareOf(name), name);
+  }
+}
+
+function checkSecrets(argument: string, given: unknown, clusterSecret: unknown): void {
+  if (given === undefined) return;
+  const secrets: readonly unknown[] = Array.isArray(given) ? given : [given];
+  if (secrets.length < 1 || secrets.length > 2)
+    throw invalid(
+      argument,
+      `must be one secret, or a list of the new and the old one, not a list of ${secrets.length}`,
+    );
+  if (secrets.some((secret) => typeof secret !== 'string' || secret.length < 16))
+    throw invalid(argument, 'must be a string of 16 characters or more, such as `openssl rand -base64 32` prints');
+  const normalized = (secrets as readonly string[]).map(normalizeSecret);
+  if (
+    [clusterSecret].flat().some((secret) => typeof secret === 'string' && normalized.includes(normalizeSecret(secret)))
+  )
+    throw invalid(argument, 'must differ from cluster.secret, which grants full access as a peer');
+}
+
+function checkRoles(argument: string, account: Readonly<Record<string, unknown>>): void {
+  const { roles: granted, allow } = account;
+  if ((granted === undefined) === (allow === undefined))
+    throw invalid(argument, "needs either roles such as { 'billing/': 'write' }, or an allow function");
+  if (allow !== undefined && typeof allow !== 'function')
+    throw invalid(`${argument}.allow`, `must be a function, not ${shown(allow)}`);
+  if (granted === undefined) return;
+  if (!isObject(granted))
+    throw invalid(`${argument}.roles`, `must be an object such as { 'billing/': 'write' }, not ${shown(granted)}`);
+  const prefixes = Object.keys(granted);
+  const bytes = prefixes.reduce((sum, prefix) => sum + Buffer.byteLength(prefix), 0);
+  if (prefixes.length > replicatedLimits.leaseRanges || bytes > prefixBytesMax) {
+    const limits = `${replicatedLimits.leaseRanges} prefixes of ${prefixBytesMax} bytes together`;
+    throw invalid(`${argument}.roles`, `has more than ${limits}: use an allow function instead`);
+  }
+  for (const [prefix, role] of Object.entries(granted))
+    if (!roles.includes(role as string))
+      throw invalid(`${argument}.roles['${prefix}']`, `must be ${roles.join(', ')}, not ${shown(role)}`);
+}
+
+function isObject(value: unknown): value is Record<string, unknown> {
+  return typeof value === 'object' && value !== null && !Array.isArray(value);
+}

@@ -1,0 +1,383 @@
+import { invalid } from '@coterie/errors';
+import { checkMethods, checkName, checkOptionNames, shown, type Logger } from '@coterie/kv';
+import { heldLevel } from '@coterie/mvcc';
+import type { Clock, Transport } from '@coterie/raft';
+import { isLoopback, type CertificateFiles } from '@coterie/transport-ws';
+import type { Server as HttpServer } from 'node:http';
+import type { Server as HttpsServer } from 'node:https';
+import type { SecureContextOptions } from 'node:tls';
+import { checkClients } from './client-accounts.js';
+import type { ClientAccount } from '../clients/client-server.js';
+
+export type { Logger };
+
+interface ClusterBase {
+  /** The cluster's name. Peers with another id are refused. */
+  id: string;
+  /**
+   * The shared secret that authenticates peers, at least 16 characters long. It is never transmitted. List two during
+   * rotation.
+   */
+  secret?: string | readonly string[] | undefined;
+  /**
+   * Also accepts peers without TLS or the secret, for securing a running cluster (`docs/security.md`). Default false.
+   */
+  lenient?: boolean | undefined;
+  /** Allows non-loopback addresses without TLS or without a secret. Default false. */
+  insecure?: boolean | undefined;
+}
+
+/**
+ * The cluster to belong to: a static list (`peers`) or a single peer (`solo`). `join` and `dns` are reserved and
+ * refused.
+ */
+export type ClusterOptions = ClusterBase &
+  (
+    | { peers: Readonly<Record<string, string>>; join?: undefined; dns?: undefined; solo?: undefined }
+    | { join: readonly string[]; peers?: undefined; dns?: undefined; solo?: undefined }
+    | { dns: string; peers?: undefined; join?: undefined; solo?: undefined }
+    | { solo: true; peers?: undefined; join?: undefined; dns?: undefined }
+  );
+
+interface ListenBase {
+  /**
+   * The certificate and key, as PEM (`cert`, `key`) or as files that can be renewed (`certFile`, `keyFile`). `ca` or
+   * `caFile` enables mutual TLS: both ends must present a certificate from that authority.
+   *
+   * With `server`, these settings apply to outgoing connections. Incoming connections are asked for a certificate only
+   * if the server was created with `requestCert`.
+   */
+  tls?: (SecureContextOptions & CertificateFiles) | undefined;
+  /** Browser origins that may connect, such as `https://app.example`. Default: none. */
+  origins?: readonly string[] | undefined;
+}
+
+/** Where the peer listens: on its own port, or on a path of the application's server. */
+export type ListenOptions = ListenBase &
+  (
+    | { port: number; host?: string | undefined; server?: undefined; path?: undefined }
+    | { server: HttpServer | HttpsServer; path: string; port?: undefined; host?: undefined }
+  );
+
+/** Options of {@link openPeer}. `undefined` selects the default. */
+export interface PeerOptions {
+  /** The member's name. It must be unique in the cluster and stable across restarts. */
+  name: string;
+  /** The data directory. Without it, all data is in memory, and a restart wipes this member. */
+  dataDir?: string | undefined;
+  listen?: ListenOptions | undefined;
+  /** A custom transport, used instead of `listen`. */
+  transport?: Transport | undefined;
+  /** The address that other peers dial. Default: this peer's URL in `cluster.peers`. */
+  advertise?: string | undefined;
+  cluster: ClusterOptions;
+  /**
+   * Named remote clients and their permissions. Must be identical on all members. A client without a name authenticates
+   * like a peer and has full access. See `docs/clients.md`.
+   */
+  clients?: Readonly<Record<string, ClientAccount>> | undefined;
+  /** The leader's heartbeat interval, in ms. Default: a tenth of `electionTimeoutMs`. */
+  heartbeatMs?: number | undefined;
+  /** A follower campaigns after one to two of these timeouts without a leader, in ms. Default 1,000. */
+  electionTimeoutMs?: number | undefined;
+  /**
+   * Enables lease reads: while the leader holds a valid lease, reads with `consistency: 'lease'` need no round trip.
+   * Default false.
+   *
+   * This assumes that clocks run at about the same rate and never pause, as they can on suspend or in a paused virtual
+   * machine (see `docs/adr/0005-leases-and-preference.md`). Before you disable it or shorten the election timeout, keep
+   * the peer stopped for the old election timeout.
+   */
+  leaseReads?: boolean | undefined;
+  /** The tolerated clock rate difference between peers for `leaseReads`, in percent. Default 10. */
+  leaseDriftPercent?: number | undefined;
+  /** A healthy, caught-up peer with a higher priority is preferred as leader. Default 0, at most 100. */
+  leaderPriority?: number | undefined;
+  /**
+   * The default `timeoutMs` of reads and writes. Default 10,000. If this option is unset, the timeout of a queued write
+   * restarts whenever a write ahead of it completes.
+   */
+  requestTimeoutMs?: number | undefined;
+  /** `close()` always resolves within this many ms. Default 5,000. */
+  closeTimeoutMs?: number | undefined;
+  /**
+   * Caps the feature level so that an upgrade can be rolled back (`docs/upgrading.md`). The cluster does not rise above
+   * the lowest `featureLevelMax` of its members. A level already reached is never lowered. Default: the newest level
+   * that this build supports.
+   */
+  featureLevelMax?: number | undefined;
+  logger?: Logger | undefined;
+  clock?: Clock | undefined;
+  limits?: Readonly<Record<string, number | undefined>> | undefined;
+  /** Reserved. `openPeer` ignores it with a warning. */
+  autopilot?: Readonly<Record<string, unknown>> | undefined;
+}
+
+/** Typed by the interfaces, so that an option which is added there is not refused here. */
+const known: {
+  readonly options: Readonly<Record<keyof PeerOptions, true>>;
+  readonly cluster: Readonly<Record<keyof ClusterOptions, true>>;
+  readonly listen: Readonly<Record<keyof ListenOptions, true>>;
+} = {
+  options: {
+    ...{ name: true, dataDir: true, listen: true, transport: true, advertise: true, cluster: true, clock: true },
+    ...{ heartbeatMs: true, electionTimeoutMs: true, requestTimeoutMs: true, closeTimeoutMs: true, logger: true },
+    ...{ leaseReads: true, leaseDriftPercent: true, leaderPriority: true, limits: true, autopilot: true },
+    ...{ featureLevelMax: true, clients: true },
+  },
+  cluster: { id: true, secret: true, lenient: true, insecure: true, peers: true, join: true, dns: true, solo: true },
+  listen: { port: true, host: true, tls: true, origins: true, server: true, path: true },
+};
+
+/** For those who are told what is wrong: what would be right. */
+const aloneExample = "{ id: 'orders', solo: true }";
+const peersExample = "{ a: 'ws://127.0.0.1:7001', b: 'ws://127.0.0.1:7002' }";
+const listExample = `{ id: 'orders', peers: ${peersExample} }`;
+
+/** Members of a static list; more would slow every commit and serve no safety (etcd advises 7 at the most). */
+export const peersMax = 9;
+
+/**
+ * Checks everything before anything is opened, written or bound.
+ *
+ * @throws CoterieError ERR_INVALID_ARGUMENT that names the option
+ */
+export function checkPeerOptions(options: PeerOptions): void {
+  if (!isObject(options)) {
+    throw invalid(
+      'options',
+      `must be an object such as { name: 'a', cluster: ${aloneExample} }, not ${shown(options)}`,
+    );
+  }
+  checkOptionNames('', options, known.options);
+  checkName('name', options.name);
+  checkOptionalString('dataDir', options.dataDir);
+  if (options.dataDir?.includes('\0') === true) throw invalid('dataDir', 'must be a path without NUL characters');
+  checkOptionalString('advertise', options.advertise);
+  checkAdvertise(options);
+  checkMethods('clock', options.clock, ['now', 'setInterval', 'clearInterval']);
+  checkMethods('logger', options.logger, ['debug', 'info', 'warn', 'error']);
+  for (const name of ['heartbeatMs', 'electionTimeoutMs', 'requestTimeoutMs', 'closeTimeoutMs'] as const) {
+    const value: unknown = options[name];
+    if (
+      value !== undefined &&
+      (typeof value !== 'number' || !Number.isSafeInteger(value) || value < 1 || value > 2 ** 31 - 1)
+    ) {
+      throw invalid(name, `must be a whole number of ms from 1 to ${2 ** 31 - 1}, not ${shown(value)}`);
+    }
+  }
+  if (options.leaseReads !== undefined && typeof options.leaseReads !== 'boolean') {
+    throw invalid('leaseReads', `must be a boolean, not ${shown(options.leaseReads)}`);
+  }
+  heldLevel(options.featureLevelMax);
+  checkLimits(options.limits);
+  checkCluster(options);
+  checkClients(options.clients, options.cluster.secret, mayHaveCertificates(options));
+  checkListen(options);
+  checkReach(options);
+}
+
+function checkAdvertise(options: PeerOptions): void {
+  if (options.advertise !== undefined && !isUrl(options.advertise, options.transport !== undefined)) {
+    throw invalid(
+      'advertise',
+      `must be an address that others can dial, such as ws://10.0.0.1:7001, not ${shown(options.advertise)}`,
+    );
+  }
+}
+
+function checkLimits(limits: unknown): void {
+  if (limits === undefined) return;
+  if (!isObject(limits)) throw invalid('limits', 'must be an object of numbers');
+  for (const [name, value] of Object.entries(limits)) {
+    if (value !== undefined && (typeof value !== 'number' || !Number.isSafeInteger(value) || value < 1)) {
+      throw invalid(`limits.${name}`, 'must be a positive whole number');
+    }
+  }
+}
+
+function checkCluster(options: PeerOptions): void {
+  const cluster: unknown = options.cluster;
+  if (!isObject(cluster)) {
+    throw invalid('cluster', `must be an object such as ${aloneExample} or ${listExample}, not ${shown(cluster)}`);
+  }
+  checkOptionNames('cluster.', cluster, known.cluster);
+  checkName('cluster.id', cluster['id']);
+  const ways = ['peers', 'join', 'dns', 'solo'].filter((way) => cluster[way] !== undefined);
+  if (ways.length === 0) throw invalid('cluster', `needs peers or solo: ${listExample}, or ${aloneExample}`);
+  if (ways.length > 1) throw invalid('cluster', `takes only one of ${ways.join(', ')}`);
+  if (ways[0] === 'join' || ways[0] === 'dns') {
+    throw invalid(
+      `cluster.${ways[0]}`,
+      'is not supported in this version: list all peers with their addresses in cluster.peers',
+    );
+  }
+  checkSecret(cluster['secret']);
+  if (cluster['lenient'] !== undefined && typeof cluster['lenient'] !== 'boolean')
+    throw invalid('cluster.lenient', `must be a boolean, not ${shown(cluster['lenient'])}`);
+  if (cluster['lenient'] === true && cluster['secret'] === undefined && options.listen?.tls === undefined)
+    throw invalid('cluster.lenient', 'is only for migrating to cluster.secret or listen.tls: set one of them');
+  if (cluster['secret'] !== undefined && options.transport !== undefined)
+    throw invalid('cluster.secret', 'has no effect with transport: a custom transport must do its own authentication');
+  if (ways[0] === 'solo') {
+    if (cluster['solo'] !== true)
+      throw invalid('cluster.solo', `must be true or omitted, not ${shown(cluster['solo'])}`);
+    return;
+  }
+  checkPeers(options.name, cluster['peers'], options.transport !== undefined);
+}
+
+/** A server of the application, or a transport of its own, may ask for certificates as well. */
+function mayHaveCertificates({ listen, transport }: PeerOptions): boolean {
+  return transport !== undefined || listen?.server !== undefined || listen?.tls !== undefined;
+}
+
+/** Never shows it. */
+function checkSecret(given: unknown): void {
+  if (given === undefined) return;
+  const secrets: readonly unknown[] = Array.isArray(given) ? given : [given];
+  if (secrets.length < 1 || secrets.length > 2)
+    throw invalid(
+      'cluster.secret',
+      `must be one secret, or a list of the new and the old one, not a list of ${secrets.length}`,
+    );
+  if (secrets.some((secret) => typeof secret !== 'string' || secret.length < 16))
+    throw invalid(
+      'cluster.secret',
+      'must be a string of 16 characters or more, such as `openssl rand -base64 32` prints',
+    );
+}
+
+function checkPeers(name: string, peers: unknown, anyScheme: boolean): void {
+  if (!isObject(peers)) {
+    throw invalid(
+      'cluster.peers',
+      `must be an object of names and addresses such as ${peersExample}, not ${shown(peers)}`,
+    );
+  }
+  const entries = Object.entries(peers);
+  if (entries.length === 0 || entries.length > peersMax)
+    throw invalid('cluster.peers', `must list 1 to ${peersMax} peers, not ${entries.length}`);
+  const seen = new Map<string, string>();
+  for (const [peer, url] of entries) {
+    checkName(`cluster.peers.${peer}`, peer);
+    if (typeof url !== 'string')
+      throw invalid(`cluster.peers.${peer}`, `must be an address such as ws://127.0.0.1:7001, not ${shown(url)}`);
+    if (!isUrl(url, anyScheme))
+      throw invalid(
+        `cluster.peers.${peer}`,
+        `is no ${anyScheme ? '' : 'ws:// or wss:// '}address: ${url}${meant(url)}`,
+      );
+    const other = seen.get(url);
+    if (other !== undefined) throw invalid(`cluster.peers.${peer}`, `has the same address as '${other}'`);
+    seen.set(url, peer);
+  }
+  if (!Object.hasOwn(peers, name))
+    throw invalid('name', `'${name}' is not in cluster.peers, which lists ${entries.map(([peer]) => peer).join(', ')}`);
+}
+
+/** What the transport would refuse, in the words of these options. */
+function checkReach({ name, cluster, listen, transport }: PeerOptions): void {
+  if (transport !== undefined || cluster.insecure === true || cluster.lenient === true) return;
+  const proves = cluster.secret !== undefined || asksForCertificates(listen);
+  const missing = proves ? 'without TLS' : 'without a cluster.secret to authenticate peers';
+  const open = `beyond this machine, ${missing}: see docs/security.md, or set cluster.insecure to allow it`;
+  for (const [peer, url] of Object.entries(cluster.peers ?? {}))
+    if (peer !== name && !isLoopback(new URL(url).hostname) && !(proves && /^wss:/i.test(url)))
+      throw invalid(`cluster.peers.${peer}`, `${url} is ${open}`);
+  const host = listen?.host;
+  if (cluster.solo !== true && host !== undefined && !isLoopback(host) && !(proves && listen?.tls !== undefined))
+    throw invalid('listen.host', `${host} is ${open}`);
+}
+
+/** Whether both ends of a connection show a certificate: where it is said who may have issued it. */
+export function asksForCertificates(listen: ListenOptions | undefined): boolean {
+  if (listen?.tls?.ca === undefined && listen?.tls?.caFile === undefined) return false;
+  // A server of the application was made to ask for them or not; its types leave that out.
+  return listen.server === undefined || (listen.server as { requestCert?: boolean }).requestCert === true;
+}
+
+function checkListen(options: PeerOptions): void {
+  const solo = options.cluster.solo === true;
+  if (options.transport !== undefined) {
+    if (options.listen !== undefined) throw invalid('listen', 'cannot be combined with transport');
+    if (!isObject(options.transport) || typeof (options.transport as Partial<Transport>).start !== 'function') {
+      throw invalid('transport', `must be a Transport, not ${shown(options.transport)}`);
+    }
+    return;
+  }
+  if (options.listen === undefined) {
+    if (!solo)
+      throw invalid(
+        'listen',
+        "is required with cluster.peers: { port: 7001 }, or { server, path } to share the application's server",
+      );
+    return;
+  }
+  const listen: unknown = options.listen;
+  if (!isObject(listen)) {
+    throw invalid('listen', `must be an object such as { port: 7001 }, not ${shown(listen)}`);
+  }
+  checkOptionNames('listen.', listen, known.listen);
+  checkTls(listen['tls'], listen['server'] === undefined);
+  if (listen['origins'] !== undefined && !Array.isArray(listen['origins']))
+    throw invalid('listen.origins', `must be a list such as ['https://app.example'], not ${shown(listen['origins'])}`);
+  if (listen['server'] !== undefined) {
+    // With a path it is clear what is meant: the port has no effect.
+    if (listen['port'] !== undefined && listen['path'] === undefined)
+      throw invalid('listen', "takes either port, or server and path: the application's server already has a port");
+    if (typeof listen['path'] !== 'string' || !listen['path'].startsWith('/'))
+      throw invalid('listen.path', `must be a path that begins with '/', not ${shown(listen['path'])}`);
+    return;
+  }
+  const port = listen['port'];
+  if (typeof port !== 'number' || !Number.isInteger(port) || port < 0 || port > 65535) {
+    throw invalid('listen.port', `must be a whole number from 0 to 65535, not ${shown(port)}${asNumber(port)}`);
+  }
+  if (listen['host'] !== undefined && typeof listen['host'] !== 'string')
+    throw invalid('listen.host', `must be a string, not ${shown(listen['host'])}`);
+}
+
+function checkTls(tls: unknown, serves: boolean): void {
+  if (tls === undefined) return;
+  const example = "{ certFile: 'tls.crt', keyFile: 'tls.key', caFile: 'ca.crt' }";
+  if (!isObject(tls)) throw invalid('listen.tls', `must be an object such as ${example}, not ${shown(tls)}`);
+  for (const name of ['certFile', 'keyFile', 'caFile'])
+    for (const given of Object.keys(tls))
+      if (given !== name && given.toLowerCase() === name.toLowerCase())
+        throw invalid(`listen.tls.${given}`, `is not an option: did you mean listen.tls.${name}?`);
+  const has = (...names: readonly string[]): boolean => names.some((name) => tls[name] !== undefined);
+  if (serves && !(has('cert', 'certFile') && has('key', 'keyFile')) && !has('pfx'))
+    throw invalid('listen.tls', `needs a certificate and its key: ${example}`);
+}
+
+function isUrl(text: string, anyScheme: boolean): boolean {
+  let url: URL;
+  try {
+    url = new URL(text);
+  } catch {
+    return false;
+  }
+  return anyScheme || url.protocol === 'ws:' || url.protocol === 'wss:';
+}
+
+/** What somebody probably meant who wrote an address without `ws://`. */
+function meant(url: string): string {
+  const rest = url.replace(/^(https?|tcp):\/\//i, '');
+  const corrected = `${/^https:/i.test(url) ? 'wss' : 'ws'}://${rest}`;
+  return isUrl(corrected, false) && /:\d+/.test(rest) ? `; did you mean ${corrected}?` : '';
+}
+
+/** Ports often come from the environment, which knows texts only. */
+function asNumber(port: unknown): string {
+  return typeof port === 'string' && /^\d+$/.test(port) ? ': make it a number with Number()' : '';
+}
+
+function checkOptionalString(argument: string, value: unknown): void {
+  if (value !== undefined && (typeof value !== 'string' || value === ''))
+    throw invalid(argument, `must be a non-empty string, not ${shown(value)}`);
+}
+
+function isObject(value: unknown): value is Record<string, unknown> {
+  return typeof value === 'object' && value !== null && !Array.isArray(value);
+}

@@ -1,0 +1,135 @@
+import { invalid } from '@coterie/errors';
+import { guardedLogger } from '@coterie/mvcc';
+import os from 'node:os';
+import { CloseInOrder } from './close-in-order.js';
+import type { Closing } from './close-thing.js';
+import { endBySignal } from './end-process.js';
+import { warnOfIdle } from '../options/ignored-options.js';
+import { nearestName, shown } from '@coterie/kv';
+import type { Logger } from '../options/peer-options.js';
+
+/** Options of {@link closeOnSignals}. */
+export interface CloseOnSignalsOptions {
+  /** The signals to handle. Default: SIGTERM and SIGINT. */
+  signals?: readonly NodeJS.Signals[] | undefined;
+  /**
+   * After this many ms, the signal is raised again even if closing is unfinished. Default 10,000. `Infinity` disables
+   * the timeout.
+   */
+  timeoutMs?: number | undefined;
+  logger?: Logger | undefined;
+}
+
+const known: Readonly<Record<keyof CloseOnSignalsOptions, true>> = { signals: true, timeoutMs: true, logger: true };
+const defaultTimeoutMs = 10_000;
+/** The longest that a timer of Node can wait: almost 25 days. Beyond it, it fires at once. */
+const timerMsMax = 2 ** 31 - 1;
+/** So much of the time is for those whose turn has come; the rest is for all that are still open. */
+const inOrderShare = 0.8;
+/**
+ * A signal that comes again within this is the same one: of one Ctrl-C a terminal tells the whole process group, and
+ * `npm run` passes it on to its child as well.
+ */
+const sameSignalMs = 300;
+
+/**
+ * Graceful shutdown: on the first signal, closes `things` in order. It then removes its handlers and raises the signal
+ * again, so the process exits with the platform's usual code. A second signal ends the process immediately.
+ *
+ * If `close` takes a callback, as an HTTP server's does, the callback is awaited. A server that has only WebSockets
+ * left does not delay the next item, so a peer and its server can be listed in either order. Remaining sockets are
+ * closed last. After 80 % of the timeout, everything still open is closed regardless of order.
+ *
+ * The application's own handlers for these signals keep working. They receive the signal again once everything is
+ * closed, and then decide whether the process exits.
+ *
+ * @returns a disposable that removes the handlers
+ * @throws CoterieError ERR_INVALID_ARGUMENT for an item that cannot be closed, or invalid `signals` or `timeoutMs`.
+ *   Unknown options only cause a warning.
+ */
+export function closeOnSignals(things: readonly Closing[], opts: CloseOnSignalsOptions = {}): Disposable {
+  if (opts === null) refuse('opts', 'must be an object such as { timeoutMs: 5000 }, or omitted, not null');
+  const signals = opts.signals ?? (['SIGTERM', 'SIGINT'] as const);
+  const timeoutMs = opts.timeoutMs ?? defaultTimeoutMs;
+  check(things, signals, timeoutMs);
+  const logger = guardedLogger(opts.logger);
+  warnOfUnknown(opts, opts.logger && logger);
+  const closing = new CloseInOrder(things, logger);
+  let firstAtMs: number | undefined;
+  let ending = false;
+  const remove = (): void => {
+    for (const signal of signals) process.off(signal, onSignal);
+    closing.stop();
+  };
+  const end = (signal: NodeJS.Signals): void => {
+    if (ending) return;
+    ending = true;
+    void endBySignal(signal, remove);
+  };
+  const onSignal = (signal: NodeJS.Signals): void => {
+    if (firstAtMs !== undefined) {
+      if (performance.now() - firstAtMs < sameSignalMs) return;
+      logger.warn({ signal }, 'received a second signal: exiting without waiting for closing to finish');
+      end(signal);
+      return;
+    }
+    firstAtMs = performance.now();
+    logger.info({ signal }, 'closing');
+    const timers = [
+      after(timeoutMs * inOrderShare, () => closing.hurry()),
+      after(timeoutMs, () => {
+        logger.warn({ signal, timeoutMs }, 'closing took too long: exiting');
+        end(signal);
+      }),
+    ];
+    void closing.run().then(() => {
+      for (const timer of timers) clearTimeout(timer);
+      end(signal);
+    });
+  };
+  for (const signal of signals) process.on(signal, onSignal);
+  return { [Symbol.dispose]: remove };
+}
+
+/** Beyond what a timer can wait it never fires, and still keeps the process: somebody waits. */
+function after(ms: number, work: () => void): NodeJS.Timeout {
+  return ms > timerMsMax ? setInterval(() => undefined, timerMsMax) : setTimeout(work, ms);
+}
+
+/** Warned of and not refused: programs that run must not end because of it. */
+function warnOfUnknown(opts: unknown, logger: Logger | undefined): void {
+  if (typeof opts !== 'object' || opts === null || Array.isArray(opts)) {
+    const text = `closeOnSignals: opts has no effect: it must be an object such as { timeoutMs: 5000 }, not ${shown(opts)}`;
+    warnOfIdle('opts', text, logger);
+    return;
+  }
+  const names = Object.keys(known);
+  for (const option of Object.keys(opts)) {
+    if (Object.hasOwn(known, option)) continue;
+    const near = nearestName(option, names);
+    const cure = near === undefined ? `there are ${names.join(', ')}` : `did you mean ${near}?`;
+    warnOfIdle(option, `closeOnSignals: the option ${option} has no effect: ${cure}`, logger);
+  }
+}
+
+const refuse = (argument: string, reason: string): never => {
+  throw invalid(argument, reason);
+};
+
+function check(things: readonly Closing[], signals: readonly NodeJS.Signals[], timeoutMs: number): void {
+  if (!Array.isArray(things)) refuse('things', 'must be a list of the things to close, in order');
+  for (const [i, thing] of things.entries()) {
+    const { close, [Symbol.asyncDispose]: dispose } = (thing ?? {}) as { close?: unknown } & Partial<AsyncDisposable>;
+    if (typeof close !== 'function' && typeof dispose !== 'function') refuse(`things[${i}]`, 'has no close()');
+  }
+  if (typeof timeoutMs !== 'number' || Number.isNaN(timeoutMs) || timeoutMs < 0) {
+    refuse('timeoutMs', `must be a non-negative number of ms, or Infinity for no timeout, not ${String(timeoutMs)}`);
+  }
+  if (!Array.isArray(signals)) refuse('signals', 'must be a list of signal names');
+  for (const signal of signals) {
+    // Windows knows fewer than a program for several platforms may name.
+    const known = process.platform === 'win32' || Object.hasOwn(os.constants.signals, signal);
+    if (!known) refuse('signals', `has '${signal}', which is not a signal`);
+    if (signal === 'SIGKILL' || signal === 'SIGSTOP') refuse('signals', `has ${signal}, which no process can handle`);
+  }
+}

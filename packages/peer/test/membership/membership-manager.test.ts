@@ -1,0 +1,152 @@
+import { expect, test } from 'vitest';
+import { Admission } from '../../src/membership/membership-manager.js';
+import { LinkDirectory } from '../../src/network/link-directory.js';
+import { encodeMember, type Member } from '../../src/network/member-record.js';
+import { encodeControl, type ControlMessage } from '../../src/network/control-message.js';
+
+/** What a peer knows that was given the list of a, b and c, and has applied a configuration of these members. */
+function directoryOf(name: string, members: readonly Member[]): LinkDirectory {
+  const directory = new LinkDirectory(name, { a: 'm://a', b: 'm://b', c: 'm://c' });
+  directory.apply(members.map((member) => ({ id: member.id, data: encodeMember(member) })));
+  return directory;
+}
+
+const nobody = { voters: [], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false };
+
+/** What a member named a says of itself. */
+function iam(says: Pick<ControlMessage & { readonly type: 'iam' }, 'members' | 'appliedIndex'>): Uint8Array {
+  const sender = { name: 'a', incarnation: 'a1', state: 'member', uid: 7, names: ['a', 'b', 'c'] } as const;
+  return encodeControl({ ...sender, type: 'iam', url: 'm://a', memberId: 1, founders: [], ...says });
+}
+
+const voter = (id: number, name: string) => ({ id, name, incarnation: `${name}1`, voter: true });
+
+function admissionOf(
+  status: object,
+  members: readonly Member[] = [],
+  supportedLevel = 1,
+): {
+  readonly admission: Admission;
+  readonly removals: () => number;
+  readonly replaced: readonly string[];
+  readonly objections: readonly string[];
+} {
+  const objections: string[] = [];
+  let removed = 0;
+  const replaced: string[] = [];
+  const admission = new Admission({
+    directory: directoryOf('c', members),
+    identity: { format: 1, clusterId: 'x', name: 'c', incarnation: 'c2', uid: 7, memberId: 57, founders: [] },
+    url: 'm://c',
+    status: () =>
+      ({ id: 57, role: 'follower', leader: 0, applied: 0, commit: 0, conf: nobody, progress: [], ...status }) as never,
+    change: () => ({ ok: false, reason: 'notLeader' }),
+    send: () => undefined,
+    removed: () => removed++,
+    replaced: ({ message }) => void replaced.push(message),
+    problem: (_error, { name, reason }) => void objections.push(`${name} ${reason}`),
+    now: () => 0,
+    supportedLevel,
+    featureLevel: () => 1,
+    raiseLevel: () => undefined,
+  });
+  return { admission, removals: () => removed, replaced, objections };
+}
+
+test('what does not fit in the others is told: a wiped disk that nobody can let in, another founding, another list', () => {
+  const members = ['a', 'b'].map((name, i) => ({ id: i + 1, name, url: '', incarnation: `${name}1` }));
+  const said = (message: object, status: object = {}): readonly string[] => {
+    const { admission, objections } = admissionOf(status, members);
+    const who = { type: 'who', name: 'a', incarnation: 'a1', state: 'member', uid: 7, names: ['a', 'b', 'c'] };
+    admission.onControl(1, Buffer.from(JSON.stringify({ ...who, ...message })));
+    return objections;
+  };
+  expect(said({})).toEqual([]);
+  expect(said({ state: 'empty', incarnation: 'a2' })).toEqual(['a wiped']);
+  expect(said({ state: 'empty', incarnation: 'a2' }, { leader: 2 })).toEqual([]);
+  // A founder that has not heard yet that it is one.
+  expect(said({ state: 'promised' })).toEqual([]);
+  expect(said({ uid: 8 })).toEqual(['a other-founding']);
+  expect(said({ names: ['a', 'c'] })).toEqual(['a other-list']);
+});
+
+test('a member that has applied its own removal goes on until another one has applied it too', () => {
+  const conf = { ...nobody, voters: [1, 2] };
+  const { admission, removals } = admissionOf({ applied: 60, conf });
+  admission.tick();
+  expect(removals()).toBe(0);
+  admission.onControl(1, iam({ members: [voter(1, 'a')], appliedIndex: 59 }));
+  expect(removals()).toBe(0);
+  admission.onControl(1, iam({ members: [voter(1, 'a')], appliedIndex: 60 }));
+  expect(removals()).toBe(1);
+});
+
+test('a disk from before its name had another id begins anew; a member that was removed, or replaced while it ran, ends', () => {
+  const told = (listed: readonly (readonly [number, string])[], leader = 0, level = 3): readonly [number, number] => {
+    const { admission, removals, replaced } = admissionOf({ leader }, [], level);
+    admission.tick();
+    const members = [voter(1, 'a'), voter(2, 'b'), ...listed.map(([id, name]) => voter(id, name))];
+    admission.onControl(1, iam({ members, appliedIndex: 90 }));
+    return [replaced.length, removals()];
+  };
+  expect(told([[80, 'c']])).toEqual([1, 0]);
+  expect(told([[57, 'c']])).toEqual([0, 0]);
+  expect(told([])).toEqual([0, 1]);
+  expect(told([[80, 'd']])).toEqual([0, 1]);
+  // Another history: what is on this disk may be all that is left of its own.
+  expect(told([[3, 'c']])).toEqual([0, 1]);
+  // Another process of its name took its place.
+  expect(told([[80, 'c']], 1)).toEqual([0, 1]);
+  expect(told([[80, 'c']], 0, 2)).toEqual([0, 1]);
+});
+
+test('a member that has just joined is not told it was removed by one that has not applied its joining yet', () => {
+  const { admission, removals } = admissionOf({});
+  admission.tick();
+  admission.onControl(1, iam({ members: [voter(1, 'a'), voter(2, 'b'), voter(3, 'c')], appliedIndex: 50 }));
+  expect(removals()).toBe(0);
+});
+
+test('a peer that loses its disk again and again leaves one learner behind, and a voter stays until it is replaced', () => {
+  const changes: unknown[] = [];
+  const names = ['a', 'b', 'c'];
+  const member = (id: number, name: string) => ({ id, name, url: `m://${name}`, incarnation: `${name}${id}` });
+  const members = [member(1, 'a'), member(2, 'b'), member(3, 'c'), member(41, 'c'), member(57, 'b')];
+  const directory = directoryOf('a', members);
+  const admission = new Admission({
+    directory,
+    identity: { format: 1, clusterId: 'x', name: 'a', incarnation: 'a1', uid: 7, memberId: 1, founders: [] },
+    url: 'm://a',
+    status: () =>
+      ({
+        ...{ id: 1, role: 'leader', leader: 1, applied: 60, commit: 60, progress: [] },
+        conf: { voters: [1, 2, 3], votersOutgoing: [], learners: [41, 57], learnersNext: [], autoLeave: false },
+      }) as never,
+    change: (change, records) => {
+      changes.push([change.steps, records.length]);
+      return { ok: false, reason: 'pending' };
+    },
+    send: () => undefined,
+    removed: () => undefined,
+    replaced: () => undefined,
+    problem: () => undefined,
+    now: () => 0,
+    supportedLevel: 1,
+    featureLevel: () => 1,
+    raiseLevel: () => undefined,
+  });
+  const link = directory.others.find((other) => other.name === 'c')!.id;
+  admission.onControl(
+    link,
+    encodeControl({ type: 'join', name: 'c', incarnation: 'c-new', state: 'empty', names, url: 'm://c' }),
+  );
+  expect(changes).toEqual([
+    [
+      [
+        { op: 'addLearner', id: 0 },
+        { op: 'remove', id: 41 },
+      ],
+      1,
+    ],
+  ]);
+});

@@ -1,0 +1,115 @@
+import { CoterieError } from '@coterie/errors';
+import type { LinkFault, LinkFaultReason } from '@coterie/raft';
+import { describe, expect, test } from 'vitest';
+import { LinkDirectory } from '../../src/network/link-directory.js';
+import { PeerProblems } from '../../src/network/peer-problems.js';
+
+function desk(peers: Record<string, string> = { a: 'ws://h:1', b: 'ws://h:2', c: 'ws://h:3' }) {
+  const world = { nowMs: 0, warned: [] as string[], recorded: undefined as string | undefined };
+  const none = (): void => undefined;
+  const warn = (fields: object): number => world.warned.push((fields as { problem: string }).problem);
+  const logger = { debug: none, info: none, warn, error: none };
+  const context = { directory: new LinkDirectory('a', peers), url: peers['a']!, recordedUrl: () => world.recorded };
+  return { world, problems: new PeerProblems(context, logger, () => world.nowMs, 3000) };
+}
+
+const refused: LinkFault = { reason: 'refused', detail: 'nothing listens there' };
+const silent: LinkFault = { reason: 'no-answer', detail: 'no answer' };
+
+describe('the log', () => {
+  test('has each reason once, also when it comes and goes, and again after it had long been in order', () => {
+    const { world, problems } = desk();
+    for (let i = 0; i < 20; i++) {
+      problems.link(2, i % 2 === 0 ? refused : silent);
+      problems.link(2, undefined);
+      world.nowMs += 500;
+    }
+    expect(world.warned).toHaveLength(2);
+    world.nowMs += 60_000;
+    problems.link(2, refused);
+    expect(world.warned).toHaveLength(3);
+  });
+
+  test('is not filled by a stranger who says something else each time under the name of a peer', () => {
+    const { world, problems } = desk();
+    for (let i = 0; i < 1000; i++) problems.link(2, { reason: 'other-cluster', detail: `of the cluster ${i}` });
+    expect(world.warned).toHaveLength(8);
+    expect(problems.list()).toHaveLength(1);
+  });
+});
+
+test('a certificate that is to be renewed keeps nobody out, and the log does not say so', () => {
+  const texts: (string | undefined)[] = [];
+  const none = (): void => undefined;
+  const logger = { debug: none, info: none, warn: (_: object, text?: string) => void texts.push(text), error: none };
+  const context = { directory: new LinkDirectory('a', { a: 'ws://h:1' }), url: 'ws://h:1', recordedUrl: none };
+  const problems = new PeerProblems(context as never, logger, () => 0, 3000);
+  problems.link(1, { reason: 'certificate', detail: 'its certificate expires on 2027-01-01' });
+  expect(texts).toEqual(['a certificate must be renewed']);
+});
+
+test('what a peer said itself counts more than its link, for as long as it says so', () => {
+  const { world, problems } = desk();
+  problems.link(2, undefined);
+  const error = new CoterieError('ERR_NO_LEADER', { message: 'it was founded anew' });
+  problems.object({ name: 'b', reason: 'other-founding' }, error);
+  const before = problems.version;
+  expect(problems.list()).toEqual([
+    { name: 'b', url: 'ws://h:2', reason: 'other-founding', message: 'it was founded anew' },
+  ]);
+  world.nowMs = 3000;
+  problems.tick();
+  expect([problems.list(), problems.version > before]).toEqual([[], true]);
+});
+
+test('a transport that does not tell of its links: by what comes, and by what does not', () => {
+  const { problems } = desk();
+  expect([problems.reached('b'), problems.list()]).toEqual([false, []]);
+  problems.heard(2);
+  expect(problems.reached('b')).toBe(true);
+  problems.unreachable(2, 'overflow');
+  expect(problems.reached('b')).toBe(true);
+  problems.unreachable(2, 'lost');
+  expect([problems.reached('b'), problems.list()[0]?.reason]).toEqual([false, 'unreachable']);
+  problems.heard(2);
+  expect([problems.reached('b'), problems.list()]).toEqual([true, []]);
+});
+
+describe('a sentence names the cure', () => {
+  const cures: readonly [LinkFaultReason, RegExp, Partial<LinkFault>?][] = [
+    ['refused', /start 'b'.*cluster\.peers.*listen\.host/],
+    ['refused', /'b' is up and connects from 10\.0\.0\.7: correct its address/, { callsFrom: '10.0.0.7' }],
+    ['unresolved', /correct the host of 'b' in cluster\.peers/],
+    ['no-answer', /firewall/],
+    ['http', /listen\.path/, { status: 404 }],
+    ['http', /cluster\.secret.*cluster\.insecure/, { status: 403 }],
+    ['foreign', /wss:\/\//],
+    ['tls', /listen\.tls\.caFile.*ws:\/\//],
+    ['other-version', /builds/],
+    ['other-cluster', /cluster\.id/],
+    ['other-list', /here a, b, c/],
+    ['other-list', /lists a, \?, b and perhaps more, but this peer's lists a, b, c/, { ids: { peer: 3, self: 1 } }],
+    ['other-list', /here a, b, c/, { ids: { peer: 2 ** 40, self: 1 } }],
+    ['misdirected', /here a: ws:\/\/h:1, b: ws:\/\/h:2, c: ws:\/\/h:3/],
+    ['not-admitted', /cluster\.secret/],
+    ['name-taken', /was its data directory copied/],
+    ['one-way', /cluster\.peers of 'b' must list 'a'.*ws:\/\/h:1/],
+    ['not-listening', /listen\(\)/],
+    ['dropped', /log of 'b'/],
+  ];
+  test.each(cures)('%s: %s', (reason, cure, more) => {
+    const { problems } = desk();
+    problems.link(2, { reason, detail: 'it is so', ...more });
+    expect(problems.list()[0]?.message).toMatch(cure);
+  });
+
+  test('and where the peer was when it joined, once that is known', () => {
+    const { world, problems } = desk();
+    problems.link(2, refused);
+    world.recorded = 'ws://old:2';
+    expect(problems.list()[0]?.message).toContain('ws://old:2');
+    // The same place, secured since.
+    world.recorded = 'wss://h:2';
+    expect(problems.list()[0]?.message).not.toContain('wss:');
+  });
+});
