@@ -1,4 +1,3 @@
-import { firstFeatureLevel } from '@coterie/mvcc';
 import { MemoryNetwork, type Message, type Transport } from '@coterie/raft';
 import { decodeMessages, encodeMessages } from '@coterie/transport-ws';
 import fs from 'node:fs';
@@ -9,7 +8,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { openPeer, type Peer, type PeerOptions } from '../../src/index.js';
 import { until } from '../../../peer/test/e2e/processes/until.js';
 import { describe as read } from './content.mjs';
-import { installRelease, releases } from './released-build.mjs';
+import { fixture, installRelease, releases } from './released-build.mjs';
 
 let root: string;
 beforeAll(() => {
@@ -132,14 +131,25 @@ describe.each(releases)('to peers of %s', (release) => {
     const codec: { encodeMessages: typeof encodeMessages; decodeMessages: typeof decodeMessages } =
       await load('@coterie/transport-ws');
 
+    const { newestFeatureLevel } = JSON.parse(fs.readFileSync(fixture(release, 'manifest.json'), 'utf8'));
+    const expected = [
+      'who',
+      'iam',
+      'promise',
+      'join',
+      'joined',
+      'hashes',
+      ...(newestFeatureLevel >= 3 ? ['standing'] : []),
+    ];
+
     const was = await everythingSaid(released.openPeer, released.openPeer);
     const now = await everythingSaid(
-      (options) => openPeer({ ...options, featureLevelMax: firstFeatureLevel }),
+      (options) => openPeer({ ...options, featureLevelMax: newestFeatureLevel }),
       released.openPeer,
     );
     for (const { control } of [was, now]) {
       const types = new Set([...control.keys()].map((kind) => kind.split(' ')[0]));
-      expect(types).toEqual(new Set(['who', 'iam', 'promise', 'join', 'joined', 'hashes']));
+      expect(types).toEqual(new Set(expected));
     }
     // In which state a peer asks is a matter of time now and then.
     const both = [...now.control].filter(([kind]) => was.control.has(kind));
