@@ -1,11 +1,10 @@
 import type { SeededRandom } from '@coterie/raft/testing';
 import { waitsInVain } from './checks/snapshot-waits.js';
+import { states } from './member-states.js';
+import type { RunUntil } from './run-until.js';
 import type { SimMember } from './sim-member.js';
 import type { SimNemesis } from './sim-nemesis.js';
 import type { SimWorld } from './sim-world.js';
-
-/** What drives the world until a condition holds. @returns whether it did in time */
-export type RunUntil = (condition: () => boolean, ms: number) => Promise<boolean>;
 
 /** A core that works commits a write within so many election timeouts. */
 const electionTimeouts = 10;
@@ -198,23 +197,4 @@ function votersOf(world: SimWorld): Electorate {
     ({ machine, status }) => !machine.damaged && machine.setBack === undefined && voters.includes(status.id),
   );
   return { candidates: sound.map(({ name }) => name), voters: voters.length };
-}
-
-/** What everybody believes, for a report. */
-export function states(world: SimWorld): string {
-  return world.names
-    .map((name) => {
-      const member = world.running.get(name);
-      if (member === undefined) return `${name}: down`;
-      const { replica, status } = member.engine;
-      if (replica === undefined) return `${name}: ${status.state}, no member yet`;
-      const { id, role, term, leader, commit, applied, lastIndex, conf } = replica.node.status();
-      const outgoing = conf.votersOutgoing.length === 0 ? '' : ` from ${conf.votersOutgoing.join()}`;
-      const paused = member.process.paused ? ', standing still' : '';
-      return (
-        `${name}: ${id}, ${status.state}${paused}, ${role} of term ${term}, leader ${leader}, last ${lastIndex}, commit ${commit}, ` +
-        `applied ${applied}, voters ${conf.voters.join()}${outgoing}, learners ${conf.learners.join()}`
-      );
-    })
-    .join('; ');
 }

@@ -1,10 +1,9 @@
-import { LinkDirectory, PeerEngine } from '@coterie/peer/parts';
+import { LinkDirectory, PeerEngine, type Identity, type MemberLog } from '@coterie/peer/parts';
 import { firstFeatureLevel, newestFeatureLevel } from '@coterie/mvcc';
 import type { Logger } from '@coterie/peer';
-import type { MemoryNetwork, Message, NodeId, RaftEvent } from '@coterie/raft';
+import type { MemoryNetwork, Message, NodeId, RaftEvent, Transport } from '@coterie/raft';
 import type { ProcessTime, SeededRandom, VirtualTime } from '@coterie/raft/testing';
 import type { ClientHost } from './clients/client-host.js';
-import type { SafetyChecks } from './checks/safety-checks.js';
 import { failingTransport } from './sim-failpoints.js';
 import { simStorage, type SimMachine } from './sim-storage.js';
 import type { SimParameters } from './sim-swarm.js';
@@ -15,6 +14,14 @@ export const epochMs = 1_800_000_000_000;
 
 /** The process alone ends, or its machine as well, or the disk with both. */
 export type Death = 'kill' | 'power' | 'wipe';
+
+/** The hooks through which the safety checks observe a member. */
+interface MemberChecks {
+  watchLog(member: SimMember, log: MemberLog, identity: Identity): MemberLog;
+  watchTransport(member: SimMember, transport: Transport): Transport;
+  logErased(member: SimMember): void;
+  checkpointed(member: SimMember, index: number): void;
+}
 
 /** One run of one member's process, on the machine that outlives it. */
 export class SimMember implements ClientHost {
@@ -37,7 +44,7 @@ export class SimMember implements ClientHost {
       readonly network: MemoryNetwork;
       readonly peers: Readonly<Record<string, string>>;
       readonly parameters: SimParameters;
-      readonly checks: SafetyChecks;
+      readonly checks: MemberChecks;
       /** A message has come over the network. */
       onDelivered(message: Message): void;
       onEvent(member: SimMember, event: RaftEvent): void;

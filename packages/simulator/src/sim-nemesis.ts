@@ -8,14 +8,14 @@ import { DiskStallFaults } from './faults/disk-stalls.js';
 import { Drills } from './faults/drills.js';
 import { FailpointFaults } from './faults/failpoint-faults.js';
 import type { FaultFamily, FaultFamilyClass } from './faults/fault-family.js';
+import { familyNames, type FamilyName } from './faults/fault-names.js';
 import { GarbageFaults } from './faults/garbage-faults.js';
 import { MembershipFaults } from './faults/membership-faults.js';
 import { NetworkFaults } from './faults/network-faults.js';
 import { SetBackFaults } from './faults/set-back-faults.js';
 import type { SimWorld } from './sim-world.js';
 
-/** Every family of faults, in the order in which they start and stop. */
-const families = {
+const families: Record<FamilyName, FaultFamilyClass> = {
   network: NetworkFaults,
   disks: DiskStallFaults,
   clocks: ClockFaults,
@@ -25,16 +25,9 @@ const families = {
   errors: DiskErrorFaults,
   damage: DiskDamageFaults,
   setBacks: SetBackFaults,
-  // Behind those of members: it starts everybody again when the others have healed what is theirs.
   crashes: CrashFaults,
   clients: ClientFaults,
-} satisfies Record<string, FaultFamilyClass>;
-
-/** A family of faults. */
-export type FamilyName = keyof typeof families;
-
-/** All of them, in their order. */
-export const familyNames = Object.keys(families) as readonly FamilyName[];
+};
 
 /** The place of drills among the sources of chance: families that came later stand behind it. */
 const drillsAt = 10;
@@ -49,8 +42,7 @@ export class SimNemesis {
     const { families: chosen, drills } = world.parameters;
     const drill = drills.length > 0 ? [new Drills(world, chance(drillsAt), untilMs)] : [];
     const all = familyNames.map((name, i) => {
-      const Family: FaultFamilyClass = families[name];
-      const family = new Family(world, chance(i < drillsAt ? i : i + 1), untilMs);
+      const family = new families[name](world, chance(i < drillsAt ? i : i + 1), untilMs);
       world.counts.declare(family.counts);
       return { name, family };
     });

@@ -1,9 +1,8 @@
 import { completeNodeOptions, type CoreConfig, type NodeOptions } from '@coterie/raft';
 import { SeededRandom } from '@coterie/raft/testing';
 import type { IntegrityOptions } from '@coterie/peer/parts';
-import type { DrillName } from './faults/drills.js';
+import { familyNames, type DrillName, type FamilyName } from './faults/fault-names.js';
 import { recipeNames, type RecipeName } from './recipes/recipe-names.js';
-import { familyNames, type FamilyName } from './sim-nemesis.js';
 
 /** What one run is made of, all of it drawn from its seed unless the caller sets it. */
 export interface SimParameters {

@@ -34,10 +34,10 @@ export { lastingFault, MemberDialler, type MemberDiallerOptions } from './client
 export type { ClientPort } from './clients/client-port.js';
 export type { CertificateFiles } from './auth/credentials.js';
 export { decodeMessages, encodeMessages } from './wire/frame.js';
+export type { Logger } from './logger.js';
 export type {
   AttachToServer,
   ListenOnPort,
-  Logger,
   TlsListenOptions,
   WsTransportLimits,
   WsTransportOptions,

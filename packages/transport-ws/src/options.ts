@@ -7,14 +7,8 @@ import { isLoopback } from './address.js';
 import type { ClientService } from './clients/client-gate.js';
 import type { CertificateFiles } from './auth/credentials.js';
 import { secretCharactersMin, secretsMax } from './auth/cluster-secret.js';
-
-/** A logger for connection events, with pino's call signature. It never receives secrets or payloads. */
-export interface Logger {
-  debug(obj: object, msg?: string): void;
-  info(obj: object, msg?: string): void;
-  warn(obj: object, msg?: string): void;
-  error(obj: object, msg?: string): void;
-}
+import { silentLogger, type Logger } from './logger.js';
+import { maxIncarnationBytes } from './wire/hello.js';
 
 /**
  * The certificate and key, as PEM or as files. With `requestCert`, a dialing peer must present a certificate for its
@@ -142,8 +136,6 @@ export interface CompleteOptions {
   readonly limits: WsTransportLimits;
 }
 
-export const maxIncarnationBytes = 256;
-
 const defaultLimits: WsTransportLimits = {
   maxFrameBytes: 16 << 20,
   highWaterBytes: 16 << 20,
@@ -164,10 +156,6 @@ const defaultLimits: WsTransportLimits = {
   snapshotAttempts: 5,
   certificateRefreshMs: 60_000,
 };
-
-const silent = (): void => undefined;
-/** Where nothing is said. */
-export const silentLogger: Logger = { debug: silent, info: silent, warn: silent, error: silent };
 
 /** @throws CoterieError ERR_INVALID_ARGUMENT that names the option */
 export function completeOptions(options: WsTransportOptions): CompleteOptions {

@@ -1,5 +1,5 @@
 import { monotonicNow } from '@coterie/system';
-import type { Logger } from './options.js';
+import type { Logger } from './logger.js';
 
 /** Different lines of one kind that are worth a warning in so long a time. */
 const linesMax = 16;

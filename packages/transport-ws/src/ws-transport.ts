@@ -20,13 +20,8 @@ import { dial, type DialHost } from './connection/dial.js';
 import type { HandshakeRules } from './auth/handshake.js';
 import { Heart } from './connection/keepalive.js';
 import { closeCodes, maxNameBytes, type HelloJudge, type Lane } from './wire/hello.js';
-import {
-  completeOptions,
-  silentLogger,
-  type CompleteOptions,
-  type TlsListenOptions,
-  type WsTransportOptions,
-} from './options.js';
+import { silentLogger } from './logger.js';
+import { completeOptions, type CompleteOptions, type TlsListenOptions, type WsTransportOptions } from './options.js';
 import { OwnEnd } from './server/listener-monitor.js';
 import { LinkFaults } from './links/link-faults.js';
 import { PeerLinks, type LinkStatus } from './links/peer-links.js';

@@ -12,7 +12,8 @@ import type {
 import { afterEach } from 'vitest';
 import { WebSocket } from 'ws';
 import { encodeHello, protocolVersion, type Hello } from '../src/wire/hello.js';
-import type { Logger, WsTransportOptions } from '../src/options.js';
+import type { Logger } from '../src/logger.js';
+import type { WsTransportOptions } from '../src/options.js';
 import { WsTransport } from '../src/ws-transport.js';
 import { TcpProxy } from './tcp-proxy.js';
 

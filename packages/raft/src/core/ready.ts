@@ -1,6 +1,6 @@
 import type { LogFront } from './log-on-disk.js';
 import type { ConfState, Entry, Index, Message, NodeId, SnapshotMeta, Term } from './messages.js';
-import type { Trace } from './trace.js';
+import type { Trace } from './trace-event.js';
 
 /** What a member is in its term. A pre-candidate asks whether it could win before it raises the term (thesis §9.6). */
 export type Role = 'follower' | 'preCandidate' | 'candidate' | 'leader';

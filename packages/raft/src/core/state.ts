@@ -4,8 +4,9 @@ import { RaftLog } from './log.js';
 import { Members } from './members.js';
 import type { Index, Message, NodeId, Term } from './messages.js';
 import { Outbox } from './outbox.js';
-import { ReadIndexState } from './read-index.js';
-import { traceSent, traceStart, type Trace } from './trace.js';
+import { ReadIndexState } from './read-index-state.js';
+import { traceSent, traceStart } from './trace.js';
+import type { Trace } from './trace-event.js';
 import { viewOf, type TraceView } from './trace-view.js';
 import type { CoreConfig, CoreInit, Random, Role } from './ready.js';
 

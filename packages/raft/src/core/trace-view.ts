@@ -1,8 +1,23 @@
 import { decodeConfChange } from './conf-change.js';
+import type { RaftLog } from './log.js';
+import type { Members } from './members.js';
 import { nextConf } from './membership.js';
 import type { ConfState, Index, NodeId, Term } from './messages.js';
-import type { ConfChange } from './ready.js';
-import type { CoreState } from './state.js';
+import type { ConfChange, Role } from './ready.js';
+import type { Trace } from './trace-event.js';
+
+/** The part of the core's state that tracing reads. */
+export interface TracedState {
+  readonly id: NodeId;
+  readonly term: Term;
+  readonly vote: NodeId;
+  readonly role: Role;
+  readonly log: RaftLog;
+  readonly members: Members;
+  readonly confIndex: Index;
+  readonly trace: Trace | undefined;
+  readonly view: TraceView | undefined;
+}
 
 /**
  * Where the specification stands while the core is elsewhere.
@@ -27,7 +42,7 @@ export interface TraceView {
 }
 
 /** Where the specification has a member that starts. */
-export function viewOf({ log, members, term, vote }: CoreState): TraceView {
+export function viewOf({ log, members, term, vote }: TracedState): TraceView {
   const steps: ConfState[] = [];
   let { conf } = members;
   let confThrough = 0;

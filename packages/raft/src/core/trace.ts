@@ -1,77 +1,8 @@
 import { decodeConfChange } from './conf-change.js';
 import type { ConfState, Entry, Index, Message, NodeId, SnapshotMeta } from './messages.js';
 import type { ConfChange, Role } from './ready.js';
-import type { CoreState } from './state.js';
-import { resolved } from './trace-view.js';
-
-/** An event name from the TLA+ specification of etcd-io/raft. */
-export type TraceName =
-  | 'InitState'
-  | 'BecomeCandidate'
-  | 'BecomeFollower'
-  | 'BecomeLeader'
-  | 'Commit'
-  | 'Replicate'
-  | 'ChangeConf'
-  | 'ApplyConfChange'
-  | 'Ready'
-  | 'SendAppendEntriesRequest'
-  | 'SendAppendEntriesResponse'
-  | 'SendRequestVoteRequest'
-  | 'SendRequestVoteResponse'
-  | 'ReceiveAppendEntriesRequest'
-  | 'ReceiveAppendEntriesResponse'
-  | 'ReceiveRequestVoteRequest'
-  | 'ReceiveRequestVoteResponse'
-  | 'SendSnapshot'
-  | 'ReceiveSnapshot';
-
-/** A message in the specification's format. `entries` is the entry count, or a snapshot's last index. */
-export interface TraceMessage {
-  readonly type: string;
-  readonly term: number;
-  readonly from: string;
-  readonly to: string;
-  readonly entries: number;
-  readonly logTerm: number;
-  readonly index: number;
-  readonly commit: number;
-  readonly vote: string;
-  readonly reject: boolean;
-  readonly rejectHint: number;
-}
-
-/** A membership change: proposed (`changes`) or applied (`newconf`, the voters). */
-export interface TraceConfChange {
-  readonly changes: readonly {
-    readonly nid: string;
-    readonly action: 'AddNewServer' | 'RemoveServer' | 'AddLearner';
-  }[];
-  readonly newconf?: readonly string[];
-}
-
-/** One member's event, with its state after the event. Ids are strings, and a vote of "0" means none. */
-export interface TraceEvent {
-  readonly name: TraceName;
-  readonly nid: string;
-  readonly state: { readonly term: number; readonly vote: string; readonly commit: number };
-  readonly role: 'StateFollower' | 'StateCandidate' | 'StateLeader';
-  /** The last index of the log. */
-  readonly log: number;
-  /** The two voter sets of the active configuration. */
-  readonly conf: readonly [readonly string[], readonly string[]];
-  readonly msg?: TraceMessage;
-  /** A copy of `prop.cc`, for readers that expect it here. `changes` is always present. */
-  readonly cc?: TraceConfChange;
-  /** `match` and `next` of the member that is sent entries, or `cc` for ChangeConf and ApplyConfChange. */
-  readonly prop?: TraceProperties;
-}
-
-/** Named event properties. All are numbers except `cc`. */
-export type TraceProperties = Readonly<Record<string, number>> & { readonly cc?: Partial<TraceConfChange> };
-
-/** Takes the events of one core, in order. It must not call back into the core, and changes nothing. */
-export type Trace = (event: TraceEvent) => void;
+import type { TraceConfChange, TraceEvent, TraceMessage, TraceName } from './trace-event.js';
+import { resolved, type TracedState } from './trace-view.js';
 
 interface More {
   readonly msg?: TraceMessage;
@@ -103,7 +34,7 @@ const roles = {
 const actions = { addVoter: 'AddNewServer', addLearner: 'AddLearner', remove: 'RemoveServer' } as const;
 
 /** Tells the trace, if there is one. Whatever has to be made for `more` is made by the functions below. */
-export function trace(s: CoreState, name: TraceName, more?: More): void {
+export function trace(s: TracedState, name: TraceName, more?: More): void {
   const { view } = s;
   if (s.trace === undefined || view === undefined) return;
   if (view.term === s.term) view.vote = s.vote;
@@ -122,14 +53,14 @@ export function trace(s: CoreState, name: TraceName, more?: More): void {
 }
 
 /** A member begins. What it tells before its first Ready is what the specification starts from. */
-export function traceStart(s: CoreState): void {
+export function traceStart(s: TracedState): void {
   trace(s, 'InitState');
   for (const conf of s.view?.founding ?? [])
     trace(s, 'ApplyConfChange', { prop: { cc: { newconf: ids(conf.voters) } } });
 }
 
 /** A message has been given out. */
-export function traceSent(s: CoreState, message: Message): void {
+export function traceSent(s: TracedState, message: Message): void {
   if (s.trace === undefined || !isKnown(message)) return;
   const progress = message.type === 'append' ? s.members.get(message.to) : undefined;
   const prop = progress === undefined ? {} : { prop: { match: progress.match, next: progress.next } };
@@ -137,13 +68,13 @@ export function traceSent(s: CoreState, message: Message): void {
 }
 
 /** A message has come in, and nothing was done about it yet. */
-export function traceReceived(s: CoreState, message: Message): void {
+export function traceReceived(s: TracedState, message: Message): void {
   if (s.view === undefined || !isKnown(message)) return;
   received(s, requests[message.type][0], describe(message));
 }
 
 /** @param kind which of the specification's messages it is */
-function received(s: CoreState, kind: (typeof requests)[keyof typeof requests][0], msg: TraceMessage): void {
+function received(s: TracedState, kind: (typeof requests)[keyof typeof requests][0], msg: TraceMessage): void {
   const view = s.view!;
   // Of a term that the core has passed by without a word in the trace: the specification would still go there.
   if (msg.term > view.term && msg.term < s.term) return;
@@ -154,7 +85,7 @@ function received(s: CoreState, kind: (typeof requests)[keyof typeof requests][0
 }
 
 /** This member follows, or asks before it campaigns; `was` is its role before. */
-export function traceFollower(s: CoreState, was: Role): void {
+export function traceFollower(s: TracedState, was: Role): void {
   const { view } = s;
   if (view === undefined) return;
   const enters = view.term < s.term && view.heard === s.term;
@@ -164,7 +95,7 @@ export function traceFollower(s: CoreState, was: Role): void {
 }
 
 /** This member campaigns. */
-export function traceCandidate(s: CoreState): void {
+export function traceCandidate(s: TracedState): void {
   const { view } = s;
   if (view === undefined) return;
   // Terms that it learned without a word in the trace: to the specification it campaigned in them and nobody heard it.
@@ -177,17 +108,17 @@ export function traceCandidate(s: CoreState): void {
 }
 
 /** A candidate votes for itself: it counts when it is durable, like a vote that comes over the network. */
-export function traceOwnVote(s: CoreState, side: Side): void {
+export function traceOwnVote(s: TracedState, side: Side): void {
   if (s.view !== undefined) trace(s, `${side}RequestVoteResponse`, { msg: toItself(s, 'MsgVoteResp', 0) });
 }
 
 /** A leader acknowledges its own entries up to `index`, in the same way. */
-export function traceOwnAppend(s: CoreState, side: Side, index: Index): void {
+export function traceOwnAppend(s: TracedState, side: Side, index: Index): void {
   if (s.view !== undefined) trace(s, `${side}AppendEntriesResponse`, { msg: toItself(s, 'MsgAppResp', index) });
 }
 
 /** The leader has put entries into its log. */
-export function traceOwn(s: CoreState, entries: readonly Entry[]): void {
+export function traceOwn(s: TracedState, entries: readonly Entry[]): void {
   if (s.view === undefined) return;
   for (const { kind, index, data } of entries) {
     const steps = kind === 'conf' ? changes(decodeConfChange(data).change, index) : [];
@@ -198,13 +129,13 @@ export function traceOwn(s: CoreState, entries: readonly Entry[]): void {
 }
 
 /** The configuration of the change at `at` is in force. */
-export function traceConf(s: CoreState, change: ConfChange, conf: ConfState, at: Index): void {
+export function traceConf(s: TracedState, change: ConfChange, conf: ConfState, at: Index): void {
   if (s.view === undefined || at <= s.view.toldThrough) return;
   trace(s, 'ApplyConfChange', { prop: { cc: { changes: changes(change, at), newconf: ids(conf.voters) } } });
 }
 
 /** To the specification a snapshot is an append of all entries up to its index. */
-export function traceSnapshot(s: CoreState, side: Side, peer: NodeId, index: Index): void {
+export function traceSnapshot(s: TracedState, side: Side, peer: NodeId, index: Index): void {
   if (s.view === undefined) return;
   const [from, to] = side === 'Send' ? [s.id, peer] : [peer, s.id];
   const msg = { ...nothing, type: 'MsgSnap', term: s.term, from: String(from), to: String(to), entries: index };
@@ -218,7 +149,7 @@ export function traceSnapshot(s: CoreState, side: Side, peer: NodeId, index: Ind
 }
 
 /** The log begins with a snapshot now, whose configuration counts. */
-export function traceRestored(s: CoreState, { index, conf }: SnapshotMeta): void {
+export function traceRestored(s: TracedState, { index, conf }: SnapshotMeta): void {
   if (s.view === undefined) return;
   s.view.conf = conf;
   s.view.confThrough = index;
@@ -231,7 +162,7 @@ function isKnown(message: Message): message is Message & { readonly type: keyof 
   return message.type in requests;
 }
 
-function toItself({ id, term }: CoreState, type: string, index: Index): TraceMessage {
+function toItself({ id, term }: TracedState, type: string, index: Index): TraceMessage {
   return { ...nothing, type, term, from: String(id), to: String(id), index };
 }
 

@@ -2,11 +2,11 @@ import { CoterieError } from '@coterie/errors';
 import type { NodeId, SnapshotMeta } from '../core/messages.js';
 import type { Random } from '../core/ready.js';
 import type { SnapshotSource } from '../ports/snapshot-store.js';
-import type { Transport, TransportHandler, UnreachableReason } from '../ports/transport.js';
+import type { Transport, UnreachableReason } from '../ports/transport.js';
 import { copyFrame, frameSize, type Frame } from './frame-copy.js';
 import { drawLatency, happens, MemoryLink, type LinkHost } from './memory-link.js';
 import { carrySnapshot } from './memory-snapshot.js';
-import { MemoryTransport } from './memory-transport.js';
+import { MemoryTransport, type MemoryNode } from './memory-transport.js';
 import { changeFaults, newCounters, type NetworkCounters, type NetworkFaults } from './network-faults.js';
 import { systemRandom } from '@coterie/system';
 import { scheduleOnEventLoop } from './system-network.js';
@@ -32,20 +32,6 @@ export interface MemoryNetworkOptions {
 
 /** Frames that are held back to come a second time; more are not. */
 const staleFramesMax = 1000;
-
-/** A member that has started, as the network sees it. */
-export interface MemoryNode {
-  readonly handler: TransportHandler;
-  lists(id: NodeId): boolean;
-  /** What it has on the way to others. */
-  readonly links: Map<NodeId, NetworkLink>;
-}
-
-/** The connections of one process to another. */
-export interface NetworkLink {
-  readonly receiver: MemoryNode;
-  readonly link: MemoryLink;
-}
 
 interface Transfer {
   readonly from: NodeId;

@@ -3,16 +3,44 @@ import type { Message, NodeId, SnapshotMeta } from '../core/messages.js';
 import type { SnapshotSource } from '../ports/snapshot-store.js';
 import type { Transport, TransportHandler, TransportPeer } from '../ports/transport.js';
 import type { Frame } from './frame-copy.js';
-import type { MemoryNetwork, MemoryNode } from './memory-network.js';
+import type { MemoryLink } from './memory-link.js';
 
-/** One member's end of a {@link MemoryNetwork}. */
+/** A member that has started, as the network sees it. */
+export interface MemoryNode {
+  readonly handler: TransportHandler;
+  lists(id: NodeId): boolean;
+  /** What it has on the way to others. */
+  readonly links: Map<NodeId, NetworkLink>;
+}
+
+/** The connections of one process to another. */
+export interface NetworkLink {
+  readonly receiver: MemoryNode;
+  readonly link: MemoryLink;
+}
+
+/** What a transport needs from its network. */
+interface Network {
+  join(node: MemoryNode): void;
+  leave(node: MemoryNode): void;
+  send(node: MemoryNode, to: NodeId, frame: Frame): void;
+  sendSnapshot(
+    node: MemoryNode,
+    to: NodeId,
+    meta: SnapshotMeta,
+    source: SnapshotSource,
+    signal: AbortSignal,
+  ): Promise<'ok' | 'failed'>;
+}
+
+/** One member's end of a `MemoryNetwork`. */
 export class MemoryTransport implements Transport {
-  readonly #network: MemoryNetwork;
+  readonly #network: Network;
   readonly #closing = new AbortController();
   #peers: ReadonlySet<NodeId> = new Set();
   #node: MemoryNode | undefined;
 
-  constructor(network: MemoryNetwork) {
+  constructor(network: Network) {
     this.#network = network;
   }
 

@@ -1,7 +1,7 @@
 import type { NodeId } from '../core/messages.js';
 import type { CoreConfig, Random } from '../core/ready.js';
 import type { LogTimeNote } from './log-time.js';
-import type { Trace } from '../core/trace.js';
+import type { Trace } from '../core/trace-event.js';
 import type { Clock, TurnScheduler, WallClock } from '../ports/clock.js';
 import type { CommandFilter } from '../ports/command-filter.js';
 import type { LoadedLog, LogStorage } from '../ports/log-storage.js';

@@ -1,5 +1,4 @@
 import type { Clock, TurnScheduler } from '../ports/clock.js';
-import type { VirtualTime } from './virtual-time.js';
 
 /** Tasks that a standing process may have waiting; beyond them the newest are lost, as from a full socket buffer. */
 const waitingMax = 100_000;
@@ -14,7 +13,7 @@ const waitingMax = 100_000;
 export class ProcessTime {
   readonly clock: Clock;
   readonly turns: TurnScheduler;
-  readonly #world: Pick<VirtualTime, 'now' | 'schedule'>;
+  readonly #world;
   readonly #dead: () => boolean;
   #rate = 1;
   #localBase: number;
@@ -25,7 +24,7 @@ export class ProcessTime {
   #timers = 0;
 
   /** @param dead once it returns true, nothing more runs in this process */
-  constructor(world: Pick<VirtualTime, 'now' | 'schedule'>, dead: () => boolean) {
+  constructor(world: { readonly now: number; schedule(delayMs: number, run: () => void): void }, dead: () => boolean) {
     this.#world = world;
     this.#dead = dead;
     this.#localBase = this.#worldBase = world.now;

@@ -1,4 +1,4 @@
-import type { TraceEvent } from '../core/trace.js';
+import type { TraceEvent } from '../core/trace-event.js';
 
 /**
  * Formats an event as one NDJSON line, for trace validation against the TLA+ specification. Write the lines of all

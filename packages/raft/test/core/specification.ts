@@ -1,4 +1,4 @@
-import type { TraceEvent, TraceMessage } from '../../src/core/trace.js';
+import type { TraceEvent, TraceMessage } from '../../src/core/trace-event.js';
 
 /**
  * Reads a trace as the trace validation of the published TLA+ specification does (etcd-io/raft, `tla/`): each line must

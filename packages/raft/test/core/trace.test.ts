@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { TraceEvent } from '../../src/core/trace.js';
+import type { TraceEvent } from '../../src/core/trace-event.js';
 import { encodeConfChange } from '../../src/core/conf-change.js';
 import { emptyConf } from '../../src/core/membership.js';
 import type { Entry } from '../../src/core/messages.js';

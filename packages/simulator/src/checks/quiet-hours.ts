@@ -1,7 +1,7 @@
 import { featureLevels, type MvccStateMachine } from '@coterie/mvcc';
 import type { SeededRandom } from '@coterie/raft/testing';
 import type { SimMember } from '../sim-member.js';
-import type { RunUntil } from '../sim-liveness.js';
+import type { RunUntil } from '../run-until.js';
 import type { SimWorld } from '../sim-world.js';
 
 /** What is counted, so that a batch shows whether any of it was tested. */

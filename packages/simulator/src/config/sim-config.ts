@@ -2,7 +2,7 @@ import { CoterieError } from '@coterie/errors';
 import { SeededRandom } from '@coterie/raft/testing';
 import type { ClientHost } from '../clients/client-host.js';
 import { NotedLeases } from '../clients/noted-leases.js';
-import type { RunUntil } from '../sim-liveness.js';
+import type { RunUntil } from '../run-until.js';
 import type { SimWorld } from '../sim-world.js';
 import { ConfigLedger } from './config-ledger.js';
 import { ConfigProcess } from './config-process.js';

@@ -1,6 +1,7 @@
-import { states } from '../sim-liveness.js';
+import { states } from '../member-states.js';
 import { deafen, isolate, mendDisks, nodeOf, restart, wish, writeAt, type Ground } from './drill-steps.js';
 import { FaultFamily, shuffled } from './fault-family.js';
+import type { DrillName } from './fault-names.js';
 
 /** Writes that a cut-off leader is given, at most: its log runs ahead of everybody's. */
 const tailMax = 40;
@@ -17,7 +18,7 @@ const flippedBytes = 6000;
 /** Begins something, and undoes it. @returns when it is over, in ms from now */
 type Drill = (ground: Ground) => number;
 
-const drills = {
+const drills: Record<DrillName, Drill> = {
   /**
    * A leader is cut off with a tail that nobody else has, and comes back: as a follower first, and leading again soon.
    */
@@ -348,10 +349,7 @@ const drills = {
     restart(ground, member);
     return 10 * t;
   },
-} satisfies Record<string, Drill>;
-
-/** A drill: a sequence of faults that is to meet a certain mistake. */
-export type DrillName = keyof typeof drills;
+};
 
 /** Practises one drill after the other: sharp worlds for what chance alone brings together too rarely. */
 export class Drills extends FaultFamily {

@@ -1,7 +1,7 @@
 import { CoterieError, type ErrorCode } from '@coterie/errors';
 import { SeededRandom } from '@coterie/raft/testing';
 import { NotedLeases } from '../clients/noted-leases.js';
-import type { RunUntil } from '../sim-liveness.js';
+import type { RunUntil } from '../run-until.js';
 import type { ClientHost } from '../clients/client-host.js';
 import type { SimWorld } from '../sim-world.js';
 import { SimBarriers } from './barriers.js';

@@ -1,11 +1,12 @@
 import type { MemberLink } from '@coterie/client';
 import { connectEngine, onceAborted, serveEngine } from '@coterie/kv';
 import { ClientDesk } from '@coterie/peer/parts';
-import { SeededRandom } from '@coterie/raft/testing';
+import { SeededRandom, type VirtualTime } from '@coterie/raft/testing';
 import { memberSurface, type MemberEngine } from '@coterie/session';
-import type { RunUntil } from '../sim-liveness.js';
+import type { RunUntil } from '../run-until.js';
+import type { SimCounts } from '../sim-counts.js';
 import type { Death, SimMember } from '../sim-member.js';
-import type { SimWorld } from '../sim-world.js';
+import type { SimParameters } from '../sim-swarm.js';
 import { RemoteHost } from './remote-host.js';
 import { joinEnds, type WireEnd } from './sim-wire.js';
 
@@ -18,6 +19,19 @@ const clientKeepAliveMs = 1000;
 const memberKeepAliveMs = 5000;
 const closeTimeoutMs = 10_000;
 
+/** The part of the simulated world that remote clients use. */
+interface Cluster {
+  readonly time: VirtualTime;
+  readonly parameters: SimParameters;
+  readonly peers: Readonly<Record<string, string>>;
+  readonly running: ReadonlyMap<string, SimMember>;
+  readonly counts: SimCounts;
+  readonly problems: readonly string[];
+  onDeath(fn: (member: SimMember, how: Death) => void): void;
+  note(text: string): void;
+  report(problem: string): void;
+}
+
 /** An open connection. */
 interface Wire {
   readonly host: RemoteHost;
@@ -29,13 +43,13 @@ interface Wire {
 export class RemoteHosts {
   /** Those that run, by their names. */
   readonly running = new Map<string, RemoteHost>();
-  readonly #world: SimWorld;
+  readonly #world: Cluster;
   readonly #random: SeededRandom;
   readonly #cuts = new Set<string>();
   #wires: Wire[] = [];
   #latencyMs = 1;
 
-  constructor(world: SimWorld, seed: number) {
+  constructor(world: Cluster, seed: number) {
     this.#world = world;
     this.#random = new SeededRandom(Math.imul(seed, 0x2c1b3c6d) ^ 0xc11e);
     if (world.parameters.remotes > 0) world.counts.declare(remoteCounts);

@@ -2,7 +2,7 @@ import { readFileSync, statSync } from 'node:fs';
 import type { SecureContext, SecureContextOptions } from 'node:tls';
 import { CoterieError } from '@coterie/errors';
 import { checkCertificates, type CheckedCertificates } from './certificate-check.js';
-import type { Logger } from '../options.js';
+import type { Logger } from '../logger.js';
 
 /** Certificate files. They are reloaded periodically, so a renewal needs no restart. */
 export interface CertificateFiles {

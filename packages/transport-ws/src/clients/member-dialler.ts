@@ -8,7 +8,7 @@ import { ClusterSecret } from '../auth/cluster-secret.js';
 import { Credentials, type CertificateFiles } from '../auth/credentials.js';
 import { dial, DialError } from '../connection/dial.js';
 import { Heart } from '../connection/keepalive.js';
-import type { Logger } from '../options.js';
+import type { Logger } from '../logger.js';
 import { Sockets } from '../connection/sockets.js';
 import type { ClientPort } from './client-port.js';
 import { SocketPort } from './socket-port.js';

@@ -5,7 +5,8 @@ import { DialError } from '../connection/dial.js';
 import type { Heart } from '../connection/keepalive.js';
 import { closeCodes } from '../wire/hello.js';
 import type { LinkFaults } from './link-faults.js';
-import type { Logger, WsTransportLimits } from '../options.js';
+import type { Logger } from '../logger.js';
+import type { WsTransportLimits } from '../options.js';
 import { Outbox } from './outbox.js';
 import { clearTimeout, setTimeout } from '@coterie/system';
 

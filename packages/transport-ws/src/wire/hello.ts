@@ -1,7 +1,6 @@
 import type { LinkFault, TransportPeer } from '@coterie/raft';
 import { packer } from './packing.js';
 import { malformed, StrictReader } from './strict-reader.js';
-import { maxIncarnationBytes } from '../options.js';
 
 /** Spoken with who knows no other. */
 export const protocolVersion = 1;
@@ -14,6 +13,7 @@ export const newestProtocolVersion = 2;
 export const maxHelloBytes = 4 << 10;
 /** Longest name or cluster id, in bytes of UTF-8, so that a hello always fits. */
 export const maxNameBytes = 512;
+export const maxIncarnationBytes = 256;
 
 const magic = 'coterie';
 

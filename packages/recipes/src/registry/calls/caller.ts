@@ -5,7 +5,7 @@ import { Call } from '../../kernel/call.js';
 import type { RecipeClock } from '../../kernel/system-clock.js';
 import { sleep } from '../../kernel/waiting.js';
 import type { Instance } from '../instance.js';
-import type { Pick } from '../service.js';
+import type { Pick } from '../pick.js';
 import { Breakers } from './breakers.js';
 import { inTime, TooLate } from './in-time.js';
 import { wasNotSent } from './not-sent.js';
