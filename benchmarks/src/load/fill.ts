@@ -1,4 +1,4 @@
-import { op, type Kv } from '@coterie/mvcc';
+import { op, type Kv } from '@coterie/kv';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 const putsPerTxn = 100;

@@ -1,5 +1,6 @@
 // One case of the store suite in a process of its own, so that no case finds the heap or the caches of another.
-import { cmp, op, openStore, type KvStore } from '@coterie/mvcc';
+import { cmp, op } from '@coterie/kv';
+import { openStore, type KvStore } from '@coterie/mvcc';
 import fs from 'node:fs';
 import { digested } from '../load/digested.js';
 import { patiently } from '../load/fill.js';

@@ -1,4 +1,4 @@
-import { nodeFileSystem, ThreadWalRunner, Wal } from '@coterie/mvcc';
+import { nodeFileSystem, ThreadWalRunner, Wal } from '@coterie/wal';
 import type { Entry } from '@coterie/raft';
 import fs from 'node:fs';
 import path from 'node:path';

@@ -37,16 +37,10 @@ export type { MemberInfo, PeerDiagnostics, PeerRole, PeerState, PeerStatus, Quot
 export type { PeerProblem, ProblemReason } from '@coterie/peer';
 export { CoterieError, type ErrorCode, type ErrorFields, type Outcome } from '@coterie/errors';
 export type { Clock, Transport } from '@coterie/raft';
-export { cmp, op } from '@coterie/mvcc';
+export { cmp, op } from '@coterie/kv';
 export * from '@coterie/recipes';
 export type {
   AddOp,
-  BackupHeader,
-  BackupOptions,
-  BackupReport,
-  ByteSink,
-  ByteSource,
-  RestoreReport,
   AddResult,
   AnyKv,
   AnyOp,
@@ -92,4 +86,5 @@ export type {
   WatchBatch,
   WatchEvent,
   WatchOptions,
-} from '@coterie/mvcc';
+} from '@coterie/kv';
+export type { BackupHeader, BackupOptions, BackupReport, ByteSink, ByteSource, RestoreReport } from '@coterie/mvcc';

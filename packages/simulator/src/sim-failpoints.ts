@@ -1,4 +1,4 @@
-import type { Store } from '@coterie/mvcc';
+import type { Store } from '@coterie/store';
 import type { SnapshotSink, Transport } from '@coterie/raft';
 import type { MemberLog } from '@coterie/peer/parts';
 import { through } from './through.js';

@@ -1,5 +1,5 @@
 import { LinkDirectory, PeerEngine, type Identity, type MemberLog } from '@coterie/peer/parts';
-import { firstFeatureLevel, newestFeatureLevel } from '@coterie/mvcc';
+import { firstFeatureLevel, newestFeatureLevel } from '@coterie/kv/commands';
 import type { Logger } from '@coterie/peer';
 import type { MemoryNetwork, Message, NodeId, RaftEvent, Transport } from '@coterie/raft';
 import type { ProcessTime, SeededRandom, VirtualTime } from '@coterie/raft/testing';

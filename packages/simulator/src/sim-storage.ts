@@ -1,5 +1,7 @@
 import { CoterieError, InvariantError } from '@coterie/errors';
-import { InlineWalRunner, type Condemned, type DataDirPorts, type Store, type WalRunner } from '@coterie/mvcc';
+import type { Condemned, DataDirPorts } from '@coterie/mvcc';
+import type { Store } from '@coterie/store';
+import { InlineWalRunner, type WalRunner } from '@coterie/wal';
 import { ModelOrderedStores, MemoryDisk, SimulatedStop } from '@coterie/mvcc/testing';
 import type { NodeId } from '@coterie/raft';
 import type { ProcessTime, SeededRandom, VirtualTime } from '@coterie/raft/testing';

@@ -1,5 +1,5 @@
 import { CoterieError } from '@coterie/errors';
-import type { RawEvent } from '@coterie/mvcc';
+import type { RawEvent } from '@coterie/kv';
 import { MemoryNetwork, type ConfState, type Message, type NodeId, type RaftEvent } from '@coterie/raft';
 import { SeededRandom, VirtualTime } from '@coterie/raft/testing';
 import { ChangeRecorder } from './checks/change-recorder.js';

@@ -1,4 +1,4 @@
-import { firstFeatureLevel, newestFeatureLevel } from '@coterie/mvcc';
+import { firstFeatureLevel, newestFeatureLevel } from '@coterie/kv/commands';
 import type { Entry, PeerDiagnostics } from 'coterie';
 import fs from 'node:fs';
 import os from 'node:os';

@@ -1,4 +1,4 @@
-import { createKv, type KvClock } from '@coterie/mvcc';
+import { createKv, type KvClock } from '@coterie/kv';
 import { ModelEngine } from '@coterie/mvcc/testing';
 import { describe, expect, test } from 'vitest';
 

@@ -11,7 +11,7 @@ import {
   type Range,
   type Refused,
   type Watch,
-} from '@coterie/mvcc';
+} from '@coterie/kv';
 
 type Same<A, B> = [A] extends [B] ? ([B] extends [A] ? true : false) : false;
 function same<_Check extends true>(): void {}

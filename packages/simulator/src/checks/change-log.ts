@@ -1,4 +1,4 @@
-import type { RawEvent } from '@coterie/mvcc';
+import type { RawEvent } from '@coterie/kv';
 
 /** What one revision did to one key. */
 export interface Change {

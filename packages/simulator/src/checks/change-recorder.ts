@@ -1,5 +1,5 @@
 import { CoterieError } from '@coterie/errors';
-import type { RawEvent } from '@coterie/mvcc';
+import type { RawEvent } from '@coterie/kv';
 import type { SimMember } from '../sim-member.js';
 import { ChangeLog } from './change-log.js';
 

@@ -1,4 +1,4 @@
-import type { Lease, RawEvent } from '@coterie/mvcc';
+import type { Lease, RawEvent } from '@coterie/kv';
 import type { ClientHost } from '../clients/client-host.js';
 import type { SimMember } from '../sim-member.js';
 import type { SimCounts } from '../sim-counts.js';

@@ -1,4 +1,5 @@
-import { featureLevels, type MvccStateMachine } from '@coterie/mvcc';
+import { featureLevels } from '@coterie/kv/commands';
+import type { MvccStateMachine } from '@coterie/mvcc';
 import type { SeededRandom } from '@coterie/raft/testing';
 import type { SimMember } from '../sim-member.js';
 import type { RunUntil } from '../run-until.js';

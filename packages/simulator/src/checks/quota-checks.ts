@@ -1,4 +1,4 @@
-import type { RawEntry } from '@coterie/mvcc';
+import type { RawEntry } from '@coterie/kv/commands';
 import type { SimMember } from '../sim-member.js';
 
 /** What a key counts for beside its bytes and those of its value, said a second time. */

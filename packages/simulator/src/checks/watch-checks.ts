@@ -1,4 +1,4 @@
-import type { WatchRequest } from '@coterie/mvcc';
+import type { WatchRequest } from '@coterie/kv';
 import type { SeenBatch, SeenEvent, WatchSession } from '../clients/sim-watchers.js';
 import type { Change, ChangeLog } from './change-log.js';
 

@@ -1,4 +1,4 @@
-import type { Consistency } from '@coterie/mvcc';
+import type { Consistency } from '@coterie/kv';
 import type { ClientHost } from './client-host.js';
 
 interface Operation {

@@ -1,4 +1,4 @@
-import type { KvEngine } from '@coterie/mvcc';
+import type { KvEngine } from '@coterie/kv';
 import type { ProcessTime } from '@coterie/raft/testing';
 
 /** A process in which clients act: that of a member, or one without a replica. */

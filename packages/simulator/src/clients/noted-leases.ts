@@ -1,4 +1,5 @@
-import type { KvEngine, WriteRequest, WriteResult } from '@coterie/mvcc';
+import type { KvEngine } from '@coterie/kv';
+import type { WriteRequest, WriteResult } from '@coterie/kv/commands';
 import type { ClientHost } from './client-host.js';
 import type { SimWorld } from '../sim-world.js';
 

@@ -1,5 +1,6 @@
 import { CoterieError } from '@coterie/errors';
-import type { Consistency, RawEntry, WriteRequest, WriteResult } from '@coterie/mvcc';
+import type { Consistency } from '@coterie/kv';
+import type { RawEntry, WriteRequest, WriteResult } from '@coterie/kv/commands';
 import type { SeededRandom } from '@coterie/raft/testing';
 import type { ClientHost } from './client-host.js';
 import type { ClientHistory, ClientRead, ClientWrite } from './client-history.js';

@@ -1,5 +1,5 @@
 import { CoterieError } from '@coterie/errors';
-import type { RawEntry } from '@coterie/mvcc';
+import type { RawEntry } from '@coterie/kv/commands';
 import { SeededRandom } from '@coterie/raft/testing';
 import type { ChangeLog } from '../checks/change-log.js';
 import type { SimWorld } from '../sim-world.js';

@@ -1,5 +1,5 @@
 import { CoterieError } from '@coterie/errors';
-import { createKv, KvLifecycle, type Kv, type Lease } from '@coterie/mvcc';
+import { createKv, KvLifecycle, type Kv, type Lease } from '@coterie/kv';
 import { SeededRandom } from '@coterie/raft/testing';
 import type { ClientHost } from './client-host.js';
 import type { SimWorld } from '../sim-world.js';

@@ -1,4 +1,4 @@
-import { prefixRange, type WriteRequest } from '@coterie/mvcc';
+import { prefixRange, type WriteRequest } from '@coterie/kv/commands';
 import { SeededRandom } from '@coterie/raft/testing';
 import type { SimWorld } from '../sim-world.js';
 

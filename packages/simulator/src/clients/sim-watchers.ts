@@ -1,5 +1,5 @@
 import { CoterieError } from '@coterie/errors';
-import type { EngineStream, RawBatch, RawEvent, WatchRequest } from '@coterie/mvcc';
+import type { EngineStream, RawBatch, RawEvent, WatchRequest } from '@coterie/kv';
 import { SeededRandom } from '@coterie/raft/testing';
 import { changeOf, type Change } from '../checks/change-log.js';
 import type { ClientHost } from './client-host.js';

@@ -1,4 +1,4 @@
-import type { RawEvent } from '@coterie/mvcc';
+import type { RawEvent } from '@coterie/kv';
 import type { GrayRule } from '@coterie/recipes';
 import { changeOf } from '../checks/change-log.js';
 import type { SimWorld } from '../sim-world.js';

@@ -1,4 +1,4 @@
-import type { KvEngine } from '@coterie/mvcc';
+import type { KvEngine } from '@coterie/kv';
 import type { SeededRandom } from '@coterie/raft/testing';
 import { createConfig, type ConfigNamespace } from '@coterie/recipes';
 import type { ClientHost } from '../clients/client-host.js';

@@ -1,5 +1,5 @@
 import { CoterieError } from '@coterie/errors';
-import type { EndlessOptions, Kv } from '@coterie/mvcc';
+import type { EndlessOptions, Kv } from '@coterie/kv';
 import type { SeededRandom } from '@coterie/raft/testing';
 import type { Lead } from '@coterie/recipes';
 import type { Grant } from './queue-ledger.js';

@@ -1,4 +1,4 @@
-import type { RawEvent } from '@coterie/mvcc';
+import type { RawEvent } from '@coterie/kv';
 import type { SeededRandom } from '@coterie/raft/testing';
 import { changeOf } from '../checks/change-log.js';
 import type { RecipeGround, RecipeUse } from './recipe-ground.js';

@@ -1,4 +1,4 @@
-import type { EndlessOptions } from '@coterie/mvcc';
+import type { EndlessOptions } from '@coterie/kv';
 import type { SeededRandom } from '@coterie/raft/testing';
 import type { Lock } from '@coterie/recipes';
 import { queueAt } from './queue-rules.js';

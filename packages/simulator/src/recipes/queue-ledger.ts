@@ -1,4 +1,4 @@
-import type { AnyKv, RawEvent } from '@coterie/mvcc';
+import type { AnyKv, RawEvent } from '@coterie/kv';
 import type { Held } from '@coterie/recipes';
 import { changeOf } from '../checks/change-log.js';
 import type { ClientHost } from '../clients/client-host.js';

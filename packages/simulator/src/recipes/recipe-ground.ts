@@ -1,4 +1,4 @@
-import type { CallOptions, EndlessOptions } from '@coterie/mvcc';
+import type { CallOptions, EndlessOptions } from '@coterie/kv';
 import type { SeededRandom } from '@coterie/raft/testing';
 import { CoterieError } from '@coterie/errors';
 import type { Lock } from '@coterie/recipes';

@@ -1,5 +1,5 @@
 import { CoterieError } from '@coterie/errors';
-import { createKv, KvLifecycle, type Kv, type KvEngine } from '@coterie/mvcc';
+import { createKv, KvLifecycle, type Kv, type KvEngine } from '@coterie/kv';
 import { ModelEngine } from '@coterie/mvcc/testing';
 import type { SeededRandom } from '@coterie/raft/testing';
 import {

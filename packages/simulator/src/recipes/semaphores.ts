@@ -1,7 +1,7 @@
 import { CoterieError } from '@coterie/errors';
 import type { SeededRandom } from '@coterie/raft/testing';
 import type { Semaphore } from '@coterie/recipes';
-import type { Kv } from '@coterie/mvcc';
+import type { Kv } from '@coterie/kv';
 import { queueAt } from './queue-rules.js';
 import type { RecipeGround, RecipeUse } from './recipe-ground.js';
 import type { RecipeProcess } from './recipe-process.js';
