@@ -4,9 +4,9 @@ import { type Deadlines, type MemberNews } from '@coterie/session';
 import { AwaitedAnswers } from './awaited-answers.js';
 import { ClusterHistory } from './cluster-history.js';
 import { MemberFinder, type FoundMember } from './member-finder.js';
-import { Patience } from './patience.js';
+import { Patience } from './response-timeout.js';
 import type { ClientPorts, MemberLink } from './ports.js';
-import { lookMs, Pulse } from './pulse.js';
+import { lookMs, Pulse } from './liveness-probe.js';
 
 /** How the pool behaves over time, in ms. */
 export interface PoolOptions {

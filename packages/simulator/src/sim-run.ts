@@ -3,7 +3,7 @@ import { checkFinalLeases } from './checks/final-leases.js';
 import { checkFinalStates } from './checks/final-checks.js';
 import { checkHistory } from './checks/history-checks.js';
 import { checkLeaks } from './checks/leak-checks.js';
-import { QuietHours } from './checks/quiet-hours.js';
+import { QuietHours } from './checks/idle-checks.js';
 import { checkWatches } from './checks/watch-checks.js';
 import { ClientHistory } from './clients/client-history.js';
 import { startClients } from './clients/client-loop.js';

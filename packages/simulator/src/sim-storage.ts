@@ -6,9 +6,9 @@ import { ModelOrderedStores, MemoryDisk, SimulatedStop } from '@coterie/mvcc/tes
 import type { NodeId } from '@coterie/raft';
 import type { ProcessTime, SeededRandom, VirtualTime } from '@coterie/raft/testing';
 import { type Identity, type MemberLog, type PeerStorage, PortStorage } from '@coterie/peer/parts';
-import { DiskPace } from './disk-pace.js';
+import { DiskPace } from './disk-latency.js';
 import { misreading, type Misread } from './misreading.js';
-import { diskPoint, Sabotage } from './sabotage.js';
+import { diskPoint, Sabotage } from './planned-faults.js';
 import { failingLog, failingStore, type Pass } from './sim-failpoints.js';
 
 /** How long the parts of a commit take on a healthy disk, in ms. */

@@ -15,10 +15,10 @@
  */
 export { fuzzSuite, type FuzzRun, type FuzzTarget } from './fuzz-suite.js';
 export { logStorageSuite } from './log-storage-suite.js';
-export type { LogPlace } from './log-user.js';
+export type { LogPlace } from './log-driver.js';
 export { snapshotStoreSuite } from './snapshot-store-suite.js';
 export { stateMachineSuite } from './state-machine-suite.js';
-export type { MachineMaker, MachinePlace, OpenedMachine } from './machine-user.js';
+export type { MachineMaker, MachinePlace, OpenedMachine } from './machine-driver.js';
 export type { Suite } from './suite.js';
 export { transportSuite, type TransportSuiteOptions } from './transport-suite.js';
 export { formatTraceEvent } from './trace-lines.js';

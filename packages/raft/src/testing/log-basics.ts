@@ -1,4 +1,4 @@
-import { claim, claimEntries, claimEqual, entries, type LogUser, markConf, text } from './log-user.js';
+import { claim, claimEntries, claimEqual, entries, type LogUser, markConf, text } from './log-driver.js';
 
 /** What a log does in the ordinary way. */
 export const logBasics: readonly (readonly [string, (user: LogUser) => Promise<void>])[] = [

@@ -1,5 +1,5 @@
 import type { Entry } from '../core/messages.js';
-import { claim, entries, type LogUser, markConf, text } from './log-user.js';
+import { claim, entries, type LogUser, markConf, text } from './log-driver.js';
 import { needs } from './suite.js';
 import { settles } from './transport-ends.js';
 

@@ -1,7 +1,7 @@
 import { logBasics } from './log-basics.js';
-import { logLives } from './log-lives.js';
+import { logLives } from './log-restarts.js';
 import { logReads } from './log-reads.js';
-import { type LogPlace, LogUser } from './log-user.js';
+import { type LogPlace, LogUser } from './log-driver.js';
 import { suiteOf, type Register, type Suite } from './suite.js';
 
 /**

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import type { Index, SnapshotMeta } from '../core/messages.js';
 import type { SnapshotSink, SnapshotSource } from '../ports/snapshot-store.js';
 import type { StateMachine } from '../ports/state-machine.js';
-import { logOf, type MachineMaker, type MachineUser, type MachineUsers } from './machine-user.js';
+import { logOf, type MachineMaker, type MachineUser, type MachineUsers } from './machine-driver.js';
 import { claimStandsAt, machineSuite } from './state-machine-suite.js';
 import { pause, settles } from './transport-ends.js';
 import type { Register, Suite } from './suite.js';

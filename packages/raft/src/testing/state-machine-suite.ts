@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import type { StateMachine } from '../ports/state-machine.js';
-import { logOf, plainCluster, type MachineMaker, type MachineUser, MachineUsers } from './machine-user.js';
+import { logOf, plainCluster, type MachineMaker, type MachineUser, MachineUsers } from './machine-driver.js';
 import { pause, settles, until } from './transport-ends.js';
 import { suiteOf, type Register, type Suite } from './suite.js';
 

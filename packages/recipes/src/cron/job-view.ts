@@ -1,7 +1,7 @@
 import { CoterieError } from '@coterie/errors';
 import type { Entry, Kv } from '@coterie/kv';
 import { storeIsClosed } from '../kernel/lasting-faults.js';
-import { Pauses } from '../kernel/pauses.js';
+import { Pauses } from '../kernel/backoff.js';
 import { readRange, type RangeState } from '../kernel/read-range.js';
 import type { RecipeClock } from '../kernel/system-clock.js';
 import { sleep } from '../kernel/waiting.js';

@@ -2,7 +2,7 @@ import { CoterieError } from '@coterie/errors';
 import { type Kv, onceAborted } from '@coterie/kv';
 import { Call } from '../kernel/call.js';
 import { storeIsClosed } from '../kernel/lasting-faults.js';
-import { Pauses } from '../kernel/pauses.js';
+import { Pauses } from '../kernel/backoff.js';
 import type { Sessions } from '../kernel/sessions.js';
 import { sleep } from '../kernel/waiting.js';
 import type { JobPlace } from './job-place.js';

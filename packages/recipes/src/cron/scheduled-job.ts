@@ -6,7 +6,7 @@ import { Call } from '../kernel/call.js';
 import { fencedKv, type FencedKv } from '../kernel/fenced-kv.js';
 import type { Holding } from '../kernel/holding.js';
 import { endless } from '../kernel/observing.js';
-import { Pauses } from '../kernel/pauses.js';
+import { Pauses } from '../kernel/backoff.js';
 import { ticketsOf, type Ticket } from '../kernel/queue.js';
 import type { Sessions } from '../kernel/sessions.js';
 import { until, type Entries } from '../kernel/until.js';

@@ -1,7 +1,7 @@
 import { CoterieError, invalidWrite } from '@coterie/errors';
 import type { AnyKv, EndlessOptions } from '@coterie/kv';
 import { checkFunction, endlessOptions, isDuration } from '../kernel/arguments.js';
-import { Pauses } from '../kernel/pauses.js';
+import { Pauses } from '../kernel/backoff.js';
 import type { RecipeClock } from '../kernel/system-clock.js';
 import { sleep } from '../kernel/waiting.js';
 import type { HeldLead, Lead } from './lead.js';

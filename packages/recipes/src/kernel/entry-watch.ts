@@ -1,6 +1,6 @@
 import type { Kv, Range, WatchBatch } from '@coterie/kv';
 import { isForbidden } from './lasting-faults.js';
-import { Pauses } from './pauses.js';
+import { Pauses } from './backoff.js';
 import type { RecipeClock } from './system-clock.js';
 import { sleep } from './waiting.js';
 

@@ -1,7 +1,7 @@
 import { CoterieError } from '@coterie/errors';
 import type { CallOptions, Compare, DeleteOp, Kv } from '@coterie/kv';
 import type { Hold } from './hold.js';
-import { LateSignal } from './late-signal.js';
+import { LateSignal } from './lazy-signal.js';
 import { lockLost, mayBeApplied } from './lock-lost.js';
 import type { Ticket } from './queue.js';
 import type { Session, Tenant } from './session.js';

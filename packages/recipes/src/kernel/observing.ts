@@ -2,7 +2,7 @@ import { CoterieError } from '@coterie/errors';
 import { type EndlessOptions, type Kv, onceAborted } from '@coterie/kv';
 import { endlessOptions } from './arguments.js';
 import { revisionIsGone } from './lasting-faults.js';
-import { Pauses } from './pauses.js';
+import { Pauses } from './backoff.js';
 import { statesOf, type Entries } from './states.js';
 import type { RecipeClock } from './system-clock.js';
 import { sleep } from './waiting.js';

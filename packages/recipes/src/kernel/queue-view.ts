@@ -1,7 +1,7 @@
 import { CoterieError } from '@coterie/errors';
 import type { Kv, WatchBatch } from '@coterie/kv';
 import { isForbidden } from './lasting-faults.js';
-import { Pauses } from './pauses.js';
+import { Pauses } from './backoff.js';
 import { limitKey, type Queue, type QueueEntry, type Ticket } from './queue.js';
 import type { RecipeClock } from './system-clock.js';
 import { sleep } from './waiting.js';

@@ -2,7 +2,7 @@ import type { AnyKv, AnyOp, Kv, Lease } from '@coterie/kv';
 import { EntryGuard } from './entry-guard.js';
 import type { Guarded } from './entry-watch.js';
 import { keyOf } from './names.js';
-import { Pauses } from './pauses.js';
+import { Pauses } from './backoff.js';
 import type { RecipeClock } from './system-clock.js';
 import { placeIn, unfenced } from './unfenced.js';
 import { sleep } from './waiting.js';

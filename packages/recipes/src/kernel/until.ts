@@ -2,7 +2,7 @@ import { CoterieError } from '@coterie/errors';
 import type { Kv, Range } from '@coterie/kv';
 import type { Call } from './call.js';
 import { isForbidden, storeIsClosed } from './lasting-faults.js';
-import { Pauses } from './pauses.js';
+import { Pauses } from './backoff.js';
 import { statesOf, type Entries, type Since } from './states.js';
 import type { RecipeClock } from './system-clock.js';
 import { sleep } from './waiting.js';

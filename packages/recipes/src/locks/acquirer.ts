@@ -4,7 +4,7 @@ import { acquire, tryAcquire, type Wanted } from '../kernel/acquire.js';
 import { Call } from '../kernel/call.js';
 import type { Hold } from '../kernel/hold.js';
 import { lockLost } from '../kernel/lock-lost.js';
-import { deadlock, Region } from '../kernel/region.js';
+import { deadlock, Region } from '../kernel/critical-section.js';
 import { placeIn } from '../kernel/unfenced.js';
 import type { Degrading } from './degrading.js';
 import { InnerHold } from './inner-hold.js';

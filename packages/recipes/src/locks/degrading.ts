@@ -8,8 +8,8 @@ import type { Sessions } from '../kernel/sessions.js';
 import { placeIn, unfenced } from '../kernel/unfenced.js';
 import { timedOut } from '../kernel/waiting.js';
 import { LocalHolding } from './local-holding.js';
-import { Patience } from './patience.js';
-import { Turnstile } from './turnstile.js';
+import { Patience } from './acquire-timeout.js';
+import { Turnstile } from './local-mutex.js';
 
 /** Those of one store, by the place of their lock. */
 const byStore = new WeakMap<object, Map<string, Turnstile>>();

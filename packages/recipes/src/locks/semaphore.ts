@@ -4,7 +4,7 @@ import type { Wanted } from '../kernel/acquire.js';
 import { callOptions } from '../kernel/arguments.js';
 import { Call } from '../kernel/call.js';
 import { limitKey, readQueue, ticketsOf, type Queue, type Ticket } from '../kernel/queue.js';
-import { deadlock } from '../kernel/region.js';
+import { deadlock } from '../kernel/critical-section.js';
 import { permits as permitsRule } from '../kernel/rules.js';
 import type { Sessions } from '../kernel/sessions.js';
 import type { Acquirer, Claim, LockAcquirer } from './acquirer.js';

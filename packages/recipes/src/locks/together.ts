@@ -3,7 +3,7 @@ import type { AnyKv, CallOptions } from '@coterie/kv';
 import { acquire } from '../kernel/acquire.js';
 import { Call } from '../kernel/call.js';
 import { ticketsOf, type Queue } from '../kernel/queue.js';
-import { deadlock, Region } from '../kernel/region.js';
+import { deadlock, Region } from '../kernel/critical-section.js';
 import type { Sessions } from '../kernel/sessions.js';
 import { placeIn } from '../kernel/unfenced.js';
 import { HeldLock, type Lock } from './lock.js';

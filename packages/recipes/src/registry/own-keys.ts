@@ -1,6 +1,6 @@
 import { type AnyOp, type Entry, type Kv, op } from '@coterie/kv';
 import { storeIsClosed } from '../kernel/lasting-faults.js';
-import { Pauses } from '../kernel/pauses.js';
+import { Pauses } from '../kernel/backoff.js';
 import type { RecipeClock } from '../kernel/system-clock.js';
 import { sleep } from '../kernel/waiting.js';
 import type { InstanceKeys } from './keys.js';

@@ -2,7 +2,7 @@ import type { CoterieError } from '@coterie/errors';
 import { type Kv, onceAborted } from '@coterie/kv';
 import { isForbidden, storeIsClosed } from '../kernel/lasting-faults.js';
 import { keyOf } from '../kernel/names.js';
-import { Pauses } from '../kernel/pauses.js';
+import { Pauses } from '../kernel/backoff.js';
 import type { Session, Tenant } from '../kernel/session.js';
 import type { Sessions } from '../kernel/sessions.js';
 import { systemRandom } from '../kernel/system-random.js';

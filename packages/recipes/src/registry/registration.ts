@@ -12,7 +12,7 @@ import {
 import { callOptions, checkFlag, isDuration } from '../kernel/arguments.js';
 import { Call } from '../kernel/call.js';
 import { leaseIsGone } from '../kernel/lock-lost.js';
-import { Pauses } from '../kernel/pauses.js';
+import { Pauses } from '../kernel/backoff.js';
 import { report } from '../kernel/report.js';
 import type { Session, Tenant } from '../kernel/session.js';
 import type { Sessions } from '../kernel/sessions.js';

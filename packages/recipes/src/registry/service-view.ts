@@ -1,7 +1,7 @@
 import type { Entry, Kv, WatchBatch } from '@coterie/kv';
 import { isForbidden, storeIsClosed } from '../kernel/lasting-faults.js';
 import { escaped } from '../kernel/names.js';
-import { Pauses } from '../kernel/pauses.js';
+import { Pauses } from '../kernel/backoff.js';
 import type { RecipeClock } from '../kernel/system-clock.js';
 import { sleep } from '../kernel/waiting.js';
 import { instanceOf, type InstanceRecord, type Known } from './instance.js';

@@ -1,7 +1,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { CoterieError } from '@coterie/errors';
 import { type AnyKv, type Entry, onceAborted, type WatchBatch } from '@coterie/kv';
-import { Pauses } from '../kernel/pauses.js';
+import { Pauses } from '../kernel/backoff.js';
 import { sleep } from '../kernel/waiting.js';
 import type { Lead } from '../elections/lead.js';
 import { answerOf, argsBytes, type Answer } from './answer.js';

@@ -1,5 +1,5 @@
 import type { Message } from '@coterie/raft';
-import type { DiskTruth } from './disk-truth.js';
+import type { DiskTruth } from './expected-log.js';
 import type { LogChecks } from './log-checks.js';
 
 type Point = Pick<Message & { readonly type: 'vote' }, 'lastIndex' | 'lastTerm'>;

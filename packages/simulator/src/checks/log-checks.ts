@@ -1,5 +1,5 @@
 import type { AppendBatch, ConfState, Message } from '@coterie/raft';
-import type { DiskTruth, StagedBatch } from './disk-truth.js';
+import type { DiskTruth, StagedBatch } from './expected-log.js';
 import { LogImage } from './log-image.js';
 import { isQuorum } from './quorums.js';
 

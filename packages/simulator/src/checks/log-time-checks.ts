@@ -1,6 +1,6 @@
 import type { AppendBatch } from '@coterie/raft';
 import type { SimMember } from '../sim-member.js';
-import type { DiskTruth } from './disk-truth.js';
+import type { DiskTruth } from './expected-log.js';
 
 /** Where a batch of commands has its stamp, which is a little-endian f64: see `node/entry-batch.ts` of raft. */
 const stampAt = 1;

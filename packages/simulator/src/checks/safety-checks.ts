@@ -4,7 +4,7 @@ import type { SimMember } from '../sim-member.js';
 import type { SimMachine } from '../sim-storage.js';
 import { AnswerChecks } from './answer-checks.js';
 import { ConfChecks } from './conf-checks.js';
-import { DiskTruth } from './disk-truth.js';
+import { DiskTruth } from './expected-log.js';
 import { LeaderChecks } from './leader-checks.js';
 import { LeaseChecks } from './lease-checks.js';
 import { LogChecks } from './log-checks.js';

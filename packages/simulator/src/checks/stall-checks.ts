@@ -1,5 +1,5 @@
 import type { Message } from '@coterie/raft';
-import type { DiskTruth, StagedBatch } from './disk-truth.js';
+import type { DiskTruth, StagedBatch } from './expected-log.js';
 
 /** Heartbeats of so many different moments, an election timeout apart in all: one may slip out before the next tick. */
 const seenMax = 5;

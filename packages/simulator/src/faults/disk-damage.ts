@@ -1,7 +1,7 @@
 import type { DiskStrike } from '@coterie/mvcc/testing';
 import type { NodeId } from '@coterie/raft';
 import type { SeededRandom } from '@coterie/raft/testing';
-import type { Plan } from '../sabotage.js';
+import type { Plan } from '../planned-faults.js';
 import type { Misread } from '../misreading.js';
 import type { SimMember } from '../sim-member.js';
 import type { SimMachine } from '../sim-storage.js';

@@ -1,5 +1,5 @@
 import type { DiskStrike } from '@coterie/mvcc/testing';
-import type { Plan } from '../sabotage.js';
+import type { Plan } from '../planned-faults.js';
 import type { SimMachine } from '../sim-storage.js';
 import { FaultFamily } from './fault-family.js';
 

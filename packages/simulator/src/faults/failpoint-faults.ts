@@ -1,4 +1,4 @@
-import type { Plan } from '../sabotage.js';
+import type { Plan } from '../planned-faults.js';
 import { failpoints } from '../sim-failpoints.js';
 import type { SimMachine } from '../sim-storage.js';
 import { FaultFamily } from './fault-family.js';

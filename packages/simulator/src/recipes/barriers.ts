@@ -1,5 +1,5 @@
 import type { SeededRandom } from '@coterie/raft/testing';
-import type { RecipeGround, RecipeUse } from './recipe-ground.js';
+import type { RecipeGround, RecipeUse } from './recipe-context.js';
 import type { RecipeProcess } from './recipe-process.js';
 
 const names = ['gate', 'gate2'];

@@ -1,6 +1,6 @@
 import type { SeededRandom } from '@coterie/raft/testing';
 import { queueAt } from './queue-rules.js';
-import type { RecipeGround, RecipeUse } from './recipe-ground.js';
+import type { RecipeGround, RecipeUse } from './recipe-context.js';
 import type { RecipeProcess } from './recipe-process.js';
 
 const writeOptions = { timeoutMs: 3000 };

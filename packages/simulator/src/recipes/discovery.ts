@@ -2,7 +2,7 @@ import { CoterieError } from '@coterie/errors';
 import type { SeededRandom } from '@coterie/raft/testing';
 import type { Registration, Service } from '@coterie/recipes';
 import { InstanceLedger, type ShownInstance } from './instance-ledger.js';
-import type { RecipeGround, RecipeUse } from './recipe-ground.js';
+import type { RecipeGround, RecipeUse } from './recipe-context.js';
 import type { RecipeProcess } from './recipe-process.js';
 
 const names = ['payments', 'payments/eu'];

@@ -2,7 +2,7 @@ import type { RawEvent } from '@coterie/kv';
 import type { SeededRandom } from '@coterie/raft/testing';
 import { changeOf } from '../checks/change-log.js';
 import type { StoredTicket } from './queue-rules.js';
-import type { RecipeGround, RecipeUse } from './recipe-ground.js';
+import type { RecipeGround, RecipeUse } from './recipe-context.js';
 import type { RecipeProcess } from './recipe-process.js';
 
 const name = 'round';

@@ -4,7 +4,7 @@ import type { SeededRandom } from '@coterie/raft/testing';
 import type { Lead } from '@coterie/recipes';
 import type { Grant } from './queue-ledger.js';
 import { queueAt } from './queue-rules.js';
-import type { RecipeGround, RecipeUse } from './recipe-ground.js';
+import type { RecipeGround, RecipeUse } from './recipe-context.js';
 import type { RecipeProcess } from './recipe-process.js';
 
 const names = ['billing', 'billing/eu'];

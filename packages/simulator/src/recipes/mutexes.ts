@@ -2,7 +2,7 @@ import type { EndlessOptions } from '@coterie/kv';
 import type { SeededRandom } from '@coterie/raft/testing';
 import type { Lock } from '@coterie/recipes';
 import { queueAt } from './queue-rules.js';
-import type { RecipeGround, RecipeUse } from './recipe-ground.js';
+import type { RecipeGround, RecipeUse } from './recipe-context.js';
 import type { RecipeProcess } from './recipe-process.js';
 
 /** Each begins as the one before it, or would lie within it if names were paths. */

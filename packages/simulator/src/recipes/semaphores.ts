@@ -3,7 +3,7 @@ import type { SeededRandom } from '@coterie/raft/testing';
 import type { Semaphore } from '@coterie/recipes';
 import type { Kv } from '@coterie/kv';
 import { queueAt } from './queue-rules.js';
-import type { RecipeGround, RecipeUse } from './recipe-ground.js';
+import type { RecipeGround, RecipeUse } from './recipe-context.js';
 import type { RecipeProcess } from './recipe-process.js';
 
 const names = ['gpu', 'gpu2'];

@@ -1,7 +1,7 @@
 import type { SeededRandom } from '@coterie/raft/testing';
 import type { Lead, ServedCall } from '@coterie/recipes';
 import { queueAt } from './queue-rules.js';
-import type { RecipeGround, RecipeUse } from './recipe-ground.js';
+import type { RecipeGround, RecipeUse } from './recipe-context.js';
 import type { RecipeProcess } from './recipe-process.js';
 
 const name = 'desk';

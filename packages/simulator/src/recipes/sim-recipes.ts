@@ -13,7 +13,7 @@ import { Jobs } from './jobs.js';
 import { Latches } from './latches.js';
 import { Mutexes } from './mutexes.js';
 import { queueAt } from './queue-rules.js';
-import { RecipeGround, type RecipeUse, type RecipeUseClass } from './recipe-ground.js';
+import { RecipeGround, type RecipeUse, type RecipeUseClass } from './recipe-context.js';
 import { RecipeProcess } from './recipe-process.js';
 import { ReadWriteLocks } from './rw-locks.js';
 import { Semaphores } from './semaphores.js';

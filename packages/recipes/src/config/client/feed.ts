@@ -1,7 +1,7 @@
 import { CoterieError } from '@coterie/errors';
 import type { WatchEvent } from '@coterie/kv';
 import { storeIsClosed } from '../../kernel/lasting-faults.js';
-import { Pauses } from '../../kernel/pauses.js';
+import { Pauses } from '../../kernel/backoff.js';
 import { sleep } from '../../kernel/waiting.js';
 import type { Context } from '../context.js';
 import { Deadline } from '../deadline.js';

@@ -1,6 +1,6 @@
 import { onceAborted, type CallOptions, type Kv } from '@coterie/kv';
 import { isForbidden, storeIsClosed } from '../../kernel/lasting-faults.js';
-import { Pauses } from '../../kernel/pauses.js';
+import { Pauses } from '../../kernel/backoff.js';
 import { readRange } from '../../kernel/read-range.js';
 import type { Session } from '../../kernel/session.js';
 import { unfenced } from '../../kernel/unfenced.js';

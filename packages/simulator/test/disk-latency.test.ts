@@ -1,6 +1,6 @@
 import { VirtualTime } from '@coterie/raft/testing';
 import { describe, expect, it } from 'vitest';
-import { DiskPace } from '../src/disk-pace.js';
+import { DiskPace } from '../src/disk-latency.js';
 
 function begun(slowness: number, ms: number): { time: VirtualTime; pace: DiskPace; ends: number[] } {
   const time = new VirtualTime();

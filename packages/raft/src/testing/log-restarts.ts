@@ -1,7 +1,7 @@
 import type { ConfState, Entry, Index, Term } from '../core/messages.js';
 import type { AppendBatch, HardState } from '../core/ready.js';
 import type { LoadedLog } from '../ports/log-storage.js';
-import { claim, claimEntries, claimEqual, entries, type LogUser, markConf, text } from './log-user.js';
+import { claim, claimEntries, claimEqual, entries, type LogUser, markConf, text } from './log-driver.js';
 import { SeededRandom } from './seeded-random.js';
 import { pause } from './transport-ends.js';
 

@@ -1,5 +1,5 @@
 import type { KvClock } from '@coterie/kv';
-import type { Patience } from './patience.js';
+import type { Patience } from './response-timeout.js';
 import type { MemberLink } from './ports.js';
 
 /** How often a connection is looked at, in ms. */

@@ -1,6 +1,6 @@
 import type { AppendBatch } from '@coterie/raft';
 import { describe, expect, it } from 'vitest';
-import { DiskTruth } from '../src/checks/disk-truth.js';
+import { DiskTruth } from '../src/checks/expected-log.js';
 
 const conf = { voters: [1], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false };
 
