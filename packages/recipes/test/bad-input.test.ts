@@ -116,7 +116,9 @@ const next = (all: AsyncIterator<unknown>) => all.next();
 
 describe('what recipes refuse, by the name of the argument, and without a trace in the store', () => {
   type Factory = (kv: Any, options?: Any) => unknown;
-  const factories = Object.entries(recipes).filter(([name]) => name.startsWith('create')) as [string, Factory][];
+  // The HTTP handler takes a configuration, not a store.
+  const takesKv = (name: string): boolean => name.startsWith('create') && name !== 'createConfigHandler';
+  const factories = Object.entries(recipes).filter(([name]) => takesKv(name)) as [string, Factory][];
 
   it('something else than a store', async () => {
     expect(await allAccepted(factories, [undefined, null, {}, 'peer'], 'kv')).toEqual([]);
