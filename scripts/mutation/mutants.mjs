@@ -237,7 +237,7 @@ const state = [
   },
   {
     name: 'checkpoint-ahead-of-log',
-    place: ['store/checkpoint', 'writeCheckpoint'],
+    place: ['store/checkpoint/write-checkpoint', 'writeCheckpoint'],
     broken: (writeCheckpoint) => (job) => writeCheckpoint({ ...job, logDurable: () => Promise.resolve() }),
     why: 'a checkpoint does not wait until the own log holds what is in it',
     seed: 1,
@@ -253,7 +253,7 @@ const state = [
   },
   {
     name: 'batch-beside-stale-snapshot',
-    place: ['store/snapshot-fence', 'SnapshotFence.read'],
+    place: ['store/ordered/snapshot-fence', 'SnapshotFence.read'],
     broken: () => () => () => undefined,
     why: 'batches do not wait for old reads, so LevelDB may part two versions of a key (google/leveldb #320)',
     seed: 2,
@@ -261,7 +261,7 @@ const state = [
   },
   {
     name: 'damaged-block-passed-over',
-    place: ['store/sound-cursor', 'SoundCursor'],
+    place: ['store/ordered/checked-cursor', 'SoundCursor'],
     broken: (SoundCursor) =>
       function (range, open, ...more) {
         const unchecked = (/** @type {unknown} */ rest) =>

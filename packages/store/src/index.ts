@@ -10,20 +10,20 @@
  * export const open = (options: OpenLevelStoreOptions): Promise<Store> => openLevelStore(options);
  * ```
  */
-export { decodeCheckpoint, encodeCheckpoint, initialState } from './checkpoint-record.js';
-export { levelError } from './classic-error.js';
-export { classicOrderedStores } from './classic-ordered-store.js';
+export { decodeCheckpoint, encodeCheckpoint, initialState } from './checkpoint/checkpoint-record.js';
+export { levelError } from './level/classic-error.js';
+export { classicOrderedStores } from './level/classic-ordered-store.js';
 export { completion } from './completion.js';
-export type { ContentHash } from './content-hash.js';
-export { ContentSum } from './content-sum.js';
+export type { ContentHash } from './read/content-hash.js';
+export { ContentSum } from './memory/content-sum.js';
 export { ChangeAssembler } from './history/change-assembler.js';
 export { ListedRun } from './history/change-run.js';
 export { emptyManifest } from './history/manifest.js';
-export { tableBlocks } from './level/level-table.js';
-export { behind } from './live-view.js';
-export { ModelOrderedStores } from './model-ordered-store.js';
+export { tableBlocks } from './level/files/level-table.js';
+export { behind } from './read/live-view.js';
+export { ModelOrderedStores } from './ordered/model-ordered-store.js';
 export { openLevelStore, type OpenLevelStoreOptions } from './open-level-store.js';
-export type { FileStep, FileWalk, OrderedStore, OrderedStores } from './ordered-store.js';
+export type { FileStep, FileWalk, OrderedStore, OrderedStores } from './ordered/ordered-store.js';
 export { recordChecksum } from './memory/record-checksum.js';
 export { checkRecord, decodeRecord, encodeRecord } from './memory/record-codec.js';
 export { blockHeadBytes, decodeItems, encodeItem } from './snapshot/snapshot-format.js';

@@ -1,14 +1,14 @@
 import { CoterieError } from '@coterie/errors';
 import { type BackgroundFiles, type FileSystem, storageError } from '@coterie/wal';
-import { initialCheckpoint, type CheckpointRecord } from './checkpoint-record.js';
+import { initialCheckpoint, type CheckpointRecord } from './checkpoint/checkpoint-record.js';
 import type { Defer } from './completion.js';
 import { reconcileHistory } from './history/history.js';
 import { LevelStore } from './level-store.js';
-import type { OrderedStore, OrderedStores } from './ordered-store.js';
+import type { OrderedStore, OrderedStores } from './ordered/ordered-store.js';
 import { spillPath, StoreDirectory } from './store-directory.js';
 import { resolveStoreLimits, type StoreLimits } from './store-limits.js';
 import type { Store } from './store.js';
-import { recoverCheckpoint } from './recover-checkpoint.js';
+import { recoverCheckpoint } from './checkpoint/recover-checkpoint.js';
 
 /** What a store is opened with. Time and disks come in here, so that a simulator owns both. */
 export interface OpenLevelStoreOptions {

@@ -1,12 +1,12 @@
 import type { FileSystem } from '@coterie/wal';
-import { encodeCheckpoint } from './checkpoint-record.js';
+import { encodeCheckpoint } from './checkpoint/checkpoint-record.js';
 import { completion } from './completion.js';
 import { emptyManifest } from './history/manifest.js';
-import type { OrderedStore, OrderedStores } from './ordered-store.js';
+import type { OrderedStore, OrderedStores } from './ordered/ordered-store.js';
 import { encodeRecord } from './memory/record-codec.js';
 import { StoreDirectory } from './store-directory.js';
 import { checkpointKey, storedKey } from './memory/stored-keys.js';
-import { SyncedBatches } from './synced-batches.js';
+import { SyncedBatches } from './ordered/synced-batches.js';
 import type { KeyedRecord, StoreState } from './types.js';
 
 /**

@@ -1,6 +1,6 @@
 import type { CoterieError } from '@coterie/errors';
 import type { SnapshotMeta, SnapshotSink, SnapshotSource } from '@coterie/raft';
-import type { FileWalk } from './ordered-store.js';
+import type { FileWalk } from './ordered/ordered-store.js';
 import type { StoreStatistics } from './store-statistics.js';
 import type { BinaryKey, KeyRange } from '@coterie/kv/commands';
 import type { FrozenState, KeyedRecord, KeyRecord, RevisionEvents, StoreState, StoreView, Wanted } from './types.js';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { initialState } from '../src/checkpoint-record.js';
+import { initialState } from '../src/checkpoint/checkpoint-record.js';
 import { tinyLimits, World } from './fixture.js';
 
 test('a reader that begins at the revision of a new store, which nobody made, is told to go on behind it', async () => {

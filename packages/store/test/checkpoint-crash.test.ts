@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { initialState } from '../src/checkpoint-record.js';
+import { initialState } from '../src/checkpoint/checkpoint-record.js';
 import { allChanges, settled, World, Writer, bytes } from './fixture.js';
 import { NaiveModel, showChanges } from './naive-model.js';
 

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { initialState } from '../src/checkpoint-record.js';
+import { initialState } from '../src/checkpoint/checkpoint-record.js';
 import { segmentOrdinal } from '../src/history/manifest.js';
 import type { Store } from '../src/store.js';
 import { settled, allChanges, World, Writer, bytes, text, tinyLimits } from './fixture.js';

@@ -1,6 +1,6 @@
 import { CoterieError } from '@coterie/errors';
 import { expect, it } from 'vitest';
-import { LiveView, type ViewSource } from '../src/live-view.js';
+import { LiveView, type ViewSource } from '../src/read/live-view.js';
 
 it('tells why a view has ended to whoever reads it, not what its disk says then', async () => {
   let answer: (error: Error) => void = () => undefined;

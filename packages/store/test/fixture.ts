@@ -1,11 +1,11 @@
 import type { Random } from '@coterie/raft';
 import { SeededRandom } from '@coterie/raft/testing';
 import { MemoryDisk } from '@coterie/wal/testing';
-import { ModelOrderedStores } from '../src/model-ordered-store.js';
+import { ModelOrderedStores } from '../src/ordered/model-ordered-store.js';
 import { openLevelStore } from '../src/open-level-store.js';
 import { recordChecksum } from '../src/memory/record-checksum.js';
-import { initialState } from '../src/checkpoint-record.js';
-import { ContentSum } from '../src/content-sum.js';
+import { initialState } from '../src/checkpoint/checkpoint-record.js';
+import { ContentSum } from '../src/memory/content-sum.js';
 import type { StoreLimits } from '../src/store-limits.js';
 import type { Store } from '../src/store.js';
 import type { BinaryKey } from '@coterie/kv/commands';

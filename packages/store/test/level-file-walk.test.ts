@@ -1,9 +1,9 @@
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { classicOrderedStores } from '../src/classic-ordered-store.js';
+import { classicOrderedStores } from '../src/level/classic-ordered-store.js';
 import { completion } from '../src/completion.js';
-import type { FileStep, OrderedStore } from '../src/ordered-store.js';
+import type { FileStep, OrderedStore } from '../src/ordered/ordered-store.js';
 import { temporaryPaths } from '../../wal/test/files/temporary-paths.js';
 
 let directory: string;

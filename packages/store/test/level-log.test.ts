@@ -2,8 +2,8 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { ClassicLevel } from 'classic-level';
-import { checkLevelFiles } from '../src/level/check-level-files.js';
-import { levelPieceBytes, LevelLogReader, type LevelLog } from '../src/level/level-log.js';
+import { checkLevelFiles } from '../src/level/files/check-level-files.js';
+import { levelPieceBytes, LevelLogReader, type LevelLog } from '../src/level/files/level-log.js';
 import { temporaryDirectory } from '../../wal/test/files/temporary-paths.js';
 
 const dir = temporaryDirectory();

@@ -2,7 +2,7 @@ import { mkdirSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { nodeBackgroundFiles, nodeFileSystem } from '@coterie/wal';
-import { classicOrderedStores } from '../src/classic-ordered-store.js';
+import { classicOrderedStores } from '../src/level/classic-ordered-store.js';
 import { openLevelStore } from '../src/open-level-store.js';
 import type { Store } from '../src/store.js';
 import { Writer, bytes, text } from './fixture.js';

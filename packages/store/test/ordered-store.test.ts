@@ -4,11 +4,11 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { SeededRandom } from '@coterie/raft/testing';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { classicOrderedStores } from '../src/classic-ordered-store.js';
+import { classicOrderedStores } from '../src/level/classic-ordered-store.js';
 import { completion } from '../src/completion.js';
-import { tableBlocks } from '../src/level/level-table.js';
-import { ModelOrderedStores } from '../src/model-ordered-store.js';
-import type { OrderedCursor, OrderedEntry, OrderedStore, OrderedStores } from '../src/ordered-store.js';
+import { tableBlocks } from '../src/level/files/level-table.js';
+import { ModelOrderedStores } from '../src/ordered/model-ordered-store.js';
+import type { OrderedCursor, OrderedEntry, OrderedStore, OrderedStores } from '../src/ordered/ordered-store.js';
 import { bytes, text } from './fixture.js';
 import { temporaryPaths } from '../../wal/test/files/temporary-paths.js';
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { SnapshotFence } from '../src/snapshot-fence.js';
+import { SnapshotFence } from '../src/ordered/snapshot-fence.js';
 
 /** A fence whose writes finish when the test says so. */
 function fenced() {

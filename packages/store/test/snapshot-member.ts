@@ -1,6 +1,6 @@
 import type { SnapshotMeta, SnapshotSink, SnapshotSource } from '@coterie/raft';
 import { expect } from 'vitest';
-import { initialState } from '../src/checkpoint-record.js';
+import { initialState } from '../src/checkpoint/checkpoint-record.js';
 import type { StoreState } from '../src/types.js';
 import { tinyLimits, World, Writer, bytes } from './fixture.js';
 import { NaiveModel } from './naive-model.js';

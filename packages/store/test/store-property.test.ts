@@ -1,6 +1,6 @@
 import { CoterieError } from '@coterie/errors';
 import { expect, test } from 'vitest';
-import { initialState } from '../src/checkpoint-record.js';
+import { initialState } from '../src/checkpoint/checkpoint-record.js';
 import { completion } from '../src/completion.js';
 import type { BinaryKey, KeyRange } from '@coterie/kv/commands';
 import type { KeyedRecord, RevisionEvents, StoreView } from '../src/types.js';

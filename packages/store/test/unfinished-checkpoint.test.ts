@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { initialState } from '../src/checkpoint-record.js';
+import { initialState } from '../src/checkpoint/checkpoint-record.js';
 import type { StoreLimits } from '../src/store-limits.js';
 import { unfinishedKey } from '../src/memory/stored-keys.js';
 import { settled, World, Writer, bytes, tinyLimits } from './fixture.js';

@@ -4,7 +4,7 @@ import { PassThrough } from 'node:stream';
 import { SeededRandom } from '@coterie/raft/testing';
 import { expect, it } from 'vitest';
 import { openStore, readBackup, type KvStore } from '../../src/index.js';
-import { everParted } from '../../../store/test/ever-parted.js';
+import { everParted } from '../../../store/test/ever-split.js';
 import { temporaryPaths } from '../../../wal/test/files/temporary-paths.js';
 
 /**

@@ -17,7 +17,7 @@ import { ChangeAssembler } from './change-assembler.js';
 import type { RunPart } from './change-run.js';
 import { corruptHistory } from './event-codec.js';
 import { segmentName, segmentOrdinal, type HistoryManifest, type HistorySegment } from './manifest.js';
-import { SegmentWriter } from './segment-writer.js';
+import { SegmentWriter } from './history-writer.js';
 
 /** Where readers that go on from revision to revision left off. */
 const hints = 256;

@@ -1,6 +1,6 @@
 import { CoterieError } from '@coterie/errors';
 import { decodeRecord } from '../memory/record-codec.js';
-import type { OrderedEntry } from '../ordered-store.js';
+import type { OrderedEntry } from '../ordered/ordered-store.js';
 import type { StoreCounters } from '../store-statistics.js';
 import { storedEnd, storedKey, userKey } from '../memory/stored-keys.js';
 import type { BinaryKey, KeyRange } from '@coterie/kv/commands';

@@ -1,6 +1,6 @@
 import { CoterieError, InvariantError } from '@coterie/errors';
 import { completion } from '../completion.js';
-import type { OrderedKey, OrderedStore, OrderedStores } from '../ordered-store.js';
+import type { OrderedKey, OrderedStore, OrderedStores } from '../ordered/ordered-store.js';
 import { spillPath } from '../store-directory.js';
 import type { StoreCounters } from '../store-statistics.js';
 import { DiskImage } from './disk-image.js';

@@ -1,4 +1,4 @@
-import type { OrderedEntry, OrderedKey, OrderedRange, OrderedStore } from '../ordered-store.js';
+import type { OrderedEntry, OrderedKey, OrderedRange, OrderedStore } from '../ordered/ordered-store.js';
 import { isAbsent, nextPage, type Spill } from './spill.js';
 
 /**

@@ -1,6 +1,6 @@
 import { completion } from '../completion.js';
-import type { OrderedCursor, OrderedEntry, OrderedKey, OrderedRange, OrderedStore } from '../ordered-store.js';
-import { SyncedBatches } from '../synced-batches.js';
+import type { OrderedCursor, OrderedEntry, OrderedKey, OrderedRange, OrderedStore } from '../ordered/ordered-store.js';
+import { SyncedBatches } from '../ordered/synced-batches.js';
 
 /** The before-image of a key that did not exist. A stored record is never empty. */
 const absent = new Uint8Array(0);

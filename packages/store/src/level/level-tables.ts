@@ -1,8 +1,8 @@
 import { access } from 'node:fs/promises';
-import type { Level } from '../classic-page.js';
-import type { SnapshotFence } from '../snapshot-fence.js';
-import type { LevelVersion } from './level-manifest.js';
-import { mergeSpace, oversizedTables } from './merge-space.js';
+import type { Level } from './classic-page.js';
+import type { SnapshotFence } from '../ordered/snapshot-fence.js';
+import type { LevelVersion } from './files/level-manifest.js';
+import { mergeSpace, oversizedTables } from './files/merge-space.js';
 
 /**
  * Bytes of batches from which on closing moves them from the log of LevelDB into tables: that of LevelDB's own write

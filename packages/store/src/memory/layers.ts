@@ -1,6 +1,6 @@
 import type { DiskImage } from '../images/disk-image.js';
 import { Memtable } from './memtable.js';
-import { Overlay } from './overlay.js';
+import { Overlay } from './memtable-stack.js';
 import type { RecordCache } from './record-cache.js';
 import type { BinaryKey } from '@coterie/kv/commands';
 import type { KeyEvent, KeyRecord } from '../types.js';

@@ -1,6 +1,6 @@
 import type { BinaryKey } from '@coterie/kv/commands';
 import type { KeyRecord } from '../types.js';
-import { SplitMap } from '../split-map.js';
+import { SplitMap } from './sharded-map.js';
 import { Generation, type CacheEntry } from './generation.js';
 import { slabValueBytes, ValueSlabs } from './value-slabs.js';
 

@@ -1,4 +1,4 @@
-import type { OrderedKey } from '../ordered-store.js';
+import type { OrderedKey } from '../ordered/ordered-store.js';
 import type { BinaryKey } from '@coterie/kv/commands';
 
 /**

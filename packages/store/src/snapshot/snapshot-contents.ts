@@ -1,5 +1,5 @@
-import { ContentSum } from '../content-sum.js';
-import { initialState } from '../checkpoint-record.js';
+import { ContentSum } from '../memory/content-sum.js';
+import { initialState } from '../checkpoint/checkpoint-record.js';
 import type { KeyedRecord, RevisionEvents, StoreState } from '../types.js';
 import { corruptSnapshot, type SnapshotTotals } from './snapshot-format.js';
 

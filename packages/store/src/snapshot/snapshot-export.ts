@@ -1,8 +1,8 @@
 import { CoterieError } from '@coterie/errors';
 import { type BackgroundFiles, type FileHandle, storageError } from '@coterie/wal';
-import { encodeCheckpoint } from '../checkpoint-record.js';
+import { encodeCheckpoint } from '../checkpoint/checkpoint-record.js';
 import { completion } from '../completion.js';
-import { ContentSum } from '../content-sum.js';
+import { ContentSum } from '../memory/content-sum.js';
 import type { DiskImage } from '../images/disk-image.js';
 import { ListedRun } from '../history/change-run.js';
 import type { History } from '../history/history.js';

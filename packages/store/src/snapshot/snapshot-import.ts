@@ -1,16 +1,16 @@
 import type { SnapshotMeta, SnapshotSink } from '@coterie/raft';
 import { CoterieError } from '@coterie/errors';
 import type { BackgroundFiles } from '@coterie/wal';
-import { decodeCheckpoint, encodeCheckpoint, type CheckpointRecord } from '../checkpoint-record.js';
+import { decodeCheckpoint, encodeCheckpoint, type CheckpointRecord } from '../checkpoint/checkpoint-record.js';
 import { nextTurn, type Defer } from '../completion.js';
 import { ChangeAssembler } from '../history/change-assembler.js';
 import { ListedRun } from '../history/change-run.js';
 import { emptyManifest, type HistoryManifest } from '../history/manifest.js';
-import { SegmentWriter } from '../history/segment-writer.js';
-import type { OrderedStore } from '../ordered-store.js';
+import { SegmentWriter } from '../history/history-writer.js';
+import type { OrderedStore } from '../ordered/ordered-store.js';
 import { encodeRecord } from '../memory/record-codec.js';
 import { checkpointKey, storedKey } from '../memory/stored-keys.js';
-import { SyncedBatches } from '../synced-batches.js';
+import { SyncedBatches } from '../ordered/synced-batches.js';
 import type { StoreState } from '../types.js';
 import { SnapshotContents } from './snapshot-contents.js';
 import {

@@ -9,5 +9,5 @@
  * export const isEmpty = (stores: ModelOrderedStores) => Object.keys(stores).length === 0;
  * ```
  */
-export type { OrderedOperation, OrderedSaboteur } from '../model-faults.js';
-export { ModelOrderedStores, type Complete } from '../model-ordered-store.js';
+export type { OrderedOperation, OrderedSaboteur } from '../ordered/model-faults.js';
+export { ModelOrderedStores, type Complete } from '../ordered/model-ordered-store.js';

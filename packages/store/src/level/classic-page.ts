@@ -1,9 +1,9 @@
 import { CoterieError } from '@coterie/errors';
 import type { ClassicLevel } from 'classic-level';
 import { levelReadError } from './classic-error.js';
-import type { OrderedEntry, OrderedRange } from './ordered-store.js';
-import type { SnapshotFence } from './snapshot-fence.js';
-import type { PageReader } from './sound-cursor.js';
+import type { OrderedEntry, OrderedRange } from '../ordered/ordered-store.js';
+import type { SnapshotFence } from '../ordered/snapshot-fence.js';
+import type { PageReader } from '../ordered/checked-cursor.js';
 
 export type Level = ClassicLevel<string, Uint8Array>;
 export type LevelSnapshot = ReturnType<Level['snapshot']>;

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { systemClock } from '@coterie/kv';
-import { PoolWatch } from './pool-watch.js';
-import type { SharedPool } from './read-either-way.js';
+import { PoolWatch } from './thread-pool-monitor.js';
+import type { SharedPool } from './hedged-read.js';
 
 /** The pool of libuv. */
 export const systemSharedPool: SharedPool = {

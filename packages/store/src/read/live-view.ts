@@ -1,10 +1,10 @@
 import { CoterieError } from '@coterie/errors';
-import { completion, nextTurn, type Defer } from './completion.js';
-import type { DiskImage, RecordCursor } from './images/disk-image.js';
-import { mergeOrdered, type Overlay } from './memory/overlay.js';
+import { completion, nextTurn, type Defer } from '../completion.js';
+import type { DiskImage, RecordCursor } from '../images/disk-image.js';
+import { mergeOrdered, type Overlay } from '../memory/memtable-stack.js';
 import type { PointReads } from './point-reads.js';
 import type { BinaryKey, KeyRange } from '@coterie/kv/commands';
-import type { KeyedRecord, KeyRecord, PageSize, StoreView, ViewRange } from './types.js';
+import type { KeyedRecord, KeyRecord, PageSize, StoreView, ViewRange } from '../types.js';
 
 /** What a view reads from, as it was when the view was opened. */
 export interface ViewSource {

@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { LevelLogReader } from '../src/level/level-log.js';
-import { readLevelManifest } from '../src/level/level-manifest.js';
-import { partedRecords } from '../src/level/parted-records.js';
+import { LevelLogReader } from '../src/level/files/level-log.js';
+import { readLevelManifest } from '../src/level/files/level-manifest.js';
+import { partedRecords } from '../src/level/split-versions.js';
 
 /**
  * Reads every edit of a LevelDB's MANIFEST since it was last opened. Versions of a key are parted between the outputs

@@ -1,5 +1,5 @@
 import { readError } from '@coterie/wal';
-import type { FileStep, FileWalk } from '../ordered-store.js';
+import type { FileStep, FileWalk } from '../../ordered/ordered-store.js';
 import { namedTables } from './check-level-files.js';
 import { TableCheck, type NamedTable } from './table-check.js';
 

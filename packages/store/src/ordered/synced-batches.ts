@@ -1,4 +1,4 @@
-import { completion } from './completion.js';
+import { completion } from '../completion.js';
 import type { OrderedBatch, OrderedStore } from './ordered-store.js';
 
 /** Bytes of records in one batch. */

@@ -1,6 +1,6 @@
-import { ContentSum } from './content-sum.js';
-import { checkRecord } from './memory/record-codec.js';
-import type { StoreView } from './types.js';
+import { ContentSum } from '../memory/content-sum.js';
+import { checkRecord } from '../memory/record-codec.js';
+import type { StoreView } from '../types.js';
 
 /** What a store holds at a revision, in one number. */
 export interface ContentHash {

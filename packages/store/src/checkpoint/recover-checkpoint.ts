@@ -1,15 +1,15 @@
 import type { BackgroundFiles, FileSystem } from '@coterie/wal';
 import { decodeCheckpoint, encodeCheckpoint, initialState, type CheckpointRecord } from './checkpoint-record.js';
-import { nextTurn, type Defer } from './completion.js';
-import { corruptHistory } from './history/event-codec.js';
-import { History, reconcileHistory } from './history/history.js';
-import { withoutCompacted } from './history/manifest.js';
-import type { OrderedStore } from './ordered-store.js';
-import { encodeRecord } from './memory/record-codec.js';
-import type { StoreLimits } from './store-limits.js';
-import { checkpointKey, storedKey, unfinishedKey } from './memory/stored-keys.js';
-import { SyncedBatches } from './synced-batches.js';
-import type { RevisionEvents } from './types.js';
+import { nextTurn, type Defer } from '../completion.js';
+import { corruptHistory } from '../history/event-codec.js';
+import { History, reconcileHistory } from '../history/history.js';
+import { withoutCompacted } from '../history/manifest.js';
+import type { OrderedStore } from '../ordered/ordered-store.js';
+import { encodeRecord } from '../memory/record-codec.js';
+import type { StoreLimits } from '../store-limits.js';
+import { checkpointKey, storedKey, unfinishedKey } from '../memory/stored-keys.js';
+import { SyncedBatches } from '../ordered/synced-batches.js';
+import type { RevisionEvents } from '../types.js';
 
 /** What a checkpoint is recovered with. */
 export interface RecoveryPorts {

@@ -1,7 +1,7 @@
 import { CoterieError } from '@coterie/errors';
-import type { History } from './history/history.js';
-import type { RecentChanges } from './memory/recent-changes.js';
-import type { RevisionEvents } from './types.js';
+import type { History } from '../history/history.js';
+import type { RecentChanges } from '../memory/recent-changes.js';
+import type { RevisionEvents } from '../types.js';
 
 /** Changes, and the revision to go on from. */
 export type ChangesRead = (error: Error | undefined, changes: readonly RevisionEvents[], next: number) => void;

@@ -1,10 +1,10 @@
 import { CoterieError } from '@coterie/errors';
-import type { Defer } from './completion.js';
-import type { Layers } from './memory/layers.js';
+import type { Defer } from '../completion.js';
+import type { Layers } from '../memory/layers.js';
 import { LiveView } from './live-view.js';
-import type { Memtable } from './memory/memtable.js';
+import type { Memtable } from '../memory/memtable.js';
 import type { PointReads } from './point-reads.js';
-import type { StoreLimits } from './store-limits.js';
+import type { StoreLimits } from '../store-limits.js';
 
 const heldTooLong = (): Error =>
   new CoterieError('ERR_OVERLOADED', {

@@ -1,21 +1,21 @@
 import { CoterieError, invariant } from '@coterie/errors';
 import { type BackgroundFiles, storageError } from '@coterie/wal';
-import { ApplyBrake } from './apply-brake.js';
-import { Backlog } from './backlog.js';
-import { hasteFor, writeCheckpoint } from './checkpoint.js';
-import type { CheckpointRecord } from './checkpoint-record.js';
-import { ChangeReads, type ChangesRead } from './change-reads.js';
+import { ApplyBrake } from './checkpoint/apply-throttle.js';
+import { Backlog } from './checkpoint/backlog.js';
+import { hasteFor, writeCheckpoint } from './checkpoint/write-checkpoint.js';
+import type { CheckpointRecord } from './checkpoint/checkpoint-record.js';
+import { ChangeReads, type ChangesRead } from './read/change-reads.js';
 import { completion, type Defer } from './completion.js';
-import { Deletions } from './deletions.js';
-import { DiskRoom } from './disk-room.js';
-import { DurableLog } from './durable-log.js';
+import { Deletions } from './checkpoint/deletion-waiters.js';
+import { DiskRoom } from './checkpoint/disk-capacity.js';
+import { DurableLog } from './checkpoint/durable-index.js';
 import { History } from './history/history.js';
 import type { DiskImage } from './images/disk-image.js';
 import { DiskImages } from './images/disk-images.js';
 import { Layers } from './memory/layers.js';
-import type { FileWalk, OrderedStore, OrderedStores } from './ordered-store.js';
-import { PointReads } from './point-reads.js';
-import { Prefetch } from './prefetch.js';
+import type { FileWalk, OrderedStore, OrderedStores } from './ordered/ordered-store.js';
+import { PointReads } from './read/point-reads.js';
+import { Prefetch } from './read/prefetch.js';
 import { RecentChanges } from './memory/recent-changes.js';
 import { RecordCache } from './memory/record-cache.js';
 import type { StoreLimits } from './store-limits.js';
@@ -23,7 +23,7 @@ import type { StoreCounters } from './store-statistics.js';
 import type { BinaryKey } from '@coterie/kv/commands';
 import type { FrozenState, KeyEvent, KeyRecord, RevisionEvents, StoreState } from './types.js';
 import { ValueSlabs } from './memory/value-slabs.js';
-import { Views } from './views.js';
+import { Views } from './read/views.js';
 
 /**
  * What a body stands on: one directory `store-<n>`, its open ordered store and the checkpoint found or received there.

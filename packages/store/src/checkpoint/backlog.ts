@@ -1,5 +1,5 @@
-import type { Memtable } from './memory/memtable.js';
-import type { StoreLimits } from './store-limits.js';
+import type { Memtable } from '../memory/memtable.js';
+import type { StoreLimits } from '../store-limits.js';
 
 /** Looks after the last entry from which on a store counts as quiet: about three seconds. */
 const quietAfter = 3;

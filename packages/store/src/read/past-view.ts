@@ -1,11 +1,11 @@
 import { CoterieError } from '@coterie/errors';
-import { nextTurn, type Defer } from './completion.js';
+import { nextTurn, type Defer } from '../completion.js';
 import { behind, pageRecordBytes } from './live-view.js';
-import { OrderedIndex } from './memory/ordered-index.js';
-import { mergeOrdered } from './memory/overlay.js';
+import { OrderedIndex } from '../memory/ordered-index.js';
+import { mergeOrdered } from '../memory/memtable-stack.js';
 import type { BinaryKey } from '@coterie/kv/commands';
-import type { KeyedRecord, KeyRecord, PageSize, RevisionEvents, StoreView, ViewRange } from './types.js';
-import { ValueSlabs } from './memory/value-slabs.js';
+import type { KeyedRecord, KeyRecord, PageSize, RevisionEvents, StoreView, ViewRange } from '../types.js';
+import { ValueSlabs } from '../memory/value-slabs.js';
 
 /** What an undone key costs beside key and value. */
 const undoneBytes = 300;

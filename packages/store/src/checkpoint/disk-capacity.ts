@@ -1,5 +1,5 @@
 import type { BackgroundFiles } from '@coterie/wal';
-import type { OrderedStore } from './ordered-store.js';
+import type { OrderedStore } from '../ordered/ordered-store.js';
 
 /** LevelDB writes records into its log, and then into a table before that log goes: two of them, at the most. */
 const logsBytes = 32 * 1024 * 1024;

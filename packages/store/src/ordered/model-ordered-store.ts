@@ -1,9 +1,9 @@
 import { CoterieError, invariant } from '@coterie/errors';
 import type { Random } from '@coterie/raft';
 import { SimulatedStop } from '@coterie/wal/testing';
-import { completion } from './completion.js';
+import { completion } from '../completion.js';
 import { damagedBlock, ModelContents, read, unreadable, type Change, type Tree } from './model-contents.js';
-import { compactionBytes } from './level/merge-space.js';
+import { compactionBytes } from '../level/files/merge-space.js';
 import { ModelFaults, type OrderedSaboteur } from './model-faults.js';
 import type {
   OrderedBatch,
@@ -15,7 +15,7 @@ import type {
   OrderedStores,
 } from './ordered-store.js';
 import { SnapshotFence } from './snapshot-fence.js';
-import { SoundCursor, type PageReader } from './sound-cursor.js';
+import { SoundCursor, type PageReader } from './checked-cursor.js';
 
 /** Runs a completion later; a simulator chooses when. Completions of different calls may run in any order. */
 export type Complete = (fn: () => void) => void;

@@ -1,6 +1,6 @@
 import { SeededRandom } from '@coterie/raft/testing';
 import { expect, test } from 'vitest';
-import { SplitMap } from '../src/split-map.js';
+import { SplitMap } from '../src/memory/sharded-map.js';
 
 test('is a map, whatever keys end with, short ones and the empty one too', () => {
   const random = new SeededRandom(1);

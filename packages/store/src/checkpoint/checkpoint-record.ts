@@ -1,8 +1,8 @@
 import { CoterieError } from '@coterie/errors';
 import { firstFeatureLevel } from '@coterie/kv/commands';
 import { crc32c } from '@coterie/wal';
-import { emptyManifest, type HistoryManifest, type HistorySegment } from './history/manifest.js';
-import type { StoreState } from './types.js';
+import { emptyManifest, type HistoryManifest, type HistorySegment } from '../history/manifest.js';
+import type { StoreState } from '../types.js';
 
 /** What a checkpoint says of itself, in the same batch as its keys. */
 export interface CheckpointRecord {

@@ -1,6 +1,6 @@
 import type { Clock } from '@coterie/raft';
 import { lacksDescriptor } from './classic-error.js';
-import type { PoolWatch } from './pool-watch.js';
+import type { PoolWatch } from './thread-pool-monitor.js';
 
 /**
  * How long a read may wait for a thread of the shared pool before this one begins to read by itself: several times what

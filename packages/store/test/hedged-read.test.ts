@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { PoolWatch } from '../src/pool-watch.js';
-import { readEitherWay } from '../src/read-either-way.js';
+import { PoolWatch } from '../src/level/thread-pool-monitor.js';
+import { readEitherWay } from '../src/level/hedged-read.js';
 import { settle, VirtualClock } from '../../mvcc/test/machine/virtual-clock.js';
 
 type Values = readonly (Uint8Array | undefined)[];

@@ -1,4 +1,4 @@
-import type { KeyEvent } from './types.js';
+import type { KeyEvent } from '../types.js';
 
 /** The sum is kept below this, so that it stays exact. */
 const modulus = 2 ** 48;

@@ -1,11 +1,11 @@
 import { InvariantError } from '@coterie/errors';
-import { completion } from './completion.js';
-import type { DiskImage, RecordCursor } from './images/disk-image.js';
-import type { Layers } from './memory/layers.js';
-import { mergeOrdered, newest } from './memory/overlay.js';
-import type { StoreLimits } from './store-limits.js';
+import { completion } from '../completion.js';
+import type { DiskImage, RecordCursor } from '../images/disk-image.js';
+import type { Layers } from '../memory/layers.js';
+import { mergeOrdered, newest } from '../memory/memtable-stack.js';
+import type { StoreLimits } from '../store-limits.js';
 import type { BinaryKey, KeyRange } from '@coterie/kv/commands';
-import type { KeyedRecord, Wanted } from './types.js';
+import type { KeyedRecord, Wanted } from '../types.js';
 
 /** Records of a range as the disk has them, without those that memory had deleted. */
 interface LoadedRange {

@@ -1,6 +1,6 @@
-import type { Level } from '../classic-page.js';
-import { levelVersion } from './check-level-files.js';
-import type { LevelVersion } from './level-manifest.js';
+import type { Level } from './classic-page.js';
+import { levelVersion } from './files/check-level-files.js';
+import type { LevelVersion } from './files/level-manifest.js';
 
 /** Of which one table has the newer version and the next one of its level an older. */
 interface PartedRecord {

@@ -1,18 +1,18 @@
 import { CheckpointSealing, type CheckpointRecord } from './checkpoint-record.js';
 import { noSpaceError } from '@coterie/wal';
-import { completion, nextTurn, type Defer } from './completion.js';
-import type { DiskRoom } from './disk-room.js';
-import type { RunPart } from './history/change-run.js';
-import type { History } from './history/history.js';
-import { withoutCompacted } from './history/manifest.js';
-import type { Memtable } from './memory/memtable.js';
-import type { DiskImages, SpillShortage } from './images/disk-images.js';
-import type { OrderedBatch, OrderedKey, OrderedStore } from './ordered-store.js';
-import { encodeRecord } from './memory/record-codec.js';
-import type { StoreLimits } from './store-limits.js';
-import type { StoreCounters } from './store-statistics.js';
-import { checkpointKey, storedKey, unfinishedKey } from './memory/stored-keys.js';
-import type { FrozenPart, FrozenState } from './types.js';
+import { completion, nextTurn, type Defer } from '../completion.js';
+import type { DiskRoom } from './disk-capacity.js';
+import type { RunPart } from '../history/change-run.js';
+import type { History } from '../history/history.js';
+import { withoutCompacted } from '../history/manifest.js';
+import type { Memtable } from '../memory/memtable.js';
+import type { DiskImages, SpillShortage } from '../images/disk-images.js';
+import type { OrderedBatch, OrderedKey, OrderedStore } from '../ordered/ordered-store.js';
+import { encodeRecord } from '../memory/record-codec.js';
+import type { StoreLimits } from '../store-limits.js';
+import type { StoreCounters } from '../store-statistics.js';
+import { checkpointKey, storedKey, unfinishedKey } from '../memory/stored-keys.js';
+import type { FrozenPart, FrozenState } from '../types.js';
 
 /** About a millisecond of checksums. */
 const sealSliceBytes = 1024 * 1024;

@@ -2,7 +2,7 @@ import { ClassicLevel } from 'classic-level';
 import { readdirSync, writeFileSync } from 'node:fs';
 import { nodeBackgroundFiles } from '@coterie/wal';
 import { afterEach, expect, test, vi } from 'vitest';
-import { classicOrderedStores } from '../src/classic-ordered-store.js';
+import { classicOrderedStores } from '../src/level/classic-ordered-store.js';
 import { completion } from '../src/completion.js';
 import { temporaryPaths } from '../../wal/test/files/temporary-paths.js';
 

@@ -1,8 +1,8 @@
 import { CoterieError } from '@coterie/errors';
-import type { Defer } from './completion.js';
-import type { DiskImage } from './images/disk-image.js';
+import type { Defer } from '../completion.js';
+import type { DiskImage } from '../images/disk-image.js';
 import type { BinaryKey } from '@coterie/kv/commands';
-import type { KeyRecord } from './types.js';
+import type { KeyRecord } from '../types.js';
 
 interface Waiting {
   readonly key: BinaryKey;

@@ -4,16 +4,16 @@ import { dirname } from 'node:path';
 import { classicLevel } from '#engines';
 import { nodeBackgroundFiles, noSpaceError, readError } from '@coterie/wal';
 import { levelError, levelReadError, tryingAgain } from './classic-error.js';
-import { completion } from './completion.js';
+import { completion } from '../completion.js';
 import { ClassicPage, type Level, type LevelSnapshot } from './classic-page.js';
-import { readEitherWay } from './read-either-way.js';
+import { readEitherWay } from './hedged-read.js';
 import { systemSharedPool } from './system-shared-pool.js';
-import { checkLevelFiles, unnamedBytes } from './level/check-level-files.js';
-import { LevelFileWalk } from './level/level-file-walk.js';
-import type { LevelVersion } from './level/level-manifest.js';
-import { LevelTables } from './level/level-tables.js';
-import { joinParted } from './level/parted-records.js';
-import { mergedBytes, mergesAtOnce } from './level/merge-space.js';
+import { checkLevelFiles, unnamedBytes } from './files/check-level-files.js';
+import { LevelFileWalk } from './files/level-file-walk.js';
+import type { LevelVersion } from './files/level-manifest.js';
+import { LevelTables } from './level-tables.js';
+import { joinParted } from './split-versions.js';
+import { mergedBytes, mergesAtOnce } from './files/merge-space.js';
 import type {
   FileWalk,
   OrderedBatch,
@@ -22,9 +22,9 @@ import type {
   OrderedSnapshot,
   OrderedStore,
   OrderedStores,
-} from './ordered-store.js';
-import { SnapshotFence } from './snapshot-fence.js';
-import { SoundCursor, type PageReader } from './sound-cursor.js';
+} from '../ordered/ordered-store.js';
+import { SnapshotFence } from '../ordered/snapshot-fence.js';
+import { SoundCursor, type PageReader } from '../ordered/checked-cursor.js';
 
 /**
  * A checkpoint becomes a few tables, not one for each of its batches: of many small tables with keys from
