@@ -106,3 +106,19 @@ describe('watches that nobody ends', () => {
     expect(await ready).toMatchObject({ revision: expect.any(Number) as number });
   });
 });
+
+describe('a watch that was ended by its signal', () => {
+  it('is garbage collected, even if the abort reason refers to it', async () => {
+    const watchAndAbort = async (): Promise<WeakRef<object>> => {
+      const abort = new AbortController();
+      const watch = store.watch('k', { signal: abort.signal });
+      await watch.ready;
+      // The default reason does this too: its stack trace retains the objects whose methods called abort().
+      abort.abort({ watch });
+      return new WeakRef(watch);
+    };
+    const watch = await watchAndAbort();
+    await afterCollection();
+    expect(watch.deref()).toBeUndefined();
+  });
+});

@@ -44,5 +44,8 @@ export class WatchHandle implements Watch<unknown, unknown> {
 
 /** In a function of its own, whose closure does not hold the handle. */
 function closeWith(handle: WatchHandle, watch: KvWatch): void {
-  onceUnreachable(handle, () => void watch.close());
+  // The store retains an open watch. An ended one can refer to its handle, through the stack trace of its error or of
+  // its signal's reason, so a strong reference here would retain both forever.
+  const weak = new WeakRef(watch);
+  onceUnreachable(handle, () => void weak.deref()?.close());
 }
