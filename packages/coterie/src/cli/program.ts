@@ -1,10 +1,13 @@
 import type { Lock } from '@coterie/recipes';
-import { readFileSync } from 'node:fs';
 import { isatty } from 'node:tty';
 import { exitCodes, report } from './errors.js';
 import { launch, sendSignal } from './launch.js';
-import { environment, pause, terminatingSignals } from './system-process.js';
+import { processInfo, ProcessTree } from './process-tree.js';
+import { environment, exitCodeOfSignal, pause, terminatingSignals } from './system-process.js';
 import { graceSeconds, type Watchdog } from './watchdog.js';
+
+/** Only a parent is notified when a process exits, so the command's descendants are polled. */
+const pollMs = 100;
 
 /**
  * Runs a command while the lock is held, and forwards signals to it. The signal listeners are installed synchronously.
@@ -19,18 +22,22 @@ export async function runProgram(
   const env = { ...environment, COTERIE_LOCK_TOKEN: String(lock.token) };
   const { pid, exitCode } = launch(command, env, (known) => watchdog?.guard(known));
   const exited = new AbortController();
-  const kill = async (name: NodeJS.Signals): Promise<void> => {
+  const tree = new ProcessTree();
+  /** The exit codes of a command that died from a forwarded signal. */
+  const forwardedCodes = new Set<number>();
+  const commandPid = async (): Promise<number | undefined> => {
     const known = await pid;
-    if (known !== undefined && !exited.signal.aborted) sendSignal(known, name);
+    return exited.signal.aborted ? undefined : known;
   };
-  const stop = async (): Promise<void> => {
-    await kill('SIGTERM');
-    await pause(graceSeconds * 1_000, exited.signal);
-    await kill('SIGKILL');
-  };
+  let stopping: Promise<void> | undefined;
+  const stop = (): Promise<void> => (stopping ??= commandPid().then((known) => terminate(known, tree, exited.signal)));
   const forward = async (name: NodeJS.Signals): Promise<void> => {
     const sentToGroup = watchdog === undefined ? probablyFromTerminal(name) : await watchdog.alsoReceived(name);
-    if (!sentToGroup || hasLeftProcessGroup(await pid)) await kill(name);
+    const known = await commandPid();
+    if (known === undefined || (sentToGroup && !hasLeftProcessGroup(known))) return;
+    tree.add(known);
+    forwardedCodes.add(exitCodeOfSignal(name));
+    sendSignal(known, name);
   };
   const onSignal = (name: NodeJS.Signals): void => void forward(name);
   for (const name of terminatingSignals) process.on(name, onSignal);
@@ -38,13 +45,30 @@ export async function runProgram(
   else lock.signal.addEventListener('abort', () => void stop(), { once: true, signal: exited.signal });
   try {
     const code = await exitCode;
+    exited.abort();
+    // A shell script dies from a signal without forwarding it, and its current step would continue without the lock.
+    await (forwardedCodes.has(code) ? stop() : stopping);
     if (!lock.signal.aborted) return code;
     report(lock.signal.reason, 'lock');
     return exitCodes.unavailable;
   } finally {
-    exited.abort();
     for (const name of terminatingSignals) process.removeListener(name, onSignal);
   }
+}
+
+/**
+ * Sends SIGTERM to a command and its descendants, and SIGKILL to those that outlast the grace period.
+ *
+ * @param pid undefined if the command is not running
+ */
+async function terminate(pid: number | undefined, tree: ProcessTree, exited: AbortSignal): Promise<void> {
+  if (pid !== undefined) tree.add(pid);
+  const running = (): Set<number> =>
+    new Set([...(pid === undefined || exited.aborted ? [] : [pid]), ...tree.running()]);
+  for (const each of running()) sendSignal(each, 'SIGTERM');
+  const grace = AbortSignal.timeout(graceSeconds * 1_000);
+  while (!grace.aborted && running().size > 0) await pause(pollMs, grace);
+  for (const each of running()) sendSignal(each, 'SIGKILL');
 }
 
 /** The fallback without a watchdog. A terminal sends Ctrl-C and Ctrl-\ to the command too. */
@@ -53,15 +77,7 @@ function probablyFromTerminal(name: NodeJS.Signals): boolean {
 }
 
 /** Commands such as `timeout` and `setsid` start their own process group. Only detectable where `/proc` exists. */
-function hasLeftProcessGroup(pid: number | undefined): boolean {
-  const groupOf = (id: number | 'self'): string | undefined => {
-    // proc(5): "pid (name) state ppid pgrp …". The name can contain spaces and parentheses.
-    const stat = readFileSync(`/proc/${id}/stat`, 'utf8');
-    return stat.slice(stat.lastIndexOf(')')).split(' ')[3];
-  };
-  try {
-    return pid !== undefined && groupOf(pid) !== groupOf('self');
-  } catch {
-    return false;
-  }
+function hasLeftProcessGroup(pid: number): boolean {
+  const group = processInfo(pid)?.group;
+  return group !== undefined && group !== processInfo(process.pid)?.group;
 }

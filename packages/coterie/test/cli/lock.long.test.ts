@@ -67,6 +67,24 @@ test.skipIf(!linux)('the command does not outlive the shell that reports its sta
   expect((await running.ended).code).toBe(137);
 });
 
+/** A shell script that forwards no signals to its step. The step takes a moment to exit after SIGTERM. */
+const step = `trap 'sleep 0.3; echo stopped; exit' TERM; echo ready; for i in $(seq 100); do sleep 0.1; done; echo survived`;
+const scriptWithStep = ['sh', '-c', 'sh -c "$0" 2>/dev/null; echo next', step];
+
+test.skipIf(!linux)('a script that dies from a forwarded signal leaves no step running without the lock', async () => {
+  const running = start(cluster.env, ['lock', 'script', '--', ...scriptWithStep]);
+  await running.saw('ready');
+  running.child.kill('SIGUSR2');
+  expect(await running.ended).toMatchObject({ code: 140, out: 'ready\nstopped\n' });
+});
+
+test.skipIf(!linux)("a script's running step is stopped when the lock is lost", async () => {
+  const running = start(cluster.env, ['lock', 'script-lost', '--', ...scriptWithStep]);
+  await running.saw('ready');
+  await cluster.peer.delete({ prefix: '~recipes/' });
+  expect(await running.ended).toMatchObject({ code: 4, out: 'ready\nstopped\n' });
+});
+
 /** Runs its arguments on a pseudo-terminal, and types its standard input there. */
 const terminal = ['python3', '-c', 'import os, pty, sys; sys.exit(os.WEXITSTATUS(pty.spawn(sys.argv[1:])))'];
 
