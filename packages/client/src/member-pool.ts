@@ -4,9 +4,9 @@ import { type Deadlines, type MemberNews } from '@coterie/session';
 import { AwaitedAnswers } from './awaited-answers.js';
 import { ClusterHistory } from './cluster-history.js';
 import { MemberFinder, type FoundMember } from './member-finder.js';
-import { Patience } from './response-timeout.js';
+import { ResponseTimeout } from './response-timeout.js';
 import type { ClientPorts, MemberLink } from './ports.js';
-import { lookMs, Pulse } from './liveness-probe.js';
+import { tickMs, LivenessProbe } from './liveness-probe.js';
 
 /** How the pool behaves over time, in ms. */
 export interface PoolOptions {
@@ -23,9 +23,9 @@ const leaderlessMs = 500;
 /** What is under way on a connection that is left has so long to end; answers that are awaited there have longer. */
 const graceMs = 1_000;
 /** So long, and half as long again by chance, no other member is looked for because the present one is silent. */
-const calmMs = 1_000;
+const switchCooldownMs = 1_000;
 /** Another member passes writes on to the leader for so long: a process that ends soon needs no second connection. */
-const guestMs = 200;
+const leaderSwitchDelayMs = 200;
 
 /** What a connection is needed for: an answer that is under way, or changes that may never come. */
 export type Use = 'call' | 'watch';
@@ -44,7 +44,7 @@ export class MemberPool {
   readonly #listeners = new Set<(link: MemberLink | undefined) => void>();
   readonly #leaderListeners = new Set<() => void>();
   readonly #ending = new AbortController();
-  readonly #patience: Patience;
+  readonly #responseTimeout: ResponseTimeout;
   readonly #awaited = new AwaitedAnswers();
   /** Connections to members that know no leader. */
   readonly #leaderless = new WeakSet<MemberLink>();
@@ -57,8 +57,8 @@ export class MemberPool {
   #calls = 0;
   #watches = 0;
   #usedMs: number;
-  #pulse: Pulse | undefined;
-  #calmUntilMs = 0;
+  #probe: LivenessProbe | undefined;
+  #cooldownUntilMs = 0;
   #timer: unknown;
 
   constructor(ports: ClientPorts, options: PoolOptions, deadlines: Deadlines) {
@@ -66,7 +66,7 @@ export class MemberPool {
     this.#options = options;
     this.#deadlines = deadlines;
     this.#usedMs = ports.clock.now();
-    this.#patience = new Patience(ports.clock, options.keepAliveMs ?? 1_000);
+    this.#responseTimeout = new ResponseTimeout(ports.clock, options.keepAliveMs ?? 1_000);
     this.history = new ClusterHistory(ports.clock);
     this.#finder = new MemberFinder(ports, options.urls, this.history, {
       signal: this.#ending.signal,
@@ -131,14 +131,14 @@ export class MemberPool {
     this.#seek();
     try {
       return await this.#deadlines.run<MemberLink>(what, control, this.#options.requestTimeoutMs, (resolve, reject) => {
-        const look = (): void => {
+        const check = (): void => {
           if (this.#link !== undefined) resolve(this.#link);
           else if (this.closed) reject(closedError());
           else if (this.#finder.refusedByAll) reject(this.#finder.whyNone());
-          else this.#waiting.push(look);
+          else this.#waiting.push(check);
         };
-        this.#waiting.push(look);
-        return () => (this.#waiting = this.#waiting.filter((each) => each !== look));
+        this.#waiting.push(check);
+        return () => (this.#waiting = this.#waiting.filter((each) => each !== check));
       });
     } catch (error) {
       if (!(error instanceof CoterieError) || error.code !== 'ERR_TIMEOUT') throw error;
@@ -161,7 +161,7 @@ export class MemberPool {
   close(): void {
     if (this.closed) return;
     this.#ending.abort();
-    this.#stopLooking();
+    this.#stopTimer();
     this.#link?.close();
     this.#lost(this.#link);
     this.#wake();
@@ -201,14 +201,14 @@ export class MemberPool {
     this.#link = link;
     this.#open.add(link);
     this.#leaderlessSinceMs = undefined;
-    this.#pulse = new Pulse(this.#ports.clock, link, this.#patience);
+    this.#probe = new LivenessProbe(this.#ports.clock, link, this.#responseTimeout);
     this.#ports.logger.debug({ member: link.member, url: link.url }, 'connected');
-    this.#timer ??= this.#ports.clock.setInterval(() => this.#look(), lookMs);
+    this.#timer ??= this.#ports.clock.setInterval(() => this.#tick(), tickMs);
     void link.closed.then(() => {
       this.#open.delete(link);
       this.#lost(link);
     });
-    void this.#follow(link, this.#pulse);
+    void this.#follow(link, this.#probe);
     this.#wake();
     for (const listener of this.#listeners) listener(link);
     if (before !== undefined) void this.#leave(before);
@@ -244,7 +244,7 @@ export class MemberPool {
     if (this.#used || this.#waiting.length > 0) this.#seek();
   }
 
-  async #follow(link: MemberLink, pulse: Pulse): Promise<void> {
+  async #follow(link: MemberLink, probe: LivenessProbe): Promise<void> {
     const stream = link.engine.news(null);
     try {
       for (;;) {
@@ -262,7 +262,7 @@ export class MemberPool {
           return;
         }
         this.history.adopt(news);
-        pulse.answered();
+        probe.answered();
         const before = this.#news?.leader;
         this.#news = news;
         if (news.leader !== undefined && news.leader !== before)
@@ -280,7 +280,7 @@ export class MemberPool {
   }
 
   async #moveSoon(from: MemberLink, leader: string): Promise<void> {
-    await this.#pause(guestMs);
+    await this.#pause(leaderSwitchDelayMs);
     if (this.#link === from && this.#news?.leader === leader) this.#moveTo(leader);
   }
 
@@ -296,24 +296,24 @@ export class MemberPool {
     });
   }
 
-  #look(): void {
+  #tick(): void {
     const now = this.#ports.clock.now();
     const link = this.#link;
     if (link === undefined) return;
     if (!this.#used && now - this.#usedMs >= this.#options.idleTimeoutMs) {
       link.close();
       this.#lost(link);
-      this.#stopLooking();
+      this.#stopTimer();
     } else if (this.#leaderlessSinceMs !== undefined && now - this.#leaderlessSinceMs >= leaderlessMs) {
       this.#leaderlessSinceMs = now;
-      void this.#elsewhere(link);
+      void this.#switchFromLeaderless(link);
     } else {
-      this.#pulse?.look(this.#calls > 0);
-      if (this.#pulse?.silent === true && now >= this.#calmUntilMs) void this.#passBy(link, this.#pulse);
+      this.#probe?.tick(this.#calls > 0);
+      if (this.#probe?.silent === true && now >= this.#cooldownUntilMs) void this.#switchFromSilent(link, this.#probe);
     }
   }
 
-  #stopLooking(): void {
+  #stopTimer(): void {
     if (this.#timer !== undefined) this.#ports.clock.clearInterval(this.#timer);
     this.#timer = undefined;
   }
@@ -322,11 +322,11 @@ export class MemberPool {
    * Takes another member if that one answers before this one does. It may only be slow, so its breaker stays as it is;
    * and when all of them are slow, changing is no use, so it is done once in a while at most.
    */
-  async #passBy(silent: MemberLink, pulse: Pulse): Promise<void> {
-    this.#calmUntilMs = this.#ports.clock.now() + calmMs * (1 + this.#ports.random() / 2);
+  async #switchFromSilent(silent: MemberLink, probe: LivenessProbe): Promise<void> {
+    this.#cooldownUntilMs = this.#ports.clock.now() + switchCooldownMs * (1 + this.#ports.random() / 2);
     const found = await this.#finder.first(this.#finder.candidates(this.#news).filter((url) => url !== silent.url));
     if (found === undefined) return;
-    if (this.#link !== silent || !pulse.silent) {
+    if (this.#link !== silent || !probe.silent) {
       found.link.close();
       return;
     }
@@ -334,7 +334,7 @@ export class MemberPool {
       { member: silent.member, url: silent.url },
       'the member is not responding; switching to another one',
     );
-    this.#patience.lost();
+    this.#responseTimeout.lost();
     this.#use(found);
     // Reads that wait there begin anew at once; writes are numbered, so those that it may still pass on are done once.
     silent.close();
@@ -344,7 +344,7 @@ export class MemberPool {
    * Looks for a member that has a leader: this one may be partitioned from the others. Its own address is dialled too,
    * and last, because a load balancer may route a new connection to another member.
    */
-  async #elsewhere(from: MemberLink): Promise<void> {
+  async #switchFromLeaderless(from: MemberLink): Promise<void> {
     const urls = this.#finder.candidates(this.#news);
     for (const url of [...urls.filter((each) => each !== from.url), ...urls.filter((each) => each === from.url)]) {
       const found = await this.#finder.dial(url, this.#ending.signal, true);
@@ -363,7 +363,7 @@ export class MemberPool {
   #wake(): void {
     const waiting = this.#waiting;
     this.#waiting = [];
-    for (const look of waiting) look();
+    for (const check of waiting) check();
   }
 
   async #pause(ms: number): Promise<void> {

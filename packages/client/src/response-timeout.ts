@@ -14,7 +14,7 @@ const memory = 2;
  * the client to the next one, which is then silent too. So the next has longer, up to the time after which a connection
  * without a sign of life is given up anyway.
  */
-export class Patience {
+export class ResponseTimeout {
   readonly #clock: KvClock;
   readonly #longestMs: number;
   #lost = 0;

@@ -18,7 +18,7 @@ const roles: Readonly<Record<string, ClientAccount['roles']>> = {
 const clients = Object.fromEntries(
   Object.keys(roles).map((name) => [name, { secret: secretOf(name), roles: roles[name] }]),
 );
-const patience = { timeout: 15_000 };
+const responseTimeout = { timeout: 15_000 };
 
 let directory: string;
 let port: number;
@@ -70,7 +70,7 @@ it('a read-only client follows a namespace, is not listed and cannot publish', a
     expect([config.get('n'), config.stale, reporting.get('n')]).toEqual([2, false, 2]);
     const instances = await createConfig(peer).namespace('pay/prod').instances();
     expect(instances).toMatchObject([{ instanceId: 'reporter', version: 2 }]);
-  }, patience);
+  }, responseTimeout);
   expect(await createConfig(reader).namespaces()).toEqual(['pay/prod']);
   expect((await createConfig(reader).namespace('pay/prod').verifyAudit()).ok).toBe(true);
   await expect(publish(reader, 'pay/prod', 3)).rejects.toMatchObject({ code: 'ERR_PERMISSION' });
@@ -111,7 +111,7 @@ it('a running client follows a restore from backup, where versions go back and a
   await peer.close();
   await restoreBackup(createReadStream(backup), identity('second'));
   await startPeer('second');
-  await vi.waitFor(() => expect([config.get('n'), config.stale]).toEqual(['saved', false]), patience);
+  await vi.waitFor(() => expect([config.get('n'), config.stale]).toEqual(['saved', false]), responseTimeout);
   await publish(peer, 'restored', 'new');
-  await vi.waitFor(() => expect([config.get('n'), config.release?.version]).toEqual(['new', 2]), patience);
+  await vi.waitFor(() => expect([config.get('n'), config.release?.version]).toEqual(['new', 2]), responseTimeout);
 }, 40_000);

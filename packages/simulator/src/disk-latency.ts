@@ -11,7 +11,7 @@ interface Operation {
  * How fast a disk is. When it gets faster, what is on its way gets faster too: an operation that began while the disk
  * stood still must not stall the disk for good after it has been mended.
  */
-export class DiskPace {
+export class DiskLatency {
   readonly #time: VirtualTime;
   readonly #waiting = new Set<Operation>();
   #slowness = 1;

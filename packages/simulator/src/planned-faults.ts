@@ -15,7 +15,7 @@ export interface Plan {
 }
 
 /** The faults that wait on one machine. Asking costs nothing while there are none. */
-export class Sabotage {
+export class PlannedFaults {
   #plans: readonly Plan[] = [];
   readonly #changed: () => void;
 

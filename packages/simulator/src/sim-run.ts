@@ -3,7 +3,7 @@ import { checkFinalLeases } from './checks/final-leases.js';
 import { checkFinalStates } from './checks/final-checks.js';
 import { checkHistory } from './checks/history-checks.js';
 import { checkLeaks } from './checks/leak-checks.js';
-import { QuietHours } from './checks/idle-checks.js';
+import { IdleChecks } from './checks/idle-checks.js';
 import { checkWatches } from './checks/watch-checks.js';
 import { ClientHistory } from './clients/client-history.js';
 import { startClients } from './clients/client-loop.js';
@@ -151,7 +151,7 @@ async function converge(
   workloads: readonly (SimConfig | SimRecipes | undefined)[],
   random: SeededRandom,
 ): Promise<void> {
-  const quiet = new QuietHours(world, random, (condition, ms) => runUntil(world, condition, ms));
+  const quiet = new IdleChecks(world, random, (condition, ms) => runUntil(world, condition, ms));
   if (world.problems.length > 0) return;
   const settle = async (what: string, condition: () => boolean): Promise<boolean> => {
     if (await runUntil(world, condition, convergeMs)) return true;

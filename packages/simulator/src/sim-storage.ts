@@ -6,9 +6,9 @@ import { ModelOrderedStores, MemoryDisk, SimulatedStop } from '@coterie/mvcc/tes
 import type { NodeId } from '@coterie/raft';
 import type { ProcessTime, SeededRandom, VirtualTime } from '@coterie/raft/testing';
 import { type Identity, type MemberLog, type PeerStorage, PortStorage } from '@coterie/peer/parts';
-import { DiskPace } from './disk-latency.js';
+import { DiskLatency } from './disk-latency.js';
 import { misreading, type Misread } from './misreading.js';
-import { diskPoint, Sabotage } from './planned-faults.js';
+import { diskPoint, PlannedFaults } from './planned-faults.js';
 import { failingLog, failingStore, type Pass } from './sim-failpoints.js';
 
 /** How long the parts of a commit take on a healthy disk, in ms. */
@@ -36,7 +36,7 @@ export class SimMachine {
   /** Counts the disks this machine has had. */
   incarnation = 0;
   /** Faults that wait for their moment; they stay over restarts and new disks. */
-  readonly sabotage = new Sabotage(() => this.#wire());
+  readonly plannedFaults = new PlannedFaults(() => this.#wire());
   /** What the disk holds is not what was written, so that a process may refuse it with ERR_CORRUPT. */
   damaged = false;
   /** That is in its store alone, which its process can build anew by itself. */
@@ -63,15 +63,15 @@ export class SimMachine {
   misread: ((bits: number) => Misread | undefined) | undefined;
   /** Operations of store and history that have ended. */
   storeOperations = 0;
-  readonly #logPace: DiskPace;
-  readonly #storePace: DiskPace;
+  readonly #logPace: DiskLatency;
+  readonly #storePace: DiskLatency;
   #lostBefore = 0;
 
   constructor(time: VirtualTime, random: SeededRandom) {
     this.time = time;
     this.random = random;
-    this.#logPace = new DiskPace(time);
-    this.#storePace = new DiskPace(time);
+    this.#logPace = new DiskLatency(time);
+    this.#storePace = new DiskLatency(time);
     this.disk = this.#newDisk();
     this.ordered = this.#newOrdered();
   }
@@ -119,7 +119,7 @@ export class SimMachine {
    * process still does until its call stack ends has no effect: its disks, network and time are gone.
    */
   readonly pass: Pass = (point, act) => {
-    const strike = this.sabotage.idle ? undefined : this.sabotage.strike(point);
+    const strike = this.plannedFaults.idle ? undefined : this.plannedFaults.strike(point);
     if (strike?.kind !== 'stop') return act();
     if (strike.when === 'before') strike.struck();
     const result = act();
@@ -217,17 +217,17 @@ export class SimMachine {
   }
 
   #wire(): void {
-    const { sabotage } = this;
-    if (sabotage.idle && this.untraceable === 0) {
+    const { plannedFaults } = this;
+    if (plannedFaults.idle && this.untraceable === 0) {
       this.disk.saboteur = this.ordered.saboteur = undefined;
       return;
     }
     this.disk.saboteur = (operation, path) => {
       const point = diskPoint(operation, path);
       if (point === 'wal.datasync' && this.untraceable > 0) this.untraceable--;
-      return sabotage.strike(point);
+      return plannedFaults.strike(point);
     };
-    this.ordered.saboteur = (operation) => sabotage.strike(`kv.${operation}`);
+    this.ordered.saboteur = (operation) => plannedFaults.strike(`kv.${operation}`);
   }
 
   #newDisk(): MemoryDisk {

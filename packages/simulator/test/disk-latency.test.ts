@@ -1,10 +1,10 @@
 import { VirtualTime } from '@coterie/raft/testing';
 import { describe, expect, it } from 'vitest';
-import { DiskPace } from '../src/disk-latency.js';
+import { DiskLatency } from '../src/disk-latency.js';
 
-function begun(slowness: number, ms: number): { time: VirtualTime; pace: DiskPace; ends: number[] } {
+function begun(slowness: number, ms: number): { time: VirtualTime; pace: DiskLatency; ends: number[] } {
   const time = new VirtualTime();
-  const pace = new DiskPace(time);
+  const pace = new DiskLatency(time);
   const ends: number[] = [];
   pace.slowness = slowness;
   pace.schedule(ms, () => ends.push(time.now));

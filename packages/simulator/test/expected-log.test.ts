@@ -1,6 +1,6 @@
 import type { AppendBatch } from '@coterie/raft';
 import { describe, expect, it } from 'vitest';
-import { DiskTruth } from '../src/checks/expected-log.js';
+import { ExpectedLog } from '../src/checks/expected-log.js';
 
 const conf = { voters: [1], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false };
 
@@ -14,30 +14,34 @@ function batch(seq: number, from: number, to: number, snapshot?: number): Append
 
 describe('what a disk is certain of', () => {
   it('keeps what was synced while the mark of a snapshot that covers it is on its way', () => {
-    const truth = new DiskTruth('a');
-    truth.durable(truth.stage(batch(1, 1, 9)));
-    const late = truth.stage(batch(2, 10, 12));
-    truth.stage(batch(3, 32, 31, 31));
-    expect(truth.stableIndex).toBe(9);
-    truth.durable(late);
-    expect(truth.stableIndex).toBe(12);
+    const expectedLog = new ExpectedLog('a');
+    expectedLog.durable(expectedLog.stage(batch(1, 1, 9)));
+    const late = expectedLog.stage(batch(2, 10, 12));
+    expectedLog.stage(batch(3, 32, 31, 31));
+    expect(expectedLog.stableIndex).toBe(9);
+    expectedLog.durable(late);
+    expect(expectedLog.stableIndex).toBe(12);
   });
 
   it('gives up what lies behind a snapshot that takes the place of the log', () => {
-    const truth = new DiskTruth('a');
-    truth.durable(truth.stage(batch(1, 1, 9)));
-    truth.stage(batch(2, 6, 5, 5));
-    expect(truth.stableIndex).toBe(5);
+    const expectedLog = new ExpectedLog('a');
+    expectedLog.durable(expectedLog.stage(batch(1, 1, 9)));
+    expectedLog.stage(batch(2, 6, 5, 5));
+    expect(expectedLog.stableIndex).toBe(5);
   });
 
   it('is no more than it holds after it was set back, while a leader may count what it had synced', () => {
-    const truth = new DiskTruth('a');
-    truth.durable(truth.stage(batch(1, 1, 9)));
-    truth.stage(batch(2, 10, 12));
-    truth.wentBack = true;
+    const expectedLog = new ExpectedLog('a');
+    expectedLog.durable(expectedLog.stage(batch(1, 1, 9)));
+    expectedLog.stage(batch(2, 10, 12));
+    expectedLog.wentBack = true;
     const hardState = { term: 1, vote: 0, commit: 0 };
-    truth.load({ start: { index: 0, term: 0 }, hardState, entries: batch(1, 1, 4).entries });
-    expect(truth.stableIndex).toBe(4);
-    expect([truth.hasSynced(9, 1), truth.hasSynced(9, 2), truth.hasSynced(10, 1)]).toEqual([true, false, false]);
+    expectedLog.load({ start: { index: 0, term: 0 }, hardState, entries: batch(1, 1, 4).entries });
+    expect(expectedLog.stableIndex).toBe(4);
+    expect([expectedLog.hasSynced(9, 1), expectedLog.hasSynced(9, 2), expectedLog.hasSynced(10, 1)]).toEqual([
+      true,
+      false,
+      false,
+    ]);
   });
 });

@@ -9,7 +9,7 @@ const rememberedMs = 600_000;
  * Warnings about callers, each once. Strangers may knock as often and under as many names as they like: they fill the
  * room of their own kind of mistake alone, and the log says that it is full.
  */
-export class SaidOnce {
+export class WarningLimiter {
   readonly #logger: Logger;
   readonly #kinds = new Map<string, Set<string>>();
   #sinceMs = monotonicNow();

@@ -18,14 +18,14 @@ import { Credentials, ofSameFiles } from './auth/credentials.js';
 import { dialEitherWay } from './connection/dial-either-way.js';
 import { dial, type DialHost } from './connection/dial.js';
 import type { HandshakeRules } from './auth/handshake.js';
-import { Heart } from './connection/keepalive.js';
-import { closeCodes, maxNameBytes, type HelloJudge, type Lane } from './wire/hello.js';
+import { Keepalive } from './connection/keepalive.js';
+import { closeCodes, maxNameBytes, type HelloContext, type Lane } from './wire/hello.js';
 import { silentLogger } from './logger.js';
 import { completeOptions, type CompleteOptions, type TlsListenOptions, type WsTransportOptions } from './options.js';
-import { OwnEnd } from './server/listener-monitor.js';
+import { ListenerMonitor } from './server/listener-monitor.js';
 import { LinkFaults } from './links/link-faults.js';
 import { PeerLinks, type LinkStatus } from './links/peer-links.js';
-import { SaidOnce } from './warning-limiter.js';
+import { WarningLimiter } from './warning-limiter.js';
 import { PeerServer, type Admitted } from './server/server.js';
 import { SnapshotLane } from './snapshot/snapshot-lane.js';
 import { Sockets } from './connection/sockets.js';
@@ -33,7 +33,7 @@ import { clearTimeout, setTimeout } from '@coterie/system';
 
 /** Everything that lives between `start` and `close`. */
 interface Running {
-  readonly heart: Heart;
+  readonly keepalive: Keepalive;
   readonly links: PeerLinks;
   readonly lane: SnapshotLane;
   readonly server: PeerServer;
@@ -56,7 +56,7 @@ export class WsTransport implements Transport {
   #running: Running | undefined;
   #starting: Promise<void> | undefined;
   #closing: Promise<void> | undefined;
-  readonly #said: SaidOnce;
+  readonly #warnings: WarningLimiter;
   readonly #dialling: Credentials<DialHost['tls']>;
   readonly #serving: Credentials<TlsListenOptions> | undefined;
 
@@ -64,7 +64,7 @@ export class WsTransport implements Transport {
   constructor(options: WsTransportOptions) {
     this.#options = completeOptions(options);
     const { listen, tls, logger } = this.#options;
-    this.#said = new SaidOnce(logger);
+    this.#warnings = new WarningLimiter(logger);
     const served = 'server' in listen ? undefined : listen.tls;
     this.#serving = served === undefined ? undefined : new Credentials(served, 'listen.tls', logger);
     // Most show the same to whom they dial: one line for each renewal is enough.
@@ -169,16 +169,16 @@ export class WsTransport implements Transport {
       ...{ lenient, mutual },
       secret: await ClusterSecret.of(secrets, handler.clusterId),
     };
-    const heart: Heart = new Heart(limits.pingIntervalMs, limits.missedPings, () => {
-      links.beat(!server.listening);
-      this.#guard(() => self.beat());
+    const keepalive: Keepalive = new Keepalive(limits.pingIntervalMs, limits.missedPings, () => {
+      links.tick(!server.listening);
+      this.#guard(() => self.tick());
     });
     const faults = this.#makeFaults(handler);
-    const links = this.#makeLinks(heart, faults, handler, rules);
-    const lane = this.#makeLane(heart, handler, rules);
+    const links = this.#makeLinks(keepalive, faults, handler, rules);
+    const lane = this.#makeLane(keepalive, handler, rules);
     const { clients: service } = this.#options;
     const gate = service && new ClientGate(service, handler.clusterId, () => [handler.self, ...this.#peers.values()]);
-    const clients = gate && new ClientPorts(gate, heart, limits.maxClients);
+    const clients = gate && new ClientPorts(gate, keepalive, limits.maxClients);
     const server: PeerServer = new PeerServer({
       clients,
       acceptedClient: (socket, name) => {
@@ -193,19 +193,19 @@ export class WsTransport implements Transport {
       accepted: (socket, admitted) => this.#accepted(socket, admitted),
       refused: (peer, fault, proven) => faults.seen(peer.id, fault, proven) && handler.onLink !== undefined,
     });
-    const self = new OwnEnd({
+    const self = new ListenerMonitor({
       ...{ server, serving, dialling: this.#dialling },
-      ...{ beatMs: limits.pingIntervalMs, refreshMs: limits.certificateRefreshMs },
+      ...{ tickMs: limits.pingIntervalMs, refreshMs: limits.certificateRefreshMs },
       renewed: () => server.renew(this.#served()!),
       tell: (fault) => this.#guard(() => handler.onLink?.(handler.self.id, fault)),
     });
     try {
       await server.start();
     } catch (error) {
-      heart.stop();
+      keepalive.stop();
       throw error;
     }
-    this.#running = { heart, links, lane, server, clients };
+    this.#running = { keepalive, links, lane, server, clients };
     this.#usePeers();
   }
 
@@ -225,38 +225,38 @@ export class WsTransport implements Transport {
   #makeFaults(handler: TransportHandler): LinkFaults {
     const { limits } = this.#options;
     // Whoever makes a mistake dials again within the longest wait; it is forgotten when that has passed twice.
-    const beats = Math.ceil((2 * limits.backoffCapMs) / limits.pingIntervalMs) + 3;
-    return new LinkFaults(beats, (id, fault) => this.#guard(() => handler.onLink?.(id, fault)));
+    const ticks = Math.ceil((2 * limits.backoffCapMs) / limits.pingIntervalMs) + 3;
+    return new LinkFaults(ticks, (id, fault) => this.#guard(() => handler.onLink?.(id, fault)));
   }
 
-  #makeLinks(heart: Heart, faults: LinkFaults, handler: TransportHandler, rules: HandshakeRules): PeerLinks {
+  #makeLinks(keepalive: Keepalive, faults: LinkFaults, handler: TransportHandler, rules: HandshakeRules): PeerLinks {
     const { limits, random, logger } = this.#options;
     const links: PeerLinks = new PeerLinks({
       limits,
       random,
       logger,
-      heart,
+      keepalive,
       faults,
       downLevel: handler.onLink === undefined ? 'warn' : 'debug',
       dial: (peer, signal) => this.#dial(handler, rules, peer, 'raft', signal),
       unreachable: (id, reason) => this.#guard(() => handler.onUnreachable(id, reason)),
-      reached: () => links.hurry(),
+      reached: () => links.redialNow(),
       onMessages: (from, messages) => this.#guard(() => handler.onMessages(from, messages)),
       onBytes: (from, bytes) => this.#guard(() => handler.onBytes(from, bytes)),
     });
     return links;
   }
 
-  #makeLane(heart: Heart, handler: TransportHandler, rules: HandshakeRules): SnapshotLane {
+  #makeLane(keepalive: Keepalive, handler: TransportHandler, rules: HandshakeRules): SnapshotLane {
     return new SnapshotLane({
       options: this.#options,
-      heart,
+      keepalive,
       dial: (peer, signal) => this.#dial(handler, rules, peer, 'snapshot', signal),
       onSnapshot: async (peer, meta, signal) => handler.onSnapshot(peer.id, meta, { signal }),
     });
   }
 
-  #judge(handler: TransportHandler): HelloJudge {
+  #judge(handler: TransportHandler): HelloContext {
     return {
       self: { id: handler.self.id, name: handler.self.name },
       clusterId: handler.clusterId,
@@ -290,7 +290,7 @@ export class WsTransport implements Transport {
     return dialEitherWay(peer.address, dialAt, ({ detail }) => {
       const fields = { peer: peer.name, address: peer.address, reason: detail };
       const message = 'the connection to this peer is without TLS, and will be refused once the cluster is secured';
-      this.#said.warn('certificate', `${peer.name} ${detail}`, fields, message);
+      this.#warnings.warn('certificate', `${peer.name} ${detail}`, fields, message);
     });
   }
 
@@ -324,19 +324,19 @@ export class WsTransport implements Transport {
     const running = this.#running;
     this.#running = undefined;
     if (running === undefined) return;
-    const { heart, links, lane, server, clients } = running;
+    const { keepalive, links, lane, server, clients } = running;
     const closed = server.close();
     clients?.close();
     links.close();
-    await this.#patience(lane.close());
-    await this.#patience(this.#sockets.drained());
-    heart.stop();
+    await this.#waitWithGrace(lane.close());
+    await this.#waitWithGrace(this.#sockets.drained());
+    keepalive.stop();
     await this.#sockets.destroyAll();
     await closed;
   }
 
   /** Waits, but not longer than the grace of a close. */
-  async #patience(work: Promise<void>): Promise<void> {
+  async #waitWithGrace(work: Promise<void>): Promise<void> {
     let timer: NodeJS.Timeout | undefined;
     const enough = new Promise<void>((resolve) => {
       timer = setTimeout(resolve, this.#options.limits.closeGraceMs);

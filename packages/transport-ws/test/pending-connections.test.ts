@@ -1,7 +1,7 @@
 import { EventEmitter } from 'node:events';
 import type { Socket } from 'node:net';
 import { expect, it } from 'vitest';
-import { Lobby } from '../src/server/pending-connections.js';
+import { PendingConnections } from '../src/server/pending-connections.js';
 
 class Caller extends EventEmitter {
   readonly localAddress = '';
@@ -19,24 +19,24 @@ class Caller extends EventEmitter {
 }
 
 it('lets those who speak finish, and turns away who is silent', () => {
-  const lobby = new Lobby(10, 3, 60_000, () => undefined);
+  const pending = new PendingConnections(10, 3, 60_000, () => undefined);
   const callers = Array.from({ length: 6 }, (_, port) => new Caller('10.0.0.1', port));
-  const enter = (at: number): boolean => lobby.enter(callers[at] as unknown as Socket);
+  const enter = (at: number): boolean => pending.enter(callers[at] as unknown as Socket);
   expect([enter(0), enter(1), enter(2)]).toEqual([true, true, true]);
   callers[0]!.bytesRead = callers[2]!.bytesRead = 100;
   expect(enter(3)).toBe(true);
   expect(callers.map(({ gone }) => gone)).toEqual([false, true, false, false, false, false]);
   callers[3]!.bytesRead = 100;
   expect(enter(4)).toBe(false);
-  lobby.leave(callers[0] as unknown as Socket);
+  pending.leave(callers[0] as unknown as Socket);
   expect(enter(5)).toBe(true);
 });
 
 it('says whom it has no room for', () => {
   const refused: string[] = [];
-  const lobby = new Lobby(2, 2, 60_000, (address, why) => void refused.push(`${address} ${why}`));
+  const pending = new PendingConnections(2, 2, 60_000, (address, why) => void refused.push(`${address} ${why}`));
   const enter = (remoteAddress: string, remotePort: number): boolean => {
-    return lobby.enter(new Caller(remoteAddress, remotePort) as unknown as Socket);
+    return pending.enter(new Caller(remoteAddress, remotePort) as unknown as Socket);
   };
   expect([enter('10.0.0.1', 1), enter('10.0.0.2', 1), enter('10.0.0.2', 2)]).toEqual([true, true, false]);
   expect(refused).toEqual(['10.0.0.2 too many connections wait here']);

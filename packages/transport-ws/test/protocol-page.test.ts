@@ -9,7 +9,7 @@ import { Handshake } from '../src/auth/handshake.js';
 import { closeCodes, decodeHello, decodeWelcome } from '../src/wire/hello.js';
 import { bytesFrame } from '../src/wire/bytes-frame.js';
 import { formatOffer, parseOffer, type Offer } from '../src/wire/protocol-header.js';
-import { encodeBegin, encodeChunk, encodeEnd, encodeReceiverNote } from '../src/snapshot/snapshot-wire.js';
+import { encodeBegin, encodeChunk, encodeEnd, encodeReceiverMessage } from '../src/snapshot/snapshot-wire.js';
 
 const page = readFileSync(new URL('../../../docs/protocol.md', import.meta.url), 'utf8');
 
@@ -97,13 +97,13 @@ it('shows each note of a transfer', () => {
   const conf = { voters: [1, 2], votersOutgoing: [], learners: [3], learnersNext: [], autoLeave: false };
   const notes = [
     encodeBegin({ index: 8, term: 5, size: 2, conf }, 2),
-    encodeReceiverNote({ type: 'go', offset: 0, windowBytes: 1 << 20 }),
+    encodeReceiverMessage({ type: 'go', offset: 0, windowBytes: 1 << 20 }),
     encodeChunk(text('hi')),
-    encodeReceiverNote({ type: 'written', through: 2 }),
+    encodeReceiverMessage({ type: 'written', through: 2 }),
     encodeEnd(),
-    encodeReceiverNote({ type: 'busy' }),
-    encodeReceiverNote({ type: 'done' }),
-    encodeReceiverNote({ type: 'refused', reason: 'no' }),
+    encodeReceiverMessage({ type: 'busy' }),
+    encodeReceiverMessage({ type: 'done' }),
+    encodeReceiverMessage({ type: 'refused', reason: 'no' }),
   ];
   expect(notes.map(hex).join('')).toBe(shown('snapshot'));
 });

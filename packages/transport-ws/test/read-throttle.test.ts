@@ -1,11 +1,11 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, test } from 'vitest';
-import { ReadShare } from '../src/connection/read-throttle.js';
+import { ReadThrottle } from '../src/connection/read-throttle.js';
 
 function connection(): { calls: string[]; handle: (bytes: number, ms: number) => void } {
   const calls: string[] = [];
   let now = 0;
-  const share = new ReadShare({ pause: () => calls.push('pause'), resume: () => calls.push('resume') }, () => now);
+  const share = new ReadThrottle({ pause: () => calls.push('pause'), resume: () => calls.push('resume') }, () => now);
   const handle = (bytes: number, ms: number): void => {
     share.begin(bytes);
     now += ms;

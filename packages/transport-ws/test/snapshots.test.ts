@@ -1,6 +1,6 @@
 import type { SnapshotMeta, SnapshotSink, SnapshotSource } from '@coterie/raft';
 import { describe, expect, it } from 'vitest';
-import { decodeReceiverNote, encodeBegin, encodeChunk, encodeEnd } from '../src/snapshot/snapshot-wire.js';
+import { decodeReceiverMessage, encodeBegin, encodeChunk, encodeEnd } from '../src/snapshot/snapshot-wire.js';
 import { Caller, open, openPair, openWired, pause, quick, until, type End } from './ends.js';
 
 const limits = { ...quick, snapshotChunkBytes: 10_000, snapshotWindowBytes: 40_000 };
@@ -213,7 +213,7 @@ describe('a receiver of snapshots', () => {
     const store = new Store();
     b.takeSnapshot = async () => store.sink();
     const caller = await new Caller(b.transport.address ?? '').enter({ id: 1, name: 'n1' }, b, 'snapshot');
-    return { b, store, caller, said: () => caller.messages.map((note) => decodeReceiverNote(note).type) };
+    return { b, store, caller, said: () => caller.messages.map((note) => decodeReceiverMessage(note).type) };
   }
   /** A transfer whose first chunk is being written, until the gate opens. */
   async function stuck(store: Store, caller: Caller): Promise<Gate> {

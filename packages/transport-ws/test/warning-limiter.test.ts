@@ -1,10 +1,10 @@
 import { expect, it } from 'vitest';
-import { SaidOnce } from '../src/warning-limiter.js';
+import { WarningLimiter } from '../src/warning-limiter.js';
 import { Journal } from './ends.js';
 
 it('whoever fills the log with one mistake silences nobody who makes another, and the log says that it is full', () => {
   const journal = new Journal();
-  const said = new SaidOnce(journal);
+  const said = new WarningLimiter(journal);
   for (let i = 0; i < 1_000; i++) said.warn('TLS', `stranger ${i}`, { i }, 'the TLS handshake failed');
   said.warn('secret', 'b', { peer: 'b' }, 'connection refused');
   said.warn('secret', 'b', { peer: 'b' }, 'connection refused');

@@ -53,8 +53,8 @@ export class MemoryNetwork {
   #faults: NetworkFaults;
   readonly #nodes = new Map<NodeId, MemoryNode>();
   readonly #snapshotChunkBytes: number;
-  readonly #cuts = new Ways();
-  readonly #clogs = new Ways();
+  readonly #cuts = new DirectionSet();
+  readonly #clogs = new DirectionSet();
   /** What waits on a clogged way, in order. */
   readonly #clogged = new Map<string, (() => void)[]>();
   #staleFrames = 0;
@@ -313,7 +313,7 @@ function way(from: NodeId, to: NodeId): string {
 }
 
 /** A set of directions; asked for every frame, and nearly always empty. */
-class Ways {
+class DirectionSet {
   readonly #ways = new Set<string>();
 
   add(from: NodeId, to: NodeId): void {

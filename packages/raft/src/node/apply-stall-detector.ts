@@ -11,35 +11,35 @@ import { electionTicks, stateMachineStallTicks, type NodeOptions } from './optio
  * not. What has stood still is unfit until it has applied what was committed by then and waits for nothing more: a disk
  * that moves once a minute must not lead in between.
  */
-export class MachineWatch {
+export class ApplyStallDetector {
   readonly #core: RaftCore;
   readonly #machine: StateMachine;
   readonly #applier: Applier;
   readonly #stallTicks: number;
-  #moved: number | undefined;
-  #stoodFor = 0;
+  #progress: number | undefined;
+  #stalledTicks = 0;
   #unfitUntil: number | undefined;
   /** The term that is given up, whether its hand-over was begun, and for how many ticks one may still succeed. */
-  #givenUp = { term: 0, handedOver: false, ticks: 0 };
-  readonly #handOverTicks: number;
+  #resignation = { term: 0, transferStarted: false, ticks: 0 };
+  readonly #transferTicks: number;
 
   constructor(core: RaftCore, machine: StateMachine, applier: Applier, options: NodeOptions) {
     this.#core = core;
     this.#machine = machine;
     this.#applier = applier;
     this.#stallTicks = stateMachineStallTicks(options);
-    this.#handOverTicks = electionTicks(options);
+    this.#transferTicks = electionTicks(options);
   }
 
   /** A tick, before the core's: an unfit member must not campaign in it. */
-  look(): void {
-    const moved = this.#machine.diskWait === undefined ? this.#applier.loading : this.#machine.diskWait();
-    this.#stoodFor = moved !== undefined && moved === this.#moved ? this.#stoodFor + 1 : 0;
-    this.#moved = moved;
-    if (this.#stoodFor > this.#stallTicks) this.#unfitUntil = this.#core.commit;
-    else if (moved === undefined && this.#applier.applied >= (this.#unfitUntil ?? 0)) this.#unfitUntil = undefined;
+  tick(): void {
+    const progress = this.#machine.diskWait === undefined ? this.#applier.loading : this.#machine.diskWait();
+    this.#stalledTicks = progress !== undefined && progress === this.#progress ? this.#stalledTicks + 1 : 0;
+    this.#progress = progress;
+    if (this.#stalledTicks > this.#stallTicks) this.#unfitUntil = this.#core.commit;
+    else if (progress === undefined && this.#applier.applied >= (this.#unfitUntil ?? 0)) this.#unfitUntil = undefined;
     this.#core.setFit(this.#unfitUntil === undefined);
-    if (this.#stoodFor > this.#stallTicks && this.#core.isLeader) this.#giveUp();
+    if (this.#stalledTicks > this.#stallTicks && this.#core.isLeader) this.#resign();
   }
 
   /**
@@ -47,18 +47,19 @@ export class MachineWatch {
    * the successor is unfit as well or gone, whoever can may campaign. Hand-overs that others ask for count as well, and
    * do not put it off: a program may ask for one after the other.
    */
-  #giveUp(): void {
+  #resign(): void {
     const core = this.#core;
     const { voters, votersOutgoing } = core.conf;
     // Nobody else could lead: the only voter goes on, and serves what it can.
     if (![...voters, ...votersOutgoing].some((id) => id !== core.id)) return;
     const { term } = core;
-    if (this.#givenUp.term !== term) this.#givenUp = { term, handedOver: false, ticks: this.#handOverTicks };
-    const givenUp = this.#givenUp;
-    if (--givenUp.ticks >= 0) {
+    if (this.#resignation.term !== term)
+      this.#resignation = { term, transferStarted: false, ticks: this.#transferTicks };
+    const resignation = this.#resignation;
+    if (--resignation.ticks >= 0) {
       if (core.transferee !== 0) return;
-      if (!givenUp.handedOver && core.transferLeadership(0)) {
-        givenUp.handedOver = true;
+      if (!resignation.transferStarted && core.transferLeadership(0)) {
+        resignation.transferStarted = true;
         return;
       }
     }

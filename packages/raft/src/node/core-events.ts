@@ -7,10 +7,10 @@ import type { Observer } from '../ports/observer.js';
  * Tells what has changed inside the core since it last looked: commit index, transfer, flow to each member. It compares
  * a few numbers and makes an event only for a difference.
  */
-export class CoreWatch {
+export class CoreEvents {
   readonly #core: RaftCore;
   readonly #observer: Observer;
-  readonly #flows = new Map<NodeId, ProgressStatus['state']>();
+  readonly #progressStates = new Map<NodeId, ProgressStatus['state']>();
   #commit: Index;
   #transferee: NodeId = 0;
 
@@ -20,15 +20,15 @@ export class CoreWatch {
     this.#commit = core.commit;
   }
 
-  look(): void {
+  emitChanges(): void {
     const { commit, transferee, isLeader } = this.#core;
     if (commit !== this.#commit) {
       this.#commit = commit;
       this.#observer({ type: 'commit', index: commit, term: this.#core.termAt(commit) ?? 0 });
     }
     if (transferee !== this.#transferee) this.#transferChanged(transferee);
-    if (isLeader) this.#core.visitProgress(this.#lookAt);
-    else if (this.#flows.size > 0) this.#flows.clear();
+    if (isLeader) this.#core.visitProgress(this.#checkProgress);
+    else if (this.#progressStates.size > 0) this.#progressStates.clear();
   }
 
   #transferChanged(transferee: NodeId): void {
@@ -37,9 +37,9 @@ export class CoreWatch {
     this.#transferee = transferee;
   }
 
-  readonly #lookAt = (peer: NodeId, state: ProgressStatus['state'], match: Index): void => {
-    if (this.#flows.get(peer) === state) return;
-    this.#flows.set(peer, state);
+  readonly #checkProgress = (peer: NodeId, state: ProgressStatus['state'], match: Index): void => {
+    if (this.#progressStates.get(peer) === state) return;
+    this.#progressStates.set(peer, state);
     this.#observer({ type: 'progress', peer, state, match });
   };
 }

@@ -4,14 +4,14 @@ import type { Entry, Message, NodeId, SnapshotMeta } from '../core/messages.js';
 import type { AppendBatch, Ready, Role } from '../core/ready.js';
 import { Applier } from './applier.js';
 import { CommandIntake } from './command-intake.js';
-import { CoreWatch } from './core-events.js';
+import { CoreEvents } from './core-events.js';
 import { EarlyCampaign } from './early-campaign.js';
 import { LeaderLease } from './leader-lease.js';
 import { LogFetches } from './log-fetches.js';
 import { LogRelease } from './log-release.js';
 import { LogTime, type LogTimeNote } from './log-time.js';
 import { LogWriter } from './log-writer.js';
-import { MachineWatch } from './apply-stall-detector.js';
+import { ApplyStallDetector } from './apply-stall-detector.js';
 import type { NodeParts } from './node-parts.js';
 import { coreConfig, startCore } from './start-core.js';
 import { electionTicks } from './options.js';
@@ -42,8 +42,8 @@ export class TurnLoop {
   readonly snapshots: SnapshotTransfers;
   readonly campaign: EarlyCampaign;
   readonly #parts: NodeParts;
-  readonly #watch: CoreWatch;
-  readonly #machineWatch: MachineWatch;
+  readonly #coreEvents: CoreEvents;
+  readonly #stallDetector: ApplyStallDetector;
   readonly #ticker: Ticker;
   readonly #outbox: TurnOutbox;
   readonly #install = new SnapshotInstall();
@@ -69,7 +69,7 @@ export class TurnLoop {
     this.#term = core.term;
     this.#outbox = new TurnOutbox(parts.transport);
     this.applier = new Applier(core, machine, observer, parts.clock, () => this.event(() => undefined));
-    this.#machineWatch = new MachineWatch(core, machine, this.applier, options);
+    this.#stallDetector = new ApplyStallDetector(core, machine, this.applier, options);
     this.reads = new ReadQueue(options.reads);
     this.logTime = new LogTime(clock, options, parts.logTime);
     this.intake = new CommandIntake({
@@ -79,7 +79,7 @@ export class TurnLoop {
       scheduleTurn: () => this.scheduleTurn(),
     });
     this.lease = new LeaderLease(core, clock, config.leasePromiseMs ?? 0, options);
-    this.#watch = new CoreWatch(core, observer);
+    this.#coreEvents = new CoreEvents(core, observer);
     this.writer = new LogWriter(core, parts.storage, clock, observer, options.electionTimeoutMs);
     const holds = new SnapshotHolds(core, clock, options.snapshotTransferMs);
     this.snapshots = new SnapshotTransfers(
@@ -175,7 +175,7 @@ export class TurnLoop {
     try {
       let passes = 0;
       do {
-        this.#watch.look();
+        this.#coreEvents.emitChanges();
         while (this.core.hasReady()) this.#perform(this.core.ready());
         if (++passes > passesMax) {
           this.scheduleTurn();
@@ -325,7 +325,7 @@ export class TurnLoop {
       if (this.core.isLeader) this.core.stepDown();
       return;
     }
-    this.#machineWatch.look();
+    this.#stallDetector.tick();
     if (!this.core.isOnlyVoter && this.logTime.unopposed()) this.intake.stamp();
     this.core.tick();
     this.intake.retry();

@@ -1,7 +1,7 @@
-import { claim, claimEntries, claimEqual, entries, type LogUser, markConf, text } from './log-driver.js';
+import { claim, claimEntries, claimEqual, entries, type LogDriver, markConf, text } from './log-driver.js';
 
 /** What a log does in the ordinary way. */
-export const logBasics: readonly (readonly [string, (user: LogUser) => Promise<void>])[] = [
+export const logBasics: readonly (readonly [string, (user: LogDriver) => Promise<void>])[] = [
   [
     'a new log is empty',
     async (user) => {

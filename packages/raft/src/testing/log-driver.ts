@@ -28,7 +28,7 @@ export const markConf: ConfState = {
 };
 
 /** Drives the log of one place through its lives. */
-export class LogUser {
+export class LogDriver {
   readonly done: number[] = [];
   readonly #faults: string[] = [];
   readonly #place: LogPlace;

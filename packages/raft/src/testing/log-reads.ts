@@ -1,10 +1,10 @@
 import type { Entry } from '../core/messages.js';
-import { claim, entries, type LogUser, markConf, text } from './log-driver.js';
+import { claim, entries, type LogDriver, markConf, text } from './log-driver.js';
 import { needs } from './suite.js';
 import { settles } from './transport-ends.js';
 
 /** @throws Skipped for a log that reads nothing back */
-async function read({ log }: LogUser, from: Entry, maxBytes: number): Promise<readonly Entry[]> {
+async function read({ log }: LogDriver, from: Entry, maxBytes: number): Promise<readonly Entry[]> {
   needs(log.read !== undefined, 'the log has no read');
   let returned = false;
   const { index, term } = from;
@@ -20,7 +20,7 @@ async function read({ log }: LogUser, from: Entry, maxBytes: number): Promise<re
 }
 
 /** Claims that the log reads as these entries, from each of some of them on, in pages of any size. */
-async function claimReads(user: LogUser, written: readonly Entry[], first = 0): Promise<void> {
+async function claimReads(user: LogDriver, written: readonly Entry[], first = 0): Promise<void> {
   for (const maxBytes of [1, 200, 1 << 20]) {
     for (let at = first; at < written.length;) {
       const page = await read(user, written[at]!, maxBytes);
@@ -34,7 +34,7 @@ async function claimReads(user: LogUser, written: readonly Entry[], first = 0): 
 }
 
 /** What a log does that reads entries back while it is being written. */
-export const logReads: readonly (readonly [string, (user: LogUser) => Promise<void>])[] = [
+export const logReads: readonly (readonly [string, (user: LogDriver) => Promise<void>])[] = [
   [
     'durable entries are read back, in this life and in the next',
     async (user) => {

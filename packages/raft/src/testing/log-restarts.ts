@@ -1,7 +1,7 @@
 import type { ConfState, Entry, Index, Term } from '../core/messages.js';
 import type { AppendBatch, HardState } from '../core/ready.js';
 import type { LoadedLog } from '../ports/log-storage.js';
-import { claim, claimEntries, claimEqual, entries, type LogUser, markConf, text } from './log-driver.js';
+import { claim, claimEntries, claimEqual, entries, type LogDriver, markConf, text } from './log-driver.js';
 import { SeededRandom } from './seeded-random.js';
 import { pause } from './transport-ends.js';
 
@@ -47,7 +47,7 @@ class LogModel {
   }
 }
 
-async function answersEmptyBatches(user: LogUser): Promise<void> {
+async function answersEmptyBatches(user: LogDriver): Promise<void> {
   await Promise.all([
     user.append({}),
     user.append({ entries: [small(1, 1)] }),
@@ -59,7 +59,7 @@ async function answersEmptyBatches(user: LogUser): Promise<void> {
   claimEntries(await user.reopen(), [small(1, 1)]);
 }
 
-async function keepsLargeEntries(user: LogUser): Promise<void> {
+async function keepsLargeEntries(user: LogDriver): Promise<void> {
   const large = [3, 2_000_000, 0, 70_000, 1].map((bytes, i) => small(i + 1, 1, bytes));
   await user.append({ entries: large });
   await user.append({ entries: [small(6, 1, 1_000_000)] });
@@ -75,13 +75,13 @@ async function keepsLargeEntries(user: LogUser): Promise<void> {
   );
 }
 
-async function replacesTheFirst(user: LogUser): Promise<void> {
+async function replacesTheFirst(user: LogDriver): Promise<void> {
   await user.append({ entries: entries(1, 5, 1) });
   await user.append({ entries: entries(1, 2, 4) });
   claimEntries(await user.reopen(), entries(1, 2, 4));
 }
 
-async function forgetsWhatWasReplaced(user: LogUser): Promise<void> {
+async function forgetsWhatWasReplaced(user: LogDriver): Promise<void> {
   await user.append({ entries: entries(1, 80, 1) });
   await user.append({ entries: entries(10, 1, 2) });
   const kept = [...entries(1, 9, 1), ...entries(10, 1, 2)];
@@ -95,7 +95,7 @@ async function forgetsWhatWasReplaced(user: LogUser): Promise<void> {
   claimEntries(await user.reopen(), kept);
 }
 
-async function replacesWithinOneSync(user: LogUser): Promise<void> {
+async function replacesWithinOneSync(user: LogDriver): Promise<void> {
   await Promise.all([
     user.append({ entries: entries(1, 6, 1) }),
     user.append({ entries: entries(3, 1, 2) }),
@@ -105,7 +105,7 @@ async function replacesWithinOneSync(user: LogUser): Promise<void> {
   claimEntries(await user.reopen(), [...entries(1, 1, 1), ...entries(2, 1, 3)]);
 }
 
-async function keepsTheNewestVote(user: LogUser): Promise<void> {
+async function keepsTheNewestVote(user: LogDriver): Promise<void> {
   for (let term = 1; term <= 6; term++) {
     const votes = [0, 3, 3].map((vote, i) => user.append({ hardState: { term, vote, commit: 0 }, mustSync: i < 2 }));
     await Promise.all(votes);
@@ -113,7 +113,7 @@ async function keepsTheNewestVote(user: LogUser): Promise<void> {
   }
 }
 
-async function keepsTheVoteOverReleases(user: LogUser): Promise<void> {
+async function keepsTheVoteOverReleases(user: LogDriver): Promise<void> {
   const hardState = { term: 9, vote: 4, commit: 0 };
   await user.append({ hardState });
   for (let index = 1; index <= 60; index++) await user.append({ entries: [small(index, 9, 400)] });
@@ -124,14 +124,14 @@ async function keepsTheVoteOverReleases(user: LogUser): Promise<void> {
   claim(found.commit >= start.index, 'the commit index is not below the start', found);
 }
 
-async function keepsTheMarkOverReleases(user: LogUser): Promise<void> {
+async function keepsTheMarkOverReleases(user: LogDriver): Promise<void> {
   await user.append({ snapshot: { index: 10, term: 2, conf: markConf, size: 5 } });
   for (let index = 11; index <= 70; index++) await user.append({ entries: [small(index, 2, 400)] });
   user.log.release({ index: 60, term: 2 });
   for (let life = 0; life < 2; life++) claimEqual((await user.reopen()).conf, markConf, 'the configuration');
 }
 
-async function takesTheNewestMark(user: LogUser): Promise<void> {
+async function takesTheNewestMark(user: LogDriver): Promise<void> {
   await user.append({ entries: entries(1, 30, 1) });
   const later = { ...markConf, learners: [77] };
   await user.append({ snapshot: { index: 40, term: 2, conf: markConf, size: 5 } });
@@ -146,7 +146,7 @@ async function takesTheNewestMark(user: LogUser): Promise<void> {
   claimEntries(await user.reopen(), [small(91, 3)]);
 }
 
-async function ignoresOldReleases(user: LogUser): Promise<void> {
+async function ignoresOldReleases(user: LogDriver): Promise<void> {
   await user.append({ snapshot: { index: 50, term: 3, conf: markConf, size: 5 } });
   await user.append({ entries: [small(51, 3), small(52, 3)] });
   for (const index of [1, 50, 49]) user.log.release({ index, term: index === 50 ? 3 : 1 });
@@ -155,7 +155,7 @@ async function ignoresOldReleases(user: LogUser): Promise<void> {
   claimEntries(loaded, [small(51, 3), small(52, 3)]);
 }
 
-async function releasesEverything(user: LogUser): Promise<void> {
+async function releasesEverything(user: LogDriver): Promise<void> {
   for (let index = 1; index <= 40; index++) await user.append({ entries: [small(index, 1, 300)] });
   user.log.release({ index: 40, term: 1 });
   const { start, entries: found } = await user.reopen();
@@ -164,7 +164,7 @@ async function releasesEverything(user: LogUser): Promise<void> {
   claimEqual((await user.reopen()).entries.at(-1)?.index, 41, 'the last index');
 }
 
-async function loadsForGood(user: LogUser): Promise<void> {
+async function loadsForGood(user: LogDriver): Promise<void> {
   await user.append({ entries: entries(1, 4, 1) });
   const loaded = await user.reopen();
   const before = text(loaded.entries);
@@ -174,7 +174,7 @@ async function loadsForGood(user: LogUser): Promise<void> {
   claimEqual(loaded.hardState, { term: 0, vote: 0, commit: 0 }, 'the loaded hard state');
 }
 
-async function losesNothingDone(user: LogUser): Promise<void> {
+async function losesNothingDone(user: LogDriver): Promise<void> {
   user.needsCrash();
   let index = 0;
   for (let life = 0; life < 4; life++) {
@@ -198,7 +198,7 @@ async function losesNothingDone(user: LogUser): Promise<void> {
   }
 }
 
-async function leavesNoHoles(user: LogUser): Promise<void> {
+async function leavesNoHoles(user: LogDriver): Promise<void> {
   user.needsCrash();
   await user.append({ entries: [small(1, 1)] });
   // Each batch says in its hard state how many came before it.
@@ -217,7 +217,7 @@ async function leavesNoHoles(user: LogUser): Promise<void> {
   );
 }
 
-async function closesInTheMiddle(user: LogUser): Promise<void> {
+async function closesInTheMiddle(user: LogDriver): Promise<void> {
   const given = Array.from({ length: 30 }, (_, i) => user.append({ entries: [small(i + 1, 1)] }));
   await user.log.close();
   await Promise.all(given);
@@ -225,7 +225,7 @@ async function closesInTheMiddle(user: LogUser): Promise<void> {
   claimEqual((await user.reopen()).entries.length, 30, 'the number of entries');
 }
 
-async function failsForGood(user: LogUser): Promise<void> {
+async function failsForGood(user: LogDriver): Promise<void> {
   user.needsBreakDisk();
   await user.append({ entries: entries(1, 3, 1) });
   user.breakDisk();
@@ -241,7 +241,7 @@ async function failsForGood(user: LogUser): Promise<void> {
 }
 
 /** Everything at once: each step is followed by a restart, and the log must be what the contract says. */
-async function followsItsContract(user: LogUser): Promise<void> {
+async function followsItsContract(user: LogDriver): Promise<void> {
   const random = new SeededRandom(11);
   const model = new LogModel();
   let term = 1;
@@ -275,7 +275,7 @@ async function followsItsContract(user: LogUser): Promise<void> {
 }
 
 /** What a log does over restarts, crashes and faults, and at the edges of its contract. */
-export const logLives: readonly (readonly [string, (user: LogUser) => Promise<void>])[] = [
+export const logLives: readonly (readonly [string, (user: LogDriver) => Promise<void>])[] = [
   ['empty batches are answered in their turn', answersEmptyBatches],
   ['entries of 0 bytes and of 2 MB are kept', keepsLargeEntries],
   ['the first entry can be replaced', replacesTheFirst],

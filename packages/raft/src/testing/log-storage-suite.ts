@@ -1,7 +1,7 @@
 import { logBasics } from './log-basics.js';
 import { logLives } from './log-restarts.js';
 import { logReads } from './log-reads.js';
-import { type LogPlace, LogUser } from './log-driver.js';
+import { type LogPlace, LogDriver } from './log-driver.js';
 import { suiteOf, type Register, type Suite } from './suite.js';
 
 /**
@@ -22,9 +22,9 @@ import { suiteOf, type Register, type Suite } from './suite.js';
  * ```
  */
 export function logStorageSuite(make: () => Promise<LogPlace>, register?: Register): Suite {
-  const run = async (body: (user: LogUser) => Promise<void>): Promise<void> => {
+  const run = async (body: (user: LogDriver) => Promise<void>): Promise<void> => {
     const place = await make();
-    const user = new LogUser(place);
+    const user = new LogDriver(place);
     try {
       await body(user);
       user.claimAnswers();

@@ -48,7 +48,7 @@ export interface MachineMaker<M extends StateMachine = StateMachine> {
 }
 
 /** Entries without a checkpoint before the suite gives up. */
-const patience = 5_000;
+const entriesUntilCheckpointMax = 5_000;
 /** Times that one entry is prepared before the suite gives up. */
 const preparesMax = 1_000;
 /** Every so many entries, one changes the membership and the one before it opens a term. */
@@ -88,7 +88,7 @@ export const logOf = {
 };
 
 /** Drives one machine through its lives as a driver does, and watches that nothing is called where it may not be. */
-export class MachineUser<M extends StateMachine> {
+export class MachineDriver<M extends StateMachine> {
   readonly maker: MachineMaker<M>;
   /** Of this life, in order. */
   checkpoints: { readonly index: Index; readonly term: Term }[] = [];
@@ -108,8 +108,8 @@ export class MachineUser<M extends StateMachine> {
     this.#place = place;
   }
 
-  static async start<M extends StateMachine>(maker: MachineMaker<M>): Promise<MachineUser<M>> {
-    const user = new MachineUser(maker, await maker.place());
+  static async start<M extends StateMachine>(maker: MachineMaker<M>): Promise<MachineDriver<M>> {
+    const user = new MachineDriver(maker, await maker.place());
     await user.open(0);
     return user;
   }
@@ -211,7 +211,7 @@ export class MachineUser<M extends StateMachine> {
   async checkpoint(): Promise<{ readonly index: Index; readonly term: Term }> {
     const before = this.checkpoints.length;
     for (let spent = 0; this.checkpoints.length === before; spent += 10) {
-      assert.ok(spent < patience, `there is a checkpoint after ${patience} entries`);
+      assert.ok(spent < entriesUntilCheckpointMax, `there is a checkpoint after ${entriesUntilCheckpointMax} entries`);
       await this.advance(this.index + 10);
       await pause(1);
     }
@@ -277,16 +277,16 @@ export class MachineUser<M extends StateMachine> {
 }
 
 /** All tests of a suite over machines: each has the places that it opens disposed of. */
-export class MachineUsers<M extends StateMachine> {
+export class MachineDrivers<M extends StateMachine> {
   readonly #maker: MachineMaker<M>;
-  readonly #users: MachineUser<M>[] = [];
+  readonly #users: MachineDriver<M>[] = [];
 
   constructor(maker: MachineMaker<M>) {
     this.#maker = maker;
   }
 
-  async start(): Promise<MachineUser<M>> {
-    const user = await MachineUser.start(this.#maker);
+  async start(): Promise<MachineDriver<M>> {
+    const user = await MachineDriver.start(this.#maker);
     this.#users.push(user);
     return user;
   }

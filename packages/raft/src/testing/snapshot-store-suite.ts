@@ -2,13 +2,13 @@ import assert from 'node:assert/strict';
 import type { Index, SnapshotMeta } from '../core/messages.js';
 import type { SnapshotSink, SnapshotSource } from '../ports/snapshot-store.js';
 import type { StateMachine } from '../ports/state-machine.js';
-import { logOf, type MachineMaker, type MachineUser, type MachineUsers } from './machine-driver.js';
+import { logOf, type MachineMaker, type MachineDriver, type MachineDrivers } from './machine-driver.js';
 import { claimStandsAt, machineSuite } from './state-machine-suite.js';
 import { pause, settles } from './transport-ends.js';
 import type { Register, Suite } from './suite.js';
 
-type Users = MachineUsers<StateMachine>;
-type User = MachineUser<StateMachine>;
+type Users = MachineDrivers<StateMachine>;
+type User = MachineDriver<StateMachine>;
 
 interface Content {
   readonly meta: SnapshotMeta;

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import type { StateMachine } from '../ports/state-machine.js';
-import { logOf, plainCluster, type MachineMaker, type MachineUser, MachineUsers } from './machine-driver.js';
+import { logOf, plainCluster, type MachineMaker, type MachineDriver, MachineDrivers } from './machine-driver.js';
 import { pause, settles, until } from './transport-ends.js';
 import { suiteOf, type Register, type Suite } from './suite.js';
 
-type Users = MachineUsers<StateMachine>;
+type Users = MachineDrivers<StateMachine>;
 
 /** What the machine says of itself is what its log says at that index. */
-export function claimStandsAt(user: MachineUser<StateMachine>, index: number): void {
+export function claimStandsAt(user: MachineDriver<StateMachine>, index: number): void {
   const { machine } = user;
   const { index: at, term } = machine.applied();
   assert.deepEqual({ at, term }, { at: index, term: logOf.term(index) }, 'applied() is the last applied entry');
@@ -226,7 +226,7 @@ export function machineSuite<M extends StateMachine>(
   register: Register | undefined,
 ): Suite {
   const run = async (body: (users: Users) => Promise<void>): Promise<void> => {
-    const users = new MachineUsers(maker);
+    const users = new MachineDrivers(maker);
     try {
       // A case only hands machines back to their own maker.
       await body(users);

@@ -1,7 +1,7 @@
 import { CoterieError } from '@coterie/errors';
 import type { Entry, Kv } from '@coterie/kv';
 import { storeIsClosed } from '../kernel/lasting-faults.js';
-import { Pauses } from '../kernel/backoff.js';
+import { Backoff } from '../kernel/backoff.js';
 import { readRange, type RangeState } from '../kernel/read-range.js';
 import type { RecipeClock } from '../kernel/system-clock.js';
 import { sleep } from '../kernel/waiting.js';
@@ -41,7 +41,7 @@ export async function followJob(
   see: (snapshot: JobSnapshot) => void,
 ): Promise<void> {
   const ranges = [{ prefix: place.prefix }, { prefix: place.participants }];
-  const pauses = new Pauses();
+  const backoff = new Backoff();
   let at: number | undefined = revision;
   while (!signal.aborted) {
     try {
@@ -59,13 +59,13 @@ export async function followJob(
         }
         at = batch.revision;
         see(snapshotOf(place, at, entries));
-        pauses.reset();
+        backoff.reset();
       }
       return;
     } catch (error) {
       if (storeIsClosed(error)) return;
       if (!(error instanceof CoterieError && error.retryable)) at = undefined;
-      await sleep(pauses.next(), clock, signal);
+      await sleep(backoff.next(), clock, signal);
     }
   }
 }

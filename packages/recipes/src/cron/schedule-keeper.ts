@@ -2,7 +2,7 @@ import { CoterieError } from '@coterie/errors';
 import { type Kv, onceAborted } from '@coterie/kv';
 import { Call } from '../kernel/call.js';
 import { storeIsClosed } from '../kernel/lasting-faults.js';
-import { Pauses } from '../kernel/backoff.js';
+import { Backoff } from '../kernel/backoff.js';
 import type { Sessions } from '../kernel/sessions.js';
 import { sleep } from '../kernel/waiting.js';
 import type { JobPlace } from './job-place.js';
@@ -121,17 +121,17 @@ export class ScheduleKeeper {
     const { sessions, report } = this.#parts;
     const { signal } = this.#closing;
     const unlisten = onceAborted(signal, () => this.#changed.abort());
-    const pauses = new Pauses();
+    const backoff = new Backoff();
     while (!signal.aborted) {
       const changed = (this.#changed = new AbortController());
       try {
         const waitMs = await this.#reconcile(new Call({ signal }, sessions.clock));
-        pauses.reset();
+        backoff.reset();
         await sleep(Math.min(waitMs, lookMs), sessions.clock, changed.signal);
       } catch (error) {
         if (storeIsClosed(error) || signal.aborted) break;
         if (!(error instanceof CoterieError && error.retryable)) report(error);
-        await sleep(pauses.next(), sessions.clock, signal);
+        await sleep(backoff.next(), sessions.clock, signal);
       }
     }
     unlisten();

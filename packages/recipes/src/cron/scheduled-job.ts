@@ -6,7 +6,7 @@ import { Call } from '../kernel/call.js';
 import { fencedKv, type FencedKv } from '../kernel/fenced-kv.js';
 import type { Holding } from '../kernel/holding.js';
 import { endless } from '../kernel/observing.js';
-import { Pauses } from '../kernel/backoff.js';
+import { Backoff } from '../kernel/backoff.js';
 import { ticketsOf, type Ticket } from '../kernel/queue.js';
 import type { Sessions } from '../kernel/sessions.js';
 import { until, type Entries } from '../kernel/until.js';
@@ -127,17 +127,17 @@ export class ScheduledJob<T extends AnyKv> implements CronJob {
   async #look(): Promise<void> {
     const { sessions, report } = this.#parts;
     const { signal } = this.#closing;
-    const pauses = new Pauses();
+    const backoff = new Backoff();
     while (!signal.aborted) {
       try {
         const turn = await this.#turn();
         if (turn !== undefined) await this.#act(turn);
-        pauses.reset();
+        backoff.reset();
       } catch (error) {
         const { code, retryable } = error as Partial<CoterieError>;
         if (code === 'ERR_CLOSED' || signal.aborted) return;
         if (retryable !== true) report(error);
-        await sleep(pauses.next(), sessions.clock, signal);
+        await sleep(backoff.next(), sessions.clock, signal);
       }
     }
   }

@@ -1,7 +1,7 @@
 import { CoterieError, invalidWrite } from '@coterie/errors';
 import type { AnyKv, EndlessOptions } from '@coterie/kv';
 import { checkFunction, endlessOptions, isDuration } from '../kernel/arguments.js';
-import { Pauses } from '../kernel/backoff.js';
+import { Backoff } from '../kernel/backoff.js';
 import type { RecipeClock } from '../kernel/system-clock.js';
 import { sleep } from '../kernel/waiting.js';
 import type { HeldLead, Lead } from './lead.js';
@@ -58,7 +58,7 @@ export async function runWhileLeader<T extends AnyKv, D, R>(
   } = endlessOptions(opts, ['value', 'drainMs', 'onError']);
   if (!isDuration(drainMs)) throw invalidWrite('drainMs', 'must be a non-negative number');
   if (onError !== 'reject' && onError !== 'retry') throw invalidWrite('onError', "must be 'reject' or 'retry'");
-  const pauses = new Pauses();
+  const backoff = new Backoff();
   while (!signal.aborted) {
     let lead: HeldLead<T, D>;
     try {
@@ -66,7 +66,7 @@ export async function runWhileLeader<T extends AnyKv, D, R>(
     } catch (error) {
       if (error instanceof CoterieError && error.code === 'ERR_CLOSED') return undefined;
       if (!signal.aborted && !mayStandAgain(error)) throw error;
-      await sleep(pauses.next(), parts.clock, signal);
+      await sleep(backoff.next(), parts.clock, signal);
       continue;
     }
     const end = await stretch(parts, lead, fn, signal, drainMs);
@@ -75,7 +75,7 @@ export async function runWhileLeader<T extends AnyKv, D, R>(
     if (onError === 'reject') throw end.error;
     parts.report(end.error);
     // It stands behind all others when it comes back: a leader that always fails does not keep them out.
-    await sleep(pauses.next(), parts.clock, signal);
+    await sleep(backoff.next(), parts.clock, signal);
   }
   return undefined;
 }

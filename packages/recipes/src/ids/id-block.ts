@@ -2,7 +2,7 @@ import { CoterieError, invalidWrite } from '@coterie/errors';
 import type { CallOptions, Closable, Kv } from '@coterie/kv';
 import { lenientOptions } from '../kernel/arguments.js';
 import type { RecipeClock } from '../kernel/system-clock.js';
-import { patience, within } from '../kernel/waiting.js';
+import { waitLimits, within } from '../kernel/waiting.js';
 
 /** Options of an id generator. */
 export interface IdBlockOptions {
@@ -118,13 +118,13 @@ export class CounterIdBlock implements IdBlock {
   }
 
   async ready(opts?: CallOptions): Promise<void> {
-    const waiting = patience(lenientOptions(opts));
+    const waiting = waitLimits(lenientOptions(opts));
     this.#assertOpen();
     if (this.#spans.length === 0) await within(this.#fetch(), waiting, this.#clock);
   }
 
   async take(opts?: CallOptions): Promise<number> {
-    const waiting = patience(lenientOptions(opts));
+    const waiting = waitLimits(lenientOptions(opts));
     const until = waiting.timeoutMs === undefined ? undefined : this.#clock.now() + waiting.timeoutMs;
     for (;;) {
       this.#assertOpen();

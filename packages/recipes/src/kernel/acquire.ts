@@ -5,7 +5,7 @@ import { Holding, type Entries } from './holding.js';
 import { leaseIsGone, lockLost, mayBeApplied } from './lock-lost.js';
 import { limitKey, readQueue, type Queue, type Ticket } from './queue.js';
 import { viewOf } from './queue-views.js';
-import type { Session, Tenant } from './session.js';
+import type { Session, SessionDependent } from './session.js';
 import type { Sessions } from './sessions.js';
 
 /** Sessions that may turn out to be gone, one after the other, before an acquisition gives up. */
@@ -102,7 +102,7 @@ function guardWait({ kv }: Wanted, { session, entries }: Entered): void {
 }
 
 /** Somebody who waits, as the session sees it. */
-class Waiting implements Tenant {
+class Waiting implements SessionDependent {
   /** Rejects when the wait is over for reasons of the session. */
   readonly end: Promise<never>;
   /** The revision at which its turn came, if it had to wait. */

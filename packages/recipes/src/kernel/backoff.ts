@@ -2,7 +2,7 @@ const firstMs = 50;
 const longestMs = 2_000;
 
 /** Pauses between tries of something that has to be done in the end: each twice as long as the one before. */
-export class Pauses {
+export class Backoff {
   #nextMs = firstMs;
 
   next(): number {

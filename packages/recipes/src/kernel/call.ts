@@ -1,6 +1,6 @@
 import type { CallOptions } from '@coterie/kv';
 import type { RecipeClock } from './system-clock.js';
-import { patience, timedOut, within } from './waiting.js';
+import { waitLimits, timedOut, within } from './waiting.js';
 
 /**
  * One call of an application that takes several steps: its signal and its time are for all of them together.
@@ -15,7 +15,7 @@ export class Call {
 
   /** @throws CoterieError ERR_INVALID_ARGUMENT, ERR_ABORTED, and ERR_TIMEOUT for one that has no time at all */
   constructor(opts: CallOptions | undefined, clock: RecipeClock) {
-    const { signal, timeoutMs } = patience(opts);
+    const { signal, timeoutMs } = waitLimits(opts);
     if (timeoutMs === 0) throw timedOut(0);
     this.signal = signal;
     this.#clock = clock;
@@ -39,6 +39,6 @@ export class Call {
   async wait<T>(work: Promise<T>): Promise<T> {
     // Whoever gives up leaves it behind: its fate is nobody's then.
     work.catch(() => undefined);
-    return within(work, patience(this.rest()), this.#clock, this.#timeoutMs);
+    return within(work, waitLimits(this.rest()), this.#clock, this.#timeoutMs);
   }
 }

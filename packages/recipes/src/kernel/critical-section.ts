@@ -8,7 +8,7 @@ import type { Hold } from './hold.js';
  * Whoever asks for the same lock from inside would wait for itself. It is told so, or goes in where the lock is
  * reentrant; then one at a time, since `Promise.all` of two inner calls would put both inside together.
  */
-export class Region {
+export class CriticalSection {
   readonly lock: string;
   readonly store: object;
   readonly holding: Hold;
@@ -26,39 +26,39 @@ export class Region {
 
   /** Runs a function inside. @returns when it has ended, and all that went in from it */
   static async run<R>(
-    { store, lock, holding }: Pick<Region, 'store' | 'lock' | 'holding'>,
+    { store, lock, holding }: Pick<CriticalSection, 'store' | 'lock' | 'holding'>,
     fn: () => R | PromiseLike<R>,
   ): Promise<R> {
-    const region = new Region(store, lock, holding);
-    const frame: Frame = { region, outer: firstOpen(current.getStore()) };
+    const section = new CriticalSection(store, lock, holding);
+    const frame: Frame = { section, outer: firstOpen(current.getStore()) };
     try {
       return await current.run(frame, async () => fn());
     } finally {
-      frame.region = undefined;
+      frame.section = undefined;
       frame.outer = firstOpen(frame.outer);
-      region.#open = false;
-      region.#dismiss?.();
-      await region.#last;
+      section.#open = false;
+      section.#dismiss?.();
+      await section.#last;
     }
   }
 
-  /** The innermost region of a lock that the caller is in. */
-  static of(store: object, lock: string): Region | undefined {
-    return Region.#all(store, lock).next().value;
+  /** The innermost section of a lock that the caller is in. */
+  static of(store: object, lock: string): CriticalSection | undefined {
+    return CriticalSection.#all(store, lock).next().value;
   }
 
   /** How often the caller is in a lock that several hold. */
   static count(store: object, lock: string): number {
-    return [...Region.#all(store, lock)].length;
+    return [...CriticalSection.#all(store, lock)].length;
   }
 
   /** From the innermost one on. */
-  static *#all(store: object, lock: string): Generator<Region, undefined> {
+  static *#all(store: object, lock: string): Generator<CriticalSection, undefined> {
     for (let frame = current.getStore(); frame !== undefined; frame = frame.outer) {
-      const { region } = frame;
-      // A task that has outlived its region, or has released the lock, is outside.
-      const inside = region !== undefined && !region.holding.released;
-      if (inside && region.store === store && region.lock === lock) yield region;
+      const { section } = frame;
+      // A task that has outlived its section, or has released the lock, is outside.
+      const inside = section !== undefined && !section.holding.released;
+      if (inside && section.store === store && section.lock === lock) yield section;
     }
     return undefined;
   }
@@ -72,7 +72,7 @@ export class Region {
    * Goes in once all that went in before it from here have ended, and stays until the function is called that this
    * resolves to.
    *
-   * @param isHandle somebody may forget it: it ends with the region
+   * @param isHandle somebody may forget it: it ends with the section
    */
   stay(isHandle: boolean): Promise<() => void> {
     return new Promise((inside) => {
@@ -93,11 +93,11 @@ export class Region {
 }
 
 /**
- * The async context of a region. Every timer and promise created inside keeps it alive, so it is emptied and unlinked
- * when the region ends. Otherwise a poller that schedules its next round inside `run` would retain all earlier rounds.
+ * The async context of a section. Every timer and promise created inside keeps it alive, so it is emptied and unlinked
+ * when the section ends. Otherwise a poller that schedules its next round inside `run` would retain all earlier rounds.
  */
 interface Frame {
-  region: Region | undefined;
+  section: CriticalSection | undefined;
   outer: Frame | undefined;
 }
 
@@ -105,7 +105,7 @@ const current = new AsyncLocalStorage<Frame>();
 
 function firstOpen(innermost: Frame | undefined): Frame | undefined {
   let frame = innermost;
-  while (frame !== undefined && frame.region === undefined) frame = frame.outer;
+  while (frame !== undefined && frame.section === undefined) frame = frame.outer;
   return frame;
 }
 

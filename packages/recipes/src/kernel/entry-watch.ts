@@ -1,6 +1,6 @@
 import type { Kv, Range, WatchBatch } from '@coterie/kv';
 import { isForbidden } from './lasting-faults.js';
-import { Pauses } from './backoff.js';
+import { Backoff } from './backoff.js';
 import type { RecipeClock } from './system-clock.js';
 import { sleep } from './waiting.js';
 
@@ -61,7 +61,7 @@ export class EntryWatch {
 
   async #follow(fromRevision: number | undefined): Promise<void> {
     const { signal } = this.#closing;
-    const pauses = new Pauses();
+    const backoff = new Backoff();
     // A notice has the revision of its deletion, so one watch for both always knows the reason.
     let notices: Range[] = [{ prefix: this.#owner.noticePrefix }];
     while (!signal.aborted) {
@@ -73,7 +73,7 @@ export class EntryWatch {
           { ...start, signal },
         )) {
           this.#take(batch, present);
-          if (batch.kind === 'change') pauses.reset();
+          if (batch.kind === 'change') backoff.reset();
         }
         // A watch ends normally only with its signal or its store.
         return;
@@ -85,7 +85,7 @@ export class EntryWatch {
         }
         // The history may be compacted.
         fromRevision = undefined;
-        await sleep(pauses.next(), this.#owner.clock, signal);
+        await sleep(backoff.next(), this.#owner.clock, signal);
       }
     }
   }

@@ -1,10 +1,10 @@
 import { CoterieError } from '@coterie/errors';
 import type { CallOptions, Compare, DeleteOp, Kv } from '@coterie/kv';
 import type { Hold } from './hold.js';
-import { LateSignal } from './lazy-signal.js';
+import { LazySignal } from './lazy-signal.js';
 import { lockLost, mayBeApplied } from './lock-lost.js';
 import type { Ticket } from './queue.js';
-import type { Session, Tenant } from './session.js';
+import type { Session, SessionDependent } from './session.js';
 import type { RecipeClock } from './system-clock.js';
 
 /** Entries that one acquisition has made, in one revision. */
@@ -17,7 +17,7 @@ export interface Entries {
 }
 
 /** What somebody holds: from when it was granted until it is given back or lost. */
-export class Holding implements Hold, Tenant {
+export class Holding implements Hold, SessionDependent {
   readonly mode = 'cluster';
   readonly token: number;
   readonly entries: Entries;
@@ -25,7 +25,7 @@ export class Holding implements Hold, Tenant {
   readonly session: Session;
   readonly #kv: Kv<string, Ticket>;
   readonly #seenAt: number;
-  readonly #abort = new LateSignal();
+  readonly #abort = new LazySignal();
   /** Why it is over. */
   #over: string | undefined;
   /** The store is asked to let others in. */

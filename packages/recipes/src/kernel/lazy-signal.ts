@@ -2,7 +2,7 @@
  * A signal that is made when somebody asks for it. Most holders never do, and to make one and its reason takes longer
  * than all else that a release does here.
  */
-export class LateSignal {
+export class LazySignal {
   #controller: AbortController | undefined;
   #reason: (() => unknown) | undefined;
 

@@ -2,7 +2,7 @@ import { CoterieError } from '@coterie/errors';
 import { type EndlessOptions, type Kv, onceAborted } from '@coterie/kv';
 import { endlessOptions } from './arguments.js';
 import { revisionIsGone } from './lasting-faults.js';
-import { Pauses } from './backoff.js';
+import { Backoff } from './backoff.js';
 import { statesOf, type Entries } from './states.js';
 import type { RecipeClock } from './system-clock.js';
 import { sleep } from './waiting.js';
@@ -68,11 +68,11 @@ export function observing<V, S>(
   look: (entries: Entries<V>) => S | undefined,
 ): AsyncIterableIterator<S> {
   return endless(opts, async function* (signal) {
-    const pauses = new Pauses();
+    const backoff = new Backoff();
     while (!signal.aborted) {
       try {
         for await (const entries of statesOf(kv, { prefix }, 'now', signal)) {
-          pauses.reset();
+          backoff.reset();
           const told = look(entries);
           if (told !== undefined) yield told;
         }
@@ -81,7 +81,7 @@ export function observing<V, S>(
         if (signal.aborted || isCode(error, 'ERR_CLOSED')) return undefined;
         if (!passes(error)) throw error;
       }
-      await sleep(pauses.next(), clock, signal);
+      await sleep(backoff.next(), clock, signal);
     }
     return undefined;
   });

@@ -1,7 +1,7 @@
 import { CoterieError } from '@coterie/errors';
 import type { Kv, WatchBatch } from '@coterie/kv';
 import { isForbidden } from './lasting-faults.js';
-import { Pauses } from './backoff.js';
+import { Backoff } from './backoff.js';
 import { limitKey, type Queue, type QueueEntry, type Ticket } from './queue.js';
 import type { RecipeClock } from './system-clock.js';
 import { sleep } from './waiting.js';
@@ -79,7 +79,7 @@ export class QueueView {
 
   async #follow(): Promise<void> {
     const { signal } = this.#over;
-    const pauses = new Pauses();
+    const backoff = new Backoff();
     while (!signal.aborted) {
       try {
         this.#revision = 0;
@@ -88,14 +88,14 @@ export class QueueView {
         const { prefix } = this.#queue;
         for await (const batch of this.#kv.watch({ prefix }, { initial: true, signal })) {
           this.#take(batch);
-          pauses.reset();
+          backoff.reset();
         }
         // A watch that ends by itself ends with its store; it never means that anybody's turn has come.
         this.#fail(new CoterieError('ERR_CLOSED', { message: `${this.#queue.name}: the store is closed` }));
       } catch (error) {
         if (isForbidden(error)) this.#fail(error);
         // The state is read anew. Whoever waits has a limit of its own, or a session that ends.
-        await sleep(pauses.next(), this.#clock, signal);
+        await sleep(backoff.next(), this.#clock, signal);
       }
     }
   }

@@ -2,7 +2,7 @@ import type { AnyKv, AnyOp, Kv, Lease } from '@coterie/kv';
 import { EntryGuard } from './entry-guard.js';
 import type { Guarded } from './entry-watch.js';
 import { keyOf } from './names.js';
-import { Pauses } from './backoff.js';
+import { Backoff } from './backoff.js';
 import type { RecipeClock } from './system-clock.js';
 import { placeIn, unfenced } from './unfenced.js';
 import { sleep } from './waiting.js';
@@ -15,7 +15,7 @@ const deleted = 'its key was deleted from the store';
 const ended = 'its session was not renewed in time, or ended';
 
 /** Something that ends with its session: who waits, or who holds. */
-export interface Tenant {
+export interface SessionDependent {
   /** It is gone from the store, or may be. */
   lost(why: string): void;
   /** The store is about to close: what was built on it has to stop. Resolves when it has. */
@@ -33,7 +33,7 @@ export class Session {
   readonly lease: Lease;
   readonly clock: RecipeClock;
   readonly #kv: Kv;
-  readonly #tenants = new Map<string, Tenant>();
+  readonly #dependents = new Map<string, SessionDependent>();
   /** Operations that remove entries which may or may not be there. */
   readonly #removals: AnyOp[] = [];
   readonly #listened = new Set<string>();
@@ -77,7 +77,7 @@ export class Session {
 
   /** Entries of this session that are there, may be, or are on their way. */
   get size(): number {
-    return this.#tenants.size + this.#removals.length;
+    return this.#dependents.size + this.#removals.length;
   }
 
   /** A name for an entry that no other one has, had or will have. */
@@ -93,20 +93,20 @@ export class Session {
   }
 
   /** Whoever comes when it has ended is told so at once: it would wait for that word for ever. */
-  enter(id: string, tenant: Tenant): void {
-    if (this.lease.signal.aborted) tenant.lost(ended);
-    else this.#tenants.set(id, tenant);
+  enter(id: string, dependent: SessionDependent): void {
+    if (this.lease.signal.aborted) dependent.lost(ended);
+    else this.#dependents.set(id, dependent);
   }
 
   leave(id: string): void {
     this.#used = true;
-    this.#tenants.delete(id);
+    this.#dependents.delete(id);
     this.#guard.delete(id);
   }
 
-  /** Reports the tenant of this id as lost when one of these keys is deleted, until it leaves. */
+  /** Reports the dependent of this id as lost when one of these keys is deleted, until it leaves. */
   guard(view: AnyKv, entry: Guarded): void {
-    if (this.#tenants.has(entry.id)) this.#guard.add(view, entry);
+    if (this.#dependents.has(entry.id)) this.#guard.add(view, entry);
   }
 
   unguard(id: string): void {
@@ -114,7 +114,7 @@ export class Session {
   }
 
   #evict(id: string, why: string): void {
-    this.#tenants.get(id)?.lost(why);
+    this.#dependents.get(id)?.lost(why);
     this.leave(id);
   }
 
@@ -135,7 +135,7 @@ export class Session {
 
   async #removeAll(): Promise<void> {
     this.#removing = true;
-    const pauses = new Pauses();
+    const backoff = new Backoff();
     const { signal } = this.lease;
     // Ends with the session at the latest: the lease takes with it what is left.
     while (this.#removals.length > 0 && !signal.aborted) {
@@ -143,9 +143,9 @@ export class Session {
       try {
         await this.#kv.txn({ success: some });
         this.#removals.splice(0, some.length);
-        pauses.reset();
+        backoff.reset();
       } catch {
-        await sleep(pauses.next(), this.clock, signal);
+        await sleep(backoff.next(), this.clock, signal);
       }
     }
     this.#used = true;
@@ -163,7 +163,7 @@ export class Session {
   async #hear(kv: Kv): Promise<void> {
     const { signal } = this.lease;
     const prefix = noticeKey(this.lease.id, '');
-    const pauses = new Pauses();
+    const backoff = new Backoff();
     while (!signal.aborted) {
       try {
         for await (const { events } of kv.watch({ prefix }, { initial: true, only: 'put', signal })) {
@@ -175,7 +175,7 @@ export class Session {
         // It ends by itself only with the store.
         return;
       } catch {
-        await sleep(pauses.next(), this.clock, signal);
+        await sleep(backoff.next(), this.clock, signal);
       }
     }
   }
@@ -188,17 +188,17 @@ export class Session {
 
   async #stop(): Promise<void> {
     this.#closing = true;
-    await Promise.allSettled([...this.#tenants.values()].map((tenant) => tenant.stop()));
+    await Promise.allSettled([...this.#dependents.values()].map((dependent) => dependent.stop()));
   }
 
   #end(): void {
     this.clock.clearInterval(this.#timer);
     this.#onStoreClose[Symbol.dispose]();
-    const tenants = [...this.#tenants.values()];
-    this.#tenants.clear();
+    const dependents = [...this.#dependents.values()];
+    this.#dependents.clear();
     this.#guard.clear();
     this.#removals.length = 0;
-    for (const tenant of tenants) tenant.lost(ended);
+    for (const dependent of dependents) dependent.lost(ended);
   }
 }
 

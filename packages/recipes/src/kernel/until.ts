@@ -2,7 +2,7 @@ import { CoterieError } from '@coterie/errors';
 import type { Kv, Range } from '@coterie/kv';
 import type { Call } from './call.js';
 import { isForbidden, storeIsClosed } from './lasting-faults.js';
-import { Pauses } from './backoff.js';
+import { Backoff } from './backoff.js';
 import { statesOf, type Entries, type Since } from './states.js';
 import type { RecipeClock } from './system-clock.js';
 import { sleep } from './waiting.js';
@@ -49,7 +49,7 @@ async function follow<V, R>(
   clock: RecipeClock,
   signal: AbortSignal,
 ): Promise<R> {
-  const pauses = new Pauses();
+  const backoff = new Backoff();
   for (;;) {
     const states = statesFrom();
     for (;;) {
@@ -59,7 +59,7 @@ async function follow<V, R>(
       } catch (error) {
         if (signal.aborted || storeIsClosed(error) || isForbidden(error)) throw error;
         // It broke: the state is read anew, which is all that the wait is about.
-        await sleep(pauses.next(), clock, signal);
+        await sleep(backoff.next(), clock, signal);
         break;
       }
       // It ends by itself only with its store, and that means nothing for what is waited for.

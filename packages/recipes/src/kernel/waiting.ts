@@ -3,14 +3,14 @@ import { type CallOptions, onceAborted } from '@coterie/kv';
 import { startTimer, type RecipeClock } from './system-clock.js';
 
 /** A wait that its caller may end. */
-export interface Patience {
+export interface WaitLimits {
   readonly signal: AbortSignal | undefined;
   /** undefined: no limit. */
   readonly timeoutMs: number | undefined;
 }
 
 /** @throws CoterieError ERR_INVALID_ARGUMENT, or ERR_ABORTED for a signal that has fired */
-export function patience(opts: CallOptions = {}): Patience {
+export function waitLimits(opts: CallOptions = {}): WaitLimits {
   const { signal, timeoutMs } = opts;
   // By shape: test runners and workers have AbortSignals of their own.
   if (signal !== undefined && typeof signal?.addEventListener !== 'function')
@@ -35,7 +35,7 @@ function aborted(signal: AbortSignal): CoterieError<'ERR_ABORTED'> {
  */
 export async function within<T>(
   work: Promise<T>,
-  { signal, timeoutMs }: Patience,
+  { signal, timeoutMs }: WaitLimits,
   clock: RecipeClock,
   wholeMs = timeoutMs,
 ): Promise<T> {

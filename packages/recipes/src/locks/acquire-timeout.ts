@@ -7,7 +7,7 @@ import { startTimer, type RecipeClock } from '../kernel/system-clock.js';
 const silentSteps = 10;
 
 /** How long one call waits for the cluster, and then for its turn. */
-export class Patience {
+export class AcquireTimeout {
   readonly timeoutMs: number;
   /** What the time went by with. */
   over: 'silent' | 'busy' | undefined;

@@ -4,7 +4,7 @@ import { acquire, tryAcquire, type Wanted } from '../kernel/acquire.js';
 import { Call } from '../kernel/call.js';
 import type { Hold } from '../kernel/hold.js';
 import { lockLost } from '../kernel/lock-lost.js';
-import { deadlock, Region } from '../kernel/critical-section.js';
+import { deadlock, CriticalSection } from '../kernel/critical-section.js';
 import { placeIn } from '../kernel/unfenced.js';
 import type { Degrading } from './degrading.js';
 import { InnerHold } from './inner-hold.js';
@@ -57,10 +57,10 @@ function take({ wanted, degrading }: Claim, call: Call): Promise<Hold> {
  * @throws CoterieError ERR_DEADLOCK while a handle is out: a function that is inside is known by its context, and
  *   whoever has a handle is not, so that it could wait for itself
  */
-async function goIn(region: Region, call: Call, isHandle: boolean): Promise<() => void> {
-  region.holding.assertHeld();
-  if (region.hasHandle) throw deadlock(region.holding.name, handleIsOut);
-  const inside = region.stay(isHandle);
+async function goIn(section: CriticalSection, call: Call, isHandle: boolean): Promise<() => void> {
+  section.holding.assertHeld();
+  if (section.hasHandle) throw deadlock(section.holding.name, handleIsOut);
+  const inside = section.stay(isHandle);
   let leave: () => void;
   try {
     leave = await call.wait(inside);
@@ -68,9 +68,9 @@ async function goIn(region: Region, call: Call, isHandle: boolean): Promise<() =
     void inside.then((end) => end());
     throw error;
   }
-  if (region.holding.held) return leave;
+  if (section.holding.held) return leave;
   leave();
-  throw lockLost(region.holding.name, 'it was lost while waiting for another nested call');
+  throw lockLost(section.holding.name, 'it was lost while waiting for another nested call');
 }
 
 const handleIsOut = 'has a nested handle from acquire() that is still held: release it first, or use run()';
@@ -90,47 +90,47 @@ export class LockAcquirer<T extends AnyKv> {
 
   /** How often the caller is in this lock. */
   get inside(): number {
-    return Region.count(this.#store, this.#lock);
+    return CriticalSection.count(this.#store, this.#lock);
   }
 
   async acquire(claim: Claim, opts?: CallOptions): Promise<Lock<T>> {
     const { wanted, reentrant } = claim;
     const call = new Call(callOptions(opts), wanted.sessions.clock);
-    const region = this.#regionOf(claim);
-    if (region === undefined) return new HeldLock(this.#kv, await take(claim, call));
+    const section = this.#sectionOf(claim);
+    if (section === undefined) return new HeldLock(this.#kv, await take(claim, call));
     if (reentrant !== true) throw deadlock(wanted.name);
-    return new HeldLock(this.#kv, new InnerHold(region.holding, await goIn(region, call, true)));
+    return new HeldLock(this.#kv, new InnerHold(section.holding, await goIn(section, call, true)));
   }
 
   async tryAcquire(claim: Claim, opts?: CallOptions): Promise<Lock<T> | undefined> {
     const { wanted, reentrant, degrading } = claim;
     const checked = callOptions(opts);
-    if (reentrant === true && this.#regionOf(claim) !== undefined) return this.acquire(claim, checked);
+    if (reentrant === true && this.#sectionOf(claim) !== undefined) return this.acquire(claim, checked);
     const call = new Call(checked, wanted.sessions.clock);
     const holding = await (degrading?.tryAcquire(tryAcquire, wanted, call) ?? tryAcquire(wanted, call));
     return holding === undefined ? undefined : new HeldLock(this.#kv, holding);
   }
 
-  #regionOf({ shared }: Claim): Region | undefined {
-    return shared === true ? undefined : Region.of(this.#store, this.#lock);
+  #sectionOf({ shared }: Claim): CriticalSection | undefined {
+    return shared === true ? undefined : CriticalSection.of(this.#store, this.#lock);
   }
 
   async run<R>(claim: Claim, fn: (lock: Lock<T>) => R | PromiseLike<R>, opts?: CallOptions): Promise<R> {
     const { wanted, reentrant } = claim;
     checkFunction(fn);
     const checked = callOptions(opts);
-    const region = this.#regionOf(claim);
-    if (region !== undefined && reentrant === true) {
-      const leave = await goIn(region, new Call(checked, wanted.sessions.clock), false);
-      const inner = new InnerHold(region.holding);
+    const section = this.#sectionOf(claim);
+    if (section !== undefined && reentrant === true) {
+      const leave = await goIn(section, new Call(checked, wanted.sessions.clock), false);
+      const inner = new InnerHold(section.holding);
       try {
-        return await this.#within(region.holding, fn, new HeldLock(this.#kv, inner));
+        return await this.#within(section.holding, fn, new HeldLock(this.#kv, inner));
       } finally {
         await inner.close();
         leave();
       }
     }
-    if (region !== undefined) throw deadlock(wanted.name);
+    if (section !== undefined) throw deadlock(wanted.name);
     const call = new Call(checked, wanted.sessions.clock);
     const holding = await take(claim, call);
     const stop = () => holding.stopWork(call.signal?.reason);
@@ -147,6 +147,6 @@ export class LockAcquirer<T extends AnyKv> {
   }
 
   #within<R>(holding: Hold, fn: (lock: Lock<T>) => R | PromiseLike<R>, lock: Lock<T>): Promise<R> {
-    return Region.run({ store: this.#store, lock: this.#lock, holding }, () => fn(lock));
+    return CriticalSection.run({ store: this.#store, lock: this.#lock, holding }, () => fn(lock));
   }
 }

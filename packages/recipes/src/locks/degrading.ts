@@ -8,11 +8,11 @@ import type { Sessions } from '../kernel/sessions.js';
 import { placeIn, unfenced } from '../kernel/unfenced.js';
 import { timedOut } from '../kernel/waiting.js';
 import { LocalHolding } from './local-holding.js';
-import { Patience } from './acquire-timeout.js';
-import { Turnstile } from './local-mutex.js';
+import { AcquireTimeout } from './acquire-timeout.js';
+import { LocalMutex } from './local-mutex.js';
 
 /** Those of one store, by the place of their lock. */
-const byStore = new WeakMap<object, Map<string, Turnstile>>();
+const byStore = new WeakMap<object, Map<string, LocalMutex>>();
 
 /**
  * Takes a lock of the cluster, or, where that cannot be reached in the time of the call, one among the callers of this
@@ -38,24 +38,24 @@ export class Degrading {
     this.#place = namespace + prefix;
   }
 
-  get #turnstile(): Turnstile {
-    const all = byStore.get(this.#store) ?? new Map<string, Turnstile>();
+  get #localMutex(): LocalMutex {
+    const all = byStore.get(this.#store) ?? new Map<string, LocalMutex>();
     byStore.set(this.#store, all);
-    const known = all.get(this.#place) ?? new Turnstile(() => all.delete(this.#place));
+    const known = all.get(this.#place) ?? new LocalMutex(() => all.delete(this.#place));
     all.set(this.#place, known);
     return known;
   }
 
   /** @throws CoterieError as `take`, but for a cluster that does not answer */
   async acquire(take: typeof acquire, wanted: Wanted, call: Call): Promise<Hold> {
-    return (await this.#behind(await this.#turnstile.enter(wanted.name, call), take, wanted, call))!;
+    return (await this.#behind(await this.#localMutex.enter(wanted.name, call), take, wanted, call))!;
   }
 
   /** @returns undefined when somebody has it, here or elsewhere */
   async tryAcquire(take: typeof tryAcquire, wanted: Wanted, call: Call): Promise<Hold | undefined> {
-    const turnstile = this.#turnstile;
-    if (!turnstile.free) return undefined;
-    return this.#behind(await turnstile.enter(wanted.name, call), take, wanted, call);
+    const localMutex = this.#localMutex;
+    if (!localMutex.free) return undefined;
+    return this.#behind(await localMutex.enter(wanted.name, call), take, wanted, call);
   }
 
   async #behind(
@@ -87,23 +87,23 @@ export class Degrading {
     wanted: Wanted,
     call: Call,
   ): Promise<Holding | undefined | 'lost' | 'silent'> {
-    const patience = new Patience(call, this.#sessions);
+    const timeout = new AcquireTimeout(call, this.#sessions);
     const meet: Wanted['meet'] = (...found) => {
-      patience.answered();
+      timeout.answered();
       wanted.meet?.(...found);
     };
     try {
-      return await take({ ...wanted, meet }, new Call({ signal: patience.signal }, this.#sessions.clock));
+      return await take({ ...wanted, meet }, new Call({ signal: timeout.signal }, this.#sessions.clock));
     } catch (error) {
       if (call.signal?.aborted === true) throw error;
-      if (patience.over === 'silent' && isCode(error, ['ERR_ABORTED', 'ERR_TIMEOUT', 'ERR_NO_LEADER'])) return 'silent';
-      if (patience.over === 'busy') throw timedOut(patience.timeoutMs);
+      if (timeout.over === 'silent' && isCode(error, ['ERR_ABORTED', 'ERR_TIMEOUT', 'ERR_NO_LEADER'])) return 'silent';
+      if (timeout.over === 'busy') throw timedOut(timeout.timeoutMs);
       // Not one that was taken away by somebody.
       if (isCode(error, ['ERR_LOCK_LOST', 'ERR_LEASE_NOT_FOUND']) && this.#sessions.current?.held !== true)
         return 'lost';
       throw error;
     } finally {
-      patience.end();
+      timeout.end();
     }
   }
 }

@@ -5,7 +5,7 @@ import type { Call } from '../kernel/call.js';
 const waitersMax = 10_000;
 
 /** Lets callers of this process through one at a time, in the order in which they came. */
-export class Turnstile {
+export class LocalMutex {
   readonly #onFree: () => void;
   #last: Promise<unknown> = Promise.resolve();
   /** Inside, or waiting. */

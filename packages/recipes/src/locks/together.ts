@@ -3,7 +3,7 @@ import type { AnyKv, CallOptions } from '@coterie/kv';
 import { acquire } from '../kernel/acquire.js';
 import { Call } from '../kernel/call.js';
 import { ticketsOf, type Queue } from '../kernel/queue.js';
-import { deadlock, Region } from '../kernel/critical-section.js';
+import { deadlock, CriticalSection } from '../kernel/critical-section.js';
 import type { Sessions } from '../kernel/sessions.js';
 import { placeIn } from '../kernel/unfenced.js';
 import { HeldLock, type Lock } from './lock.js';
@@ -28,7 +28,7 @@ export async function acquireTogether<T extends AnyKv>(
   }
   const { store, namespace } = placeIn(kv);
   for (const { name, prefix } of queues)
-    if (Region.of(store, namespace + prefix) !== undefined)
+    if (CriticalSection.of(store, namespace + prefix) !== undefined)
       throw deadlock(name, 'is already held by the caller: pass the held lock down');
   const name = queues.map((queue) => queue.name).join(', ');
   const ticket = { also: queues.map(({ prefix }) => prefix) };

@@ -87,14 +87,14 @@ export function createRegistry(kv: AnyKv, opts?: SessionOptions): Registry {
   return {
     async register(what, call) {
       const { id, ...ready } = described(what);
-      const patience = new Call(callOptions(call), sessions.clock);
+      const deadline = new Call(callOptions(call), sessions.clock);
       keyOf('service', ready.name);
-      const own = id ?? (await patience.wait(sessions.open())).nextId();
+      const own = id ?? (await deadline.wait(sessions.open())).nextId();
       const make = () => new StoredRegistration({ kv: records, sessions, logger }, { id, ...ready }, own);
       const place = JSON.stringify([placeIn(kv).namespace, ready.name, own]);
-      const registration = await takeOver(sessions, place, patience, make);
+      const registration = await takeOver(sessions, place, deadline, make);
       try {
-        await patience.wait(registration.settled());
+        await deadline.wait(registration.settled());
         return registration;
       } catch (error) {
         // Another registration took the id in the meantime. Treat that as if it had happened just after this call.

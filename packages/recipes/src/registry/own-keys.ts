@@ -1,6 +1,6 @@
 import { type AnyOp, type Entry, type Kv, op } from '@coterie/kv';
 import { storeIsClosed } from '../kernel/lasting-faults.js';
-import { Pauses } from '../kernel/backoff.js';
+import { Backoff } from '../kernel/backoff.js';
 import type { RecipeClock } from '../kernel/system-clock.js';
 import { sleep } from '../kernel/waiting.js';
 import type { InstanceKeys } from './keys.js';
@@ -27,12 +27,12 @@ export interface OwnKeys {
 export async function watchUntilReplaced(own: OwnKeys, signal: AbortSignal): Promise<boolean> {
   const { kv, keys, clock, isForeign, missing } = own;
   const both = [keys.instance, keys.leaving];
-  const pauses = new Pauses();
+  const backoff = new Backoff();
   while (!signal.aborted) {
     try {
       const unseen = new Set(both);
       for await (const { kind, revision, events } of kv.watch({ anyOf: both }, { initial: true, signal })) {
-        pauses.reset();
+        backoff.reset();
         if (events.some((event) => event.type === 'put' && event.entry.key === keys.instance && isForeign(event.entry)))
           return true;
         for (const { type, entry } of events) {
@@ -45,7 +45,7 @@ export async function watchUntilReplaced(own: OwnKeys, signal: AbortSignal): Pro
       return false;
     } catch (error) {
       if (storeIsClosed(error)) return false;
-      await sleep(pauses.next(), clock, signal);
+      await sleep(backoff.next(), clock, signal);
     }
   }
   return false;

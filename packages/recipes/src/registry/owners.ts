@@ -12,13 +12,13 @@ const owners = new WeakMap<Sessions, Map<string, StoredRegistration>>();
 export async function takeOver(
   sessions: Sessions,
   key: string,
-  patience: Call,
+  deadline: Call,
   make: () => StoredRegistration,
 ): Promise<StoredRegistration> {
   const own = owners.get(sessions) ?? new Map<string, StoredRegistration>();
   owners.set(sessions, own);
   for (let last = own.get(key); last !== undefined; last = own.get(key)) {
-    await patience.wait(last.replaced());
+    await deadline.wait(last.replaced());
     if (own.get(key) === last) own.delete(key);
   }
   const made = make();

@@ -2,8 +2,8 @@ import type { CoterieError } from '@coterie/errors';
 import { type Kv, onceAborted } from '@coterie/kv';
 import { isForbidden, storeIsClosed } from '../kernel/lasting-faults.js';
 import { keyOf } from '../kernel/names.js';
-import { Pauses } from '../kernel/backoff.js';
-import type { Session, Tenant } from '../kernel/session.js';
+import { Backoff } from '../kernel/backoff.js';
+import type { Session, SessionDependent } from '../kernel/session.js';
 import type { Sessions } from '../kernel/sessions.js';
 import { systemRandom } from '../kernel/system-random.js';
 import { sleep } from '../kernel/waiting.js';
@@ -40,7 +40,7 @@ const counts = new WeakMap<Sessions, number>();
  * It goes with its session. A process that is cut off for longer keeps nobody waiting, and tells by `staleMs` that it
  * may not know.
  */
-export class Presence implements Tenant {
+export class Presence implements SessionDependent {
   /** Its own entry, which all its followers watch besides: so they know when they have come past it. */
   readonly key: string;
   readonly #kv: Kv<string, RegistryRecord>;
@@ -136,7 +136,7 @@ export class Presence implements Tenant {
 
   async #be(): Promise<void> {
     const { clock, ttlMs } = this.#sessions;
-    const pauses = new Pauses();
+    const backoff = new Backoff();
     // The lease does not say when it was renewed last once it is lost.
     const timer = clock.setInterval(() => this.#listen(clock.now()), ttlMs / 2);
     (timer as { unref?: () => void } | undefined)?.unref?.();
@@ -148,19 +148,19 @@ export class Presence implements Tenant {
         this.#lost = new AbortController();
         session.enter(this.key, this);
         // Until a deleted key is written again, draining instances do not wait for this process.
-        if ((await this.#announce(session, this.#lost.signal, pauses)) === 'deleted') continue;
+        if ((await this.#announce(session, this.#lost.signal, backoff)) === 'deleted') continue;
       } catch (error) {
         if (storeIsClosed(error)) this.#over.abort();
         // It is present again as soon as that is possible; who may not be is told so.
         this.#refusal = isForbidden(error) ? error : undefined;
         if (this.#refusal !== undefined) this.#wake();
       }
-      await sleep(pauses.next(), clock, this.#over.signal);
+      await sleep(backoff.next(), clock, this.#over.signal);
     }
   }
 
   /** Writes this process's key and keeps it up to date, until the session ends or the key is deleted. */
-  async #announce(session: Session, signal: AbortSignal, pauses: Pauses): Promise<'deleted' | 'ended'> {
+  async #announce(session: Session, signal: AbortSignal, backoff: Backoff): Promise<'deleted' | 'ended'> {
     const { lease } = session;
     const { revision } = await this.#kv.put(this.key, { seen: 0 }, { lease });
     await Promise.all([...this.#followers.values()].map((follower) => follower.reached(revision)));
@@ -170,7 +170,7 @@ export class Presence implements Tenant {
     this.#present = present;
     this.#refusal = undefined;
     this.#wake();
-    const end = await this.#acknowledge(present, signal, pauses);
+    const end = await this.#acknowledge(present, signal, backoff);
     if (end === 'deleted') {
       // An instance may have drained meanwhile, so `ready()` has to wait for the views again.
       this.#listen(this.#sessions.clock.now());
@@ -180,7 +180,7 @@ export class Presence implements Tenant {
   }
 
   /** Acknowledges each draining instance as soon as the view of its service shows it. */
-  async #acknowledge(present: Present, signal: AbortSignal, pauses: Pauses): Promise<'deleted' | 'ended'> {
+  async #acknowledge(present: Present, signal: AbortSignal, backoff: Backoff): Promise<'deleted' | 'ended'> {
     const { lease } = present.session;
     const announcedAt = present.seen;
     let { seen } = present;
@@ -195,7 +195,7 @@ export class Presence implements Tenant {
           seen = Math.max(seen, modRevision);
         }
       }
-      pauses.reset();
+      backoff.reset();
       // The initial state arrives in key order, so an earlier revision may still follow.
       if (kind === 'initial') continue;
       // A write after `close()` would leave a key that blocks every drain.

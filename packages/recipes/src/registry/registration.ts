@@ -12,9 +12,9 @@ import {
 import { callOptions, checkFlag, isDuration } from '../kernel/arguments.js';
 import { Call } from '../kernel/call.js';
 import { leaseIsGone } from '../kernel/lock-lost.js';
-import { Pauses } from '../kernel/backoff.js';
+import { Backoff } from '../kernel/backoff.js';
 import { report } from '../kernel/report.js';
-import type { Session, Tenant } from '../kernel/session.js';
+import type { Session, SessionDependent } from '../kernel/session.js';
 import type { Sessions } from '../kernel/sessions.js';
 import { until } from '../kernel/until.js';
 import { sleep } from '../kernel/waiting.js';
@@ -91,7 +91,7 @@ interface Written {
  * An entry belongs to this registration while it carries one of its leases, so a successor's entry is never overwritten
  * or deleted.
  */
-export class StoredRegistration implements Registration, Tenant {
+export class StoredRegistration implements Registration, SessionDependent {
   readonly id: string;
   readonly #kv: Kv<string, RegistryRecord>;
   readonly #sessions: Sessions;
@@ -99,7 +99,7 @@ export class StoredRegistration implements Registration, Tenant {
   readonly #what: ReadyDescription;
   readonly #keys: InstanceKeys;
   /** The keys are not unique enough: namespaces have equal keys and share a session. */
-  readonly #tenancy = `registration ${++count}`;
+  readonly #dependentId = `registration ${++count}`;
   readonly #checks: Checks;
   /** The AsyncLocalStorage context of `register()`, in which the logger is called. */
   readonly #context = new AsyncResource('coterie.registration');
@@ -202,7 +202,7 @@ export class StoredRegistration implements Registration, Tenant {
   }
 
   async #keep(): Promise<void> {
-    const pauses = new Pauses();
+    const backoff = new Backoff();
     const { signal } = this.#over;
     while (!signal.aborted) {
       const changed = new Promise<void>((resolve) => (this.#wake = resolve));
@@ -215,10 +215,10 @@ export class StoredRegistration implements Registration, Tenant {
           else this.#end(error);
           return;
         }
-        await sleep(pauses.next(), this.#sessions.clock, signal);
+        await sleep(backoff.next(), this.#sessions.clock, signal);
         continue;
       }
-      pauses.reset();
+      backoff.reset();
       for (const settling of this.#settling) {
         if (settling.want > want) continue;
         this.#settling.delete(settling);
@@ -247,7 +247,7 @@ export class StoredRegistration implements Registration, Tenant {
     const { instance, leaving } = this.#keys;
     const { lease } = session;
     if (!same) this.#epoch++;
-    session.enter(this.#tenancy, this);
+    session.enter(this.#dependentId, this);
     this.#leases.add(lease.id);
     const record = { ...this.#what.record, id: this.id, status, epoch: this.#epoch, hasPassed };
     const puts = [
@@ -360,7 +360,7 @@ export class StoredRegistration implements Registration, Tenant {
   async #letGo(): Promise<void> {
     this.#yield();
     await this.#kept;
-    this.#sessions.current?.leave(this.#tenancy);
+    this.#sessions.current?.leave(this.#dependentId);
     this.#leave();
   }
 
@@ -373,7 +373,7 @@ export class StoredRegistration implements Registration, Tenant {
     await this.#kept;
     const { current } = this.#sessions;
     if (current === undefined) return;
-    current.leave(this.#tenancy);
+    current.leave(this.#dependentId);
     const { op, cmp } = this.#kv;
     // Each key on its own: the other one may be deleted, or belong to a successor.
     const deleteIfOwn = (key: string) =>

@@ -1,7 +1,7 @@
 import type { Entry, Kv, WatchBatch } from '@coterie/kv';
 import { isForbidden, storeIsClosed } from '../kernel/lasting-faults.js';
 import { escaped } from '../kernel/names.js';
-import { Pauses } from '../kernel/backoff.js';
+import { Backoff } from '../kernel/backoff.js';
 import type { RecipeClock } from '../kernel/system-clock.js';
 import { sleep } from '../kernel/waiting.js';
 import { instanceOf, type InstanceRecord, type Known } from './instance.js';
@@ -93,12 +93,12 @@ export class ServiceView implements Follower {
   }
 
   async #use(): Promise<void> {
-    const patience = new AbortController();
+    const cancelSleep = new AbortController();
     // Who may see the instances and not be present among those who pick can do without.
     const ready = this.ready()
       .catch(() => undefined)
-      .finally(() => patience.abort());
-    await Promise.race([ready, sleep(firstWaitMs, this.#clock, patience.signal)]);
+      .finally(() => cancelSleep.abort());
+    await Promise.race([ready, sleep(firstWaitMs, this.#clock, cancelSleep.signal)]);
     await this.reached(1);
   }
 
@@ -122,7 +122,7 @@ export class ServiceView implements Follower {
 
   async #follow(): Promise<void> {
     const { signal } = this.#over;
-    const pauses = new Pauses();
+    const backoff = new Backoff();
     // Its own entry besides, so that the view moves on when this process has become present.
     const ranges = { anyOf: [{ prefix: instancesOf(this.name) }, this.#presence.key] };
     while (!signal.aborted) {
@@ -130,7 +130,7 @@ export class ServiceView implements Follower {
       try {
         for await (const batch of this.#kv.watch(ranges, { initial: true, signal })) {
           this.#take(batch);
-          pauses.reset();
+          backoff.reset();
         }
         // It ends by itself only with its store.
         this.#end();
@@ -142,7 +142,7 @@ export class ServiceView implements Follower {
         }
         if (isForbidden(error)) for (const { reject } of this.#awaited.splice(0)) reject(error);
         // What is known stays until the state has been read anew.
-        await sleep(pauses.next(), this.#clock, signal);
+        await sleep(backoff.next(), this.#clock, signal);
       }
     }
   }

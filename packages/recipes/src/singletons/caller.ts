@@ -1,7 +1,7 @@
 import { CoterieError } from '@coterie/errors';
 import type { Call } from '../kernel/call.js';
 import { leaseIsGone, mayBeApplied } from '../kernel/lock-lost.js';
-import type { Session, Tenant } from '../kernel/session.js';
+import type { Session, SessionDependent } from '../kernel/session.js';
 import { until, type Entries, type UntilOptions } from '../kernel/until.js';
 import type { Answer } from './answer.js';
 import { asUnknown, keysOf, leaderLost, type CallRecord, type Request, type Service } from './service.js';
@@ -10,7 +10,7 @@ import { asUnknown, keysOf, leaderLost, type CallRecord, type Request, type Serv
 const sessionsMax = 3;
 
 /** A call that waits for its answer, as its session sees it. */
-class Waiting implements Tenant {
+class Waiting implements SessionDependent {
   readonly end: Promise<never>;
   #reject!: (error: CoterieError) => void;
   readonly #what: string;

@@ -1,7 +1,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { CoterieError } from '@coterie/errors';
 import { type AnyKv, type Entry, onceAborted, type WatchBatch } from '@coterie/kv';
-import { Pauses } from '../kernel/backoff.js';
+import { Backoff } from '../kernel/backoff.js';
 import { sleep } from '../kernel/waiting.js';
 import type { Lead } from '../elections/lead.js';
 import { answerOf, argsBytes, type Answer } from './answer.js';
@@ -59,19 +59,19 @@ export class Server<T extends AnyKv> {
   async serve(): Promise<void> {
     const { kv, prefix, sessions } = this.#service;
     const { signal } = this.#lead;
-    const pauses = new Pauses();
+    const backoff = new Backoff();
     const unlisten = onceAborted(signal, () => this.#looking.abort());
     while (!signal.aborted) {
       this.#looking = new AbortController();
       try {
         for await (const batch of kv.watch({ prefix }, { initial: true, signal: this.#looking.signal })) {
           this.#see(batch);
-          if (batch.kind === 'change') pauses.reset();
+          if (batch.kind === 'change') backoff.reset();
         }
       } catch {
         // It broke: what there is to do is read anew.
       }
-      await sleep(pauses.next(), sessions.clock, signal);
+      await sleep(backoff.next(), sessions.clock, signal);
     }
     unlisten();
     while (this.#work.size > 0) await Promise.allSettled(this.#work);

@@ -21,7 +21,7 @@ const nothing: HardState = { term: 0, vote: 0, commit: 0 };
  * What one member's log was told to keep, and what of it is certain to survive: the simulator's own knowledge, taken
  * from the calls at the port of the log, never from the member.
  */
-export class DiskTruth {
+export class ExpectedLog {
   /** The member's id; 0 before it has one. */
   id = 0;
   /** Everything given to the log by the process that runs now. */

@@ -76,12 +76,12 @@ function checkRead(read: ClientRead, log: ChangeLog, report: Report): void {
   }
   let there = 0;
   for (const each of keys) {
-    const truth = log.state(each, revision);
-    if (truth !== undefined) there++;
+    const expectedLog = log.state(each, revision);
+    if (expectedLog !== undefined) there++;
     const shown = seen.find((entry) => entry.key === each);
-    if (shown?.value === truth?.value && shown?.modRevision === truth?.revision) continue;
+    if (shown?.value === expectedLog?.value && shown?.modRevision === expectedLog?.revision) continue;
     report(
-      `${name}: ${each} at ${revision} is that of ${truth?.revision ?? 'nobody'}, shown was that of ${shown?.modRevision ?? 'nobody'}`,
+      `${name}: ${each} at ${revision} is that of ${expectedLog?.revision ?? 'nobody'}, shown was that of ${shown?.modRevision ?? 'nobody'}`,
     );
   }
   if (seen.length !== there) report(`${name}: a range shows ${seen.length} keys at ${revision}, there are ${there}`);

@@ -6,22 +6,17 @@ import type { RunUntil } from '../run-until.js';
 import type { SimWorld } from '../sim-world.js';
 
 /** What is counted, so that a batch shows whether any of it was tested. */
-export const quietCounts = [
-  'quiet hours',
-  'restart in quiet hours',
-  'all closed in quiet hours',
-  'short life',
-] as const;
+export const idleCounts = ['quiet hours', 'restart in quiet hours', 'all closed in quiet hours', 'short life'] as const;
 
 const rounds = 4;
 /** Election timeouts that one of them lasts, at the least and at the most. */
-const quietTimeouts = [5, 40] as const;
+const idleTimeouts = [5, 40] as const;
 const shortLives = 6;
 /** Log time is known from the last message that was heard, a heartbeat before the end, and stamps take a round trip. */
 const heartbeatsLost = 4;
 const diskMs = 100;
 /** How long a start, a close or an election may take, in ms. */
-const patienceMs = 60_000;
+const waitLimitMs = 60_000;
 
 /** A process, ended and started again. */
 type Ending = 'killed' | 'closed';
@@ -33,7 +28,7 @@ type Ending = 'killed' | 'closed';
  *
  * Asked at the end of a run, when everybody is there, clocks are alike and no fault is left that would excuse anything.
  */
-export class QuietHours {
+export class IdleChecks {
   readonly #world: SimWorld;
   readonly #random: SeededRandom;
   readonly #runUntil: RunUntil;
@@ -43,7 +38,7 @@ export class QuietHours {
     this.#world = world;
     this.#random = random;
     this.#runUntil = runUntil;
-    world.counts.declare(quietCounts);
+    world.counts.declare(idleCounts);
   }
 
   async check(): Promise<void> {
@@ -85,7 +80,7 @@ export class QuietHours {
 
   async #quiet(): Promise<void> {
     const { options } = this.#world.parameters;
-    const [least, most] = quietTimeouts;
+    const [least, most] = idleTimeouts;
     this.#world.counts.add('quiet hours');
     const ms = options.electionTimeoutMs * (least + this.#random.nextInt(most - least));
     await this.#runUntil(() => false, ms);
@@ -117,7 +112,7 @@ export class QuietHours {
   async #without(act: () => Promise<void>): Promise<boolean> {
     const since = this.#world.time.now;
     await act();
-    const led = await this.#runUntil(() => this.#logTimeMs !== undefined, patienceMs);
+    const led = await this.#runUntil(() => this.#logTimeMs !== undefined, waitLimitMs);
     this.#unledMs += this.#world.time.now - since;
     return led && (await this.#settled());
   }
@@ -126,7 +121,7 @@ export class QuietHours {
     if (ending === 'closed') {
       let closed = false;
       void member.engine.close().then(() => (closed = true));
-      await this.#runUntil(() => closed, patienceMs);
+      await this.#runUntil(() => closed, waitLimitMs);
     }
     this.#world.die(member.name, 'kill');
   }
@@ -145,8 +140,9 @@ export class QuietHours {
     };
     // Twice: what a member that came back asks for is on its way.
     const { electionTimeoutMs } = world.parameters.options;
-    const done = (await this.#runUntil(settled, patienceMs)) && !(await this.#runUntil(() => false, electionTimeoutMs));
-    if (done && (await this.#runUntil(settled, patienceMs))) return true;
+    const done =
+      (await this.#runUntil(settled, waitLimitMs)) && !(await this.#runUntil(() => false, electionTimeoutMs));
+    if (done && (await this.#runUntil(settled, waitLimitMs))) return true;
     if (world.problems.length === 0) world.report('quiet hours: the members do not come together');
     return false;
   }
@@ -165,11 +161,11 @@ export class QuietHours {
         () => (written = true),
         (error: unknown) => this.#world.report(`short life: a write failed: ${String(error)}`),
       );
-      if (!(await this.#runUntil(() => written, patienceMs))) return;
+      if (!(await this.#runUntil(() => written, waitLimitMs))) return;
       counts.add('short life');
       await this.#end(member, this.#random.chance(0.5) ? 'killed' : 'closed');
       this.#world.boot(name);
-      await this.#runUntil(() => this.#world.running.get(name)?.engine.replica !== undefined, patienceMs);
+      await this.#runUntil(() => this.#world.running.get(name)?.engine.replica !== undefined, waitLimitMs);
     }
     if (!(await this.#settled())) return;
     const after = this.#machine!.sessions.size;

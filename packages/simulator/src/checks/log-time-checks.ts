@@ -1,6 +1,6 @@
 import type { AppendBatch } from '@coterie/raft';
 import type { SimMember } from '../sim-member.js';
-import type { DiskTruth } from './expected-log.js';
+import type { ExpectedLog } from './expected-log.js';
 
 /** Where a batch of commands has its stamp, which is a little-endian f64: see `node/entry-batch.ts` of raft. */
 const stampAt = 1;
@@ -77,9 +77,9 @@ export class LogTimeChecks {
   }
 
   /** A member gives entries to its log. */
-  appended(member: SimMember, truth: DiskTruth, { entries }: AppendBatch): void {
+  appended(member: SimMember, expectedLog: ExpectedLog, { entries }: AppendBatch): void {
     const lead = this.#leads.get(member);
-    if (truth.leads === 0 || lead?.term !== truth.leads) return;
+    if (expectedLog.leads === 0 || lead?.term !== expectedLog.leads) return;
     for (const { index, term, kind, data } of entries) {
       if (kind !== 'normal' || term !== lead.term) continue;
       const stampMs = new DataView(data.buffer, data.byteOffset, data.byteLength).getFloat64(stampAt, true);

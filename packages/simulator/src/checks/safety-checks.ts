@@ -4,7 +4,7 @@ import type { SimMember } from '../sim-member.js';
 import type { SimMachine } from '../sim-storage.js';
 import { AnswerChecks } from './answer-checks.js';
 import { ConfChecks } from './conf-checks.js';
-import { DiskTruth } from './expected-log.js';
+import { ExpectedLog } from './expected-log.js';
 import { LeaderChecks } from './leader-checks.js';
 import { LeaseChecks } from './lease-checks.js';
 import { LogChecks } from './log-checks.js';
@@ -28,7 +28,7 @@ export class SafetyChecks {
   readonly #chains = new Map<number, { readonly chain: number; readonly member: string }>();
   readonly #terms = new Map<SimMember, number>();
   readonly #applied = new Map<SimMember, number>();
-  readonly #truths = new Map<SimMachine, { readonly incarnation: number; readonly truth: DiskTruth }>();
+  readonly #expectedLogs = new Map<SimMachine, { readonly incarnation: number; readonly expectedLog: ExpectedLog }>();
   readonly #log: LogChecks;
   readonly #confs: ConfChecks;
   readonly #answers: AnswerChecks;
@@ -71,25 +71,25 @@ export class SafetyChecks {
 
   /** The log that a process of `member` opens, watched. */
   watchLog(member: SimMember, log: MemberLog, identity: Identity): MemberLog {
-    const truth = this.#truthOf(member);
-    truth.id = identity.memberId ?? 0;
-    this.#log.knows(truth, identity.uid);
+    const expectedLog = this.#expectedLogOf(member);
+    expectedLog.id = identity.memberId ?? 0;
+    this.#log.knows(expectedLog, identity.uid);
     return watchedLog(log, {
       loaded: (loaded) => {
-        const wrong = member.dead ? undefined : truth.load(loaded);
+        const wrong = member.dead ? undefined : expectedLog.load(loaded);
         if (wrong !== undefined) this.#report(`log on disk: ${member.name}: ${wrong}`);
       },
       appended: (batch) => {
         if (member.dead) return () => undefined;
-        this.#logTime.appended(member, truth, batch);
+        this.#logTime.appended(member, expectedLog, batch);
         const { conf } = member.engine.replica?.node.cluster ?? {};
-        const staged = this.#log.append(truth, batch, conf, member.process.now);
-        const { index, term } = batch.entries.at(-1) ?? { index: 0, term: truth.hard.term };
+        const staged = this.#log.append(expectedLog, batch, conf, member.process.now);
+        const { index, term } = batch.entries.at(-1) ?? { index: 0, term: expectedLog.hard.term };
         this.#happened(index, term, happening.appended);
         return () => {
           if (member.dead) return;
           this.#happened(index, term, happening.synced);
-          truth.durable(staged);
+          expectedLog.durable(staged);
         };
       },
     });
@@ -102,7 +102,7 @@ export class SafetyChecks {
 
   /** The log of a directory that never became a member's is gone. */
   logErased(member: SimMember): void {
-    if (!member.dead) this.#truthOf(member).erase();
+    if (!member.dead) this.#expectedLogOf(member).erase();
   }
 
   /** A process goes on as a new member, with neither log nor state. */
@@ -113,7 +113,7 @@ export class SafetyChecks {
 
   /** The disks of a machine on which nothing runs hold what they held before. */
   wentBack(member: SimMember): void {
-    this.#truthOf(member).wentBack = true;
+    this.#expectedLogOf(member).wentBack = true;
   }
 
   /** The state of a process is another one now, at an earlier entry perhaps. */
@@ -125,11 +125,11 @@ export class SafetyChecks {
   watchTransport(member: SimMember, transport: Transport): Transport {
     return watchedTransport(transport, (message) => {
       if (member.dead) return;
-      const truth = this.#truthOf(member);
+      const expectedLog = this.#expectedLogOf(member);
       this.#leases.acts(member);
-      this.#log.send(truth, message);
-      this.#answers.send(truth, message);
-      this.#stalls.send(truth, message, member.process.now);
+      this.#log.send(expectedLog, message);
+      this.#answers.send(expectedLog, message);
+      this.#stalls.send(expectedLog, message, member.process.now);
       this.#storeStalls.send(member, message);
       this.#leading.send(member, message);
     });
@@ -137,23 +137,23 @@ export class SafetyChecks {
 
   /** A checkpoint is durable: its state must not be ahead of what a crash leaves of the member's own log. */
   checkpointed(member: SimMember, index: number): void {
-    const { stableIndex } = this.#truthOf(member);
+    const { stableIndex } = this.#expectedLogOf(member);
     if (member.dead || index <= stableIndex) return;
     this.#report(`checkpoint: ${member.name} has one of entry ${index}, its log is certain of ${stableIndex}`);
   }
 
   /** A wiped disk is another member's. */
-  #truthOf({ name, machine }: SimMember): DiskTruth {
-    const known = this.#truths.get(machine);
-    if (known?.incarnation === machine.incarnation) return known.truth;
-    const truth = new DiskTruth(name);
-    this.#truths.set(machine, { incarnation: machine.incarnation, truth });
-    return truth;
+  #expectedLogOf({ name, machine }: SimMember): ExpectedLog {
+    const known = this.#expectedLogs.get(machine);
+    if (known?.incarnation === machine.incarnation) return known.expectedLog;
+    const expectedLog = new ExpectedLog(name);
+    this.#expectedLogs.set(machine, { incarnation: machine.incarnation, expectedLog });
+    return expectedLog;
   }
 
   #onRole(member: SimMember, event: RaftEvent & { type: 'role' }): void {
-    const truth = this.#truthOf(member);
-    truth.leads = event.role === 'leader' ? event.term : 0;
+    const expectedLog = this.#expectedLogOf(member);
+    expectedLog.leads = event.role === 'leader' ? event.term : 0;
     const who = `${member.name}#${member.machine.incarnation}`;
     // Within one process: a term that was not synced before a crash may be forgotten with everything that was not said
     // in it.
@@ -163,7 +163,7 @@ export class SafetyChecks {
     const node = member.engine.replica?.node;
     this.#logTime.follows(member, event.term, event.leader);
     if (event.role === 'preCandidate' || event.role === 'candidate')
-      this.#log.campaigns(truth, event.term, node?.appliedIndex ?? Infinity);
+      this.#log.campaigns(expectedLog, event.term, node?.appliedIndex ?? Infinity);
     if (event.role !== 'leader') return;
     this.#leases.leads(member, event.term);
     this.#logTime.leads(member, event.term);
@@ -174,7 +174,7 @@ export class SafetyChecks {
     } else if (leader !== who)
       this.#report(`election safety: term ${event.term} has two leaders, ${leader} and ${who}`);
     this.#leading.begins(member, event.term);
-    if (node !== undefined) this.#log.leads(truth, event.term, node.cluster.conf);
+    if (node !== undefined) this.#log.leads(expectedLog, event.term, node.cluster.conf);
   }
 
   #onApplied(member: SimMember, index: number): void {

@@ -1,5 +1,5 @@
 import type { Message } from '@coterie/raft';
-import type { DiskTruth, StagedBatch } from './expected-log.js';
+import type { ExpectedLog, StagedBatch } from './expected-log.js';
 
 /** Heartbeats of so many different moments, an election timeout apart in all: one may slip out before the next tick. */
 const seenMax = 5;
@@ -19,7 +19,7 @@ export class StallChecks {
   }
 
   /** @param nowMs by the clock of the member */
-  send({ name, oldest }: DiskTruth, { type, term }: Message, nowMs: number): void {
+  send({ name, oldest }: ExpectedLog, { type, term }: Message, nowMs: number): void {
     if (type !== 'heartbeat' || oldest === undefined || nowMs - oldest.atMs < 2 * this.#electionTimeoutMs) return;
     const seen = this.#seen.get(oldest) ?? { sinceMs: nowMs, lastMs: nowMs, times: 0 };
     this.#seen.set(oldest, seen);

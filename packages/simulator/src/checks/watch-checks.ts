@@ -47,18 +47,18 @@ function checkOrder(changes: readonly SeenBatch[], report: Report): void {
 }
 
 function checkBatch(request: WatchRequest, { revision, events }: SeenBatch, log: ChangeLog, report: Report): void {
-  const truth = log.at(revision);
+  const expectedLog = log.at(revision);
   for (const { change, prev } of events) {
     const { key } = change;
     if (!wanted(request, change)) report(`Filter: shows ${key} at ${revision}, which was not asked for`);
-    const real = truth.find((each) => each.key === key);
+    const real = expectedLog.find((each) => each.key === key);
     if (real?.value !== change.value) report(`Reliable: shows another change of ${key} at ${revision}`);
     else if (real?.createRevision !== change.createRevision || real.version !== change.version)
       report(`IsCreate: shows version ${change.version} of ${change.createRevision} for ${key} at ${revision}`);
     if (request.prev) checkPrev(key, revision, prev, log, report);
     else if (prev !== null) report(`Filter: shows the entry of ${key} before ${revision}, which was not asked for`);
   }
-  const order = truth.filter((change) => wanted(request, change)).map(({ key }) => key);
+  const order = expectedLog.filter((change) => wanted(request, change)).map(({ key }) => key);
   const shown = events.map(({ change }) => change.key);
   // Missing and strange ones have been reported: this is about those that are right.
   if (shown.length === order.length && shown.some((key, at) => key !== order[at]))
@@ -127,8 +127,8 @@ function checkInitial(
   if (firstChange >= 0 && firstChange < synced) report(`Ordered: a change came before the initial state was whole`);
   const shown = new Map(initial.flatMap(({ events }) => events).map(({ change }) => [change.key, change]));
   for (const key of log.keys) {
-    const truth = log.state(key, revision);
-    const due = truth !== undefined && wanted(request, truth) ? truth : undefined;
+    const expectedLog = log.state(key, revision);
+    const due = expectedLog !== undefined && wanted(request, expectedLog) ? expectedLog : undefined;
     if (shown.get(key)?.value !== due?.value || shown.get(key)?.version !== due?.version)
       report(`Reliable: the initial state at ${revision} shows another ${key}`);
   }

@@ -4,7 +4,7 @@ import type { ClientHistory } from './client-history.js';
 import { SimClient } from './sim-clients.js';
 
 /** How long a client waits for one answer before it looks elsewhere; the call goes on. */
-const impatienceMs = 500;
+const pollMs = 500;
 
 /** Lets the clients of a run act until its faults stop, each with chances and a pace of its own. */
 export function startClients(world: SimWorld, history: ClientHistory, seed: number): void {
@@ -43,9 +43,9 @@ function keepActing(world: SimWorld, client: SimClient, untilMs: number): void {
     // does so while an answer is still to come.
     const look = (): void => {
       if (member.dead || world.random.chance(0.2)) next();
-      else if (waiting) world.time.schedule(impatienceMs, look);
+      else if (waiting) world.time.schedule(pollMs, look);
     };
-    world.time.schedule(impatienceMs, look);
+    world.time.schedule(pollMs, look);
     client.act(member).then(next, (error: unknown) => world.report(`client: it saw ${String(error)}`));
   };
   again();

@@ -29,14 +29,14 @@ export class SimClient {
   readonly #world: ClientWorld;
   /** The revision at which this client last saw each key change. */
   readonly #known = new Map<string, number>();
-  readonly #patienceMs: number;
+  readonly #waitLimitMs: number;
   #sequence = 0;
 
   constructor(name: string, random: SeededRandom, world: ClientWorld) {
     this.#name = name;
     this.#random = random;
     this.#world = world;
-    this.#patienceMs = random.pick([3000, 3000, 3000, 200, 20]);
+    this.#waitLimitMs = random.pick([3000, 3000, 3000, 200, 20]);
   }
 
   async act(member: ClientHost): Promise<void> {
@@ -59,7 +59,7 @@ export class SimClient {
     const key = this.#random.pick(clientKeys);
     const consistency = this.#random.pick<Consistency>(['linearizable', 'linearizable', 'lease', 'serializable']);
     await this.#read(member, { key, consistency, range: false, limit: 0 }, async () => {
-      const { revision, entry } = await member.engine.get({ key, consistency }, { timeoutMs: this.#patienceMs });
+      const { revision, entry } = await member.engine.get({ key, consistency }, { timeoutMs: this.#waitLimitMs });
       return { revision, entries: entry === undefined ? [] : [entry] };
     });
   }
@@ -78,7 +78,7 @@ export class SimClient {
           keysOnly: false,
           countOnly: false,
         },
-        { timeoutMs: this.#patienceMs },
+        { timeoutMs: this.#waitLimitMs },
       ),
     );
   }
@@ -212,7 +212,7 @@ export class SimClient {
     const write: ClientWrite = { ...what, member, start: history.next(), end: 0, state: 'open', revision: 0 };
     history.writes.push(write);
     try {
-      const timeoutMs = this.#patienceMs;
+      const timeoutMs = this.#waitLimitMs;
       const result = await history.call(member, () => member.engine.write(request, { timeoutMs }));
       write.end = history.next();
       write.state = 'acked';

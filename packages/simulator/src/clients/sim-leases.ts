@@ -97,13 +97,13 @@ class LeaseClient {
   readonly #shared: SimLeases;
   #handles: { readonly handle: Lease; readonly member: ClientHost }[] = [];
   #sequence = 0;
-  readonly #patienceMs: number;
+  readonly #waitLimitMs: number;
 
   constructor(name: string, random: SeededRandom, shared: SimLeases) {
     this.#name = name;
     this.random = random;
     this.#shared = shared;
-    this.#patienceMs = random.pick([3000, 3000, 500]);
+    this.#waitLimitMs = random.pick([3000, 3000, 500]);
   }
 
   async act(member: ClientHost): Promise<void> {
@@ -124,7 +124,7 @@ class LeaseClient {
     const ttlMs = random.pick(timesToLive);
     const keepAlive = random.chance(0.4);
     const id = random.chance(0.3) ? this.#shared.nextId() : undefined;
-    const timeoutMs = this.#patienceMs;
+    const timeoutMs = this.#waitLimitMs;
     this.#took(member, await this.#shared.kv(member).lease({ ttlMs, id, keepAlive, timeoutMs }));
   }
 
@@ -133,7 +133,7 @@ class LeaseClient {
     const id = this.#shared.some(this.random);
     if (id === undefined) return;
     const keepAlive = this.random.chance(0.3);
-    const timeoutMs = this.#patienceMs;
+    const timeoutMs = this.#waitLimitMs;
     this.#took(
       member,
       await this.#expecting(id, member, () => this.#shared.kv(member).attachLease(id, { keepAlive, timeoutMs })),
@@ -158,14 +158,14 @@ class LeaseClient {
     const value = this.#newValue();
     const { leases } = this.#shared.world;
     leases.putting(value, { lease: 'own', untilMs: leases.logTimeMs + ttlMs });
-    await this.#shared.kv(member).put(this.random.pick(keys), value, { ttlMs, timeoutMs: this.#patienceMs });
+    await this.#shared.kv(member).put(this.random.pick(keys), value, { ttlMs, timeoutMs: this.#waitLimitMs });
   }
 
   /** @param lease 0: none */
   async #put(member: ClientHost, lease: number | 'keep'): Promise<void> {
     const value = this.#newValue();
     this.#shared.world.leases.putting(value, { lease, untilMs: 0 });
-    const timeoutMs = this.#patienceMs;
+    const timeoutMs = this.#waitLimitMs;
     const key = this.random.pick(keys);
     await this.#shared.kv(member).put(key, value, lease === 0 ? { timeoutMs } : { lease, timeoutMs });
   }
@@ -173,12 +173,12 @@ class LeaseClient {
   async #delete(member: ClientHost): Promise<void> {
     const key = this.random.pick(keys);
     this.#shared.world.leases.deleting(key);
-    await this.#shared.kv(member).delete(key, { timeoutMs: this.#patienceMs });
+    await this.#shared.kv(member).delete(key, { timeoutMs: this.#waitLimitMs });
   }
 
   async #renew(): Promise<void> {
     const held = this.#ownHandles();
-    if (held.length > 0) await this.random.pick(held).renew({ timeoutMs: this.#patienceMs });
+    if (held.length > 0) await this.random.pick(held).renew({ timeoutMs: this.#waitLimitMs });
   }
 
   /** By its handle, as one closes it, or as an operator does who knows its id. */
@@ -187,7 +187,7 @@ class LeaseClient {
     if (held.length === 0) return;
     const handle = this.random.pick(held);
     this.#shared.world.leases.revoking(handle.id);
-    await handle.revoke({ timeoutMs: this.#patienceMs });
+    await handle.revoke({ timeoutMs: this.#waitLimitMs });
   }
 
   /** Those whose processes run. */

@@ -4,7 +4,7 @@ import type { SimWorld } from '../sim-world.js';
 
 /** Prefixes of what clients write; one lies within another. What shows that the cluster serves lies outside of them. */
 const prefixes = ['key/', 'key/0', 'pair/', 'twin/'];
-const patienceMs = 3000;
+const waitLimitMs = 3000;
 
 /** Sets quotas and takes them away again in some worlds, so low that they bite now and then. */
 export function startQuotas(world: SimWorld, seed: number): void {
@@ -25,7 +25,7 @@ export function startQuotas(world: SimWorld, seed: number): void {
       : { kind: 'setQuota', prefix, bytes, range: prefixRange(prefix) };
     random
       .pick(alive)
-      .engine.write(request, { timeoutMs: patienceMs })
+      .engine.write(request, { timeoutMs: waitLimitMs })
       .then(
         () => world.counts.add(remove ? 'quota removed' : 'quota set'),
         () => undefined,

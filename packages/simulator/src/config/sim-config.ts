@@ -12,7 +12,7 @@ import { Followers } from './followers.js';
 /** Rounds of edits in a run of any length. The audit log only grows, and every snapshot has to carry it. */
 const roundsPerRun = 30;
 /** The limit for each step on a healthy cluster, in ms. */
-const patienceMs = 60_000;
+const waitLimitMs = 60_000;
 const retryMs = 200;
 
 /** Faults may fail any call, but never by making its arguments invalid or by damaging a record. */
@@ -50,7 +50,7 @@ export class SimConfig {
     const world = this.#world;
     const reach = async (condition: () => boolean, problem: () => string): Promise<boolean> => {
       if (world.problems.length > 0) return false;
-      if (await runUntil(condition, patienceMs)) return true;
+      if (await runUntil(condition, waitLimitMs)) return true;
       if (world.problems.length === 0) world.report(`config convergence: ${problem()}`);
       return false;
     };

@@ -179,7 +179,7 @@ export class DiskDamageFaults extends FaultFamily {
       },
     };
     this.#waiting.set(plan, { machine, id: this.world.atlas.lose(member) });
-    machine.sabotage.plan(plan);
+    machine.plannedFaults.plan(plan);
     this.world.time.schedule(waitMs, () => this.#callOff(plan));
   }
 
@@ -187,7 +187,7 @@ export class DiskDamageFaults extends FaultFamily {
     const waiting = this.#waiting.get(plan);
     if (waiting === undefined) return;
     this.#waiting.delete(plan);
-    if (waiting.machine.sabotage.cancel(plan)) this.world.atlas.spare(waiting.id);
+    if (waiting.machine.plannedFaults.cancel(plan)) this.world.atlas.spare(waiting.id);
   }
 
   /** Restarts the process, so that it reads what it has; and later replaces the disk even so. */

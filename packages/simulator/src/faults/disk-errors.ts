@@ -91,7 +91,7 @@ export class DiskErrorFaults extends FaultFamily {
     for (const [plan, on] of this.#waiting) {
       if (on !== machine) continue;
       this.#waiting.delete(plan);
-      machine.sabotage.cancel(plan);
+      machine.plannedFaults.cancel(plan);
     }
     machine.disk.capacityBytes = Infinity;
   }
@@ -105,7 +105,7 @@ export class DiskErrorFaults extends FaultFamily {
     const plan = this.#plan(machine, this.random.pick(troubles));
     this.world.time.schedule(waitMs, () => {
       this.#waiting.delete(plan);
-      machine.sabotage.cancel(plan);
+      machine.plannedFaults.cancel(plan);
     });
   }
 
@@ -123,7 +123,7 @@ export class DiskErrorFaults extends FaultFamily {
       // The model of LevelDB takes no room of the simulated disk; the real one does.
       const store = this.random.chance(0.3) ? this.#plan(machine, storeIsFull) : undefined;
       this.world.time.schedule(forMs, () => {
-        if (store !== undefined) machine.sabotage.cancel(store);
+        if (store !== undefined) machine.plannedFaults.cancel(store);
         if (this.core === undefined) disk.capacityBytes = Infinity;
         this.world.counts.add('ENOSPC', disk.counters.noSpace - refused);
       });
@@ -145,7 +145,7 @@ export class DiskErrorFaults extends FaultFamily {
       },
     };
     this.#waiting.set(plan, machine);
-    machine.sabotage.plan(plan);
+    machine.plannedFaults.plan(plan);
     return plan;
   }
 }

@@ -4,10 +4,10 @@ import type { SimMember } from '../sim-member.js';
 import type { SimWorld } from '../sim-world.js';
 
 /** How often a wish to hand over is repeated, an eighth of an election timeout apart. */
-const wishes = 6;
+const transferRequests = 6;
 
 /** What a drill acts on. */
-export interface Ground {
+export interface DrillContext {
   readonly world: SimWorld;
   readonly random: SeededRandom;
   readonly electionTimeoutMs: number;
@@ -21,7 +21,7 @@ export function nodeOf(member: SimMember | undefined): RaftNode | undefined {
 }
 
 /** In both directions, or in one. */
-export function isolate({ world, random }: Ground, member: SimMember, way = random.nextInt(4)): void {
+export function isolate({ world, random }: DrillContext, member: SimMember, way = random.nextInt(4)): void {
   for (const other of world.names) {
     if (other === member.name) continue;
     if (way !== 1) world.cut(member.name, other);
@@ -30,7 +30,7 @@ export function isolate({ world, random }: Ground, member: SimMember, way = rand
 }
 
 /** The member still sends, and hears nobody. */
-export function deafen(world: SimWorld, { name }: SimMember): void {
+export function cutInbound(world: SimWorld, { name }: SimMember): void {
   for (const other of world.names) if (other !== name) world.cut(other, name);
 }
 
@@ -43,29 +43,29 @@ export function writeAt(member: SimMember, count: number): void {
 }
 
 /** Whoever leads is asked to hand over to this member. */
-export function wish(ground: Ground, member: SimMember): void {
-  for (let i = 0; i < wishes; i++) {
-    ground.after((i * ground.electionTimeoutMs) / 8, () => {
+export function requestTransfer(context: DrillContext, member: SimMember): void {
+  for (let i = 0; i < transferRequests; i++) {
+    context.after((i * context.electionTimeoutMs) / 8, () => {
       const id = nodeOf(member)?.status().id;
-      const leader = ground.world.leader;
+      const leader = context.world.leader;
       if (id !== undefined && leader !== member) nodeOf(leader)?.transferLeadership(id);
     });
   }
 }
 
 /** Soon the process is killed or loses power, and soon after it is started again. */
-export function restart(ground: Ground, { name }: SimMember): void {
-  const { world, random } = ground;
-  ground.after(random.nextInt(100), () => {
+export function restart(context: DrillContext, { name }: SimMember): void {
+  const { world, random } = context;
+  context.after(random.nextInt(100), () => {
     world.die(name, random.chance(0.5) ? 'power' : 'kill');
-    ground.after(random.nextInt(100), () => {
+    context.after(random.nextInt(100), () => {
       if (!world.running.has(name)) world.boot(name);
     });
   });
 }
 
 /** All disks are as fast as healthy ones again. */
-export function mendDisks(world: SimWorld): void {
+export function repairDisks(world: SimWorld): void {
   for (const machine of world.machines.values()) {
     machine.slowness = 1;
     machine.storeSlowness = 1;

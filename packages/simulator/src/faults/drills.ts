@@ -1,5 +1,14 @@
 import { states } from '../member-states.js';
-import { deafen, isolate, mendDisks, nodeOf, restart, wish, writeAt, type Ground } from './drill-steps.js';
+import {
+  cutInbound,
+  isolate,
+  repairDisks,
+  nodeOf,
+  restart,
+  requestTransfer,
+  writeAt,
+  type DrillContext,
+} from './drill-steps.js';
 import { FaultFamily, shuffled } from './fault-family.js';
 import type { DrillName } from './fault-names.js';
 
@@ -16,72 +25,72 @@ const flippedFrom = 300;
 const flippedBytes = 6000;
 
 /** Begins something, and undoes it. @returns when it is over, in ms from now */
-type Drill = (ground: Ground) => number;
+type Drill = (context: DrillContext) => number;
 
 const drills: Record<DrillName, Drill> = {
   /**
    * A leader is cut off with a tail that nobody else has, and comes back: as a follower first, and leading again soon.
    */
-  deposed: (ground) => {
-    const { world, random, electionTimeoutMs: t } = ground;
+  deposed: (context) => {
+    const { world, random, electionTimeoutMs: t } = context;
     const leader = world.leader;
     if (leader === undefined) return t / 4;
-    isolate(ground, leader);
+    isolate(context, leader);
     writeAt(leader, random.nextInt(tailMax));
     const { machine } = leader;
     const [again, over] = [2.2 * t, (2.4 + random.next()) * t];
-    if (random.chance(0.5)) ground.after(again, () => nodeOf(world.leader)?.transferLeadership(0));
-    ground.after(over, () => {
+    if (random.chance(0.5)) context.after(again, () => nodeOf(world.leader)?.transferLeadership(0));
+    context.after(over, () => {
       machine.slowness = random.pick(slow);
       world.network.heal();
-      if (random.chance(0.3)) restart(ground, leader);
-      else wish(ground, leader);
+      if (random.chance(0.3)) restart(context, leader);
+      else requestTransfer(context, leader);
     });
-    ground.after(over + 2 * t, () => (machine.slowness = 1));
+    context.after(over + 2 * t, () => (machine.slowness = 1));
     return over + 2 * t;
   },
   /** Leadership goes round, wished or not, while disks are slow: what is committed is known late. */
-  handover: (ground) => {
-    const { world, random, electionTimeoutMs: t } = ground;
+  handover: (context) => {
+    const { world, random, electionTimeoutMs: t } = context;
     const { leader } = world;
     const slowness = random.pick(slow);
     for (const machine of world.machines.values()) machine.slowness = slowness * (0.5 + random.next());
-    ground.after(t / 2, () => {
+    context.after(t / 2, () => {
       if (random.chance(0.5)) nodeOf(leader)?.transferLeadership(0);
-      else if (leader !== undefined) isolate(ground, leader);
+      else if (leader !== undefined) isolate(context, leader);
     });
-    ground.after(3 * t, () => {
+    context.after(3 * t, () => {
       world.network.heal();
-      mendDisks(world);
+      repairDisks(world);
     });
     return 3 * t;
   },
   /** The disk of a leader stands still for a long time. */
-  stall: (ground) => {
-    const { world, electionTimeoutMs: t } = ground;
+  stall: (context) => {
+    const { world, electionTimeoutMs: t } = context;
     const leader = world.leader;
     if (leader === undefined) return t;
     leader.machine.slowness = standing;
     writeAt(leader, 1);
-    ground.after(8 * t, () => mendDisks(world));
+    context.after(8 * t, () => repairDisks(world));
     return 8 * t;
   },
   /** The disk of a leader's store alone stands still: what it commits waits for keys that are not in memory. */
-  storeStall: (ground) => {
-    const { world, random, electionTimeoutMs: t } = ground;
+  storeStall: (context) => {
+    const { world, random, electionTimeoutMs: t } = context;
     const { leader } = world;
     if (leader === undefined) return t;
     leader.machine.storeSlowness = standing;
     const write = { kind: 'put', key: `cold/${random.nextInt(1e9)}`, value: Buffer.from('x'), prev: false } as const;
     leader.engine.write(write, {}).catch(() => undefined);
-    ground.after(12 * t, () => mendDisks(world));
+    context.after(12 * t, () => repairDisks(world));
     return 12 * t;
   },
   /**
    * Voters become learners and voters again, several at once, and leadership changes before everybody has heard of it.
    */
-  changes: (ground) => {
-    const { world, random, electionTimeoutMs: t } = ground;
+  changes: (context) => {
+    const { world, random, electionTimeoutMs: t } = context;
     const node = nodeOf(world.leader);
     if (node === undefined) return t / 4;
     const { voters, learners } = node.status().conf;
@@ -104,98 +113,98 @@ const drills: Record<DrillName, Drill> = {
     // Who is promoted hears of it late.
     for (const name of learners.length > 0 ? world.names : []) {
       const member = world.running.get(name);
-      if (member !== undefined && learners.includes(nodeOf(member)?.status().id ?? 0)) deafen(world, member);
+      if (member !== undefined && learners.includes(nodeOf(member)?.status().id ?? 0)) cutInbound(world, member);
     }
     const sooner = random.nextInt(t / 4);
     if (random.chance(0.7)) {
-      ground.after(sooner, () => {
+      context.after(sooner, () => {
         nodeOf(world.leader)?.transferLeadership(0);
-        ground.after(2, () => world.network.heal());
+        context.after(2, () => world.network.heal());
       });
     }
-    ground.after(t, () => {
+    context.after(t, () => {
       world.network.heal();
-      mendDisks(world);
+      repairDisks(world);
     });
     return t;
   },
   /** Somebody falls so far behind that only a snapshot helps, and takes it on a slow disk, over ways that break. */
-  lag: (ground) => {
-    const { world, random, electionTimeoutMs: t } = ground;
+  lag: (context) => {
+    const { world, random, electionTimeoutMs: t } = context;
     const { leader } = world;
     const [behind] = shuffled(
       random,
       world.alive.filter((member) => member !== leader),
     );
     if (leader === undefined || behind === undefined) return t;
-    isolate(ground, behind);
+    isolate(context, behind);
     const away = (2 + random.nextInt(4)) * t;
-    for (let ms = 0; ms < away; ms += t / 2) ground.after(ms, () => world.leader && writeAt(world.leader, tailMax));
-    ground.after(away, () => {
+    for (let ms = 0; ms < away; ms += t / 2) context.after(ms, () => world.leader && writeAt(world.leader, tailMax));
+    context.after(away, () => {
       world.network.heal();
       behind.machine.storeSlowness = random.pick(slow);
       behind.machine.slowness = random.pick([...slow, 1000]);
     });
     for (let i = 1; i <= 8; i++) {
-      ground.after(away + (i * t) / 4, () => {
+      context.after(away + (i * t) / 4, () => {
         const [way] = world.network.transfers;
         if (way !== undefined && random.chance(0.4)) world.network.reset(...way);
       });
     }
-    ground.after(away + 3 * t, () => mendDisks(world));
+    context.after(away + 3 * t, () => repairDisks(world));
     return away + 3 * t;
   },
   /**
    * A leader is cut off with a long tail, while the others write so much in few entries that it needs a snapshot. That
    * ends inside its tail, and its process is started again before an entry follows.
    */
-  overtaken: (ground) => {
-    const { world, electionTimeoutMs: t } = ground;
+  overtaken: (context) => {
+    const { world, electionTimeoutMs: t } = context;
     const { leader } = world;
     if (leader === undefined) return t / 4;
-    isolate(ground, leader, 0);
-    for (let ms = 0; ms < t; ms += 2) ground.after(ms, () => writeAt(leader, 1));
-    for (const ms of [3 * t, 3.5 * t, 4 * t]) ground.after(ms, () => world.leader && writeAt(world.leader, tailMax));
-    ground.after(5 * t, () => {
+    isolate(context, leader, 0);
+    for (let ms = 0; ms < t; ms += 2) context.after(ms, () => writeAt(leader, 1));
+    for (const ms of [3 * t, 3.5 * t, 4 * t]) context.after(ms, () => world.leader && writeAt(world.leader, tailMax));
+    context.after(5 * t, () => {
       const tail = nodeOf(leader)?.status().lastIndex ?? 0;
       const look = (leftMs: number): void => {
         if (leftMs <= 0 || world.running.get(leader.name) !== leader) return;
         if ((nodeOf(leader)?.status().lastIndex ?? tail) >= tail) {
-          ground.after(1, () => look(leftMs - 1));
+          context.after(1, () => look(leftMs - 1));
           return;
         }
-        deafen(world, leader);
-        restart(ground, leader);
+        cutInbound(world, leader);
+        restart(context, leader);
       };
       world.network.heal();
       look(2 * t);
     });
-    ground.after(8 * t, () => world.network.heal());
+    context.after(8 * t, () => world.network.heal());
     return 9 * t;
   },
   /** Applying is slow: what is committed waits for the disk of the store, while leaders change. */
-  backlog: (ground) => {
-    const { world, random, electionTimeoutMs: t } = ground;
+  backlog: (context) => {
+    const { world, random, electionTimeoutMs: t } = context;
     for (const machine of world.machines.values()) machine.storeSlowness = random.pick([20, 500, 5000]);
     const [victim] = shuffled(random, world.alive);
-    if (victim !== undefined && random.chance(0.5)) restart(ground, victim);
-    ground.after(random.nextInt(t), () => nodeOf(world.leader)?.transferLeadership(0));
-    ground.after(3 * t, () => mendDisks(world));
+    if (victim !== undefined && random.chance(0.5)) restart(context, victim);
+    context.after(random.nextInt(t), () => nodeOf(world.leader)?.transferLeadership(0));
+    context.after(3 * t, () => repairDisks(world));
     return 3 * t;
   },
   /** A leader hands over, and hears no more of what comes of it. */
-  parting: (ground) => {
-    const { world, electionTimeoutMs: t } = ground;
+  parting: (context) => {
+    const { world, electionTimeoutMs: t } = context;
     const { leader } = world;
     if (leader === undefined) return t / 4;
     nodeOf(leader)?.transferLeadership(0);
-    deafen(world, leader);
-    ground.after(1.5 * t, () => world.network.heal());
+    cutInbound(world, leader);
+    context.after(1.5 * t, () => world.network.heal());
     return 2 * t;
   },
   /** The process of a leader stands still until others have a leader, and goes on as if nothing had happened. */
-  standstill: (ground) => {
-    const { world, random, electionTimeoutMs: t } = ground;
+  standstill: (context) => {
+    const { world, random, electionTimeoutMs: t } = context;
     const { leader } = world;
     if (leader === undefined) return t / 4;
     leader.process.pause('leap');
@@ -207,8 +216,8 @@ const drills: Record<DrillName, Drill> = {
    * A leader proposes that one member learn from now on, and hands over to that one before the change is committed: the
    * new leader is the first to know that it does not vote any longer.
    */
-  usurper: (ground) => {
-    const { world, random, electionTimeoutMs: t } = ground;
+  usurper: (context) => {
+    const { world, random, electionTimeoutMs: t } = context;
     const { leader } = world;
     const status = nodeOf(leader)?.status();
     if (leader === undefined || status === undefined) return t / 4;
@@ -226,7 +235,7 @@ const drills: Record<DrillName, Drill> = {
     if (conf.learners.length > 0) return t;
     for (const member of world.alive) if (nodeOf(member)?.status().id !== usurper) member.machine.slowness = 100;
     nodeOf(leader)!.transferLeadership(usurper);
-    ground.after(2 * t, () => mendDisks(world));
+    context.after(2 * t, () => repairDisks(world));
     return 4 * t;
   },
   /**
@@ -234,8 +243,8 @@ const drills: Record<DrillName, Drill> = {
    * its votes back: their term grows. Then only the cut-off one and one whose log is shorter are there: the one can
    * lead, once it hears of the term, the other cannot.
    */
-  oldTerm: (ground) => {
-    const { world, random, electionTimeoutMs: t } = ground;
+  oldTerm: (context) => {
+    const { world, random, electionTimeoutMs: t } = context;
     const { leader } = world;
     const [late, slowOne] = shuffled(
       random,
@@ -249,31 +258,31 @@ const drills: Record<DrillName, Drill> = {
     writeAt(leader, 3);
     // A vote takes longer than a candidate waits.
     slowOne.machine.slowness = (2.5 * t) / syncMs;
-    ground.after(20 * t, () => {
+    context.after(20 * t, () => {
       world.network.heal();
-      isolate(ground, slowOne, 0);
+      isolate(context, slowOne, 0);
     });
     const elected = 34 * t;
     const alone = world.parameters.families.length === 0;
-    ground.after(elected, () => {
+    context.after(elected, () => {
       const same = [leader, late].every((member) => world.running.get(member.name) === member && !member.removed);
       if (alone && same && world.leader === undefined)
         world.report(`no leader: ${leader.name} and ${late.name} do not elect one (${states(world)})`);
       world.network.heal();
-      mendDisks(world);
+      repairDisks(world);
     });
     return elected + t;
   },
   /** A disk is lost for good, and its process comes back with an empty one. */
-  lostDisk: (ground) => {
-    const { world, random, electionTimeoutMs: t } = ground;
+  lostDisk: (context) => {
+    const { world, random, electionTimeoutMs: t } = context;
     const [member] = shuffled(
       random,
       world.alive.filter((one) => world.atlas.mayLose(one)),
     );
     if (member === undefined) return t / 4;
     world.die(member.name, 'wipe');
-    ground.after(random.nextInt(t), () => {
+    context.after(random.nextInt(t), () => {
       if (!world.running.has(member.name)) world.boot(member.name);
     });
     return 10 * t;
@@ -282,8 +291,8 @@ const drills: Record<DrillName, Drill> = {
    * One of three is cut off, and the disk of another one goes back to before what it then acknowledged. The leader
    * knows, until it is cut off in turn: those who are left must not go on without what is committed.
    */
-  setBack: (ground) => {
-    const { world, random, electionTimeoutMs: t } = ground;
+  setBack: (context) => {
+    const { world, random, electionTimeoutMs: t } = context;
     const { leader } = world;
     const [away, back] = shuffled(
       random,
@@ -295,18 +304,18 @@ const drills: Record<DrillName, Drill> = {
     if (!told || back.machine.setBack !== undefined || !world.atlas.mayLose(back)) return t / 4;
     const copy = back.machine.copyDisks();
     const { id } = nodeOf(back)!.status();
-    isolate(ground, away, 0);
+    isolate(context, away, 0);
     writeAt(leader, 5);
-    ground.after(t / 2, () => {
+    context.after(t / 2, () => {
       if (world.running.get(back.name) !== back) return;
       world.setBack(back.name, copy);
       world.boot(back.name);
     });
-    ground.after(2 * t, () => {
+    context.after(2 * t, () => {
       world.network.heal();
-      isolate(ground, leader, 0);
+      isolate(context, leader, 0);
     });
-    ground.after(6 * t, () => {
+    context.after(6 * t, () => {
       world.network.heal();
       const now = world.running.get(back.name);
       if (now !== back && now?.machine.setBack === 'unnoticed' && nodeOf(now)?.status().id === id)
@@ -315,8 +324,8 @@ const drills: Record<DrillName, Drill> = {
     return 12 * t;
   },
   /** A bit is flipped in what a log holds that is still being written, and its process is started again. */
-  flip: (ground) => {
-    const { world, random, electionTimeoutMs: t } = ground;
+  flip: (context) => {
+    const { world, random, electionTimeoutMs: t } = context;
     const [member] = shuffled(
       random,
       world.alive.filter((one) => world.atlas.mayLose(one)),
@@ -327,14 +336,14 @@ const drills: Record<DrillName, Drill> = {
     member.machine.damaged = true;
     world.atlas.lose(member);
     world.confChanges++;
-    restart(ground, member);
+    restart(context, member);
     return 10 * t;
   },
   /**
    * A table has a block that cannot be read, and its process is started again: what it had in memory is on disk now.
    */
-  block: (ground) => {
-    const { world, random, electionTimeoutMs: t } = ground;
+  block: (context) => {
+    const { world, random, electionTimeoutMs: t } = context;
     const [member] = shuffled(
       random,
       world.alive.filter((one) => world.atlas.mayLose(one)),
@@ -346,7 +355,7 @@ const drills: Record<DrillName, Drill> = {
     member.machine.damaged = member.machine.healable = true;
     world.atlas.lose(member);
     world.confChanges++;
-    restart(ground, member);
+    restart(context, member);
     return 10 * t;
   },
 };
@@ -363,7 +372,7 @@ export class Drills extends FaultFamily {
   override stop(): void {
     super.stop();
     this.world.network.heal();
-    mendDisks(this.world);
+    repairDisks(this.world);
     for (const { process } of this.world.alive) process.resume();
   }
 
@@ -373,12 +382,12 @@ export class Drills extends FaultFamily {
     });
   };
 
-  #next(ground: Ground): void {
+  #next(context: DrillContext): void {
     const { drills: chosen, drillEveryMs } = this.world.parameters;
     this.#after(this.random.nextInt(2 * drillEveryMs), () => {
       if (this.world.time.now >= this.untilMs) return;
-      const overMs = drills[this.random.pick(chosen)](ground);
-      this.#after(overMs, () => this.#next(ground));
+      const overMs = drills[this.random.pick(chosen)](context);
+      this.#after(overMs, () => this.#next(context));
     });
   }
 }

@@ -50,7 +50,7 @@ export class FailpointFaults extends FaultFamily {
     for (const [key, plan] of this.#waiting) {
       const name = key.split(' ')[0]!;
       if (!whose(name)) continue;
-      this.#machine(name).sabotage.cancel(plan);
+      this.#machine(name).plannedFaults.cancel(plan);
       this.#waiting.delete(key);
     }
   }
@@ -83,9 +83,9 @@ export class FailpointFaults extends FaultFamily {
     const fired = (): void => void this.#waiting.delete(key);
     const plan: Plan = { point, skip, strike: { kind: 'stop', when, struck }, fired };
     this.#waiting.set(key, plan);
-    this.#machine(name).sabotage.plan(plan);
+    this.#machine(name).plannedFaults.plan(plan);
     this.world.time.schedule(snapshots.has(point) ? snapshotWaitMs : waitMs, () => {
-      if (this.#machine(name).sabotage.cancel(plan)) this.#waiting.delete(key);
+      if (this.#machine(name).plannedFaults.cancel(plan)) this.#waiting.delete(key);
     });
   }
 }

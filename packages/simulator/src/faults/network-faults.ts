@@ -26,7 +26,7 @@ const calm = {
 /** How long a way that flaps stays as it is, at most. */
 const flapMs = 400;
 
-type Way = readonly [from: string, to: string];
+type WireDirection = readonly [from: string, to: string];
 
 /** Messages lost, late, repeated, overtaken and stale; ways cut, clogged, flapping; connections reset. */
 export class NetworkFaults extends FaultFamily {
@@ -118,7 +118,7 @@ export class NetworkFaults extends FaultFamily {
   }
 
   /** In both directions, or in one. */
-  #partition(what: string, ways: readonly Way[], ms: number): void {
+  #partition(what: string, ways: readonly WireDirection[], ms: number): void {
     const way = this.random.nextInt(3);
     const cut = way === 0 ? ways : ways.filter(([from, to]) => from < to === (way === 1));
     this.#cut(cut, ms, what);
@@ -168,7 +168,7 @@ export class NetworkFaults extends FaultFamily {
   }
 
   /** One direction comes and goes: a member that is heard now and then, and never hears in time. */
-  #flap(way: Way, untilMs: number): void {
+  #flap(way: WireDirection, untilMs: number): void {
     const era = this.#era;
     this.world.counts.add('flapping way');
     const turn = (open: boolean): void => {
@@ -207,7 +207,7 @@ export class NetworkFaults extends FaultFamily {
 
   // -------------------------------------------------------------------------------------------------------------- ways
 
-  #cut(ways: readonly Way[], ms: number, what: string): void {
+  #cut(ways: readonly WireDirection[], ms: number, what: string): void {
     // A ring of three and a bridge of two leave nothing out: nothing is cut then, and nothing counted.
     if (ways.length === 0 || ms === 0) return;
     const era = this.#era;
@@ -218,7 +218,7 @@ export class NetworkFaults extends FaultFamily {
     });
   }
 
-  #clog(ways: readonly Way[], ms: number): void {
+  #clog(ways: readonly WireDirection[], ms: number): void {
     if (ms === 0) return;
     const era = this.#era;
     this.world.counts.add('clog');
@@ -228,16 +228,16 @@ export class NetworkFaults extends FaultFamily {
     });
   }
 
-  #close(ways: readonly Way[]): void {
+  #close(ways: readonly WireDirection[]): void {
     for (const [from, to] of ways) this.world.cut(from, to);
   }
 
-  #open(ways: readonly Way[]): void {
+  #open(ways: readonly WireDirection[]): void {
     const { links, network } = this.world;
     for (const [from, to] of ways) network.heal(links.get(from), links.get(to));
   }
 
-  #setClog(ways: readonly Way[], on: boolean): void {
+  #setClog(ways: readonly WireDirection[], on: boolean): void {
     const { links, network } = this.world;
     for (const [from, to] of ways) {
       if (on) network.clog(links.get(from)!, links.get(to)!);
@@ -245,27 +245,27 @@ export class NetworkFaults extends FaultFamily {
     }
   }
 
-  #ways(): Way[] {
+  #ways(): WireDirection[] {
     const { names } = this.world;
     return names.flatMap((from) => names.filter((to) => to !== from).map((to) => [from, to] as const));
   }
 
-  #anyWay(): Way {
+  #anyWay(): WireDirection {
     return this.random.pick(this.#ways());
   }
 
-  #around(name: string): Way[] {
+  #around(name: string): WireDirection[] {
     return this.#ways().filter(([from, to]) => from === name || to === name);
   }
 
-  #halves(): Way[] {
+  #halves(): WireDirection[] {
     const { names } = this.world;
     const left = new Set(shuffled(this.random, names).slice(0, 1 + this.random.nextInt(names.length - 1)));
     return this.#ways().filter(([from, to]) => left.has(from) !== left.has(to));
   }
 
   /** Ways between members that are no neighbours, in a random order of all. */
-  #outside(neighbours: (a: number, b: number, n: number) => boolean): Way[] {
+  #outside(neighbours: (a: number, b: number, n: number) => boolean): WireDirection[] {
     const order = shuffled(this.random, this.world.names);
     return this.#ways().filter(([from, to]) => !neighbours(order.indexOf(from), order.indexOf(to), order.length));
   }

@@ -1,5 +1,5 @@
 import type { SeededRandom } from '@coterie/raft/testing';
-import type { RecipeGround, RecipeUse } from './recipe-context.js';
+import type { RecipeContext, RecipeUse } from './recipe-context.js';
 import type { RecipeProcess } from './recipe-process.js';
 
 const names = ['gate', 'gate2'];
@@ -8,39 +8,39 @@ const keyOf = (name: string): string => `~recipes/barrier/${name}`;
 /** Barriers: put up, left standing, taken away by anybody, waited for. */
 export class SimBarriers implements RecipeUse {
   readonly recipe = 'barrier';
-  readonly #ground: RecipeGround;
+  readonly #context: RecipeContext;
 
-  constructor(ground: RecipeGround) {
-    this.#ground = ground;
-    ground.world.counts.declare(['barrier put up', 'barrier taken away', 'barrier waited for']);
+  constructor(context: RecipeContext) {
+    this.#context = context;
+    context.world.counts.declare(['barrier put up', 'barrier taken away', 'barrier waited for']);
   }
 
   async act(app: RecipeProcess, random: SeededRandom): Promise<void> {
     const barrier = app.barriers.barrier(random.pick(names));
     const draw = random.next();
     if (draw < 0.3) {
-      if (await barrier.hold({ ephemeral: random.chance(0.5), timeoutMs: 3000 })) this.#ground.count('barrier put up');
+      if (await barrier.hold({ ephemeral: random.chance(0.5), timeoutMs: 3000 })) this.#context.count('barrier put up');
     } else if (draw < 0.55) {
-      if (await barrier.release({ timeoutMs: 3000 })) this.#ground.count('barrier taken away');
+      if (await barrier.release({ timeoutMs: 3000 })) this.#context.count('barrier taken away');
     } else await this.#wait(app, random.pick(names), random);
   }
 
   async #wait(app: RecipeProcess, name: string, random: SeededRandom): Promise<void> {
     const since = app.revision;
-    const waited = await this.#ground.patiently(app, random, async (opts) => {
+    const waited = await this.#context.withRandomTimeout(app, random, async (opts) => {
       await app.barriers.barrier(name).wait(opts);
       return true;
     });
     if (waited !== true) return;
-    this.#ground.count('barrier waited for');
-    this.#ground.whenKnown(app, (until) => {
-      const { log } = this.#ground.world.recorder;
+    this.#context.count('barrier waited for');
+    this.#context.whenKnown(app, (until) => {
+      const { log } = this.#context.world.recorder;
       const key = keyOf(name);
       const went = log
         .of(key)
         .some(({ revision, value }) => value === undefined && revision > since && revision <= until);
       if (went || since === Infinity || log.state(key, since) === undefined) return;
-      this.#ground.report(
+      this.#context.report(
         `barrier: ${app.member.name} went on at ${until}, and ${name} has stood since before ${since}`,
       );
     });

@@ -2,7 +2,7 @@ import { CoterieError } from '@coterie/errors';
 import type { SeededRandom } from '@coterie/raft/testing';
 import type { Registration, Service } from '@coterie/recipes';
 import { InstanceLedger, type ShownInstance } from './instance-ledger.js';
-import type { RecipeGround, RecipeUse } from './recipe-context.js';
+import type { RecipeContext, RecipeUse } from './recipe-context.js';
 import type { RecipeProcess } from './recipe-process.js';
 
 const names = ['payments', 'payments/eu'];
@@ -22,14 +22,14 @@ interface Numbered {
 /** Instances that come, fail their checks, are taken out, drained or lost with their process; and who picks them. */
 export class Discovery implements RecipeUse {
   readonly recipe = 'registry';
-  readonly #ground: RecipeGround;
+  readonly #context: RecipeContext;
   readonly #ledgers: ReadonlyMap<string, InstanceLedger>;
   #registrations = 0;
 
-  constructor(ground: RecipeGround) {
-    this.#ground = ground;
-    this.#ledgers = new Map(names.map((name) => [name, new InstanceLedger(ground.world, name)]));
-    ground.world.counts.declare([
+  constructor(context: RecipeContext) {
+    this.#context = context;
+    this.#ledgers = new Map(names.map((name) => [name, new InstanceLedger(context.world, name)]));
+    context.world.counts.declare([
       'instance registered',
       'instance back after a lost session',
       'instance drained',
@@ -57,9 +57,9 @@ export class Discovery implements RecipeUse {
       random.chance(0.3) ? { ...what, checks: [{ type: 'fn', fn: () => random.chance(0.6), intervalMs: 300 }] } : what,
       { timeoutMs: random.pick([3000, 10_000]) },
     );
-    this.#ground.count('instance registered');
+    this.#context.count('instance registered');
     for (let n = random.nextInt(stagesMax); n > 0; n--) {
-      await this.#ground.pass(app, random);
+      await this.#context.pass(app, random);
       if (random.chance(0.3))
         await registration.setStatus(random.pick(['maintenance', 'passing']), { timeoutMs: 3000 });
     }
@@ -74,17 +74,18 @@ export class Discovery implements RecipeUse {
   async #comeBack(app: RecipeProcess, name: string, nth: number): Promise<void> {
     const ledger = this.#ledgers.get(name)!;
     while (!ledger.has(nth) && !app.closing) await app.rest(pollMs);
-    if (ledger.cameBack(nth)) this.#ground.count('instance back after a lost session');
+    if (ledger.cameBack(nth)) this.#context.count('instance back after a lost session');
   }
 
   async #drain(name: string, nth: number, registration: Registration, random: SeededRandom): Promise<void> {
     const { id } = registration;
     await registration.drain(random.chance(0.3) ? { timeoutMs: 3000 } : { graceMs: random.nextInt(300) });
-    this.#ground.count('instance drained');
+    this.#context.count('instance drained');
     this.#ledgers.get(name)!.drained(nth);
     const { status } = registration;
     // Another one may have its id by now.
-    if (status !== 'draining' && status !== 'replaced') this.#ground.report(`drained: ${id} says that it is ${status}`);
+    if (status !== 'draining' && status !== 'replaced')
+      this.#context.report(`drained: ${id} says that it is ${status}`);
   }
 
   async #pick(app: RecipeProcess, name: string, random: SeededRandom): Promise<void> {
@@ -92,7 +93,7 @@ export class Discovery implements RecipeUse {
     if (random.chance(0.9)) await service.ready({ timeoutMs: 10_000 });
     for (let n = 1 + random.nextInt(picksMax); n > 0; n--) {
       const since = app.revision;
-      await this.#ground.pass(app, random);
+      await this.#context.pass(app, random);
       await app.rest(lagMs);
       this.#pickNow(app, name, service, since);
     }
@@ -107,18 +108,18 @@ export class Discovery implements RecipeUse {
       picked = service.pick();
     } catch (error) {
       if (!(error instanceof CoterieError && error.code === 'ERR_NO_INSTANCE')) throw error;
-      this.#ground.count('no instance to pick');
+      this.#context.count('no instance to pick');
       return;
     }
     using pick = picked;
     const { nth } = pick.instance.meta;
     const who = `${app.member.name} picks ${nth} of ${name}`;
-    this.#ground.count(pick.panic ? 'instance picked in a panic' : 'instance picked');
+    this.#context.count(pick.panic ? 'instance picked in a panic' : 'instance picked');
     if (ledger.isDrained(nth) && staleMs < certainShare * app.ttlMs)
-      this.#ground.report(`drained: ${who}, which has left, ${staleMs} ms after it has heard of the cluster`);
+      this.#context.report(`drained: ${who}, which has left, ${staleMs} ms after it has heard of the cluster`);
     if (since === Infinity) return;
     const { panic } = pick;
-    this.#ground.whenKnown(app, (until) => {
+    this.#context.whenKnown(app, (until) => {
       const statuses = new Set(ledger.statusesSince(nth, since));
       if (panic) {
         // Whoever went without a word may only seem to be gone.
@@ -127,7 +128,7 @@ export class Discovery implements RecipeUse {
         if (statuses.has('critical')) return;
       }
       if (statuses.has('passing') || statuses.has('warning')) return;
-      this.#ground.report(`discovery: ${who}, which since ${since} was ${[...statuses].join(', ') || 'not there'}`);
+      this.#context.report(`discovery: ${who}, which since ${since} was ${[...statuses].join(', ') || 'not there'}`);
     });
   }
 
@@ -142,13 +143,13 @@ export class Discovery implements RecipeUse {
       const found = ledger.find(shown, at);
       if (found !== undefined) at = found;
       else
-        this.#ground.report(
+        this.#context.report(
           `discovery: ${app.member.name} is shown ${shown.map(({ meta }) => meta.nth).join(', ')} of ${name}, which was not so since`,
         );
     };
     for await (const instances of service.watch({ signal: stop.signal })) {
-      this.#ground.count('instances watched');
-      this.#ground.whenKnown(app, () => check(instances));
+      this.#context.count('instances watched');
+      this.#context.whenKnown(app, () => check(instances));
     }
   }
 }

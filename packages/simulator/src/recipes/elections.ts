@@ -4,7 +4,7 @@ import type { SeededRandom } from '@coterie/raft/testing';
 import type { Lead } from '@coterie/recipes';
 import type { Grant } from './queue-ledger.js';
 import { queueAt } from './queue-rules.js';
-import type { RecipeGround, RecipeUse } from './recipe-context.js';
+import type { RecipeContext, RecipeUse } from './recipe-context.js';
 import type { RecipeProcess } from './recipe-process.js';
 
 const names = ['billing', 'billing/eu'];
@@ -12,11 +12,11 @@ const names = ['billing', 'billing/eu'];
 /** Elections: leaders that say something, hand over, resign, or work; and who looks on. */
 export class Elections implements RecipeUse {
   readonly recipe = 'election';
-  readonly #ground: RecipeGround;
+  readonly #context: RecipeContext;
 
-  constructor(ground: RecipeGround) {
-    this.#ground = ground;
-    ground.world.counts.declare([
+  constructor(context: RecipeContext) {
+    this.#context = context;
+    context.world.counts.declare([
       'leader by campaign',
       'leader proclaimed',
       'leadership handed over',
@@ -32,7 +32,7 @@ export class Elections implements RecipeUse {
     else if (draw < 0.8) await this.#work(app, name, random);
     else {
       const observe = (opts: EndlessOptions) => app.elections.election(name).observe(opts);
-      await this.#ground.lookOn(app, queueAt('election', name), random, observe, (leader) =>
+      await this.#context.lookOn(app, queueAt('election', name), random, observe, (leader) =>
         leader === null ? undefined : { token: leader.token, member: leader.id },
       );
     }
@@ -41,26 +41,26 @@ export class Elections implements RecipeUse {
   async #campaign(app: RecipeProcess, name: string, random: SeededRandom): Promise<void> {
     const election = app.elections.election<string>(name);
     const value = `of ${app.member.name}`;
-    const lead = await this.#ground.patiently(app, random, (opts) => election.campaign({ ...opts, value }));
+    const lead = await this.#context.withRandomTimeout(app, random, (opts) => election.campaign({ ...opts, value }));
     if (lead === undefined) return;
-    this.#ground.count('leader by campaign');
-    const grant = this.#ground.ledger.granted(queueAt('election', name), lead, app);
+    this.#context.count('leader by campaign');
+    const grant = this.#context.ledger.granted(queueAt('election', name), lead, app);
     try {
-      await this.#ground.work(app, grant, random);
+      await this.#context.work(app, grant, random);
       if (random.chance(0.4)) {
         await lead.proclaim(`news of ${app.member.name}`, { timeoutMs: 3000 });
-        this.#ground.count('leader proclaimed');
+        this.#context.count('leader proclaimed');
       }
       if (random.chance(0.4)) await this.#handOver(app, grant, lead, random);
     } finally {
       await lead.resign();
-      this.#ground.count('leadership resigned');
+      this.#context.count('leadership resigned');
     }
   }
 
   /** To somebody who waits, if anybody does. The next one to lead must be of that process. */
   async #handOver(app: RecipeProcess, { queue, token }: Grant, lead: Lead, random: SeededRandom): Promise<void> {
-    const record = this.#ground.ledger.queue(queue);
+    const record = this.#context.ledger.queue(queue);
     const waiting = [...(record?.entries.values() ?? [])].filter((entry) => entry.token > token);
     if (waiting.length === 0) return;
     const { member } = random.pick(waiting).ticket;
@@ -70,11 +70,11 @@ export class Elections implements RecipeUse {
       if (error instanceof CoterieError && error.code === 'ERR_CONFLICT') return;
       throw error;
     }
-    this.#ground.count('leadership handed over');
-    if (lead.held) this.#ground.report(`held: ${app.member.name} relies on ${queue}, which it has handed over`);
-    this.#ground.whenKnown(app, () => {
+    this.#context.count('leadership handed over');
+    if (lead.held) this.#context.report(`held: ${app.member.name} relies on ${queue}, which it has handed over`);
+    this.#context.whenKnown(app, () => {
       const next = record?.successor(token)?.ticket.member;
-      if (next !== member) this.#ground.report(`hand-over: ${queue} went to ${next} after ${token}, not to ${member}`);
+      if (next !== member) this.#context.report(`hand-over: ${queue} went to ${next} after ${token}, not to ${member}`);
     });
   }
 
@@ -86,11 +86,11 @@ export class Elections implements RecipeUse {
     const opts = { signal: stop.signal, value: 'at work', onError: random.pick(['retry', 'reject'] as const) };
     let tries = 0;
     const work = async (lead: Lead<Kv, string>): Promise<void> => {
-      this.#ground.count('leader at work');
-      const grant = this.#ground.ledger.granted(queueAt('election', name), lead, app);
-      const ended = this.#ground.ledger.works(grant);
+      this.#context.count('leader at work');
+      const grant = this.#context.ledger.granted(queueAt('election', name), lead, app);
+      const ended = this.#context.ledger.works(grant);
       try {
-        await this.#ground.work(app, grant, random);
+        await this.#context.work(app, grant, random);
         await app.rest(random.nextInt(300));
         if (fails && ++tries < 3) throw new CoterieError('ERR_CONFLICT', { message: 'the work fails' });
       } finally {

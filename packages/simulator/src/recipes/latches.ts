@@ -1,7 +1,7 @@
 import type { RawEvent } from '@coterie/kv';
 import type { SeededRandom } from '@coterie/raft/testing';
 import { changeOf } from '../checks/change-log.js';
-import type { RecipeGround, RecipeUse } from './recipe-context.js';
+import type { RecipeContext, RecipeUse } from './recipe-context.js';
 import type { RecipeProcess } from './recipe-process.js';
 
 const name = 'warm';
@@ -17,14 +17,14 @@ interface StoredLatch {
 /** A latch: counted down, said twice, waited for, made anew. */
 export class Latches implements RecipeUse {
   readonly recipe = 'latch';
-  readonly #ground: RecipeGround;
+  readonly #context: RecipeContext;
   /** Revisions from which on it was open. */
   readonly #opened: number[] = [];
 
-  constructor(ground: RecipeGround) {
-    this.#ground = ground;
-    ground.world.counts.declare(['latch counted down', 'latch opened', 'latch waited for']);
-    ground.world.onRevision((revision, events) => this.#shown(revision, events));
+  constructor(context: RecipeContext) {
+    this.#context = context;
+    context.world.counts.declare(['latch counted down', 'latch opened', 'latch waited for']);
+    context.world.onRevision((revision, events) => this.#shown(revision, events));
   }
 
   async act(app: RecipeProcess, random: SeededRandom): Promise<void> {
@@ -33,24 +33,24 @@ export class Latches implements RecipeUse {
     if (draw < 0.5) {
       await latch.init(count, { timeoutMs: 3000 });
       await latch.countDown(random.pick(parties), { timeoutMs: 3000 });
-      this.#ground.count('latch counted down');
+      this.#context.count('latch counted down');
     } else if (draw < 0.55) await latch.delete({ timeoutMs: 3000 });
     else await this.#wait(app, random);
   }
 
   async #wait(app: RecipeProcess, random: SeededRandom): Promise<void> {
     const since = app.revision;
-    const waited = await this.#ground.patiently(app, random, async (opts) => {
+    const waited = await this.#context.withRandomTimeout(app, random, async (opts) => {
       await app.barriers.latch(name).wait(opts);
       return true;
     });
     if (waited !== true) return;
-    this.#ground.count('latch waited for');
-    this.#ground.whenKnown(app, (until) => {
-      const { log } = this.#ground.world.recorder;
+    this.#context.count('latch waited for');
+    this.#context.whenKnown(app, (until) => {
+      const { log } = this.#context.world.recorder;
       const open = this.#opened.some((revision) => revision > since && revision <= until);
       if (open || since === Infinity || isOpen(log.state(key, since)?.value)) return;
-      this.#ground.report(`latch: ${app.member.name} went on at ${until}, and it was not open since ${since}`);
+      this.#context.report(`latch: ${app.member.name} went on at ${until}, and it was not open since ${since}`);
     });
   }
 
@@ -60,10 +60,10 @@ export class Latches implements RecipeUse {
       const { value } = changeOf(event, revision);
       const { done, count: most } = JSON.parse(value!) as StoredLatch;
       if (new Set(done).size !== done.length || done.length > most)
-        this.#ground.report(`latch: at ${revision} it has counted ${done.join(', ')} of ${most}`);
+        this.#context.report(`latch: at ${revision} it has counted ${done.join(', ')} of ${most}`);
       if (!isOpen(value)) continue;
       this.#opened.push(revision);
-      this.#ground.count('latch opened');
+      this.#context.count('latch opened');
     }
   }
 

@@ -20,7 +20,7 @@ export interface RecipeUse {
 }
 
 /** A recipe, made for a world. */
-export type RecipeUseClass = new (ground: RecipeGround) => RecipeUse;
+export type RecipeUseClass = new (context: RecipeContext) => RecipeUse;
 
 /** Writes that a client makes while it holds something, at the most. */
 const writesMax = 3;
@@ -28,7 +28,7 @@ const area = '~recipes/';
 const longestRestMs = 400;
 
 /** What all clients of recipes share. */
-export class RecipeGround {
+export class RecipeContext {
   readonly world: SimWorld;
   readonly ledger: QueueLedger;
   /** What recipes have in the store. */
@@ -82,7 +82,7 @@ export class RecipeGround {
   }
 
   /** Waits for ever, or for a while, or until it is told to stop. @returns undefined when it has given up */
-  async patiently<T>(
+  async withRandomTimeout<T>(
     app: RecipeProcess,
     random: SeededRandom,
     take: (opts: CallOptions) => Promise<T>,

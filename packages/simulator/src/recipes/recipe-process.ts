@@ -21,7 +21,7 @@ import type { ClientHost } from '../clients/client-host.js';
 import { epochMs } from '../sim-member.js';
 import type { SimWorld } from '../sim-world.js';
 
-const closePatienceMs = 10_000;
+const closeTimeoutMs = 10_000;
 
 /** An application that uses recipes, in one process of a simulated cluster. */
 export class RecipeProcess {
@@ -112,11 +112,11 @@ export class RecipeProcess {
   /** As a store closes: what stands on it first, then what it keeps alive; it does not wait for ever for that. */
   async close(): Promise<void> {
     this.#closing = true;
-    const patience = new AbortController();
-    void this.rest(closePatienceMs).then(() => patience.abort());
+    const closeTimeout = new AbortController();
+    void this.rest(closeTimeoutMs).then(() => closeTimeout.abort());
     await this.#lifecycle.runHandlers((error) => {
       if (!(error instanceof CoterieError)) this.#world.report(`recipes: closing failed: ${String(error)}`);
-    }, patience.signal);
+    }, closeTimeout.signal);
     this.#lifecycle.close();
   }
 }

@@ -1,7 +1,7 @@
 import type { SeededRandom } from '@coterie/raft/testing';
 import type { Lead, ServedCall } from '@coterie/recipes';
 import { queueAt } from './queue-rules.js';
-import type { RecipeGround, RecipeUse } from './recipe-context.js';
+import type { RecipeContext, RecipeUse } from './recipe-context.js';
 import type { RecipeProcess } from './recipe-process.js';
 
 const name = 'desk';
@@ -17,14 +17,14 @@ interface Desk {
 /** A service that runs on one process at a time: processes take part for a while, and call it. */
 export class Services implements RecipeUse {
   readonly recipe = 'singleton';
-  readonly #ground: RecipeGround;
+  readonly #context: RecipeContext;
   /** Calls that were run. */
   readonly #served = new Set<number>();
   #tickets = 0;
 
-  constructor(ground: RecipeGround) {
-    this.#ground = ground;
-    ground.world.counts.declare(['service begun', 'call of a service run', 'call of a service answered']);
+  constructor(context: RecipeContext) {
+    this.#context = context;
+    context.world.counts.declare(['service begun', 'call of a service run', 'call of a service answered']);
   }
 
   async act(app: RecipeProcess, random: SeededRandom): Promise<void> {
@@ -39,16 +39,16 @@ export class Services implements RecipeUse {
   }
 
   #begin(app: RecipeProcess, lead: Lead, random: SeededRandom): Desk {
-    this.#ground.count('service begun');
+    this.#context.count('service begun');
     const queue = queueAt('singleton', name);
-    const grant = this.#ground.ledger.granted(queue, lead, app);
+    const grant = this.#context.ledger.granted(queue, lead, app);
     return {
       serve: async ({ ticket }, { token }) => {
-        this.#ground.count('call of a service run');
+        this.#context.count('call of a service run');
         this.#serve(ticket);
         await app.rest(random.nextInt(100));
-        if (random.chance(0.3)) await this.#ground.work(app, grant, random);
-        else await this.#ground.write(app, lead, queue, `${token} ${app.member.name} ${ticket}`);
+        if (random.chance(0.3)) await this.#context.work(app, grant, random);
+        else await this.#context.write(app, lead, queue, `${token} ${app.member.name} ${ticket}`);
         return ticket;
       },
     };
@@ -56,13 +56,13 @@ export class Services implements RecipeUse {
 
   async #call(app: RecipeProcess, random: SeededRandom): Promise<void> {
     const ticket = ++this.#tickets;
-    const answer = await this.#ground.patiently(app, random, (opts) =>
+    const answer = await this.#context.withRandomTimeout(app, random, (opts) =>
       app.singletons.singleton<Desk>(name).call('serve', { ticket }, opts),
     );
     if (answer === undefined) return;
-    this.#ground.count('call of a service answered');
+    this.#context.count('call of a service answered');
     if (answer !== ticket || !this.#served.has(ticket))
-      this.#ground.report(`service: call ${ticket} of ${app.member.name} is answered by ${answer}`);
+      this.#context.report(`service: call ${ticket} of ${app.member.name} is answered by ${answer}`);
   }
 
   /** Whoever still waits is served. */
@@ -75,7 +75,7 @@ export class Services implements RecipeUse {
   }
 
   #serve(ticket: number): number {
-    if (this.#served.has(ticket)) this.#ground.report(`service: call ${ticket} is run for the second time`);
+    if (this.#served.has(ticket)) this.#context.report(`service: call ${ticket} is run for the second time`);
     this.#served.add(ticket);
     return ticket;
   }

@@ -13,7 +13,7 @@ import { Jobs } from './jobs.js';
 import { Latches } from './latches.js';
 import { Mutexes } from './mutexes.js';
 import { queueAt } from './queue-rules.js';
-import { RecipeGround, type RecipeUse, type RecipeUseClass } from './recipe-context.js';
+import { RecipeContext, type RecipeUse, type RecipeUseClass } from './recipe-context.js';
 import { RecipeProcess } from './recipe-process.js';
 import { ReadWriteLocks } from './rw-locks.js';
 import { Semaphores } from './semaphores.js';
@@ -38,12 +38,12 @@ const timesToLive = [400, 2000, 10_000];
 /** Longest rest of a client between two things that it does, in ms. */
 const paces = [20, 100, 300];
 /** How long a client waits before it may turn to something else; the call goes on. */
-const impatienceMs = 500;
+const pollMs = 500;
 const reopenChance = 0.02;
 /** Things that are under way at once: beyond them clients wait. */
 const openMax = 40;
 /** How long the last calls, and the entries of those that are over, may take on a healthy cluster, in ms. */
-const patienceMs = 60_000;
+const waitLimitMs = 60_000;
 const ghostMs = 5000;
 const letGoMs = 1000;
 /** A lock that nobody else uses. */
@@ -62,7 +62,7 @@ interface Stay {
 /** Clients that use recipes, in every process of the cluster, each over a store of its own. */
 export class SimRecipes {
   readonly #world: SimWorld;
-  readonly #ground: RecipeGround;
+  readonly #context: RecipeContext;
   readonly #uses: readonly RecipeUse[];
   readonly #leases: NotedLeases;
   readonly #apps = new Map<ClientHost, RecipeProcess>();
@@ -75,12 +75,12 @@ export class SimRecipes {
   constructor(world: SimWorld, seed: number) {
     this.#world = world;
     this.#leases = new NotedLeases(world);
-    this.#ground = new RecipeGround(world);
-    const all = uses.map((Use) => new Use(this.#ground));
+    this.#context = new RecipeContext(world);
+    const all = uses.map((Use) => new Use(this.#context));
     world.counts.declare(all.map(operationsOf));
     this.#uses = all.filter(({ recipe }) => world.parameters.recipesUsed.includes(recipe));
     // Behind all of them.
-    world.onRevision((revision) => this.#ground.shown(revision));
+    world.onRevision((revision) => this.#context.shown(revision));
     this.#random = new SeededRandom(Math.imul(seed, 0x9e3779b1) ^ 0x4ec1);
     this.#ttlMs = this.#random.pick(timesToLive);
     this.#paceMs = this.#random.pick(paces);
@@ -111,9 +111,9 @@ export class SimRecipes {
       const stay = this.#begin(app, random);
       const look = (): void => {
         if (!this.#open.has(stay) || app.member.dead || random.chance(0.2)) again();
-        else time.schedule(impatienceMs, look);
+        else time.schedule(pollMs, look);
       };
-      time.schedule(1 + random.nextInt(impatienceMs), look);
+      time.schedule(1 + random.nextInt(pollMs), look);
     };
     again();
   }
@@ -121,7 +121,7 @@ export class SimRecipes {
   /** An application closes its store, with all that goes on there, and others of its process go on with a new one. */
   #reopen(app: RecipeProcess): void {
     this.#apps.delete(app.member);
-    this.#ground.count('store closed in the middle');
+    this.#context.count('store closed in the middle');
     const closing = { app, what: 'closing', sinceMs: this.#world.time.now };
     this.#open.add(closing);
     void app.close().then(() => {
@@ -137,7 +137,7 @@ export class SimRecipes {
     use.act(app, random).then(
       () => {
         this.#open.delete(stay);
-        this.#ground.count(operationsOf(use));
+        this.#context.count(operationsOf(use));
       },
       (error: unknown) => {
         this.#open.delete(stay);
@@ -164,7 +164,7 @@ export class SimRecipes {
     const { recipeClients } = this.#world.parameters;
     if (recipeClients === 0 || this.#world.problems.length > 0) return;
     this.#letGo();
-    if (!(await runUntil(() => this.#stays().length === 0, patienceMs))) {
+    if (!(await runUntil(() => this.#stays().length === 0, waitLimitMs))) {
       if (this.#world.problems.length > 0) return;
       const waiting = this.#stays().map(
         ({ app, what, sinceMs }) => `${what} at ${app.member.name} since ${sinceMs} ms`,
@@ -190,7 +190,7 @@ export class SimRecipes {
    * it what somebody has left behind.
    */
   async #checkGhosts(runUntil: RunUntil): Promise<void> {
-    const { ledger } = this.#ground;
+    const { ledger } = this.#context;
     let over = false;
     const keepInUse = async (app: RecipeProcess): Promise<void> => {
       while (!over) {
@@ -210,7 +210,7 @@ export class SimRecipes {
     over = true;
     let ended = false;
     void Promise.allSettled(ends).then(() => (ended = true));
-    await runUntil(() => ended, patienceMs);
+    await runUntil(() => ended, waitLimitMs);
   }
 
   #living(): readonly RecipeProcess[] {
@@ -231,17 +231,17 @@ export class SimRecipes {
     for (const each of apps) void each.close().then(() => closed++);
     if (!(await this.#ends('a store does not close', () => closed === apps.length, runUntil))) return;
     const left = (): readonly string[] => [
-      ...[...this.#ground.keys].filter((key) => !isToStay(key)),
+      ...[...this.#context.keys].filter((key) => !isToStay(key)),
       ...[...this.#closed, ...apps]
         .filter(({ member, timers }) => !member.dead && timers > 0)
         .map(({ member, timers }) => `${timers} timers of ${member.name}`),
     ];
-    if (await runUntil(() => left().length === 0, patienceMs)) return;
+    if (await runUntil(() => left().length === 0, waitLimitMs)) return;
     this.#world.report(`leak: this is left when all stores are closed: ${left().join(', ')}`);
   }
 
   async #ends(otherwise: string, condition: () => boolean, runUntil: RunUntil): Promise<boolean> {
-    if (await runUntil(condition, patienceMs)) return true;
+    if (await runUntil(condition, waitLimitMs)) return true;
     if (this.#world.problems.length === 0) this.#world.report(`recipes: ${otherwise}`);
     return false;
   }

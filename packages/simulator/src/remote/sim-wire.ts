@@ -31,7 +31,7 @@ const beatsPerKeepAlive = 2;
 type Signal = 'ping' | 'pong' | 'end';
 
 /** One direction: all that is sent arrives, in order and late where the way was cut, until an end breaks off. */
-class Way {
+class WireDirection {
   readonly #world: WireWorld;
   readonly #cut: () => boolean;
   readonly #arrived: (message: unknown) => void;
@@ -79,7 +79,7 @@ class Way {
 export class WireEnd implements EnginePort {
   readonly #owner: WireProcess;
   readonly #listeners: Record<'message' | 'close', Listener[]> = { message: [], close: [] };
-  #way: Way | undefined;
+  #way: WireDirection | undefined;
   #closed = false;
   #misses = 0;
 
@@ -92,7 +92,7 @@ export class WireEnd implements EnginePort {
   }
 
   /** @param keepAliveMs how long the far end may be silent */
-  open(world: WireWorld, way: Way, keepAliveMs: number): void {
+  open(world: WireWorld, way: WireDirection, keepAliveMs: number): void {
     this.#way = way;
     const beat = (): void => {
       if (this.#closed || this.#owner.dead) return;
@@ -167,7 +167,7 @@ export function joinEnds(
   member: { readonly owner: WireProcess; readonly cut: () => boolean; readonly keepAliveMs: number },
 ): readonly [client: WireEnd, member: WireEnd] {
   const ends = [new WireEnd(client.owner), new WireEnd(member.owner)] as const;
-  ends[0].open(world, new Way(world, client.cut, (frame) => ends[1].receive(frame)), client.keepAliveMs);
-  ends[1].open(world, new Way(world, member.cut, (frame) => ends[0].receive(frame)), member.keepAliveMs);
+  ends[0].open(world, new WireDirection(world, client.cut, (frame) => ends[1].receive(frame)), client.keepAliveMs);
+  ends[1].open(world, new WireDirection(world, member.cut, (frame) => ends[0].receive(frame)), member.keepAliveMs);
   return ends;
 }

@@ -6,7 +6,7 @@ import {
   encodeHello,
   encodeWelcome,
   protocolVersion,
-  type Credibility,
+  type Authentication,
   type Hello,
   type Welcome,
 } from '../wire/hello.js';
@@ -67,7 +67,7 @@ export class Handshake {
       await this.#rules.secret.loadLegacy();
   }
 
-  ofHello(hello: Hello): Credibility {
+  ofHello(hello: Hello): Authentication {
     const messages = [withoutProof(hello)];
     return {
       version: this.version,
@@ -93,7 +93,7 @@ export class Handshake {
     return owners.some((owner) => isNamed(socket, owner)) ? undefined : 'the certificate is for another name';
   }
 
-  ofWelcome(welcome: Welcome, hello: Uint8Array): Credibility {
+  ofWelcome(welcome: Welcome, hello: Uint8Array): Authentication {
     const messages = [hello, encodeWelcome({ ...welcome, proof: new Uint8Array() })];
     return { version: this.version, whyNot: () => this.#whyUnproven(welcome.proof, 'listener', messages) };
   }

@@ -56,8 +56,8 @@ export class ClientGate {
       ? handshake.withSecret(await this.#keyOf(name, proof as readonly string[]))
       : handshake;
     await own.prepareFor(hello);
-    const doubt = own.whyNotClient(hello, proof === 'certificate', this.#peers());
-    return doubt === undefined ? own : { code: closeCodes.notAdmitted, reason: doubt };
+    const authFailure = own.whyNotClient(hello, proof === 'certificate', this.#peers());
+    return authFailure === undefined ? own : { code: closeCodes.notAdmitted, reason: authFailure };
   }
 
   accept(port: ClientPort, client: RemoteClient): void {

@@ -1,6 +1,6 @@
 import type { OpenSocket } from '../connection/connection.js';
 import type { Handshake } from '../auth/handshake.js';
-import type { Heart } from '../connection/keepalive.js';
+import type { Keepalive } from '../connection/keepalive.js';
 import { closeCodes, type Hello } from '../wire/hello.js';
 import type { ClientGate, ClientRefusal } from './client-gate.js';
 import { SocketPort } from './socket-port.js';
@@ -11,13 +11,13 @@ const backlogBytesMax = 256 << 20;
 /** The connections of those who were let in as clients: a bounded number, so that peers always find room. */
 export class ClientPorts {
   readonly #gate: ClientGate;
-  readonly #heart: Heart;
+  readonly #keepalive: Keepalive;
   readonly #max: number;
   readonly #open = new Set<SocketPort>();
 
-  constructor(gate: ClientGate, heart: Heart, max: number) {
+  constructor(gate: ClientGate, keepalive: Keepalive, max: number) {
     this.#gate = gate;
-    this.#heart = heart;
+    this.#keepalive = keepalive;
     this.#max = max;
   }
 
@@ -33,7 +33,7 @@ export class ClientPorts {
       socket.ws.close(refusal.code, refusal.reason);
       return;
     }
-    const port = new SocketPort(socket, { backlogBytesMax, heart: this.#heart });
+    const port = new SocketPort(socket, { backlogBytesMax, keepalive: this.#keepalive });
     this.#open.add(port);
     port.on('close', () => this.#open.delete(port));
     this.#gate.accept(port, { name, address: socket.socket.remoteAddress ?? '' });

@@ -7,7 +7,7 @@ import { parsePeerAddress } from '../address.js';
 import { ClusterSecret } from '../auth/cluster-secret.js';
 import { Credentials, type CertificateFiles } from '../auth/credentials.js';
 import { dial, DialError } from '../connection/dial.js';
-import { Heart } from '../connection/keepalive.js';
+import { Keepalive } from '../connection/keepalive.js';
 import type { Logger } from '../logger.js';
 import { Sockets } from '../connection/sockets.js';
 import type { ClientPort } from './client-port.js';
@@ -44,7 +44,7 @@ interface Dialled {
 const maxFrameBytes = 128 << 20;
 const backlogBytesMax = 256 << 20;
 /** Signs of life are asked for this often within `keepAliveMs`. */
-const beatsPerKeepAlive = 2;
+const ticksPerKeepAlive = 2;
 const closeGraceMs = 500;
 
 /** Opens one client's connections to members. */
@@ -53,14 +53,18 @@ export class MemberDialler {
   readonly #sockets = new Sockets();
   readonly #connected = new Set<Socket>();
   #credentials: Credentials | undefined;
-  readonly #heart: Heart;
+  readonly #keepalive: Keepalive;
   readonly #secret: Promise<ClusterSecret>;
 
   /** @throws CoterieError ERR_INVALID_ARGUMENT for unusable certificates */
   constructor(options: MemberDiallerOptions) {
     this.#options = options;
     if (options.tls !== undefined) this.#credentials = this.#read();
-    this.#heart = new Heart(Math.ceil(options.keepAliveMs / beatsPerKeepAlive), beatsPerKeepAlive - 1, () => undefined);
+    this.#keepalive = new Keepalive(
+      Math.ceil(options.keepAliveMs / ticksPerKeepAlive),
+      ticksPerKeepAlive - 1,
+      () => undefined,
+    );
     this.#secret = ClusterSecret.of(options.secrets, options.clusterId);
   }
 
@@ -102,7 +106,7 @@ export class MemberDialler {
     const { socket, from = '' } = open;
     this.#connected.add(socket);
     socket.once('close', () => this.#connected.delete(socket));
-    return { port: new SocketPort(open, { backlogBytesMax, heart: this.#heart }), member: from };
+    return { port: new SocketPort(open, { backlogBytesMax, keepalive: this.#keepalive }), member: from };
   }
 
   #read(): Credentials {
@@ -121,10 +125,10 @@ export class MemberDialler {
   async close(graceMs = closeGraceMs): Promise<void> {
     // The member need not say goodbye as well: that would take another round trip, and a process waits for it.
     for (const socket of this.#connected) socket.destroySoon();
-    const patience = setTimeout(() => void this.#sockets.destroyAll(), graceMs);
+    const graceTimer = setTimeout(() => void this.#sockets.destroyAll(), graceMs);
     await this.#sockets.drained();
-    clearTimeout(patience);
-    this.#heart.stop();
+    clearTimeout(graceTimer);
+    this.#keepalive.stop();
   }
 }
 

@@ -2,7 +2,7 @@ import { setImmediate } from '@coterie/system';
 import { msgpackr } from '#libraries';
 import { Connection, type OpenSocket } from '../connection/connection.js';
 import { closeCodes } from '../wire/hello.js';
-import type { Heart } from '../connection/keepalive.js';
+import type { Keepalive } from '../connection/keepalive.js';
 import type { ClientPort } from './client-port.js';
 
 type Listener = (message: unknown) => void;
@@ -17,7 +17,7 @@ export interface PortOptions {
   /** Bytes on their way to the far end beyond which it is given up: it does not read. */
   readonly backlogBytesMax: number;
   /** Asks for signs of life. */
-  readonly heart: Heart;
+  readonly keepalive: Keepalive;
 }
 
 /**
@@ -47,7 +47,7 @@ export class SocketPort implements ClientPort {
       message: (data) => this.#receive(data),
       closed: (why) => this.#closed(why),
     });
-    options.heart.add(this.#connection);
+    options.keepalive.add(this.#connection);
   }
 
   /** Undefined while it is open. */
@@ -119,7 +119,7 @@ export class SocketPort implements ClientPort {
 
   #closed(why: string): void {
     this.#why = why;
-    this.#options.heart.remove(this.#connection);
+    this.#options.keepalive.remove(this.#connection);
     this.#outbox = [];
     for (const listener of this.#listeners.close) listener(undefined);
   }

@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net';
 import type { RawData, WebSocket } from 'ws';
 import type { CloseCode } from '../wire/hello.js';
-import { ReadShare } from './read-throttle.js';
+import { ReadThrottle } from './read-throttle.js';
 
 /** A WebSocket after its hello, and the socket beneath it. */
 export interface OpenSocket {
@@ -33,7 +33,7 @@ export class Connection {
   readonly #ws: WebSocket;
   readonly #socket: Socket;
   readonly #events: ConnectionEvents;
-  readonly #share: ReadShare;
+  readonly #throttle: ReadThrottle;
   #fault: string | undefined;
   #ended = false;
   #missed = 0;
@@ -44,7 +44,7 @@ export class Connection {
     this.#socket = socket;
     this.#bytesRead = socket.bytesRead;
     this.#events = events;
-    this.#share = new ReadShare(ws);
+    this.#throttle = new ReadThrottle(ws);
     ws.on('message', (data: RawData, isBinary: boolean) => this.#message(data, isBinary));
     ws.on('error', (error) => (this.#fault ??= error.message));
     ws.on('close', (code, reason) => this.#end(code, reason));
@@ -86,7 +86,7 @@ export class Connection {
    * many beats to arrive; and as both ends ask, the peer's own question comes in time even when the answer to ours
    * waits behind a backlog.
    */
-  beat(missesMax: number): void {
+  tick(missesMax: number): void {
     if (!this.open) return;
     const { bytesRead } = this.#socket;
     this.#missed = bytesRead === this.#bytesRead ? this.#missed + 1 : 0;
@@ -101,9 +101,9 @@ export class Connection {
       this.terminate('a text message');
       return;
     }
-    this.#share.begin(data.length);
+    this.#throttle.begin(data.length);
     this.#events.message(data);
-    this.#share.end();
+    this.#throttle.end();
   }
 
   #end(code: number, reason: Buffer): void {

@@ -6,14 +6,14 @@ import type { ClientOptions, RawData } from 'ws';
 import { ws as library } from '#libraries';
 import { explainDialError, faultOfClose, faultOfError, faultOfSilence, faultOfStatus } from './dial-fault.js';
 import { Handshake, legacyWrongSecret, type HandshakeRules } from '../auth/handshake.js';
-import { decodeWelcome, judgeWelcome, type Hello, type HelloJudge, type Lane, type Welcome } from '../wire/hello.js';
+import { decodeWelcome, checkWelcome, type Hello, type HelloContext, type Lane, type Welcome } from '../wire/hello.js';
 import { pendingPongsMax, type OpenSocket } from './connection.js';
 import { formatOffer, newestOffer, parseOffer, protocolHeader } from '../wire/protocol-header.js';
 import type { Sockets } from './sockets.js';
 import { clearTimeout, setTimeout } from '@coterie/system';
 
 export interface DialHost {
-  readonly judge: HelloJudge;
+  readonly judge: HelloContext;
   readonly rules: HandshakeRules;
   readonly tls: TlsClientOptions;
   /** Why a listener is likely to reject the certificate in `tls`, if a reason is known. */
@@ -112,7 +112,7 @@ function dialOnce(host: DialHost, peer: TransportPeer, lane: Lane, signal: Abort
       ws.off('close', closed);
     };
     const answer = (data: RawData): void => {
-      const welcome = judgeAnswer(data, peer, host.judge, handshake!, hello);
+      const welcome = checkAnswer(data, peer, host.judge, handshake!, hello);
       if ('reason' in welcome) {
         fail(welcome.detail, welcome);
         return;
@@ -149,18 +149,18 @@ function dialOnce(host: DialHost, peer: TransportPeer, lane: Lane, signal: Abort
   });
 }
 
-function judgeAnswer(
+function checkAnswer(
   data: RawData,
   peer: TransportPeer,
-  judge: HelloJudge,
+  judge: HelloContext,
   handshake: Handshake,
   hello: Uint8Array,
 ): LinkFault | Welcome {
   try {
     if (!Buffer.isBuffer(data)) return { reason: 'foreign', detail: 'an answer in pieces' };
     const welcome = decodeWelcome(data);
-    const admit: HelloJudge['admit'] = (...known) => judge.admit(...known);
-    return judgeWelcome(welcome, peer, admit, handshake.ofWelcome(welcome, hello)) ?? welcome;
+    const admit: HelloContext['admit'] = (...known) => judge.admit(...known);
+    return checkWelcome(welcome, peer, admit, handshake.ofWelcome(welcome, hello)) ?? welcome;
   } catch (error) {
     return { reason: 'foreign', detail: error instanceof Error ? error.message : String(error) };
   }

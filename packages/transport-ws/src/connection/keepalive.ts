@@ -2,14 +2,14 @@ import type { Connection } from './connection.js';
 import { clearInterval, setInterval } from '@coterie/system';
 
 /** One timer for the signs of life of all connections of a transport. */
-export class Heart {
+export class Keepalive {
   readonly #connections = new Set<Connection>();
   readonly #timer: NodeJS.Timeout;
 
-  constructor(intervalMs: number, missesMax: number, onBeat: () => void) {
+  constructor(intervalMs: number, missesMax: number, onTick: () => void) {
     this.#timer = setInterval(() => {
-      for (const connection of this.#connections) connection.beat(missesMax);
-      onBeat();
+      for (const connection of this.#connections) connection.tick(missesMax);
+      onTick();
     }, intervalMs);
     // Sockets hold the process, timers never do: without a socket there is nothing to ask.
     this.#timer.unref();

@@ -18,7 +18,7 @@ interface Reading {
  * libuv reads a socket up to 32 times in a row, 2 MiB (`uv__read`): tens of thousands of entries for a member that
  * catches up. What is not read in this turn waits in the kernel, and TCP holds the sender back.
  */
-export class ReadShare {
+export class ReadThrottle {
   readonly #reading: Reading;
   readonly #now: () => number;
   /** Of this turn; undefined before its first large message. */

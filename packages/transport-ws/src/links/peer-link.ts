@@ -2,7 +2,7 @@ import type { Message, Random, TransportPeer, UnreachableReason } from '@coterie
 import { Backoff } from '../connection/backoff.js';
 import { Connection, type OpenSocket } from '../connection/connection.js';
 import { DialError } from '../connection/dial.js';
-import type { Heart } from '../connection/keepalive.js';
+import type { Keepalive } from '../connection/keepalive.js';
 import { closeCodes } from '../wire/hello.js';
 import type { LinkFaults } from './link-faults.js';
 import type { Logger } from '../logger.js';
@@ -15,7 +15,7 @@ export interface LinkHost {
   readonly limits: WsTransportLimits;
   readonly random: Random;
   readonly logger: Logger;
-  readonly heart: Heart;
+  readonly keepalive: Keepalive;
   readonly faults: LinkFaults;
   /** How loudly a link that is down is logged: somebody above may tell it better. */
   readonly downLevel: 'debug' | 'warn';
@@ -40,7 +40,7 @@ export class PeerLink {
   readonly #host: LinkHost;
   readonly #outbox: Outbox;
   readonly #backoff: Backoff;
-  readonly #giveUp = new AbortController();
+  readonly #cancelDial = new AbortController();
   #state: LinkState = 'waiting';
   #connection: Connection | undefined;
   /** Frames of turns that ended while the dial was under way. */
@@ -49,7 +49,7 @@ export class PeerLink {
   #flushing = false;
   #overflowed = false;
   /** Whether the present connection has lived long enough to trust the next dial. */
-  #proven = false;
+  #stable = false;
   #timer: NodeJS.Timeout | undefined;
   #lastFailure: string | undefined;
   /** The last connection did not live for a beat: the present one has yet to show that it does. */
@@ -77,13 +77,13 @@ export class PeerLink {
 
   send(messages: readonly Message[]): void {
     for (const message of messages) {
-      if (this.#keeps && !(this.#hasRoom && this.#outbox.message(message))) this.#overflowed = true;
+      if (this.#buffering && !(this.#hasCapacity && this.#outbox.message(message))) this.#overflowed = true;
     }
     this.#flushLater();
   }
 
   sendBytes(piece: Uint8Array): void {
-    if (this.#keeps && !(this.#hasRoom && this.#outbox.piece(piece))) this.#overflowed = true;
+    if (this.#buffering && !(this.#hasCapacity && this.#outbox.piece(piece))) this.#overflowed = true;
     this.#flushLater();
   }
 
@@ -92,7 +92,7 @@ export class PeerLink {
     if (this.#state === 'closed') return;
     this.#flush();
     this.#state = 'closed';
-    this.#giveUp.abort();
+    this.#cancelDial.abort();
     clearTimeout(this.#timer);
     this.#forget();
     this.#connection?.close(closeCodes.closing, reason);
@@ -102,28 +102,28 @@ export class PeerLink {
    * There is reason to believe that the peer can be reached: our next dial is due now. Not where our last connection
    * broke as soon as it was made: the next one may do so too, and two ends that wake each other would know no wait.
    */
-  hurry(): void {
+  redialNow(): void {
     if (this.#state !== 'waiting' || this.#dropped) return;
     clearTimeout(this.#timer);
     this.open();
   }
 
   /** One beat of the heart later the peer has proven to keep a connection, not merely to accept it. */
-  beat(): void {
+  tick(): void {
     if (this.#state !== 'connected') return;
-    if (this.#proven) this.#backoff.reset();
-    this.#proven = true;
+    if (this.#stable) this.#backoff.reset();
+    this.#stable = true;
     if (!this.#dropped) return;
     this.#dropped = false;
     this.#host.faults.dialled(this.peer.id, undefined);
   }
 
   /** Between two dials nothing is kept: it would be stale, and raft has been told that the peer is out of reach. */
-  get #keeps(): boolean {
+  get #buffering(): boolean {
     return this.#state === 'connected' || this.#state === 'connecting';
   }
 
-  get #hasRoom(): boolean {
+  get #hasCapacity(): boolean {
     return this.backlogBytes <= this.#host.limits.highWaterBytes;
   }
 
@@ -132,7 +132,7 @@ export class PeerLink {
    * frame.
    */
   #flushLater(): void {
-    if (this.#flushing || !this.#keeps) return;
+    if (this.#flushing || !this.#buffering) return;
     this.#flushing = true;
     process.nextTick(() => this.#flush());
   }
@@ -156,7 +156,7 @@ export class PeerLink {
   async #dial(): Promise<void> {
     this.#state = 'connecting';
     try {
-      this.#connected(await this.#host.dial(this.peer, this.#giveUp.signal));
+      this.#connected(await this.#host.dial(this.peer, this.#cancelDial.signal));
     } catch (error) {
       this.#failed(error instanceof DialError ? error : new DialError(String(error), 'unreachable'));
     }
@@ -173,16 +173,16 @@ export class PeerLink {
     }
     this.#state = 'connected';
     this.#connection = connection;
-    this.#proven = false;
-    const wasAway = this.#lastFailure !== undefined;
+    this.#stable = false;
+    const wasDown = this.#lastFailure !== undefined;
     this.#lastFailure = undefined;
     if (!this.#dropped) this.#host.faults.dialled(this.peer.id, undefined);
-    this.#host.heart.add(connection);
+    this.#host.keepalive.add(connection);
     this.#host.logger.info({ peer: this.peer.name, address: this.peer.address }, 'connected');
     for (const frame of this.#waiting) connection.send(frame);
     this.#waiting = [];
     this.#waitingBytes = 0;
-    if (wasAway) this.#host.reached();
+    if (wasDown) this.#host.reached();
   }
 
   #failed(error: DialError): void {
@@ -200,19 +200,19 @@ export class PeerLink {
   }
 
   #lost(connection: Connection, why: string, code: number): void {
-    this.#host.heart.remove(connection);
+    this.#host.keepalive.remove(connection);
     this.#connection = undefined;
     if (this.#state === 'closed') return;
     this.#forget();
     const { id, name } = this.peer;
     // The rest is told as a fault of the link, once.
-    const level = this.#proven && code !== closeCodes.replaced ? 'warn' : 'debug';
+    const level = this.#stable && code !== closeCodes.replaced ? 'warn' : 'debug';
     this.#host.logger[level]({ peer: name, why }, 'connection lost');
     if (code === closeCodes.replaced) {
       // The far end takes one connection a name, and we have made no other.
       const detail = "another process with this peer's name has replaced it there";
       this.#host.faults.seen(id, { reason: 'name-taken', detail }, true);
-    } else if (!this.#proven) {
+    } else if (!this.#stable) {
       this.#dropped = true;
       this.#host.faults.dialled(id, {
         reason: 'dropped',
@@ -221,7 +221,7 @@ export class PeerLink {
     }
     // At once after a connection that was good: whether the process behind it lives decides how fast a new leader is
     // sought.
-    if (this.#proven) this.open();
+    if (this.#stable) this.open();
     else this.#wait();
     this.#host.unreachable(this.peer.id, 'lost');
   }

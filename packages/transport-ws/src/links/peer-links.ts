@@ -77,7 +77,7 @@ export class PeerLinks {
         if (this.#incoming.get(peer.id) === connection) this.#receive(peer, frame);
       },
       closed: (why, code) => {
-        this.#host.heart.remove(connection);
+        this.#host.keepalive.remove(connection);
         this.#open.delete(connection);
         // Who has answered to being replaced was alive: a process that came back does not, its old connection is dead.
         if (code === closeCodes.replaced) this.#host.faults.seen(peer.id, twoOfOneName, true);
@@ -91,20 +91,20 @@ export class PeerLinks {
     this.#incoming.set(peer.id, connection);
     this.#host.faults.heard(peer.id, socket.socket.remoteAddress ?? 'somewhere');
     this.#open.add(connection);
-    this.#host.heart.add(connection);
-    this.hurry();
+    this.#host.keepalive.add(connection);
+    this.redialNow();
   }
 
   /** One way is open again: where it was our own wire that was cut, all are. */
-  hurry(): void {
-    for (const link of this.#outgoing.values()) link.hurry();
+  redialNow(): void {
+    for (const link of this.#outgoing.values()) link.redialNow();
   }
 
-  /** @param deaf this end is not listening, so that nobody can be blamed for not calling */
-  beat(deaf: boolean): void {
+  /** @param notListening this end is not listening, so that nobody can be blamed for not calling */
+  tick(notListening: boolean): void {
     for (const [id, link] of this.#outgoing) {
-      link.beat();
-      this.#host.faults.beat(id, deaf || this.#incoming.has(id));
+      link.tick();
+      this.#host.faults.tick(id, notListening || this.#incoming.has(id));
     }
   }
 

@@ -1,6 +1,6 @@
 import type { LinkFault, TransportPeer } from '@coterie/raft';
 import { sharedPortHint } from '../connection/dial-fault.js';
-import { closeCodes, newestProtocolVersion, type CloseCode, type Hello, type HelloJudge } from '../wire/hello.js';
+import { closeCodes, newestProtocolVersion, type CloseCode, type Hello, type HelloContext } from '../wire/hello.js';
 import { quoted } from '../wire/quoted.js';
 
 /** What a refused hello says about a listed peer. */
@@ -21,7 +21,7 @@ export interface CallerFault {
 export function callerFault(
   hello: Hello,
   { code, reason }: { readonly code: CloseCode; readonly reason: string },
-  judge: HelloJudge,
+  judge: HelloContext,
   reachedAt: string | undefined,
 ): CallerFault {
   const { self, clusterId } = judge;

@@ -3,12 +3,12 @@ import { wallNow } from '@coterie/system';
 import type { Credentials } from '../auth/credentials.js';
 import type { PeerServer } from './server.js';
 
-export interface OwnEndHost {
+export interface ListenerMonitorHost {
   readonly server: PeerServer;
   /** What is shown to whoever dials, on a port of our own. */
   readonly serving: Credentials | undefined;
   readonly dialling: Credentials;
-  readonly beatMs: number;
+  readonly tickMs: number;
   readonly refreshMs: number;
   /** Something else is to be shown to whoever dials from now on. */
   renewed(): void;
@@ -16,20 +16,20 @@ export interface OwnEndHost {
 }
 
 /** Looks after this end itself: whether it listens, and whether its certificates are valid and the latest. */
-export class OwnEnd {
-  readonly #host: OwnEndHost;
+export class ListenerMonitor {
+  readonly #host: ListenerMonitorHost;
   #refreshInMs: number;
   #told: string | undefined;
 
-  constructor(host: OwnEndHost) {
+  constructor(host: ListenerMonitorHost) {
     this.#host = host;
     this.#refreshInMs = host.refreshMs;
   }
 
   /** Called on every beat of the heart. */
-  beat(): void {
-    const { serving, dialling, beatMs, refreshMs } = this.#host;
-    this.#refreshInMs -= beatMs;
+  tick(): void {
+    const { serving, dialling, tickMs, refreshMs } = this.#host;
+    this.#refreshInMs -= tickMs;
     if (this.#refreshInMs <= 0) {
       this.#refreshInMs = refreshMs;
       if (serving?.refresh() === true) this.#host.renewed();

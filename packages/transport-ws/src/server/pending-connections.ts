@@ -2,7 +2,7 @@ import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import { clearTimeout, monotonicNow, setTimeout } from '@coterie/system';
 
-interface Visitor {
+interface Pending {
   readonly socket: Socket;
   readonly address: string;
   readonly sinceMs: number;
@@ -10,7 +10,7 @@ interface Visitor {
 }
 
 /** Whoever speaks makes no room before this, in ms: a busy process takes a while to listen to all. */
-const hearingMs = 1_000;
+const helloGraceMs = 1_000;
 
 /**
  * Those who have connected and not yet said who they are: few, and not for long.
@@ -20,11 +20,11 @@ const hearingMs = 1_000;
  * whoever waits longest: a peer needs milliseconds, so it gets in while others keep thousands of sockets coming. But
  * those who speak have a while for it: where very many come at once, as after an outage, some have to get through.
  */
-export class Lobby {
+export class PendingConnections {
   readonly #max: number;
   readonly #maxOfAddress: number;
   readonly #timeoutMs: number;
-  readonly #waiting = new Map<string, Visitor>();
+  readonly #waiting = new Map<string, Pending>();
   /** Who waits, by address. */
   readonly #ofAddress = new Map<string, Set<string>>();
   readonly #refused: (address: string, why: string) => void;
@@ -47,13 +47,13 @@ export class Lobby {
    */
   enter(socket: Socket): boolean {
     const { remoteAddress: address = '' } = socket;
-    const visitor = visitorOf(socket);
-    const before = this.#waiting.get(visitor)?.socket;
+    const key = socketKey(socket);
+    const before = this.#waiting.get(key)?.socket;
     if (before === socket || (before !== undefined && socket instanceof TLSSocket)) return true;
     // A caller that is here again from the same port has given the old connection up.
-    if (before !== undefined) this.#forget(visitor, before);
-    const neighbours = this.#ofAddress.get(address) ?? new Set();
-    if (!this.#hasRoom(neighbours)) {
+    if (before !== undefined) this.#forget(key, before);
+    const sameAddress = this.#ofAddress.get(address) ?? new Set();
+    if (!this.#hasCapacity(sameAddress)) {
       this.#refused(address, 'too many connections wait here');
       return false;
     }
@@ -62,54 +62,54 @@ export class Lobby {
       socket.destroy();
     };
     const timer = setTimeout(late, this.#timeoutMs).unref();
-    this.#waiting.set(visitor, { socket, address, sinceMs: monotonicNow(), timer });
-    this.#ofAddress.set(address, neighbours.add(visitor));
-    socket.once('close', () => this.#forget(visitor, socket));
+    this.#waiting.set(key, { socket, address, sinceMs: monotonicNow(), timer });
+    this.#ofAddress.set(address, sameAddress.add(key));
+    socket.once('close', () => this.#forget(key, socket));
     return true;
   }
 
   /** The socket has said who it is. */
   leave(socket: Socket): void {
-    const visitor = visitorOf(socket);
-    this.#forget(visitor, this.#waiting.get(visitor)?.socket);
+    const key = socketKey(socket);
+    this.#forget(key, this.#waiting.get(key)?.socket);
   }
 
-  /** Makes it, if it may. @param neighbours who waits of the same address */
-  #hasRoom(neighbours: ReadonlySet<string>): boolean {
-    if (neighbours.size >= this.#maxOfAddress) return this.#turnAway(neighbours);
+  /** Makes it, if it may. @param sameAddress who waits of the same address */
+  #hasCapacity(sameAddress: ReadonlySet<string>): boolean {
+    if (sameAddress.size >= this.#maxOfAddress) return this.#evictOne(sameAddress);
     if (this.#waiting.size < this.#max) return true;
     const largest = [...this.#ofAddress.values()].reduce((a, b) => (b.size > a.size ? b : a));
-    return largest.size > neighbours.size && this.#turnAway(largest);
+    return largest.size > sameAddress.size && this.#evictOne(largest);
   }
 
   /** One of these, if there is one that has said nothing or has had its time. */
-  #turnAway(neighbours: ReadonlySet<string>): boolean {
-    const visitor = this.#firstSilent(neighbours) ?? [...neighbours][0]!;
-    const { socket, sinceMs } = this.#waiting.get(visitor)!;
-    if (socket.bytesRead > 0 && monotonicNow() - sinceMs < hearingMs) return false;
+  #evictOne(sameAddress: ReadonlySet<string>): boolean {
+    const key = this.#firstSilent(sameAddress) ?? [...sameAddress][0]!;
+    const { socket, sinceMs } = this.#waiting.get(key)!;
+    if (socket.bytesRead > 0 && monotonicNow() - sinceMs < helloGraceMs) return false;
     this.#refused(socket.remoteAddress ?? '', 'it made room for others that have not said who they are either');
-    this.#forget(visitor, socket);
+    this.#forget(key, socket);
     socket.destroy();
     return true;
   }
 
-  #firstSilent(neighbours: ReadonlySet<string>): string | undefined {
-    for (const visitor of neighbours) if (this.#waiting.get(visitor)!.socket.bytesRead === 0) return visitor;
+  #firstSilent(sameAddress: ReadonlySet<string>): string | undefined {
+    for (const key of sameAddress) if (this.#waiting.get(key)!.socket.bytesRead === 0) return key;
     return undefined;
   }
 
-  #forget(visitor: string, socket: Socket | undefined): void {
-    const entry = this.#waiting.get(visitor);
+  #forget(key: string, socket: Socket | undefined): void {
+    const entry = this.#waiting.get(key);
     if (entry === undefined || entry.socket !== socket) return;
     const { address, timer } = entry;
     clearTimeout(timer);
-    this.#waiting.delete(visitor);
-    const neighbours = this.#ofAddress.get(address);
-    neighbours?.delete(visitor);
-    if (neighbours?.size === 0) this.#ofAddress.delete(address);
+    this.#waiting.delete(key);
+    const sameAddress = this.#ofAddress.get(address);
+    sameAddress?.delete(key);
+    if (sameAddress?.size === 0) this.#ofAddress.delete(address);
   }
 }
 
-function visitorOf({ remoteAddress, remotePort, localAddress }: Socket): string {
+function socketKey({ remoteAddress, remotePort, localAddress }: Socket): string {
   return `${remoteAddress} ${remotePort} ${localAddress}`;
 }

@@ -11,14 +11,14 @@ import { callerFault } from './caller-fault.js';
 import type { ClientPorts } from '../clients/client-ports.js';
 import { pendingPongsMax, type OpenSocket } from '../connection/connection.js';
 import { Handshake, type HandshakeRules } from '../auth/handshake.js';
-import { closeCodes, decodeHello, judgeHello, maxHelloBytes } from '../wire/hello.js';
-import type { Credibility, Hello, HelloJudge, Verdict } from '../wire/hello.js';
-import { Lobby } from './pending-connections.js';
+import { closeCodes, decodeHello, checkHello, maxHelloBytes } from '../wire/hello.js';
+import type { Authentication, Hello, HelloContext, Verdict } from '../wire/hello.js';
+import { PendingConnections } from './pending-connections.js';
 import type { CompleteOptions, ListenOnPort, TlsListenOptions } from '../options.js';
 import { PortServer } from './port-server.js';
 import { agree, formatOffer, parseOffer, protocolHeader, type Offer } from '../wire/protocol-header.js';
 import { refuseUpgrade } from './refuse-upgrade.js';
-import { SaidOnce } from '../warning-limiter.js';
+import { WarningLimiter } from '../warning-limiter.js';
 import type { Sockets } from '../connection/sockets.js';
 import { attachUpgradeGate, upgradePath } from './upgrade-gate.js';
 
@@ -28,7 +28,7 @@ type Refusal = Extract<Verdict, { ok: false }>;
 export interface ServerHost {
   readonly options: CompleteOptions;
   readonly sockets: Sockets;
-  readonly judge: HelloJudge;
+  readonly judge: HelloContext;
   readonly rules: HandshakeRules;
   /** Undefined: there are peers and nobody else. */
   readonly clients: Pick<ClientPorts, 'judge'> | undefined;
@@ -55,23 +55,28 @@ const helloSlackBytes = 1 << 10;
  */
 export class PeerServer {
   readonly #host: ServerHost;
-  readonly #lobby: Lobby;
+  readonly #pending: PendingConnections;
   readonly #upgrades: WebSocketServer;
   #server: TcpServer | undefined;
   #port: PortServer | undefined;
   /** What was agreed with whoever has asked for an upgrade. */
   readonly #offers = new WeakMap<IncomingMessage, readonly [Offer, Offer]>();
   #detach: (() => void) | undefined;
-  readonly #said: SaidOnce;
+  readonly #warnings: WarningLimiter;
 
   constructor(host: ServerHost) {
     this.#host = host;
     const { limits, logger } = host.options;
-    this.#said = new SaidOnce(logger);
+    this.#warnings = new WarningLimiter(logger);
     const { maxPendingConnections, maxPendingPerAddress, helloTimeoutMs } = limits;
-    this.#lobby = new Lobby(maxPendingConnections, maxPendingPerAddress, helloTimeoutMs, (remote, reason) => {
-      this.#said.warn(reason, remote, { remote, reason }, 'connection refused');
-    });
+    this.#pending = new PendingConnections(
+      maxPendingConnections,
+      maxPendingPerAddress,
+      helloTimeoutMs,
+      (remote, reason) => {
+        this.#warnings.warn(reason, remote, { remote, reason }, 'connection refused');
+      },
+    );
     const options: ServerOptions & { closeTimeout: number; maxPendingAutoPongs: number } = {
       noServer: true,
       clientTracking: false,
@@ -101,7 +106,7 @@ export class PeerServer {
     const { port, host = '127.0.0.1' } = listen;
     await new Promise<void>((resolve, reject) => {
       const refused = (cause: Error): void => {
-        const message = `cannot listen on ${host}:${port}: ${cause.message}${cureOf(cause)}`;
+        const message = `cannot listen on ${host}:${port}: ${cause.message}${listenHint(cause)}`;
         reject(new CoterieError('ERR_LISTEN', { message, cause }));
       };
       server.once('error', refused);
@@ -174,18 +179,18 @@ export class PeerServer {
         const reason = authorizationError ?? (error as NodeJS.ErrnoException).code ?? error.message;
         const remote = addressBeneath(socket);
         const kind = authorizationError === undefined || authorizationError === null ? 'TLS' : 'certificate';
-        this.#said.warn(kind, `${remote} ${String(reason)}`, { remote, reason }, 'the TLS handshake failed');
+        this.#warnings.warn(kind, `${remote} ${String(reason)}`, { remote, reason }, 'the TLS handshake failed');
       });
     }
     port.tcp.maxConnections = maxConnections;
     port.tcp.on('connection', (socket: Socket) => {
       sockets.track(socket);
       // From its first moment on, and through the handshake of TLS.
-      if (!this.#lobby.enter(socket)) socket.destroy();
+      if (!this.#pending.enter(socket)) socket.destroy();
     });
     port.tcp.on('drop', ({ remoteAddress: remote = '' }: DropArgument = {}) => {
       const reason = `there are ${maxConnections} connections already`;
-      this.#said.warn(reason, remote, { remote, reason }, 'connection refused');
+      this.#warnings.warn(reason, remote, { remote, reason }, 'connection refused');
     });
     // For the life of the server: an 'error' nobody hears would end the process.
     port.tcp.on('error', (error: Error) => options.logger.error({ error: error.message }, 'server error'));
@@ -197,11 +202,11 @@ export class PeerServer {
     const refusal = this.#refusal(request);
     if (refusal !== undefined) {
       const { remoteAddress: remote } = tcp;
-      this.#said.warn(refusal, String(remote), { remote, reason: refusal }, 'upgrade refused');
+      this.#warnings.warn(refusal, String(remote), { remote, reason: refusal }, 'upgrade refused');
       refuseUpgrade(socket, 403, refusal);
       return;
     }
-    if (!this.#lobby.enter(tcp)) {
+    if (!this.#pending.enter(tcp)) {
       refuseUpgrade(socket, 503, 'too many connections wait here');
       return;
     }
@@ -237,17 +242,17 @@ export class PeerServer {
     ws.on('error', (error) => this.#host.options.logger.debug({ error: error.message }, 'connection fault'));
     ws.once('message', (data: RawData, isBinary: boolean) => {
       const hello = isBinary && Buffer.isBuffer(data) ? data : Buffer.alloc(0);
-      const letIn = (proving: Handshake): void => {
+      const accept = (proving: Handshake): void => {
         socket.off('data', count);
-        this.#lobby.leave(socket);
+        this.#pending.leave(socket);
         ws.send(this.#welcome(proving, hello));
       };
       void this.#judge(hello, handshake, socket.remoteAddress, reachedAt).then((verdict) => {
         if (ws.readyState !== ws.OPEN) return;
         if (verdict === 'client') {
-          void this.#awaitClient(decodeHello(hello), ws, socket, handshake, letIn);
+          void this.#awaitClient(decodeHello(hello), ws, socket, handshake, accept);
         } else if (verdict.ok) {
-          letIn(handshake);
+          accept(handshake);
           this.#host.accepted({ ws, socket }, verdict);
         } else {
           // The lobby's timer is still running: it destroys a connection that ignores the close.
@@ -263,7 +268,7 @@ export class PeerServer {
     ws: WebSocket,
     socket: Socket,
     handshake: Handshake,
-    letIn: (proving: Handshake) => void,
+    accept: (proving: Handshake) => void,
   ): Promise<void> {
     const name = hello.from.name.slice(0, 128);
     const none = { code: closeCodes.stranger, reason: 'remote clients are not served here' };
@@ -271,12 +276,12 @@ export class PeerServer {
     if ('code' in verdict) {
       const { reason } = verdict;
       const fields = { remote: socket.remoteAddress, client: name, reason };
-      this.#said.warn('client', `${name} ${reason}`, fields, 'connection refused');
+      this.#warnings.warn('client', `${name} ${reason}`, fields, 'connection refused');
       ws.close(verdict.code, verdict.reason);
       return;
     }
     if (ws.readyState !== ws.OPEN) return;
-    letIn(verdict);
+    accept(verdict);
     this.#host.acceptedClient({ ws, socket }, hello.from.name);
   }
 
@@ -286,25 +291,25 @@ export class PeerServer {
       const hello = decodeHello(data);
       if (hello.lane === 'client') return 'client';
       await handshake.prepareFor(hello);
-      const credibility = handshake.ofHello(hello);
-      const verdict = judgeHello(hello, judge, credibility);
-      if (!verdict.ok) this.#refused(hello, verdict, credibility, remote, reachedAt);
+      const authentication = handshake.ofHello(hello);
+      const verdict = checkHello(hello, judge, authentication);
+      if (!verdict.ok) this.#refused(hello, verdict, authentication, remote, reachedAt);
       return verdict;
     } catch (error) {
       options.logger.debug({ error: String(error) }, 'malformed hello');
     }
     const reason = 'not a hello of this protocol';
-    this.#said.warn(reason, String(remote), { remote, reason }, 'connection refused');
+    this.#warnings.warn(reason, String(remote), { remote, reason }, 'connection refused');
     return { ok: false, code: closeCodes.malformed, reason };
   }
 
-  #refused(hello: Hello, refusal: Refusal, credibility: Credibility, remote?: string, reachedAt?: string): void {
+  #refused(hello: Hello, refusal: Refusal, authentication: Authentication, remote?: string, reachedAt?: string): void {
     const { peer, fault } = callerFault(hello, refusal, this.#host.judge, reachedAt);
-    const told = peer !== undefined && this.#host.refused(peer, fault, credibility.whyNot(peer) === undefined);
+    const told = peer !== undefined && this.#host.refused(peer, fault, authentication.whyNot(peer) === undefined);
     const from = hello.from.name.slice(0, 128);
     const fields = { remote, peer: from, reason: fault.detail };
     if (told) this.#host.options.logger.debug(fields, 'connection refused');
-    else this.#said.warn(fault.reason, `${from} ${fault.detail}`, fields, 'connection refused');
+    else this.#warnings.warn(fault.reason, `${from} ${fault.detail}`, fields, 'connection refused');
   }
 
   #welcome(handshake: Handshake, hello: Uint8Array): Uint8Array {
@@ -323,7 +328,7 @@ function addressBeneath(socket: TLSSocket): string | undefined {
   return socket.remoteAddress ?? (socket as { _parent?: Partial<Socket> | null })._parent?.remoteAddress;
 }
 
-function cureOf(cause: NodeJS.ErrnoException): string {
+function listenHint(cause: NodeJS.ErrnoException): string {
   if (cause.code === 'EADDRINUSE')
     return '. Another server uses that port, perhaps another worker of node:cluster: give each peer its own port';
   if (cause.code === 'EADDRNOTAVAIL') return '. That is not an address of this machine';

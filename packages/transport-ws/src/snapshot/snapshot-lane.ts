@@ -1,7 +1,7 @@
 import type { SnapshotMeta, SnapshotSource, TransportPeer } from '@coterie/raft';
 import type { OpenSocket } from '../connection/connection.js';
 import { SnapshotReceiver, type SnapshotReceiverHost } from './snapshot-receiver.js';
-import { shipSnapshot, type SnapshotSenderHost } from './snapshot-sender.js';
+import { sendSnapshot, type SnapshotSenderHost } from './snapshot-sender.js';
 
 /** Snapshots on their way: to each peer at most one, from each peer at most one, each on a connection of its own. */
 export class SnapshotLane {
@@ -25,9 +25,9 @@ export class SnapshotLane {
     if (this.#closed || this.#sending.has(peer.id) || signal.aborted) return 'failed';
     const stop = new AbortController();
     this.#sending.set(peer.id, stop);
-    const shipment = { peer, meta, source, signal: AbortSignal.any([signal, stop.signal]) };
+    const transfer = { peer, meta, source, signal: AbortSignal.any([signal, stop.signal]) };
     try {
-      return (await this.#track(shipSnapshot(this.#host, shipment))) ? 'ok' : 'failed';
+      return (await this.#track(sendSnapshot(this.#host, transfer))) ? 'ok' : 'failed';
     } catch (error) {
       this.#host.options.logger.error({ peer: peer.name, error: String(error) }, 'snapshot transfer failed');
       return 'failed';

@@ -1,17 +1,17 @@
 import type { SnapshotMeta, SnapshotSink, TransportPeer } from '@coterie/raft';
 import { Connection, type OpenSocket } from '../connection/connection.js';
-import type { Heart } from '../connection/keepalive.js';
+import type { Keepalive } from '../connection/keepalive.js';
 import { closeCodes } from '../wire/hello.js';
 import { Mailbox } from './mailbox.js';
 import type { CompleteOptions } from '../options.js';
 import { malformed } from '../wire/strict-reader.js';
-import { decodeSenderNote, encodeReceiverNote, maxChunksOnTheWay } from './snapshot-wire.js';
-import type { ReceiverNote, SenderNote } from './snapshot-wire.js';
+import { decodeSenderMessage, encodeReceiverMessage, maxChunksInFlight } from './snapshot-wire.js';
+import type { ReceiverMessage, SenderMessage } from './snapshot-wire.js';
 import { clearInterval, setInterval } from '@coterie/system';
 
 export interface SnapshotReceiverHost {
   readonly options: CompleteOptions;
-  readonly heart: Heart;
+  readonly keepalive: Keepalive;
   onSnapshot(peer: TransportPeer, meta: SnapshotMeta, signal: AbortSignal): Promise<SnapshotSink>;
 }
 
@@ -23,7 +23,7 @@ export class SnapshotReceiver {
   readonly #host: SnapshotReceiverHost;
   readonly #peer: TransportPeer;
   readonly #connection: Connection;
-  readonly #notes: Mailbox<SenderNote>;
+  readonly #inbox: Mailbox<SenderMessage>;
   readonly #gone = new AbortController();
   readonly #before: Promise<void>;
   #queuedBytes = 0;
@@ -36,15 +36,15 @@ export class SnapshotReceiver {
     this.#host = host;
     this.#peer = peer;
     this.#before = before;
-    this.#notes = new Mailbox(host.options.limits.snapshotStallMs);
+    this.#inbox = new Mailbox(host.options.limits.snapshotStallMs);
     this.#connection = new Connection(socket, {
       message: (frame) => this.#message(frame),
       closed: (why) => {
-        host.heart.remove(this.#connection);
+        host.keepalive.remove(this.#connection);
         this.#cancel(why);
       },
     });
-    host.heart.add(this.#connection);
+    host.keepalive.add(this.#connection);
     this.finished = this.#run();
   }
 
@@ -68,18 +68,18 @@ export class SnapshotReceiver {
 
   #cancel(why: string): void {
     this.#gone.abort();
-    this.#notes.close(why);
+    this.#inbox.close(why);
   }
 
   #message(frame: Buffer): void {
     const { snapshotWindowBytes } = this.#host.options.limits;
     try {
-      const note = decodeSenderNote(frame, snapshotWindowBytes);
+      const note = decodeSenderMessage(frame, snapshotWindowBytes);
       if (note.type === 'chunk') this.#queuedBytes += note.data.length;
       if (this.#queuedBytes > snapshotWindowBytes) malformed('more bytes on the way than the window allows');
       // Besides its chunks a sender has one note to say at a time.
-      if (this.#notes.length > maxChunksOnTheWay) malformed('too many chunks on the way');
-      this.#notes.put(note);
+      if (this.#inbox.length > maxChunksInFlight) malformed('too many chunks on the way');
+      this.#inbox.put(note);
     } catch (error) {
       this.#host.options.logger.warn({ peer: this.#peer.name, error: String(error) }, 'snapshot transfer broke');
       this.stop(String(error));
@@ -105,7 +105,7 @@ export class SnapshotReceiver {
   }
 
   async #receive(): Promise<void> {
-    const begin = await this.#notes.take();
+    const begin = await this.#inbox.take();
     if (begin.type !== 'begin') return malformed(`a transfer that begins with '${begin.type}'`);
     const sink = await this.#busyWhile(() => this.#host.onSnapshot(this.#peer, begin.meta, this.#gone.signal));
     let complete = false;
@@ -126,7 +126,7 @@ export class SnapshotReceiver {
     }
     this.#tell({ type: 'go', offset: written, windowBytes: this.#host.options.limits.snapshotWindowBytes });
     for (;;) {
-      const note = await this.#notes.take();
+      const note = await this.#inbox.take();
       if (note.type === 'begin') malformed('a second beginning');
       if (note.type === 'end') break;
       if (written + note.data.length > size) malformed('more bytes than announced');
@@ -154,8 +154,8 @@ export class SnapshotReceiver {
     this.#host.options.logger.warn({ peer: this.#peer.name, error: String(error) }, 'snapshot sink failed to abort');
   }
 
-  #tell(note: ReceiverNote): void {
-    this.#connection.send(encodeReceiverNote(note));
+  #tell(note: ReceiverMessage): void {
+    this.#connection.send(encodeReceiverMessage(note));
   }
 }
 

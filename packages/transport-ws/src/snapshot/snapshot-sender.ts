@@ -1,21 +1,21 @@
 import type { SnapshotMeta, SnapshotSource, TransportPeer } from '@coterie/raft';
 import { Backoff } from '../connection/backoff.js';
 import { Connection, type OpenSocket } from '../connection/connection.js';
-import type { Heart } from '../connection/keepalive.js';
+import type { Keepalive } from '../connection/keepalive.js';
 import { closeCodes } from '../wire/hello.js';
 import { Mailbox, MailboxClosed } from './mailbox.js';
 import type { CompleteOptions } from '../options.js';
-import { decodeReceiverNote, encodeBegin, encodeChunk, encodeEnd, maxChunksOnTheWay } from './snapshot-wire.js';
-import type { ReceiverNote } from './snapshot-wire.js';
+import { decodeReceiverMessage, encodeBegin, encodeChunk, encodeEnd, maxChunksInFlight } from './snapshot-wire.js';
+import type { ReceiverMessage } from './snapshot-wire.js';
 import { clearTimeout, setTimeout } from '@coterie/system';
 
 export interface SnapshotSenderHost {
   readonly options: CompleteOptions;
-  readonly heart: Heart;
+  readonly keepalive: Keepalive;
   dial(peer: TransportPeer, signal: AbortSignal): Promise<OpenSocket>;
 }
 
-interface Shipment {
+interface Transfer {
   readonly peer: TransportPeer;
   readonly meta: SnapshotMeta;
   readonly source: SnapshotSource;
@@ -23,10 +23,10 @@ interface Shipment {
 }
 
 /** The receiver's no, or a source that cannot be read: trying again would not help. */
-class Hopeless extends Error {}
+class PermanentError extends Error {}
 
 /** Notes that a receiver may have on the way to us: one a chunk on the way, and what it says while its disk works. */
-const maxNotes = 2 * maxChunksOnTheWay;
+const maxQueuedMessages = 2 * maxChunksInFlight;
 
 /**
  * Sends one snapshot on a connection of its own, so that no heartbeat waits behind it.
@@ -36,49 +36,49 @@ const maxNotes = 2 * maxChunksOnTheWay;
  *
  * @returns whether the receiver has committed it
  */
-export async function shipSnapshot(host: SnapshotSenderHost, shipment: Shipment): Promise<boolean> {
+export async function sendSnapshot(host: SnapshotSenderHost, transfer: Transfer): Promise<boolean> {
   const { limits, logger, random } = host.options;
   const backoff = new Backoff(limits.backoffBaseMs, limits.backoffCapMs, random);
   let furthest = 0;
   for (let attempt = 1; ; attempt++) {
-    const trip = new Trip(host, shipment);
+    const current = new TransferAttempt(host, transfer);
     try {
-      await trip.run();
+      await current.run();
       return true;
     } catch (error) {
-      const { peer, meta } = shipment;
+      const { peer, meta } = transfer;
       logger.warn(
-        { peer: peer.name, index: meta.index, written: trip.written, error: String(error) },
+        { peer: peer.name, index: meta.index, written: current.written, error: String(error) },
         'snapshot transfer broke',
       );
-      const further = trip.written > furthest;
-      furthest = Math.max(furthest, trip.written);
-      if (error instanceof Hopeless || shipment.signal.aborted || !further || attempt >= limits.snapshotAttempts)
+      const further = current.written > furthest;
+      furthest = Math.max(furthest, current.written);
+      if (error instanceof PermanentError || transfer.signal.aborted || !further || attempt >= limits.snapshotAttempts)
         return false;
     }
-    await pause(backoff.next(), shipment.signal);
+    await pause(backoff.next(), transfer.signal);
   }
 }
 
 /** One connection of a transfer. */
-class Trip {
+class TransferAttempt {
   readonly #host: SnapshotSenderHost;
-  readonly #shipment: Shipment;
-  readonly #notes: Mailbox<ReceiverNote>;
+  readonly #transfer: Transfer;
+  readonly #inbox: Mailbox<ReceiverMessage>;
   /** Bytes that the receiver's sink has written, those of earlier connections included. */
   written = 0;
-  #chunksOnTheWay = 0;
+  #chunksInFlight = 0;
 
-  constructor(host: SnapshotSenderHost, shipment: Shipment) {
+  constructor(host: SnapshotSenderHost, transfer: Transfer) {
     this.#host = host;
-    this.#shipment = shipment;
-    this.#notes = new Mailbox(host.options.limits.snapshotStallMs);
+    this.#transfer = transfer;
+    this.#inbox = new Mailbox(host.options.limits.snapshotStallMs);
   }
 
   async run(): Promise<void> {
-    const { peer, signal } = this.#shipment;
+    const { peer, signal } = this.#transfer;
     const connection = this.#connect(await this.#host.dial(peer, signal));
-    const abort = (): void => this.#notes.close('aborted');
+    const abort = (): void => this.#inbox.close('aborted');
     signal.addEventListener('abort', abort, { once: true });
     try {
       if (signal.aborted) throw new MailboxClosed('aborted');
@@ -94,39 +94,39 @@ class Trip {
     const connection: Connection = new Connection(socket, {
       message: (frame) => {
         try {
-          this.#notes.put(decodeReceiverNote(frame));
-          if (this.#notes.length > maxNotes) throw new Error('too many notes');
+          this.#inbox.put(decodeReceiverMessage(frame));
+          if (this.#inbox.length > maxQueuedMessages) throw new Error('too many notes');
         } catch (error) {
-          this.#notes.close(String(error));
+          this.#inbox.close(String(error));
         }
       },
       closed: (why) => {
-        this.#host.heart.remove(connection);
-        this.#notes.close(why);
+        this.#host.keepalive.remove(connection);
+        this.#inbox.close(why);
       },
     });
-    this.#host.heart.add(connection);
+    this.#host.keepalive.add(connection);
     return connection;
   }
 
   async #send(connection: Connection): Promise<void> {
-    const { meta, source } = this.#shipment;
+    const { meta, source } = this.#transfer;
     const { size } = source;
     const { snapshotChunkBytes, snapshotWindowBytes } = this.#host.options.limits;
     connection.send(encodeBegin(meta, size));
     const go = await this.#next('go');
-    if (go.offset > size || go.windowBytes < 1) throw new Hopeless('the receiver answered nonsense');
+    if (go.offset > size || go.windowBytes < 1) throw new PermanentError('the receiver answered nonsense');
     this.written = go.offset;
     const windowBytes = Math.min(go.windowBytes, snapshotWindowBytes);
     const chunkBytes = Math.min(snapshotChunkBytes, windowBytes);
     for (let sent = go.offset; sent < size;) {
       const length = Math.min(chunkBytes, size - sent);
-      while (sent + length - this.written > windowBytes || this.#chunksOnTheWay >= maxChunksOnTheWay)
+      while (sent + length - this.written > windowBytes || this.#chunksInFlight >= maxChunksInFlight)
         await this.#progress(sent);
       const chunk = await this.#read(sent, length);
       connection.send(encodeChunk(chunk));
       sent += chunk.length;
-      this.#chunksOnTheWay++;
+      this.#chunksInFlight++;
     }
     while (this.written < size) await this.#progress(size);
     connection.send(encodeEnd());
@@ -135,9 +135,9 @@ class Trip {
 
   async #progress(sent: number): Promise<void> {
     const { through } = await this.#next('written');
-    if (through <= this.written || through > sent) throw new Hopeless('the receiver counts wrongly');
+    if (through <= this.written || through > sent) throw new PermanentError('the receiver counts wrongly');
     this.written = through;
-    this.#chunksOnTheWay--;
+    this.#chunksInFlight--;
   }
 
   /**
@@ -147,22 +147,22 @@ class Trip {
   async #read(offset: number, length: number): Promise<Uint8Array> {
     let chunk: Uint8Array;
     try {
-      chunk = await this.#shipment.source.read(offset, length);
+      chunk = await this.#transfer.source.read(offset, length);
     } catch (cause) {
-      throw new Hopeless(`cannot read the snapshot at ${offset}: ${String(cause)}`, { cause });
+      throw new PermanentError(`cannot read the snapshot at ${offset}: ${String(cause)}`, { cause });
     }
-    if (this.#shipment.signal.aborted) throw new MailboxClosed('aborted');
+    if (this.#transfer.signal.aborted) throw new MailboxClosed('aborted');
     if (chunk.length < 1 || chunk.length > length)
-      throw new Hopeless(`the snapshot gave ${chunk.length} bytes at ${offset}`);
+      throw new PermanentError(`the snapshot gave ${chunk.length} bytes at ${offset}`);
     return chunk;
   }
 
-  async #next<T extends ReceiverNote['type']>(type: T): Promise<Extract<ReceiverNote, { type: T }>> {
+  async #next<T extends ReceiverMessage['type']>(type: T): Promise<Extract<ReceiverMessage, { type: T }>> {
     for (;;) {
-      const note = await this.#notes.take();
-      if (note.type === type) return note as Extract<ReceiverNote, { type: T }>;
-      if (note.type === 'refused') throw new Hopeless(`refused: ${note.reason}`);
-      if (note.type !== 'busy') throw new Hopeless(`the receiver said '${note.type}' instead of '${type}'`);
+      const note = await this.#inbox.take();
+      if (note.type === type) return note as Extract<ReceiverMessage, { type: T }>;
+      if (note.type === 'refused') throw new PermanentError(`refused: ${note.reason}`);
+      if (note.type !== 'busy') throw new PermanentError(`the receiver said '${note.type}' instead of '${type}'`);
     }
   }
 }

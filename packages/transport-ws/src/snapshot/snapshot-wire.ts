@@ -4,13 +4,13 @@ import { packer } from '../wire/packing.js';
 import { malformed, StrictReader } from '../wire/strict-reader.js';
 
 /** What the sender of a snapshot says. */
-export type SenderNote =
+export type SenderMessage =
   | { readonly type: 'begin'; readonly meta: SnapshotMeta; readonly size: number }
   | { readonly type: 'chunk'; readonly data: Uint8Array }
   | { readonly type: 'end' };
 
 /** What its receiver says. `busy` only breaks the silence while the disk works. */
-export type ReceiverNote =
+export type ReceiverMessage =
   | { readonly type: 'go'; readonly offset: number; readonly windowBytes: number }
   | { readonly type: 'written'; readonly through: number }
   | { readonly type: 'busy' }
@@ -18,10 +18,10 @@ export type ReceiverNote =
   | { readonly type: 'refused'; readonly reason: string };
 
 /** Chunks that may be on the way at once, however small a source gives them; more break the transfer. */
-export const maxChunksOnTheWay = 1024;
+export const maxChunksInFlight = 1024;
 
 /** Longest note that is not a chunk: the configuration of a large cluster fits many times. */
-const maxNoteBytes = 64 << 10;
+const maxMessageBytes = 64 << 10;
 const maxReasonLength = 200;
 
 // First byte of a chunk; MessagePack never uses it, so it cannot begin another note.
@@ -54,18 +54,18 @@ export function encodeEnd(): Uint8Array {
 }
 
 /** @throws CoterieError ERR_PROTOCOL */
-export function decodeSenderNote(frame: Buffer, maxChunkBytes: number): SenderNote {
+export function decodeSenderMessage(frame: Buffer, maxChunkBytes: number): SenderMessage {
   if (frame[0] === chunkMark) return decodeChunk(frame, maxChunkBytes);
-  const reader = beginNote(frame);
+  const reader = messageReader(frame);
   const length = reader.array();
   const type = senderKinds[reader.uint()] ?? malformed('unknown note of a sender');
   if (length !== (type === 'begin' ? 3 : 1)) malformed(`a note '${type}' of ${length} elements`);
-  const note: SenderNote = type === 'begin' ? { type, meta: readMeta(reader), size: reader.uint() } : { type };
+  const note: SenderMessage = type === 'begin' ? { type, meta: readMeta(reader), size: reader.uint() } : { type };
   reader.end();
   return note;
 }
 
-export function encodeReceiverNote(note: ReceiverNote): Uint8Array {
+export function encodeReceiverMessage(note: ReceiverMessage): Uint8Array {
   const kind = receiverKinds.indexOf(note.type);
   if (note.type === 'go') return packr().pack([kind, note.offset, note.windowBytes]);
   if (note.type === 'written') return packr().pack([kind, note.through]);
@@ -74,25 +74,25 @@ export function encodeReceiverNote(note: ReceiverNote): Uint8Array {
 }
 
 /** @throws CoterieError ERR_PROTOCOL */
-export function decodeReceiverNote(frame: Uint8Array): ReceiverNote {
-  const reader = beginNote(frame);
+export function decodeReceiverMessage(frame: Uint8Array): ReceiverMessage {
+  const reader = messageReader(frame);
   const length = reader.array();
   const type = receiverKinds[reader.uint()] ?? malformed('unknown note of a receiver');
   const expected = type === 'go' ? 3 : type === 'written' || type === 'refused' ? 2 : 1;
   if (length !== expected) malformed(`a note '${type}' of ${length} elements`);
-  const note = readReceiverNote(type, reader);
+  const note = readReceiverMessage(type, reader);
   reader.end();
   return note;
 }
 
-function readReceiverNote(type: ReceiverNote['type'], reader: StrictReader): ReceiverNote {
+function readReceiverMessage(type: ReceiverMessage['type'], reader: StrictReader): ReceiverMessage {
   if (type === 'go') return { type, offset: reader.uint(), windowBytes: reader.uint() };
   if (type === 'written') return { type, through: reader.uint() };
   if (type === 'refused') return { type, reason: reader.text() };
   return { type };
 }
 
-function decodeChunk(frame: Buffer, maxChunkBytes: number): SenderNote {
+function decodeChunk(frame: Buffer, maxChunkBytes: number): SenderMessage {
   const length = frame.length - chunkHeadBytes;
   if (length < 1 || length > maxChunkBytes) malformed(`a chunk of ${length} bytes`);
   const data = new Uint8Array(frame.buffer, frame.byteOffset + chunkHeadBytes, length);
@@ -102,8 +102,8 @@ function decodeChunk(frame: Buffer, maxChunkBytes: number): SenderNote {
   return { type: 'chunk', data };
 }
 
-function beginNote(frame: Uint8Array): StrictReader {
-  if (frame.length > maxNoteBytes) malformed(`a note of ${frame.length} bytes`);
+function messageReader(frame: Uint8Array): StrictReader {
+  if (frame.length > maxMessageBytes) malformed(`a note of ${frame.length} bytes`);
   return new StrictReader(frame);
 }
 

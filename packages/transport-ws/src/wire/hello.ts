@@ -105,7 +105,7 @@ export function decodeWelcome(bytes: Uint8Array): Welcome {
 }
 
 /** What the receiver of a hello knows. */
-export interface HelloJudge {
+export interface HelloContext {
   readonly self: { readonly id: number; readonly name: string };
   readonly clusterId: string;
   peer(id: number): TransportPeer | undefined;
@@ -115,7 +115,7 @@ export interface HelloJudge {
 }
 
 /** What the receiver of a hello or a welcome has found out about its sender beside what that says. */
-export interface Credibility {
+export interface Authentication {
   /** The protocol that was agreed on. */
   readonly version: number;
   /** Why nothing that it says counts, for want of a proof or a certificate. */
@@ -130,35 +130,35 @@ export type Verdict =
  * Whether we talk to the sender of this hello. Reasons go over the wire: they name nothing that the sender did not say
  * itself.
  */
-export function judgeHello(hello: Hello, judge: HelloJudge, credibility: Credibility): Verdict {
+export function checkHello(hello: Hello, judge: HelloContext, authentication: Authentication): Verdict {
   const no = (code: CloseCode, reason: string): Verdict => ({ ok: false, code, reason });
-  if (hello.version !== credibility.version)
-    return no(closeCodes.otherVersion, `protocol ${credibility.version} is spoken here`);
+  if (hello.version !== authentication.version)
+    return no(closeCodes.otherVersion, `protocol ${authentication.version} is spoken here`);
   if (hello.clusterId !== judge.clusterId) return no(closeCodes.otherCluster, 'another cluster lives here');
   if (hello.to.id !== judge.self.id || hello.to.name !== judge.self.name)
     return no(closeCodes.misdirected, 'somebody else lives here');
   const peer = judge.peer(hello.from.id);
   if (peer === undefined || peer.name !== hello.from.name) return no(closeCodes.stranger, 'not listed here');
-  const doubt = credibility.whyNot(peer);
-  if (doubt !== undefined) return no(closeCodes.notAdmitted, doubt);
+  const authFailure = authentication.whyNot(peer);
+  if (authFailure !== undefined) return no(closeCodes.notAdmitted, authFailure);
   if (!judge.admit(peer, hello.incarnation)) return no(closeCodes.notAdmitted, 'not admitted');
   return { ok: true, peer, lane: hello.lane };
 }
 
 /** Whether the one who answered is the one we dialled. @returns why not */
-export function judgeWelcome(
+export function checkWelcome(
   welcome: Welcome,
   peer: TransportPeer,
-  admit: HelloJudge['admit'],
-  credibility: Credibility,
+  admit: HelloContext['admit'],
+  authentication: Authentication,
 ): LinkFault | undefined {
-  if (welcome.version !== credibility.version)
+  if (welcome.version !== authentication.version)
     return { reason: 'other-version', detail: `protocol ${welcome.version} is spoken there` };
   // A client dials addresses, and takes whichever member answers.
   if (peer.id !== 0 && (welcome.from.id !== peer.id || welcome.from.name !== peer.name))
     return { reason: 'misdirected', detail: 'somebody else lives there' };
-  const doubt = credibility.whyNot(peer);
-  if (doubt !== undefined) return { reason: 'not-admitted', detail: doubt };
+  const authFailure = authentication.whyNot(peer);
+  if (authFailure !== undefined) return { reason: 'not-admitted', detail: authFailure };
   return admit(peer, welcome.incarnation) ? undefined : { reason: 'not-admitted', detail: 'it was not admitted here' };
 }
 

@@ -40,15 +40,15 @@ const targets: readonly FuzzTarget[] = [
     'what the sender of a snapshot says',
     5,
     [snapshot.encodeBegin({ index: 9, term: 2, conf, size: 700 }, 700), snapshot.encodeChunk(new Uint8Array(300))],
-    (input) => snapshot.decodeSenderNote(input, 1 << 20),
+    (input) => snapshot.decodeSenderMessage(input, 1 << 20),
   ),
   target(
     'what its receiver says',
     5,
     (['busy', 'done'] as const)
-      .map((type) => snapshot.encodeReceiverNote({ type }))
-      .concat(snapshot.encodeReceiverNote({ type: 'go', offset: 70_000, windowBytes: 1 << 20 })),
-    (input) => snapshot.decodeReceiverNote(input),
+      .map((type) => snapshot.encodeReceiverMessage({ type }))
+      .concat(snapshot.encodeReceiverMessage({ type: 'go', offset: 70_000, windowBytes: 1 << 20 })),
+    (input) => snapshot.decodeReceiverMessage(input),
   ),
 ];
 

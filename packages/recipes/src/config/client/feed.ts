@@ -1,7 +1,7 @@
 import { CoterieError } from '@coterie/errors';
 import type { WatchEvent } from '@coterie/kv';
 import { storeIsClosed } from '../../kernel/lasting-faults.js';
-import { Pauses } from '../../kernel/backoff.js';
+import { Backoff } from '../../kernel/backoff.js';
 import { sleep } from '../../kernel/waiting.js';
 import type { Context } from '../context.js';
 import { Deadline } from '../deadline.js';
@@ -31,7 +31,7 @@ export class Feed {
   readonly #context: Context;
   readonly #subscribers = new Set<() => void>();
   readonly #stop = new AbortController();
-  readonly #pauses = new Pauses();
+  readonly #backoff = new Backoff();
   readonly #timer: unknown;
   /** Aborting it makes the loop read the namespace again. */
   #round = new AbortController();
@@ -96,7 +96,7 @@ export class Feed {
         const ranges = { anyOf: [keys.head, { prefix: keys.releases }] };
         for await (const { revision, events } of kv.watch(ranges, { fromRevision: this.#revision + 1, signal })) {
           await this.#onBatch(revision, events);
-          this.#pauses.reset();
+          this.#backoff.reset();
         }
       } catch (error) {
         if (this.stopped) break;
@@ -107,7 +107,7 @@ export class Feed {
         this.#notify();
       }
       this.#watching = false;
-      if (!signal.aborted) await sleep(this.#pauses.next(), clock, signal);
+      if (!signal.aborted) await sleep(this.#backoff.next(), clock, signal);
     }
   }
 
@@ -164,7 +164,7 @@ export class Feed {
     this.#probing = true;
     try {
       const head = await kv.get(keys.head, { signal: this.#stop.signal, timeoutMs: probeIntervalMs });
-      this.#pauses.reset();
+      this.#backoff.reset();
       // Reading again also retries a release that was refused because a key provider was down.
       const outdated = head?.value !== this.#headText || !this.connected || state?.problems.length !== 0;
       if (this.state === state && outdated) round.abort();

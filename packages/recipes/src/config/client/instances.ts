@@ -1,6 +1,6 @@
 import { onceAborted, type CallOptions, type Kv } from '@coterie/kv';
 import { isForbidden, storeIsClosed } from '../../kernel/lasting-faults.js';
-import { Pauses } from '../../kernel/backoff.js';
+import { Backoff } from '../../kernel/backoff.js';
 import { readRange } from '../../kernel/read-range.js';
 import type { Session } from '../../kernel/session.js';
 import { unfenced } from '../../kernel/unfenced.js';
@@ -76,7 +76,7 @@ export class InstanceReporter {
   async #run(attempted: () => void): Promise<void> {
     const { clock, logger, name, sessions } = this.#context;
     const { signal } = this.#stop;
-    const pauses = new Pauses();
+    const backoff = new Backoff();
     // Restores a report that was deleted from outside.
     const timer = clock.setInterval(() => this.update(), sessions.ttlMs);
     (timer as { unref?: () => void } | undefined)?.unref?.();
@@ -85,7 +85,7 @@ export class InstanceReporter {
       const wake = (this.#wake = new AbortController()).signal;
       try {
         await this.#report().finally(attempted);
-        pauses.reset();
+        backoff.reset();
         if (!wake.aborted) await new Promise<void>((resolve) => onceAborted(wake, resolve));
         await sleep(reportDelayMs, clock, signal);
       } catch (error) {
@@ -94,7 +94,7 @@ export class InstanceReporter {
           this.#written = undefined;
         }
         if (isForbidden(error) || storeIsClosed(error)) this.close();
-        await sleep(pauses.next(), clock, signal);
+        await sleep(backoff.next(), clock, signal);
       }
     }
   }

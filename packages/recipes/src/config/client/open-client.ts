@@ -65,8 +65,8 @@ export async function openClient<C>(
     if (client.release === undefined && client.problem !== undefined) throw client.problem;
     const reported = report ? client.startReporting() : undefined;
     if (reported !== undefined && client.feed.connected) {
-      const patience = { signal, timeoutMs: Math.min(firstReportMs, timeoutMs ?? Infinity) };
-      await within(reported, patience, clock).catch((error: unknown) => {
+      const waitLimits = { signal, timeoutMs: Math.min(firstReportMs, timeoutMs ?? Infinity) };
+      await within(reported, waitLimits, clock).catch((error: unknown) => {
         if (!(error instanceof CoterieError && error.code === 'ERR_TIMEOUT')) throw error;
       });
     }

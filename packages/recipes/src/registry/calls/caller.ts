@@ -7,7 +7,7 @@ import { sleep } from '../../kernel/waiting.js';
 import type { Instance } from '../instance.js';
 import type { Pick } from '../pick.js';
 import { Breakers } from './breakers.js';
-import { inTime, TooLate } from './in-time.js';
+import { inTime, AttemptTimeout } from './in-time.js';
 import { wasNotSent } from './not-sent.js';
 import type { Resilience } from './resilience.js';
 import { RetryBudget } from './retry-budget.js';
@@ -62,12 +62,12 @@ interface Attempts {
   readonly hashKey: string | undefined;
   /** The caller's own signal. */
   readonly signal: AbortSignal | undefined;
-  /** Aborts when the call has timed out (`TooLate`) or was aborted (`GivenUp`). */
+  /** Aborts when the call has timed out (`AttemptTimeout`) or was aborted (`CallAborted`). */
   readonly over: AbortSignal;
 }
 
 /** The caller stopped waiting. */
-class GivenUp extends Error {}
+class CallAborted extends Error {}
 
 let library: Promise<Library> | undefined;
 
@@ -103,7 +103,7 @@ export class Caller<M> {
       return await call.wait(bulkhead.execute(() => context.runInAsyncScope(() => this.#tryAll(fn, attempts))));
     } catch (error) {
       // Ends the attempt that may still be running.
-      gone.abort(isTimeout(error) ? new TooLate() : new GivenUp());
+      gone.abort(isTimeout(error) ? new AttemptTimeout() : new CallAborted());
       const named = this.#named(error);
       if (fallback === undefined || opts.signal?.aborted === true) throw named;
       return await fallback(named);
@@ -149,7 +149,7 @@ export class Caller<M> {
       return result;
     } finally {
       // `fn` may react to the caller's signal before `over` aborts, by rejecting or by returning early.
-      const aborted = over.aborted ? over.reason instanceof GivenUp : signal?.aborted === true;
+      const aborted = over.aborted ? over.reason instanceof CallAborted : signal?.aborted === true;
       endAttempt(aborted ? undefined : ok);
       if (aborted) picked[Symbol.dispose]();
       else picked.done({ ok });
@@ -188,7 +188,7 @@ export class Caller<M> {
       const message = `service '${name}' has reached its limit of ${limit} (resilience.concurrency)`;
       return new CoterieError('ERR_OVERLOADED', { message, outcome: 'not-applied', cause: error });
     }
-    if (error instanceof TooLate) {
+    if (error instanceof AttemptTimeout) {
       const message = `service '${name}' did not respond within ${attemptTimeoutMs} ms (resilience.attemptTimeoutMs)`;
       return new CoterieError('ERR_TIMEOUT', { message, outcome: 'unknown', cause: error });
     }

@@ -2,7 +2,7 @@ import { onceAborted } from '@coterie/kv';
 import type { RecipeClock } from '../../kernel/system-clock.js';
 
 /** An attempt has timed out. */
-export class TooLate extends Error {}
+export class AttemptTimeout extends Error {}
 
 /**
  * Runs one attempt with a time limit.
@@ -23,7 +23,8 @@ export async function inTime<R>(
   const ended = new Promise<never>((_resolve, reject) => onceAborted(signal, () => reject(signal.reason as Error)));
   ended.catch(() => undefined);
   const unlisten = onceAborted(over, () => ending.abort(over.reason));
-  const timer = timeoutMs === Infinity ? undefined : clock.setInterval(() => ending.abort(new TooLate()), timeoutMs);
+  const timer =
+    timeoutMs === Infinity ? undefined : clock.setInterval(() => ending.abort(new AttemptTimeout()), timeoutMs);
   try {
     return await Promise.race([ended, fn(signal)]);
   } catch (error) {
