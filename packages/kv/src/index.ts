@@ -40,11 +40,10 @@ export { guardedLogger, type Logger } from './api/logger.js';
 export { cmp, op } from './api/txn/operations.js';
 export { checkName, checkOptionNames, nearestName, shown } from './api/options/option-checks.js';
 export { notSent } from './api/outcome.js';
-export type { KvClock, KvScheduler } from './api/runtime/pacing.js';
 export { placeOf, type Place } from './api/place.js';
 export type { Range } from './api/range.js';
 export { onceAborted } from './api/runtime/abort-listeners.js';
-export { systemClock, systemScheduler } from './api/runtime/system-time.js';
+export { systemClock, systemScheduler, type KvClock, type KvScheduler } from './api/runtime/system-time.js';
 export type {
   AddOp,
   AnyOp,

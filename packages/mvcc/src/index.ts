@@ -100,7 +100,7 @@ export type { MvccStateMachineOptions } from './machine-options.js';
 export { verifyStore } from './integrity/verify-store.js';
 export type { ScrubStep } from './integrity/scrub.js';
 export type { Exceeded, QuotaUse } from './apply/quota/quotas.js';
-export type { StateHash } from './apply/state/state-hashes.js';
+export type { StateHash } from './apply/state/hash-chain.js';
 export {
   ownerOf,
   Proposer,

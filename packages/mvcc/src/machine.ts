@@ -24,20 +24,21 @@ import {
 } from '@coterie/kv/commands';
 import type { CallControl, EngineStream, IterateRequest, RawBatch, RawLease, WatchRequest } from '@coterie/kv';
 import type { MvccStateMachineOptions } from './machine-options.js';
-import { ShownLeases } from './read/lease-reads.js';
+import { LeaseReads } from './read/lease-reads.js';
 import type { DueLease } from './apply/lease/lease-table.js';
 import { Scrub, type ScrubStep } from './integrity/scrub.js';
 import { refusingQuota } from './apply/quota/refusing-quota.js';
 import type { Exceeded, QuotaUse } from './apply/quota/quotas.js';
-import { recall } from './read/reconstruct-result.js';
+import { reconstructResult } from './read/reconstruct-result.js';
 import { type LocalRange, Reads } from './read/reads.js';
 import { RevisionWaiters } from './read/revision-waiters.js';
 import type { SessionListener, SessionLookup, SessionReplica } from '@coterie/session';
 import { decodeCluster, encodeCluster } from './apply/state/cluster-codec.js';
+import { applyEntry } from './apply/state/entry-apply.js';
 import { commandBytes, EntryCommands } from './apply/state/entry-commands.js';
-import { EntryLoading } from './apply/state/entry-prefetch.js';
+import { EntryPrefetch } from './apply/state/entry-prefetch.js';
 import { ReplicatedState } from './apply/state/replicated-state.js';
-import type { StateHash } from './apply/state/state-hashes.js';
+import type { StateHash } from './apply/state/hash-chain.js';
 import type { Store, StoreStatistics } from '@coterie/store';
 import { WatchHub } from './apply/watch/watch-hub.js';
 
@@ -66,12 +67,12 @@ import { WatchHub } from './apply/watch/watch-hub.js';
 export class MvccStateMachine implements Required<StateMachine>, SnapshotStore, SessionReplica {
   readonly #store: Store;
   readonly #commands: EntryCommands;
-  readonly #loading: EntryLoading;
+  readonly #loading: EntryPrefetch;
   readonly #state: ReplicatedState;
   readonly #reads: Reads;
   readonly #hub: WatchHub;
   readonly #waiters: RevisionWaiters;
-  readonly #shownLeases: ShownLeases;
+  readonly #leaseReads: LeaseReads;
   readonly #scrub: Scrub;
   #host: StateMachineHost | undefined;
   #damage: CoterieError | undefined;
@@ -84,10 +85,10 @@ export class MvccStateMachine implements Required<StateMachine>, SnapshotStore, 
     this.#store = store;
     this.#state = new ReplicatedState(store, supportedLevel(options.featureLevel), options.hashEvery);
     this.#commands = new EntryCommands((lease) => this.#state.leases.find(lease)?.keys ?? []);
-    this.#loading = new EntryLoading(store, this.#commands);
+    this.#loading = new EntryPrefetch(store, this.#commands);
     this.#reads = new Reads(store, this.#state, limits, scheduler);
     this.#waiters = new RevisionWaiters(clock, limits.revisionWaiters);
-    this.#shownLeases = new ShownLeases(this.#state, clock);
+    this.#leaseReads = new LeaseReads(this.#state, clock);
     this.#scrub = new Scrub({
       store,
       content: () => this.#state.content,
@@ -139,10 +140,10 @@ export class MvccStateMachine implements Required<StateMachine>, SnapshotStore, 
   }
 
   apply(entry: CommittedEntry): void {
-    const effects = this.#state.apply(entry, this.#commands.take(entry));
+    const effects = applyEntry(this.#state, entry, this.#commands.take(entry));
     for (const change of effects.changes) this.#scrub.applied(change);
     this.#store.entryApplied(entry.index, commandBytes(entry));
-    this.#shownLeases.applied();
+    this.#leaseReads.applied();
     // Only now, when the entry is applied as a whole, does anybody hear of it: none of them can see half an entry.
     this.#hub.applied(effects);
     if (effects.changes.length > 0 || effects.raised) this.#waiters.reached(this.#state.revision);
@@ -248,7 +249,7 @@ export class MvccStateMachine implements Required<StateMachine>, SnapshotStore, 
 
   /** @throws CoterieError ERR_RESULT_GONE with outcome 'applied' */
   recall(request: WriteRequest, kept: WriteResult): Promise<WriteResult> {
-    return recall(this.#store, this.#state, request, kept);
+    return reconstructResult(this.#store, this.#state, request, kept);
   }
 
   /** Sessions that a leader may end at this log time, by `encodeEndSession(id)` for each; at most 1,024 a call. */
@@ -275,12 +276,12 @@ export class MvccStateMachine implements Required<StateMachine>, SnapshotStore, 
 
   /** A lease with its keys in order, as this replica has it. */
   lease(id: number): (RawLease & { readonly keys: readonly BinaryKey[] }) | undefined {
-    return this.#shownLeases.get(id);
+    return this.#leaseReads.get(id);
   }
 
   /** All leases of this replica, in the order of granting. */
   leases(): EngineStream<RawLease> {
-    return this.#shownLeases.list();
+    return this.#leaseReads.list();
   }
 
   // ------------------------------------------------------------------------------------------------------------- state

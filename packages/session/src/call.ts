@@ -8,7 +8,7 @@ import { withOutcome } from './write-errors.js';
 export class Call {
   readonly deadline: number;
   /** The deadline does not count while something else was settled within so many ms. */
-  patienceMs = -Infinity;
+  stallTimeoutMs = -Infinity;
   readonly #unlisten: (() => void) | undefined;
   readonly #resolve: (result: WriteResult) => void;
   readonly #reject: (error: unknown) => void;
@@ -38,7 +38,7 @@ export class Call {
   }
 
   /** Settles with a result as the session table keeps it, which has no entries: they are read again. */
-  recall(replica: Pick<SessionReplica, 'recall'>, command: Uint8Array, kept: WriteResult): void {
+  resolveFromHistory(replica: Pick<SessionReplica, 'recall'>, command: Uint8Array, kept: WriteResult): void {
     const decoded = decodeCommand(command);
     if (decoded.kind !== 'write' || !returnsEntries(decoded.request)) {
       this.resolve(kept);

@@ -7,7 +7,7 @@ const submitBytes = 1024 * 1024;
 const submitCommands = 1024;
 
 /** A command whose fate is not known yet. */
-export interface OpenCommand {
+export interface InflightCommand {
   bytes: Uint8Array;
   /** Nobody waits any more: it stays in its place until its fate is known, so that later ones keep their order. */
   call: Call | undefined;
@@ -19,8 +19,10 @@ export interface OpenCommand {
  * The open commands of one session: consecutive sequences from `lowest` to before `next`, of which those before
  * `unsent` have been handed out at least once.
  */
-export class OpenWindow {
-  readonly #ring: (OpenCommand | undefined)[] = new Array<OpenCommand | undefined>(replicatedLimits.openOperations);
+export class InflightWindow {
+  readonly #ring: (InflightCommand | undefined)[] = new Array<InflightCommand | undefined>(
+    replicatedLimits.openOperations,
+  );
   #lowest = 1;
   #unsent = 1;
   #next = 1;
@@ -46,7 +48,7 @@ export class OpenWindow {
     return this.#bytes;
   }
 
-  at(sequence: number): OpenCommand {
+  at(sequence: number): InflightCommand {
     const command = this.#ring[sequence % this.#ring.length];
     invariant(command !== undefined && sequence >= this.#lowest && sequence < this.#next, 'the command is open', {
       sequence,
@@ -54,7 +56,7 @@ export class OpenWindow {
     return command;
   }
 
-  push(command: OpenCommand): void {
+  push(command: InflightCommand): void {
     invariant(this.count < this.#ring.length, 'the window has room');
     this.#ring[this.#next % this.#ring.length] = command;
     this.#next++;
@@ -74,7 +76,7 @@ export class OpenWindow {
   }
 
   /** The fate of the lowest is known. */
-  shift(): OpenCommand {
+  shift(): InflightCommand {
     const command = this.at(this.#lowest);
     this.#ring[this.#lowest % this.#ring.length] = undefined;
     this.#lowest++;
@@ -106,8 +108,8 @@ export class OpenWindow {
   }
 
   /** Empties the window and begins at sequence 1 again. @returns what was in it, in order */
-  restart(): OpenCommand[] {
-    const commands: OpenCommand[] = [];
+  restart(): InflightCommand[] {
+    const commands: InflightCommand[] = [];
     while (this.count > 0) commands.push(this.shift());
     this.#lowest = 1;
     this.#unsent = 1;

@@ -13,7 +13,7 @@ import {
 import type { WriteRequest, WriteResult } from '@coterie/kv/commands';
 import type { CallControl } from '@coterie/kv';
 import { Call } from './call.js';
-import { OpenWindow } from './inflight-window.js';
+import { InflightWindow } from './inflight-window.js';
 import { complete, type ProposerOptions, type CompleteOptions } from './proposer-options.js';
 import type { KeptOutcome, SessionListener } from './replica.js';
 import { ResendSchedule } from './resend-schedule.js';
@@ -41,7 +41,7 @@ const touchMs = replicatedLimits.sessionTtlMs / 4;
  */
 export class Proposer implements SessionListener {
   readonly #options: CompleteOptions;
-  readonly #window = new OpenWindow();
+  readonly #window = new InflightWindow();
   readonly #opening: SessionOpening;
   readonly #resends: ResendSchedule;
   #session = 0;
@@ -117,7 +117,7 @@ export class Proposer implements SessionListener {
       const abandon = signal === undefined ? undefined : () => this.#aborted(call, signal);
       const call = new Call(resolve, reject, this.#deadline(control.timeoutMs), signal, abandon);
       if (control.timeoutMs === undefined && this.#options.patient === true)
-        call.patienceMs = this.#options.requestTimeoutMs;
+        call.stallTimeoutMs = this.#options.requestTimeoutMs;
       window.push({ bytes, call, skipped: false });
       this.#awake();
       if (this.#session === 0) this.#openSession();
@@ -264,7 +264,7 @@ export class Proposer implements SessionListener {
       call.resolve(outcome);
       return;
     }
-    call.recall(this.#options.replica, bytes, outcome);
+    call.resolveFromHistory(this.#options.replica, bytes, outcome);
   }
 
   #aborted(call: Call, signal: AbortSignal): void {
@@ -430,7 +430,7 @@ export class Proposer implements SessionListener {
     if (this.#moved) this.#movedMs = now;
     for (let sequence = window.lowest; sequence < window.next; sequence++) {
       const { call } = window.at(sequence);
-      if (call !== undefined && Math.max(call.deadline, this.#movedMs + call.patienceMs) <= now)
+      if (call !== undefined && Math.max(call.deadline, this.#movedMs + call.stallTimeoutMs) <= now)
         this.#abandon(sequence, (outcome) => refused.timeoutError(outcome, this.#whyNotSubmitted));
     }
     window.dropSkippedTail();

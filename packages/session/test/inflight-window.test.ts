@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { replicatedLimits } from '@coterie/kv/commands';
-import { OpenWindow, type OpenCommand } from '../src/inflight-window.js';
+import { InflightWindow, type InflightCommand } from '../src/inflight-window.js';
 
-const command = (length: number, skipped = false): OpenCommand => ({
+const command = (length: number, skipped = false): InflightCommand => ({
   bytes: new Uint8Array(length),
   call: undefined,
   skipped,
@@ -10,7 +10,7 @@ const command = (length: number, skipped = false): OpenCommand => ({
 
 describe('the window of open commands', () => {
   test('holds consecutive sequences and their bytes, round and round', () => {
-    const window = new OpenWindow();
+    const window = new InflightWindow();
     for (let round = 0; round < 3; round++) {
       for (let at = 0; at < replicatedLimits.openOperations; at++) window.push(command(2));
       expect([window.count, window.bytes]).toEqual([
@@ -25,7 +25,7 @@ describe('the window of open commands', () => {
   });
 
   test('what is settled counts as sent, whatever was said when it was handed out', () => {
-    const window = new OpenWindow();
+    const window = new InflightWindow();
     for (let at = 0; at < 3; at++) window.push(command(1));
     window.shift();
     window.shift();
@@ -33,7 +33,7 @@ describe('the window of open commands', () => {
   });
 
   test('gives back what was given up at its end, as far as nothing of it was handed out', () => {
-    const window = new OpenWindow();
+    const window = new InflightWindow();
     for (const skipped of [true, false, true, true]) window.push(command(3, skipped));
     window.sentBelow(2);
     window.dropSkippedTail();

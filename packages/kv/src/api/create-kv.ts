@@ -4,9 +4,9 @@ import type { Kv } from './kv.js';
 import { LeaseKeeper } from './lease/lease-keeper.js';
 import { KvLifecycle } from './runtime/lifecycle.js';
 import { resolveKvLimits, type KvLimits } from './limits.js';
-import { Pacer, type KvClock, type KvScheduler } from './runtime/pacing.js';
-import { systemClock, systemRandom, systemScheduler } from './runtime/system-time.js';
-import { KvView, type Core } from './kv-view.js';
+import { Pacer } from './runtime/pacing.js';
+import { systemClock, systemRandom, systemScheduler, type KvClock, type KvScheduler } from './runtime/system-time.js';
+import { KvView, type SharedContext } from './kv-view.js';
 import { ViewCodec } from './encoding/view-codec.js';
 
 /** Options of `createKv`. */
@@ -39,7 +39,7 @@ class RootView extends KvView {
     const limits = resolveKvLimits(options.limits);
     const lifecycle = options.lifecycle ?? new KvLifecycle();
     const clock = options.clock ?? systemClock;
-    const core: Core = {
+    const core: SharedContext = {
       engine,
       lifecycle,
       pacer: new Pacer(clock, options.scheduler ?? systemScheduler),

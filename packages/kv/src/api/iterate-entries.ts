@@ -3,7 +3,7 @@ import type { EngineStream, IterateRequest, KvEngine } from '../engine/engine.js
 import type { RawEntry } from '../command/operation.js';
 import { throwIfAborted } from './options/call-control.js';
 import type { Entry } from './entry.js';
-import type { Endable, KvLifecycle } from './runtime/lifecycle.js';
+import type { CloseListener, KvLifecycle } from './runtime/lifecycle.js';
 import type { Pacer } from './runtime/pacing.js';
 import { onceAborted } from './runtime/abort-listeners.js';
 import { onceUnreachable } from './runtime/unreachable.js';
@@ -55,7 +55,7 @@ async function* generate(
   throwIfAborted(signal);
   lifecycle.assertOpen();
   const stream = engine.iterate(checked);
-  const ending: Endable = { storeClosed: () => stream.close() };
+  const ending: CloseListener = { storeClosed: () => stream.close() };
   lifecycle.enter(ending);
   const unlisten = signal === undefined ? undefined : onceAborted(signal, () => stream.close());
   running.end = () => {

@@ -61,8 +61,8 @@ export class KvHandle extends KvRoot implements AsyncDisposable {
 
   /** Handlers first, while everything still serves; half of the time is theirs at the most. */
   async #close(): Promise<void> {
-    const patience = AbortSignal.timeout(Math.ceil(this.#parts.closeTimeoutMs / 2));
-    await this.lifecycle.runHandlers(this.#parts.onHandlerError, patience);
+    const timeout = AbortSignal.timeout(Math.ceil(this.#parts.closeTimeoutMs / 2));
+    await this.lifecycle.runHandlers(this.#parts.onHandlerError, timeout);
     this.lifecycle.close();
     await this.#parts.closeEngine();
     // Nothing is left to wait for.

@@ -10,7 +10,7 @@ import type { KeyEncoding, ValueEncoding } from './encoding/encoding.js';
 import type { AddResult, DeleteDone, Entry, PutDone, RangeResult, Refused } from './entry.js';
 import { iterateEntries } from './iterate-entries.js';
 import type { GetOptions, PutOptions, RangeOptions, Updated, UpdateOptions } from './kv.js';
-import { KvWatch, type StillbornWatch } from './watch/kv-watch.js';
+import { KvWatch, type InvalidWatch } from './watch/kv-watch.js';
 import { type AttachLeaseOptions, type Lease, type LeaseInfo, type NewLeaseOptions } from './lease/lease.js';
 import type { LeaseKeeper } from './lease/lease-keeper.js';
 import { listLeases } from './lease/list-leases.js';
@@ -18,7 +18,7 @@ import type { KvLifecycle } from './runtime/lifecycle.js';
 import { addOperation, txnParts, viewCompares, viewOps } from './txn/operations.js';
 import type { Pacer } from './runtime/pacing.js';
 import { placeSymbol, type Place, type Placed } from './place.js';
-import { notSent, unreadable } from './outcome.js';
+import { beforeSending, notSent, unreadable } from './outcome.js';
 import * as request from './requests.js';
 import * as result from './results.js';
 import type { Compares, Ops } from './txn/transaction.js';
@@ -30,7 +30,7 @@ import { WatchHandle } from './watch/watch-handle.js';
 import type { Watch, WatchOptions } from './watch/watch.js';
 
 /** What all views of a store share. */
-export interface Core {
+export interface SharedContext {
   readonly engine: KvEngine;
   readonly lifecycle: KvLifecycle;
   readonly pacer: Pacer;
@@ -47,12 +47,12 @@ export interface Core {
  * functions they reject and never throw. Bytes are copied in that part too.
  */
 export class KvView implements Placed {
-  readonly #core: Core;
+  readonly #core: SharedContext;
   readonly #codec: ViewCodec;
   #op: Ops<unknown, unknown> | undefined;
   #cmp: Compares<unknown, unknown> | undefined;
 
-  constructor(core: Core, codec: ViewCodec) {
+  constructor(core: SharedContext, codec: ViewCodec) {
     this.#core = core;
     this.#codec = codec;
   }
@@ -137,14 +137,11 @@ export class KvView implements Placed {
   async update(key: unknown, fn: UpdateCall['fn'], opts?: UpdateOptions): Promise<Updated<unknown>> {
     const { engine, lifecycle, pacer, random } = this.#core;
     const codec = this.#codec;
-    let call: UpdateCall;
-    try {
+    const call = beforeSending((): UpdateCall => {
       lifecycle.assertOpen();
       const choice = updateChoice(fn, opts, codec.limits.updateAttempts);
-      call = { key: codec.key(key, 'key'), fn, ...choice, control: callControl(opts) };
-    } catch (error) {
-      throw notSent(error);
-    }
+      return { key: codec.key(key, 'key'), fn, ...choice, control: callControl(opts) };
+    });
     return updateKey({ engine, codec, pacer, random }, call);
   }
 
@@ -188,7 +185,7 @@ export class KvView implements Placed {
 
   watch(what: unknown, opts?: WatchOptions): Watch<unknown, unknown> {
     const codec = this.#codec;
-    let checked: WatchRequest | StillbornWatch;
+    let checked: WatchRequest | InvalidWatch;
     let signal: AbortSignal | undefined;
     try {
       checked = request.watchRequest(codec, what, opts);
@@ -201,16 +198,11 @@ export class KvView implements Placed {
 
   async lease(opts: NewLeaseOptions): Promise<Lease> {
     const { lifecycle, leases } = this.#core;
-    let grant: { readonly id: number; readonly ttlMs: number; readonly keepAlive: boolean };
-    let control: CallControl;
-    try {
+    const { id, ttlMs, keepAlive, control } = beforeSending(() => {
       lifecycle.assertOpen();
-      grant = request.grantOf(opts);
-      control = callControl(opts);
-    } catch (error) {
-      throw notSent(error);
-    }
-    return leases.grant(this.#codec, grant.id, grant.ttlMs, grant.keepAlive, control);
+      return { ...request.grantOf(opts), control: callControl(opts) };
+    });
+    return leases.grant(this.#codec, id, ttlMs, keepAlive, control);
   }
 
   async attachLease(id: number, opts?: AttachLeaseOptions): Promise<Lease> {

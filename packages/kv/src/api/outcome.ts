@@ -5,6 +5,15 @@ export function notSent(error: unknown): unknown {
   return withOutcome(error, 'not-applied');
 }
 
+/** Runs a step that comes before a write is sent, so that its errors have the outcome 'not-applied'. */
+export function beforeSending<T>(step: () => T): T {
+  try {
+    return step();
+  } catch (error) {
+    throw notSent(error);
+  }
+}
+
 /** A write that was applied and whose result cannot be read (`ERR_DECODING` of a previous value). */
 export function unreadable(error: unknown): unknown {
   return withOutcome(error, 'applied');

@@ -14,7 +14,7 @@ import type {
   ReadRequest,
   WatchRequest,
 } from '../engine/engine.js';
-import type { KvClock } from '../api/runtime/pacing.js';
+import type { KvClock } from '../api/runtime/system-time.js';
 import { systemClock } from '../api/runtime/system-time.js';
 import type { NaiveLease } from './naive-leases.js';
 import { NaiveModel } from './naive-model.js';

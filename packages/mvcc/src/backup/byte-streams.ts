@@ -13,7 +13,7 @@ export type ByteSink = Writable | WritableStream<Uint8Array>;
 export type ByteSource = Readable | ReadableStream<Uint8Array>;
 
 /** A sink that is written piece by piece; each step resolves when the sink wants more. */
-interface Taker {
+interface SinkWriter {
   write(chunk: Uint8Array): Promise<unknown>;
   /** Resolves when the sink has it all. */
   end(): Promise<unknown>;
@@ -33,20 +33,20 @@ export async function writeAll(
   next: () => Promise<Uint8Array | undefined>,
   control: { readonly signal?: AbortSignal | undefined; readonly timeoutMs?: number | undefined },
 ): Promise<void> {
-  const taker = takerOf(sink);
-  const patience = new Patience(control);
+  const sinkWriter = writerOf(sink);
+  const timeouts = new StepTimeouts(control);
   try {
     for (;;) {
-      const chunk = await patience.wait(next());
+      const chunk = await timeouts.wait(next());
       if (chunk === undefined) break;
-      await patience.wait(sinkStep(taker.write(chunk)), stallMs);
+      await timeouts.wait(sinkStep(sinkWriter.write(chunk)), stallMs);
     }
-    await patience.wait(sinkStep(taker.end()), stallMs);
+    await timeouts.wait(sinkStep(sinkWriter.end()), stallMs);
   } catch (error) {
-    taker.abort(error as Error);
+    sinkWriter.abort(error as Error);
     throw error;
   } finally {
-    patience.close();
+    timeouts.close();
   }
 }
 
@@ -56,18 +56,18 @@ export async function* readAll(
   control: { readonly signal?: AbortSignal | undefined; readonly timeoutMs?: number | undefined },
 ): AsyncGenerator<Uint8Array, void, undefined> {
   const iterator = (source as AsyncIterable<unknown>)[Symbol.asyncIterator]();
-  const patience = new Patience(control);
+  const timeouts = new StepTimeouts(control);
   let whole = false;
   try {
     for (;;) {
-      const next = await patience.wait(sinkStep(iterator.next()), stallMs);
+      const next = await timeouts.wait(sinkStep(iterator.next()), stallMs);
       if (next.done === true) break;
       if (!isBytes(next.value)) throw invalid('from', 'must give bytes');
       yield next.value;
     }
     whole = true;
   } finally {
-    patience.close();
+    timeouts.close();
     // Not waited for: a source that hangs may never answer.
     if (!whole) void Promise.resolve(iterator.return?.()).catch(() => undefined);
   }
@@ -80,14 +80,14 @@ export function checkSource(source: unknown): void {
 }
 
 /** @throws CoterieError ERR_INVALID_ARGUMENT */
-function takerOf(sink: unknown): Taker {
+function writerOf(sink: unknown): SinkWriter {
   const given = sink as Partial<Writable & WritableStream<Uint8Array>> | null | undefined;
-  if (typeof given?.getWriter === 'function') return webTaker(given as WritableStream<Uint8Array>);
-  if (typeof given?.write === 'function' && typeof given.end === 'function') return nodeTaker(given as Writable);
+  if (typeof given?.getWriter === 'function') return webWriter(given as WritableStream<Uint8Array>);
+  if (typeof given?.write === 'function' && typeof given.end === 'function') return nodeWriter(given as Writable);
   throw invalid('to', 'must be a writable stream');
 }
 
-function webTaker(sink: WritableStream<Uint8Array>): Taker {
+function webWriter(sink: WritableStream<Uint8Array>): SinkWriter {
   const writer = sink.getWriter();
   return {
     write: (chunk) => writer.write(chunk),
@@ -98,7 +98,7 @@ function webTaker(sink: WritableStream<Uint8Array>): Taker {
   };
 }
 
-function nodeTaker(sink: Writable): Taker {
+function nodeWriter(sink: Writable): SinkWriter {
   let failed: ((error: Error) => void) | undefined;
   let fault: Error | undefined;
   const onError = (error: Error): void => {
@@ -146,7 +146,7 @@ async function sinkStep<T>(step: Promise<T>): Promise<T> {
 }
 
 /** Waits for steps, but no longer than the caller wants to. */
-class Patience {
+class StepTimeouts {
   readonly #signal: AbortSignal | undefined;
   readonly #limit: AbortSignal | undefined;
   readonly #timeoutMs: number;

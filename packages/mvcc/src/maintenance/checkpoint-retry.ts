@@ -10,7 +10,7 @@ const restMax = 32;
  * It is tried for as long as the store is open. Nothing is lost meanwhile: the log has all of it, and what memory holds
  * is bounded, since writes are refused with ERR_NO_SPACE when it is full.
  */
-export class SpaceKeeper {
+export class CheckpointRetry {
   readonly #machine: Pick<MvccStateMachine, 'noSpace' | 'retryCheckpoint'>;
   readonly #logger: Logger;
   #rest = 1;

@@ -3,7 +3,7 @@ import { encodeEndSession, encodeExpireLeases } from '@coterie/kv/commands';
 import type { Logger } from '@coterie/kv';
 import type { MvccStateMachine } from '../machine.js';
 import type { Proposer } from '@coterie/session';
-import { SpaceKeeper } from './checkpoint-retry.js';
+import { CheckpointRetry } from './checkpoint-retry.js';
 import { compactionDue, type History, type HistoryLimits } from './auto-compaction.js';
 
 /** How often sessions and history are looked after. */
@@ -35,7 +35,7 @@ export class Upkeep {
   readonly #host: UpkeepHost;
   readonly #history: HistoryLimits;
   readonly #logger: Logger;
-  readonly #space: SpaceKeeper;
+  readonly #space: CheckpointRetry;
   #counting = false;
   #raising = false;
   /** What whoever runs it is to call, and how often. */
@@ -47,7 +47,7 @@ export class Upkeep {
   constructor(host: UpkeepHost, history: HistoryLimits, logger: Logger) {
     this.#host = host;
     this.#history = history;
-    this.#space = new SpaceKeeper(host.machine, logger);
+    this.#space = new CheckpointRetry(host.machine, logger);
     this.#logger = logger;
   }
 

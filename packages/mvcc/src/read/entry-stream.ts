@@ -13,9 +13,9 @@ export interface StreamHost {
   /** The state at a revision; undefined: now. */
   open(revision: number | undefined): Promise<StoreView>;
   /** A call of `next` has begun. */
-  asked(stream: EntryStream): void;
+  active(stream: EntryStream): void;
   /** It holds a view, and nobody waits for a page of it. The host may let it go. */
-  stands(stream: EntryStream): void;
+  idle(stream: EntryStream): void;
   /** It has ended in whatever way. */
   ended(stream: EntryStream): void;
 }
@@ -55,7 +55,7 @@ export class EntryStream implements EngineStream<RawEntry> {
     }
     if (this.#ended || this.#host.closed()) return undefined;
     this.#busy = true;
-    this.#host.asked(this);
+    this.#host.active(this);
     const closed = new Promise<undefined>((resolve) => (this.#finish = () => resolve(undefined)));
     try {
       return await Promise.race([this.#nextPage(), closed]);
@@ -64,7 +64,7 @@ export class EntryStream implements EngineStream<RawEntry> {
       throw error;
     } finally {
       this.#busy = false;
-      if (!this.#ended) this.#host.stands(this);
+      if (!this.#ended) this.#host.idle(this);
     }
   }
 
@@ -77,7 +77,7 @@ export class EntryStream implements EngineStream<RawEntry> {
   }
 
   /** Gives back what a stream that stands holds. */
-  letGo(): void {
+  releaseView(): void {
     const view = this.#view;
     if (view === undefined) return;
     this.#view = undefined;
@@ -98,7 +98,7 @@ export class EntryStream implements EngineStream<RawEntry> {
       return await this.#page();
     } catch (error) {
       if (!(error instanceof CoterieError) || error.code !== 'ERR_OVERLOADED' || this.#ended) throw error;
-      this.letGo();
+      this.releaseView();
       return this.#page();
     }
   }

@@ -19,7 +19,7 @@ interface LeaseSource {
  * Log time moves with entries only, so what remains of a lease is counted on from the last one by the own clock: good
  * to be shown, and never decided by.
  */
-export class ShownLeases {
+export class LeaseReads {
   readonly #source: LeaseSource;
   readonly #clock: Clock;
   #at: { readonly logTimeMs: number; readonly clockMs: number };

@@ -10,7 +10,7 @@ const readsPerShare = 1024;
  * no timer fires and nothing is received. On a peer its heartbeats are among that. Counted, where loops of our own go
  * by time (`Pacer`): a read that comes alone, however long after the last one, never waits.
  */
-export class TurnShare {
+export class ReadPacer {
   readonly #turns: TurnScheduler;
   #left = readsPerShare;
   #nextTurn: Promise<void> | undefined;

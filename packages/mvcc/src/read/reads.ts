@@ -2,11 +2,12 @@ import { CoterieError } from '@coterie/errors';
 import type { TurnScheduler } from '@coterie/raft';
 import type { EngineStream, IterateRequest, RangeRequest } from '@coterie/kv';
 import type { BinaryKey, KeyRange, MvccLimits, RawEntry, RawRange } from '@coterie/kv/commands';
+import { closedError } from '@coterie/session';
 import type { Store, StoreView } from '@coterie/store';
 import { entryBytes, rawEntry } from '../apply/txn/record.js';
 import { EntryStream, type StreamHost } from './entry-stream.js';
-import { TurnShare } from './read-pacer.js';
-import { ViewLine } from './view-queue.js';
+import { ReadPacer } from './read-pacer.js';
+import { ViewQueue } from './view-queue.js';
 
 /** A range of this replica; what its consistency asks for has been done before. */
 export type LocalRange = Omit<RangeRequest, 'consistency' | 'minRevision'>;
@@ -26,12 +27,12 @@ export class Reads {
   readonly #position: ReadPosition;
   readonly #limits: MvccLimits;
   /** Streams that read a page just now. */
-  readonly #asked = new Set<EntryStream>();
+  readonly #active = new Set<EntryStream>();
   /** Streams that hold a view and wait to be asked, longest first. What neither set has is its reader's alone. */
-  readonly #standing = new Set<EntryStream>();
+  readonly #idle = new Set<EntryStream>();
   readonly #host: StreamHost;
-  readonly #share: TurnShare;
-  readonly #line = new ViewLine();
+  readonly #pacer: ReadPacer;
+  readonly #queue = new ViewQueue();
   #closed = false;
 
   constructor(
@@ -43,18 +44,18 @@ export class Reads {
     this.#store = store;
     this.#position = position;
     this.#limits = limits;
-    this.#share = new TurnShare(turns);
+    this.#pacer = new ReadPacer(turns);
     this.#host = {
       closed: () => this.#closed,
       open: (revision) => this.#open(revision),
-      asked: (stream) => {
-        this.#standing.delete(stream);
-        this.#asked.add(stream);
+      active: (stream) => {
+        this.#idle.delete(stream);
+        this.#active.add(stream);
       },
-      stands: (stream) => this.#stands(stream),
+      idle: (stream) => this.#markIdle(stream),
       ended: (stream) => {
-        this.#standing.delete(stream);
-        this.#asked.delete(stream);
+        this.#idle.delete(stream);
+        this.#active.delete(stream);
       },
     };
   }
@@ -65,7 +66,7 @@ export class Reads {
    */
   async get(key: BinaryKey, revision?: number): Promise<{ readonly revision: number; readonly entry?: RawEntry }> {
     this.#checkOpen();
-    const turn = this.#share.take();
+    const turn = this.#pacer.take();
     if (turn !== undefined) {
       await turn;
       this.#checkOpen();
@@ -80,15 +81,15 @@ export class Reads {
   }
 
   async range(request: LocalRange): Promise<{ readonly revision: number } & RawRange> {
-    return this.#reading(request.revision, async (view) => {
+    return this.#withView(request.revision, async (view) => {
       const found = request.countOnly ? await count(view, request.range) : await this.#collect(view, request);
       return { revision: view.revision, ...found };
     });
   }
 
   /** Reads in a view of its own, when there is room for one. */
-  #reading<T>(revision: number | undefined, read: (view: StoreView) => Promise<T>): Promise<T> {
-    return this.#line.run(async () => {
+  #withView<T>(revision: number | undefined, read: (view: StoreView) => Promise<T>): Promise<T> {
+    return this.#queue.run(async () => {
       this.#checkOpen();
       const view = await this.#open(revision);
       try {
@@ -103,25 +104,25 @@ export class Reads {
   iterate(request: IterateRequest): EngineStream<RawEntry> {
     this.#checkOpen();
     const stream = new EntryStream(request, this.#host);
-    this.#stands(stream);
+    this.#markIdle(stream);
     return stream;
   }
 
   /** Beyond the limit, the one that nobody has asked for the longest goes on from history if it is asked again. */
-  #stands(stream: EntryStream): void {
-    this.#asked.delete(stream);
-    this.#standing.add(stream);
-    if (this.#standing.size <= this.#limits.iterators) return;
-    const [longest] = this.#standing;
-    this.#standing.delete(longest!);
-    longest!.letGo();
+  #markIdle(stream: EntryStream): void {
+    this.#active.delete(stream);
+    this.#idle.add(stream);
+    if (this.#idle.size <= this.#limits.iterators) return;
+    const [longest] = this.#idle;
+    this.#idle.delete(longest!);
+    longest!.releaseView();
   }
 
   /** Ends the streams, and the reads that wait for room. */
   close(): void {
     this.#closed = true;
-    this.#line.close(closedError());
-    for (const stream of [...this.#asked, ...this.#standing]) stream.close();
+    this.#queue.close(closedError());
+    for (const stream of [...this.#active, ...this.#idle]) stream.close();
   }
 
   /** The state at a revision; undefined: now. @throws CoterieError ERR_FUTURE_REVISION, ERR_COMPACTED */
@@ -133,7 +134,7 @@ export class Reads {
   }
 
   async #getAt(key: BinaryKey, revision: number): Promise<{ readonly revision: number; readonly entry?: RawEntry }> {
-    return this.#reading(revision, async (view) => {
+    return this.#withView(revision, async (view) => {
       const record = await view.get(key);
       return record === undefined ? { revision } : { revision, entry: rawEntry(key, record) };
     });
@@ -168,8 +169,6 @@ export class Reads {
     if (this.#closed) throw closedError();
   }
 }
-
-const closedError = (): CoterieError => new CoterieError('ERR_CLOSED', { message: 'the store is closed' });
 
 function checkRevision(revision: number, current: number, compactRevision: number): void {
   if (!Number.isSafeInteger(revision) || revision < 1) {

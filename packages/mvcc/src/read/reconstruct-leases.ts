@@ -11,7 +11,7 @@ const roomy: LeaseUsage = { generation: 0, ttlMs: 0, deadlineMs: 0, own: false, 
  *
  * @param after the state right behind the command, where each such key still has it
  */
-export async function recalledLeases(request: WriteRequest, after: StoreView): Promise<LeaseView> {
+export async function reconstructLeases(request: WriteRequest, after: StoreView): Promise<LeaseView> {
   const own = new Map<BinaryKey, number>();
   for (const key of keysWithTtl(request)) {
     const lease = (await after.get(key))?.lease;

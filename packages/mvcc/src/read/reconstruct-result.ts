@@ -11,8 +11,8 @@ import {
 import type { KeyedRecord, KeyRecord, Store, StoreView } from '@coterie/store';
 import type { LeaseView, TxnState } from '../apply/txn/execution.js';
 import { execute } from '../apply/txn/executor.js';
-import { wants } from '../apply/txn/read-set.js';
-import { makesLeases, recalledLeases } from './reconstruct-leases.js';
+import { readSetOf } from '../apply/txn/read-set.js';
+import { makesLeases, reconstructLeases } from './reconstruct-leases.js';
 import type { ReadPosition } from './reads.js';
 
 const pageBytes = 256 * 1024;
@@ -25,7 +25,7 @@ const pageBytes = 256 * 1024;
  *
  * @throws CoterieError ERR_RESULT_GONE with outcome 'applied' when history does not reach back so far any more
  */
-export async function recall(
+export async function reconstructResult(
   store: Pick<Store, 'view' | 'viewAt'>,
   position: ReadPosition,
   request: WriteRequest,
@@ -63,7 +63,7 @@ async function leasesOf(
   const { revision } = kept;
   const after = !makesLeases(request) || revision === position.revision ? store.view() : await store.viewAt(revision);
   try {
-    return await recalledLeases(request, after);
+    return await reconstructLeases(request, after);
   } finally {
     await after.close();
   }
@@ -76,7 +76,7 @@ async function load(
   compactRevision: number,
   leases: LeaseView,
 ): Promise<TxnState> {
-  const wanted = wants(request);
+  const wanted = readSetOf(request);
   const records = new Map<BinaryKey, KeyRecord | undefined>();
   for (const key of wanted.keys) records.set(key, await view.get(key));
   const ranges = new Map<KeyRange, readonly KeyedRecord[]>();

@@ -14,7 +14,7 @@ interface Waiting {
  * Where reads that need a view wait for one, in the order of their calls: whoever asks for very many at once is slowed
  * down, not refused. A read that has waited sees a later state, never an earlier one.
  */
-export class ViewLine {
+export class ViewQueue {
   #reading = 0;
   readonly #waiting = new Set<Waiting>();
 

@@ -2,7 +2,7 @@ import { SeededRandom } from '@coterie/raft/testing';
 import type { ClusterState, CommittedEntry, Random, SnapshotMeta } from '@coterie/raft';
 import { encodeOpenSession, encodeWrite, type WriteRequest } from '@coterie/kv/commands';
 import { MvccStateMachine } from '../../src/machine.js';
-import type { StateHash } from '../../src/apply/state/state-hashes.js';
+import type { StateHash } from '../../src/apply/state/hash-chain.js';
 import { type ContentHash, openLevelStore, type Store } from '@coterie/store';
 import { applyEntry } from '../machine/apply-entry.js';
 import { VirtualClock } from '../machine/virtual-clock.js';

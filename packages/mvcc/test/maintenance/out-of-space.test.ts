@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { openLevelStore, type Store } from '@coterie/store';
-import { SpaceKeeper } from '../../src/maintenance/checkpoint-retry.js';
+import { CheckpointRetry } from '../../src/maintenance/checkpoint-retry.js';
 import { allChanges, bytes, text, tinyLimits, World, Writer } from '../../../store/test/fixture.js';
 
 /** A store whose disk says how much is free. */
@@ -201,7 +201,7 @@ test('the upkeep tries again after 1, 2, 4 … and at most 32 looks, and tells t
   let look = 0;
   const tries: number[] = [];
   const machine = { noSpace: undefined as never, retryCheckpoint: () => void tries.push(look) };
-  const keeper = new SpaceKeeper(machine, logger);
+  const keeper = new CheckpointRetry(machine, logger);
   keeper.look();
   expect(said).toEqual([]);
   machine.noSpace = new Error('full') as never;

@@ -1,7 +1,7 @@
 import { CoterieError } from '@coterie/errors';
 import { expect, test } from 'vitest';
 import { openStore } from '../../src/local/open-store.js';
-import { ViewLine } from '../../src/read/view-queue.js';
+import { ViewQueue } from '../../src/read/view-queue.js';
 
 test('30,000 ranges, and reads of an earlier revision, that are asked for at once are all answered', async () => {
   await using store = await openStore();
@@ -14,7 +14,7 @@ test('30,000 ranges, and reads of an earlier revision, that are asked for at onc
 });
 
 test('reads wait in order, are refused beyond the bound, and end with the store', async () => {
-  const line = new ViewLine();
+  const line = new ViewQueue();
   const begun: number[] = [];
   const ends: (() => void)[] = [];
   const read = (at: number) => (): Promise<void> => {

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { keptBytes, replicatedLimits, type WriteResult } from '@coterie/kv/commands';
-import { KeptOutcomes } from '../../src/apply/session/outcome-cache.js';
+import { OutcomeCache } from '../../src/apply/session/outcome-cache.js';
 
 const put = (revision: number): WriteResult => ({ kind: 'put', ok: true, revision });
 const txn = (revision: number): WriteResult => ({
@@ -11,7 +11,7 @@ const txn = (revision: number): WriteResult => ({
 });
 
 test('the newest outcomes are found from the end, however many went before them', () => {
-  const kept = new KeptOutcomes();
+  const kept = new OutcomeCache();
   for (let revision = 1; revision <= 100_000; revision++) {
     kept.push(put(revision));
     // As a proposer acknowledges: a handful are open at any time.
@@ -23,10 +23,10 @@ test('the newest outcomes are found from the end, however many went before them'
 });
 
 test('the oldest go when there are too many, or too many bytes', () => {
-  const many = new KeptOutcomes();
+  const many = new OutcomeCache();
   for (let revision = 1; revision <= replicatedLimits.openOperations + 7; revision++) many.push(put(revision));
   expect(many.count).toBe(replicatedLimits.openOperations);
-  const large = new KeptOutcomes();
+  const large = new OutcomeCache();
   for (let revision = 1; revision <= 1_000; revision++) large.push(txn(revision));
   expect(large.count).toBe(Math.floor(replicatedLimits.sessionResultBytes / keptBytes(txn(1))));
   expect(large.at(0)).toEqual(txn(1_000));

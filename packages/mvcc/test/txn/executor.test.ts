@@ -12,7 +12,7 @@ import {
 import { recordChecksum } from '@coterie/store';
 import { execute } from '../../src/apply/txn/executor.js';
 import { rawEntry } from '../../src/apply/txn/record.js';
-import { wants } from '../../src/apply/txn/read-set.js';
+import { readSetOf } from '../../src/apply/txn/read-set.js';
 import { aRequest } from '../../../kv/test/command/request-arbitrary.js';
 import { NaiveModel } from '@coterie/kv/testing';
 import { PlainState } from './plain-state.js';
@@ -50,7 +50,7 @@ describe('against a naive model', () => {
         const state = new PlainState();
         const model = new NaiveModel();
         for (const request of requests) {
-          state.expectReads(wants(request));
+          state.expectReads(readSetOf(request));
           const { outcome, change, compact } = execute(request, state);
           if (change !== undefined) state.commit(change);
           if (compact !== undefined) state.compactRevision = compact;

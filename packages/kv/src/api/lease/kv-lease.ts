@@ -1,11 +1,10 @@
 import { CoterieError } from '@coterie/errors';
 import type { LeaseHandle } from '../../command/operation.js';
-import type { CallControl } from '../../engine/engine.js';
+import type { CallControl, KvEngine } from '../../engine/engine.js';
 import { callControl } from '../options/call-control.js';
 import type { CallOptions } from '../options/call-options.js';
 import { keyCodec } from '../encoding/codecs.js';
 import type { Lease } from './lease.js';
-import type { LeaseKeeper } from './lease-keeper.js';
 import { elapsedMs, type Moment } from './moment.js';
 import type { ViewCodec } from '../encoding/view-codec.js';
 
@@ -23,10 +22,20 @@ export interface LeaseTerm extends LeaseHandle {
 }
 
 /** What a handle does on its own. */
-export interface LeaseConduct {
+export interface LeasePolicy {
   readonly keepAlive: boolean;
   /** `close` ends the lease. */
   readonly closeRevokes: boolean;
+}
+
+/** What a handle needs from the keeper that renews it. */
+export interface LeaseOwner {
+  readonly engine: KvEngine;
+  /** Changes when the store's history is replaced. */
+  readonly epoch: number;
+  now(): Moment;
+  renew(leases: readonly KvLease[], control: CallControl): Promise<void>;
+  forget(lease: KvLease): void;
 }
 
 /** A holder's side of a lease. */
@@ -39,7 +48,7 @@ export class KvLease implements Lease {
   renewing = false;
   /** When the next renewal is to be sent. */
   renewAt: number;
-  readonly #keeper: LeaseKeeper;
+  readonly #keeper: LeaseOwner;
   readonly #epoch: number;
   readonly #codec: ViewCodec;
   readonly #closeRevokes: boolean;
@@ -49,15 +58,15 @@ export class KvLease implements Lease {
   #revoked: Promise<void> | undefined;
 
   /** @param sent when the request was sent that the log has answered with `term` */
-  constructor(keeper: LeaseKeeper, codec: ViewCodec, term: LeaseTerm, conduct: LeaseConduct, sent: Moment) {
+  constructor(keeper: LeaseOwner, codec: ViewCodec, term: LeaseTerm, policy: LeasePolicy, sent: Moment) {
     this.#keeper = keeper;
     this.#epoch = keeper.epoch;
     this.#codec = codec;
     this.id = term.id;
     this.generation = term.generation;
     this.ttlMs = term.ttlMs;
-    this.keepAlive = conduct.keepAlive;
-    this.#closeRevokes = conduct.closeRevokes;
+    this.keepAlive = policy.keepAlive;
+    this.#closeRevokes = policy.closeRevokes;
     this.#term = { since: sent, heldMs: heldMs(term.remainingMs) };
     this.renewAt = sent.ms + this.ttlMs / 3;
   }
@@ -100,19 +109,19 @@ export class KvLease implements Lease {
   async renew(opts?: CallOptions): Promise<void> {
     const control = callControl(opts);
     if (!this.held) throw notFound(this.id, 'it has ended, or may have expired');
-    await this.#keeper.renew(this, control);
+    await this.#keeper.renew([this], control);
     if (!this.held) throw notFound(this.id, 'it has ended, or may have expired');
   }
 
   async keys(opts?: CallOptions): Promise<readonly string[]> {
-    const keys = await this.#keeper.keysOf(this, callControl(opts));
-    if (keys === undefined || this.#invalid) {
+    const lease = await this.#keeper.engine.lease({ id: this.id }, callControl(opts));
+    if (lease?.generation !== this.generation || this.#invalid) {
       this.lose('it expired, was revoked or never existed');
       throw notFound(this.id, 'it expired, was revoked or never existed');
     }
     const { namespace } = this.#codec;
     const text = this.#codec.withKeys(keyCodec('utf8'));
-    return keys.filter((key) => key.startsWith(namespace)).map((key) => text.decodeKey(key, 0) as string);
+    return lease.keys.filter((key) => key.startsWith(namespace)).map((key) => text.decodeKey(key, 0) as string);
   }
 
   async revoke(opts?: CallOptions): Promise<void> {
@@ -149,7 +158,7 @@ export class KvLease implements Lease {
   async #sendRevoke(control: CallControl): Promise<void> {
     try {
       if (!this.#invalid) {
-        await this.#keeper.revoke(this, control);
+        await this.#keeper.engine.write({ kind: 'revokeLease', id: this.id, generation: this.generation }, control);
         return;
       }
     } catch (error) {

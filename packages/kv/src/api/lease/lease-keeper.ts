@@ -2,11 +2,10 @@ import { CoterieError, invariant } from '@coterie/errors';
 import type { WriteResult } from '../../command/operation.js';
 import type { CallControl, KvEngine } from '../../engine/engine.js';
 import { replicatedLimits } from '../../limits.js';
-import type { BinaryKey } from '../../command/binary-key.js';
-import { KvLease, type LeaseConduct } from './kv-lease.js';
+import { KvLease, type LeaseOwner, type LeasePolicy } from './kv-lease.js';
 import type { KvLifecycle } from '../runtime/lifecycle.js';
 import { momentOf, type Moment } from './moment.js';
-import type { KvClock } from '../runtime/pacing.js';
+import type { KvClock } from '../runtime/system-time.js';
 import type { ViewCodec } from '../encoding/view-codec.js';
 
 /** Renewals of one store leave together, at most this often. */
@@ -15,7 +14,7 @@ const messageMs = 100;
 const lookMsMin = 10;
 const lookMsMax = 100;
 /** A renewal without an answer is given up, and sent again, after a third of a life, but not earlier than this. */
-const patienceMsMin = 300;
+const renewalTimeoutMsMin = 300;
 /** Revocations under way at once when a store closes. */
 const revocationsAtOnce = 256;
 
@@ -25,8 +24,8 @@ const revocationsAtOnce = 256;
  * One message carries the renewals of all that are due; what does not fit in it goes with the next. A store that closes
  * revokes what it kept alive, after its handlers have run.
  */
-export class LeaseKeeper {
-  readonly #engine: KvEngine;
+export class LeaseKeeper implements LeaseOwner {
+  readonly engine: KvEngine;
   readonly #clock: KvClock;
   readonly #lifecycle: KvLifecycle;
   readonly #handles = new Set<KvLease>();
@@ -36,7 +35,7 @@ export class LeaseKeeper {
   #epoch = 0;
 
   constructor(engine: KvEngine, clock: KvClock, lifecycle: KvLifecycle) {
-    this.#engine = engine;
+    this.engine = engine;
     this.#clock = clock;
     this.#lifecycle = lifecycle;
   }
@@ -64,7 +63,7 @@ export class LeaseKeeper {
   /** @throws CoterieError ERR_LEASE_EXISTS, ERR_OVERLOADED, and as every write */
   async grant(codec: ViewCodec, id: number, ttlMs: number, keepAlive: boolean, control: CallControl): Promise<KvLease> {
     const sent = this.now();
-    const result = await this.#engine.write({ kind: 'grantLease', id, ttlMs }, control);
+    const result = await this.engine.write({ kind: 'grantLease', id, ttlMs }, control);
     invariant(result.kind === 'grantLease', 'the engine answers what it was asked', { got: result.kind });
     const term = { ...result, remainingMs: result.ttlMs };
     return this.#hold(new KvLease(this, codec, term, { keepAlive, closeRevokes: true }, sent));
@@ -73,26 +72,10 @@ export class LeaseKeeper {
   /** @throws CoterieError ERR_LEASE_NOT_FOUND, and as every write */
   async attach(codec: ViewCodec, id: number, keepAlive: boolean, control: CallControl): Promise<KvLease> {
     const sent = this.now();
-    const result = await this.#engine.write({ kind: 'attachLease', id, renew: keepAlive }, control);
+    const result = await this.engine.write({ kind: 'attachLease', id, renew: keepAlive }, control);
     invariant(result.kind === 'attachLease', 'the engine answers what it was asked', { got: result.kind });
-    const conduct: LeaseConduct = { keepAlive, closeRevokes: keepAlive };
-    return this.#hold(new KvLease(this, codec, result, conduct, sent));
-  }
-
-  /** @throws CoterieError as every write */
-  async renew(lease: KvLease, control: CallControl): Promise<void> {
-    await this.#send([lease], control);
-  }
-
-  /** @throws CoterieError ERR_LEASE_NOT_FOUND, and as every write */
-  async revoke({ id, generation }: KvLease, control: CallControl): Promise<void> {
-    await this.#engine.write({ kind: 'revokeLease', id, generation }, control);
-  }
-
-  /** @returns undefined when the lease is gone */
-  async keysOf({ id, generation }: KvLease, control: CallControl): Promise<readonly BinaryKey[] | undefined> {
-    const lease = await this.#engine.lease({ id }, control);
-    return lease?.generation === generation ? lease.keys : undefined;
+    const policy: LeasePolicy = { keepAlive, closeRevokes: keepAlive };
+    return this.#hold(new KvLease(this, codec, result, policy, sent));
   }
 
   forget(lease: KvLease): void {
@@ -139,28 +122,24 @@ export class LeaseKeeper {
     if (due.length === 0) return;
     this.#sentMs = now.ms;
     const shortest = due.reduce((least, { ttlMs }) => Math.min(least, ttlMs), Infinity);
-    this.#send(due, { timeoutMs: Math.max(patienceMsMin, shortest / 3) }).catch((error: unknown) => {
+    this.renew(due, { timeoutMs: Math.max(renewalTimeoutMsMin, shortest / 3) }).catch((error: unknown) => {
       // What else went wrong shows in the handles, if none of the next ones comes through either.
       if (isForbidden(error)) for (const lease of due) lease.lose('this process is not permitted to renew it');
     });
   }
 
-  async #send(leases: readonly KvLease[], control: CallControl): Promise<void> {
+  async renew(leases: readonly KvLease[], control: CallControl): Promise<void> {
     const sent = this.now();
     for (const lease of leases) lease.renewing = true;
     const handles = leases.map(({ id, generation }) => ({ id, generation }));
     let result: WriteResult;
     try {
-      result = await this.#engine.write({ kind: 'renewLeases', leases: handles }, control);
-    } catch (error) {
+      result = await this.engine.write({ kind: 'renewLeases', leases: handles }, control);
+    } finally {
       for (const lease of leases) lease.renewing = false;
-      throw error;
     }
     invariant(result.kind === 'renewLeases', 'the engine answers what it was asked', { got: result.kind });
-    for (const lease of leases) {
-      lease.renewing = false;
-      lease.renewAt = sent.ms + lease.ttlMs / 3;
-    }
+    for (const lease of leases) lease.renewAt = sent.ms + lease.ttlMs / 3;
     const lost = new Set(result.lost);
     leases.forEach((lease, position) => {
       if (lost.has(position)) lease.lose('it no longer exists for this process');

@@ -1,4 +1,4 @@
-import type { KvClock } from '../runtime/pacing.js';
+import type { KvClock } from '../runtime/system-time.js';
 
 /** A point in time by both clocks of a process. */
 export interface Moment {

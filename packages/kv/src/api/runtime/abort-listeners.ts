@@ -1,5 +1,7 @@
-import { endedATurn } from './lifecycle.js';
 import { systemScheduler } from './system-time.js';
+
+/** Listeners that are called in one event-loop iteration. Each takes a few microseconds. */
+const listenersPerSlice = 256;
 
 interface Ends {
   readonly all: Set<() => void>;
@@ -28,7 +30,7 @@ function listen(signal: AbortSignal): Ends {
   const all = new Set<() => void>();
   const listener = (): void => {
     endsOf.delete(signal);
-    endSome(all);
+    drainInSlices(all, (end) => end());
   };
   const ends = { all, listener };
   endsOf.set(signal, ends);
@@ -36,15 +38,15 @@ function listen(signal: AbortSignal): Ends {
   return ends;
 }
 
-/** Very many are ended over several turns: who asks meanwhile sees by its signal that it is over. */
-function endSome(all: Set<() => void>): void {
-  let ended = 0;
-  for (const end of all) {
-    if (ended++ === endedATurn) {
-      systemScheduler.defer(() => endSome(all));
+/** Empties a set of listeners and notifies each. A large set takes several event-loop iterations. */
+export function drainInSlices<T>(listeners: Set<T>, notify: (listener: T) => void): void {
+  let notified = 0;
+  for (const listener of listeners) {
+    if (notified++ === listenersPerSlice) {
+      systemScheduler.defer(() => drainInSlices(listeners, notify));
       return;
     }
-    all.delete(end);
-    end();
+    listeners.delete(listener);
+    notify(listener);
   }
 }

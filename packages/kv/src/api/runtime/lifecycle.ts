@@ -1,12 +1,9 @@
 import { CoterieError, invalid } from '@coterie/errors';
 import { kindOf } from '../options/arguments.js';
-import { systemScheduler } from './system-time.js';
-
-/** What ends in one turn when a store closes or a signal fires: a few microseconds each. */
-export const endedATurn = 256;
+import { drainInSlices, onceAborted } from './abort-listeners.js';
 
 /** Something that ends when the store closes. */
-export interface Endable {
+export interface CloseListener {
   storeClosed(): void;
 }
 
@@ -19,7 +16,7 @@ export interface Endable {
 export class KvLifecycle {
   readonly #handlers: { fn: () => unknown }[] = [];
   readonly #lastly = new Set<(signal: AbortSignal | undefined) => Promise<void>>();
-  readonly #running = new Set<Endable>();
+  readonly #running = new Set<CloseListener>();
   #closed = false;
 
   get closed(): boolean {
@@ -56,13 +53,9 @@ export class KvLifecycle {
       if (signal?.aborted === true) return;
       const handler = this.#handlers.pop();
       if (handler === undefined) break;
-      await unlessAborted(guarded(handler.fn, onError), signal);
+      await runHandler(handler.fn, onError, signal);
     }
-    for (const fn of this.#lastly)
-      await unlessAborted(
-        guarded(() => fn(signal), onError),
-        signal,
-      );
+    for (const fn of this.#lastly) await runHandler(() => fn(signal), onError, signal);
   }
 
   /** What is to run after all handlers, while calls are still served. Registered once, however often it is told. */
@@ -76,52 +69,26 @@ export class KvLifecycle {
     this.#closed = true;
     this.#handlers.length = 0;
     this.#lastly.clear();
-    this.#endSome();
-  }
-
-  /**
-   * Very many watches may be open: what is left of them ends in later turns, and is refused its next call meanwhile.
-   */
-  #endSome(): void {
-    let ended = 0;
-    for (const each of this.#running) {
-      if (ended++ === endedATurn) {
-        systemScheduler.defer(() => this.#endSome());
-        return;
-      }
-      this.#running.delete(each);
-      each.storeClosed();
-    }
+    // A watch that is notified in a later slice refuses its next call meanwhile.
+    drainInSlices(this.#running, (running) => running.storeClosed());
   }
 
   /** Until `leave`, the store's end is told to it. */
-  enter(running: Endable): void {
+  enter(running: CloseListener): void {
     this.#running.add(running);
   }
 
-  leave(running: Endable): void {
+  leave(running: CloseListener): void {
     this.#running.delete(running);
   }
 }
 
-async function guarded(fn: () => unknown, onError: (error: unknown) => void): Promise<void> {
-  try {
-    await fn();
-  } catch (error) {
-    onError(error);
-  }
-}
-
-async function unlessAborted(done: Promise<void>, signal: AbortSignal | undefined): Promise<void> {
-  if (signal === undefined) return done;
-  let stop: (() => void) | undefined;
-  const aborted = new Promise<void>((resolve) => {
-    stop = resolve;
-    signal.addEventListener('abort', stop, { once: true });
-  });
-  try {
-    await Promise.race([done, aborted]);
-  } finally {
-    signal.removeEventListener('abort', stop!);
-  }
+/** Waits until the handler has ended or the signal fires. */
+async function runHandler(fn: () => unknown, onError: (error: unknown) => void, signal?: AbortSignal): Promise<void> {
+  let unlisten: (() => void) | undefined;
+  const done = new Promise((resolve) => resolve(fn())).catch(onError);
+  await Promise.race([
+    done,
+    new Promise<void>((resolve) => (unlisten = signal && onceAborted(signal, resolve))),
+  ]).finally(unlisten);
 }

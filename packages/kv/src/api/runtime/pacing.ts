@@ -1,23 +1,5 @@
 import { onceAborted } from './abort-listeners.js';
-
-/**
- * Time for pauses and pacing; the shape of the driver's clock, so that a simulator gives both the same. Monotonic, in
- * ms.
- */
-export interface KvClock {
-  now(): number;
-  /**
-   * What the calendar says, in ms. A monotonic clock stands still while the machine sleeps, this one has moved on
-   * afterwards. Left out: nothing sleeps.
-   */
-  wallNow?(): number;
-  setInterval(fn: () => void, ms: number): unknown;
-  clearInterval(handle: unknown): void;
-}
-/** Runs a function after everything that already waits on the event loop. */
-export interface KvScheduler {
-  defer(fn: () => void): void;
-}
+import type { KvClock, KvScheduler } from './system-time.js';
 
 /** Less than the promised 5 ms: the item under way is still to be finished. */
 const stretchMs = 4;

@@ -1,5 +1,18 @@
-import type { KvClock, KvScheduler } from './pacing.js';
 import { clearInterval, monotonicNow, setImmediate, setInterval, wallNow } from '@coterie/system';
+
+/** A monotonic clock, in ms. It has the shape of the Raft driver's clock, so that one object can serve both. */
+export interface KvClock {
+  now(): number;
+  /** Wall-clock time, in ms. Unlike the monotonic clock, it advances while the machine is suspended. */
+  wallNow?(): number;
+  setInterval(fn: () => void, ms: number): unknown;
+  clearInterval(handle: unknown): void;
+}
+
+/** Runs a function after everything that is already queued on the event loop. */
+export interface KvScheduler {
+  defer(fn: () => void): void;
+}
 
 /** Time of the running process. */
 export const systemClock: KvClock = {

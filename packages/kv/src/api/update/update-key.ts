@@ -1,10 +1,10 @@
 import { CoterieError, invariant } from '@coterie/errors';
-import type { RawEntry, WriteRequest } from '../../command/operation.js';
+import type { RawEntry } from '../../command/operation.js';
 import type { CallControl, KvEngine } from '../../engine/engine.js';
 import type { BinaryKey } from '../../command/binary-key.js';
 import { throwIfAborted } from '../options/call-control.js';
 import type { Updated } from '../kv.js';
-import { notSent } from '../outcome.js';
+import { beforeSending, notSent } from '../outcome.js';
 import type { Pacer } from '../runtime/pacing.js';
 import { updateLoop, type Seen, type UpdateFn, type UpdateSteps } from './update-loop.js';
 import type { ViewCodec } from '../encoding/view-codec.js';
@@ -40,7 +40,9 @@ export function updateKey(context: UpdateContext, call: UpdateCall): Promise<Upd
       }
     },
     async put(value, ifRevision) {
-      const result = await engine.write(putOf(call, encode(codec, value), ifRevision), left());
+      const bytes = beforeSending(() => codec.value(value, 'fn'));
+      const put = { kind: 'put', key, value: bytes, prev: false, ifRevision, ...call.lease } as const;
+      const result = await engine.write(put, left());
       invariant(result.kind === 'put', 'the engine answers the operation that it was given', { got: result.kind });
       const { revision } = result;
       if (result.ok) return { revision };
@@ -52,27 +54,11 @@ export function updateKey(context: UpdateContext, call: UpdateCall): Promise<Upd
   return updateLoop(steps, call.fn, call.attempts);
 }
 
-function putOf({ key, lease }: UpdateCall, value: Uint8Array, ifRevision: number): WriteRequest {
-  return { kind: 'put', key, value, prev: false, ifRevision, ...lease };
-}
-
 function seenBy(
   codec: ViewCodec,
   { revision, entry }: { readonly revision: number; readonly entry?: RawEntry | undefined },
 ): Seen {
-  try {
-    return { revision, entry: entry === undefined ? undefined : codec.entry(entry) };
-  } catch (error) {
-    throw notSent(error);
-  }
-}
-
-function encode(codec: ViewCodec, value: unknown): Uint8Array {
-  try {
-    return codec.value(value, 'fn');
-  } catch (error) {
-    throw notSent(error);
-  }
+  return { revision, entry: entry === undefined ? undefined : beforeSending(() => codec.entry(entry)) };
 }
 
 /** `timeoutMs` is for the whole update, so each step gets what is left. */
@@ -80,11 +66,7 @@ function deadline(control: CallControl, pacer: Pacer): () => CallControl {
   const { timeoutMs, signal } = control;
   const until = timeoutMs === undefined || timeoutMs === 0 ? undefined : pacer.now() + timeoutMs;
   return () => {
-    try {
-      throwIfAborted(signal);
-    } catch (error) {
-      throw notSent(error);
-    }
+    beforeSending(() => throwIfAborted(signal));
     if (until === undefined) return control;
     const left = until - pacer.now();
     // Never 0: that would be "no limit" to the engine.

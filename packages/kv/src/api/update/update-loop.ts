@@ -3,7 +3,7 @@ import { kindOf, optionalInteger, options } from '../options/arguments.js';
 import type { Entry } from '../entry.js';
 import type { Updated, UpdateOptions } from '../kv.js';
 import { leaseChoice } from '../lease/lease.js';
-import { notSent } from '../outcome.js';
+import { beforeSending, notSent } from '../outcome.js';
 
 const firstPauseMs = 2;
 const longestPauseMs = 200;
@@ -40,13 +40,11 @@ export interface UpdateChoice {
  * @throws CoterieError ERR_INVALID_ARGUMENT
  */
 export function updateChoice(fn: unknown, opts: UpdateOptions | undefined, attempts: number): UpdateChoice {
-  try {
+  return beforeSending(() => {
     if (typeof fn !== 'function') throw invalid('fn', `must be a function, not ${kindOf(fn)}`);
     const lease = leaseChoice(options(opts));
     return { attempts: optionalInteger(opts?.maxAttempts, 'maxAttempts', 1) ?? attempts, lease };
-  } catch (error) {
-    throw notSent(error);
-  }
+  });
 }
 
 /**

@@ -1,6 +1,6 @@
 import { CoterieError, invariant, invalid } from '@coterie/errors';
 import type { EngineStream, KvEngine, RawBatch, RawEvent, WatchRequest } from '../../engine/engine.js';
-import type { Endable, KvLifecycle } from '../runtime/lifecycle.js';
+import type { CloseListener, KvLifecycle } from '../runtime/lifecycle.js';
 import type { Pacer } from '../runtime/pacing.js';
 import { onceAborted } from '../runtime/abort-listeners.js';
 import type { ViewCodec } from '../encoding/view-codec.js';
@@ -19,7 +19,7 @@ type WatchEvents = readonly WatchEvent<unknown, unknown>[];
 type End = 'signal' | 'close' | 'store';
 
 /** A watch that never was: its input was bad, or its store is closed. */
-export interface StillbornWatch {
+export interface InvalidWatch {
   readonly error: unknown;
 }
 
@@ -28,7 +28,7 @@ export interface StillbornWatch {
  *
  * It holds at most one page of batches: what the engine gave with one pull. The engine bounds the rest, by `overflow`.
  */
-export class KvWatch implements Endable {
+export class KvWatch implements CloseListener {
   readonly ready: Promise<{ readonly revision: number }>;
   readonly #context: WatchContext;
   readonly #signal: AbortSignal | undefined;
@@ -47,7 +47,7 @@ export class KvWatch implements Endable {
   /** The handle, while somebody waits who may have nothing but the promise. */
   holder: object | undefined;
 
-  constructor(context: WatchContext, request: WatchRequest | StillbornWatch, signal: AbortSignal | undefined) {
+  constructor(context: WatchContext, request: WatchRequest | InvalidWatch, signal: AbortSignal | undefined) {
     this.#context = context;
     this.#signal = signal;
     this.ready = this.#open(request);
@@ -64,7 +64,7 @@ export class KvWatch implements Endable {
     if (!this.#stands && !this.#over) this.holder = handle;
   }
 
-  async #open(request: WatchRequest | StillbornWatch): Promise<{ readonly revision: number }> {
+  async #open(request: WatchRequest | InvalidWatch): Promise<{ readonly revision: number }> {
     if ('error' in request) throw this.#fail(request.error);
     const { lifecycle, engine } = this.#context;
     if (lifecycle.closed) this.#end('store');

@@ -8,7 +8,7 @@ const slackMax = 64;
  *
  * Bounded by count and bytes: the oldest go first, as when the proposer says that it needs them no more.
  */
-export class KeptOutcomes {
+export class OutcomeCache {
   #items: (CommandOutcome | undefined)[] = [];
   #head = 0;
   #bytes = 0;

@@ -10,7 +10,7 @@ import {
   replicatedLimits,
   writeOutcome,
 } from '@coterie/kv/commands';
-import { KeptOutcomes } from './outcome-cache.js';
+import { OutcomeCache } from './outcome-cache.js';
 import type { KeptOutcome, SessionLookup } from '@coterie/session';
 
 const format = 1;
@@ -24,7 +24,7 @@ interface Session {
   ackedBelow: number;
   /** Log time of the last command. */
   contactMs: number;
-  readonly outcomes: KeptOutcomes;
+  readonly outcomes: OutcomeCache;
 }
 
 /** Where a sequenced command stands in its session. */
@@ -107,7 +107,7 @@ export class SessionTable implements SessionLookup {
   open(nonce: string, index: number, nowMs: number): number | undefined {
     invariant(!this.#sessions.has(index), 'one session a log entry', { index });
     if (this.full) return undefined;
-    this.#add({ id: index, nonce, last: 0, ackedBelow: 1, contactMs: nowMs, outcomes: new KeptOutcomes() });
+    this.#add({ id: index, nonce, last: 0, ackedBelow: 1, contactMs: nowMs, outcomes: new OutcomeCache() });
     return index;
   }
 
@@ -214,7 +214,7 @@ function readSession(from: ByteReader): Session {
     last: from.uint(),
     ackedBelow: from.uint(),
     contactMs: from.f64(),
-    outcomes: new KeptOutcomes(),
+    outcomes: new OutcomeCache(),
   };
   if (session.nonce.length !== nonceLength) throw corrupt('a nonce is too short');
   if (!Number.isFinite(session.contactMs)) throw corrupt(`log time ${session.contactMs}`);

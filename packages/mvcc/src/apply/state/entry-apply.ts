@@ -9,6 +9,7 @@ import {
   revisionMax,
   type WriteRequest,
 } from '@coterie/kv/commands';
+import type { CommittedEntry } from '@coterie/raft';
 import type { SessionListener } from '@coterie/session';
 import type { RevisionEvents } from '@coterie/store';
 import type { LeaseChange } from '../txn/execution.js';
@@ -17,7 +18,7 @@ import { endOfLease } from '../txn/lease-commands.js';
 import { readsRanges } from '../txn/read-set.js';
 import { applySetting } from './apply-setting.js';
 import type { EntryCommand } from './entry-commands.js';
-import type { EntryEffects, ReplicatedState } from './replicated-state.js';
+import type { ReplicatedState } from './replicated-state.js';
 
 /** Mixed into the chain before what a command did, so that equal numbers of different meaning do not look alike. */
 const mark = {
@@ -27,11 +28,27 @@ const mark = {
 
 type Sequenced = Extract<EntryCommand, { readonly sequence: number }>;
 
-/** The commands of one entry as they are applied, one after the other. */
-export class EntryApply implements EntryEffects {
+/** The effects of one entry, for watches and session listeners. */
+export type EntryEffects = Readonly<Omit<EntryApply, 'command'>>;
+
+/** Applies the commands of one entry in order. */
+export function applyEntry(
+  state: ReplicatedState,
+  entry: CommittedEntry,
+  commands: readonly EntryCommand[],
+): EntryEffects {
+  state.beginEntry(entry);
+  const applied = new EntryApply(state, entry.index);
+  for (const command of commands) applied.command(command);
+  state.endEntry();
+  return applied;
+}
+
+class EntryApply {
   readonly changes: RevisionEvents[] = [];
   readonly sessionEvents: ((listener: SessionListener) => void)[] = [];
   compactRevision: number | undefined;
+  /** Revisions were skipped, and the newest one counts as compacted. */
   raised = false;
   readonly #state: ReplicatedState;
   readonly #index: number;

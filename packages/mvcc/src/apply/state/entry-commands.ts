@@ -2,7 +2,7 @@ import { CoterieError } from '@coterie/errors';
 import type { CommittedEntry } from '@coterie/raft';
 import { type BinaryKey, type Command, decodeCommand, decodeSequencedHead } from '@coterie/kv/commands';
 import type { Wanted } from '@coterie/store';
-import { EntryWants } from '../txn/read-set.js';
+import { ReadSet } from '../txn/read-set.js';
 
 /** A write that cannot be read, of which at least the place in its session is known. */
 export interface UnreadableWrite {
@@ -109,7 +109,7 @@ function endsLeases(command: EntryCommand): boolean {
 type KeysOfLease = (id: number) => Iterable<BinaryKey>;
 
 function readEntry(entry: CommittedEntry, keysOfLease: KeysOfLease): ReadEntry {
-  const wants = new EntryWants();
+  const wants = new ReadSet();
   const commands = entry.commands.map((bytes) => {
     const command = readCommand(bytes);
     if (command?.kind === 'expireLeases') {

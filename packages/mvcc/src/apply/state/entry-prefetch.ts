@@ -3,7 +3,7 @@ import type { Store } from '@coterie/store';
 import type { EntryCommands, ReadEntry } from './entry-commands.js';
 
 /** Has what entries will read loaded, before they are committed where that is possible. */
-export class EntryLoading {
+export class EntryPrefetch {
   readonly #store: Store;
   readonly #commands: EntryCommands;
 

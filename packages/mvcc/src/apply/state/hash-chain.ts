@@ -1,3 +1,12 @@
+/** A state hash. It is equal on all members at the same index, however they reached it. */
+export interface StateHash {
+  readonly index: number;
+  readonly revision: number;
+  readonly chain: number;
+  /** The sum over all live records. It detects a record that a member's disk has lost, which the chain may miss. */
+  readonly content: number;
+}
+
 /** The chain is kept in a safe integer: 32 bits and 21 bits. */
 const lowRange = 0x1_0000_0000;
 const highBits = 21;
@@ -10,7 +19,7 @@ const highBits = 21;
  * which costs nanoseconds. The value alone is the state: a machine that starts from a checkpoint goes on as if it had
  * never stopped.
  */
-export class Chain {
+export class HashChain {
   #low: number;
   #high: number;
 

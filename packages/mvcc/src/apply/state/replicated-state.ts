@@ -2,7 +2,6 @@ import { CoterieError, invariant } from '@coterie/errors';
 import type { CommittedEntry } from '@coterie/raft';
 import { type BinaryKey, featureLevels, type KeyRange } from '@coterie/kv/commands';
 import { LeaseTable } from '../lease/lease-table.js';
-import type { SessionListener } from '@coterie/session';
 import { type Growth, Quotas } from '../quota/quotas.js';
 import { SessionTable } from '../session/session-table.js';
 import {
@@ -15,24 +14,15 @@ import {
   type StoreState,
 } from '@coterie/store';
 import type { TxnState } from '../txn/execution.js';
-import { EntryApply } from './entry-apply.js';
-import type { EntryCommand } from './entry-commands.js';
-import { Chain } from './hash-chain.js';
+import { HashChain, type StateHash } from './hash-chain.js';
 import { forNewHistory } from './new-history.js';
 import { RevisionTimes, withoutTimes } from './revision-times.js';
-import { defaultHashEvery, type StateHash, StateHashes } from './state-hashes.js';
 
 /** etcd begins at 1, so that the first write is revision 2 and 0 can mean "none". */
 const firstRevision = 1;
-
-/** What one entry did, for those who want to hear of it. */
-export interface EntryEffects {
-  readonly changes: readonly RevisionEvents[];
-  readonly compactRevision: number | undefined;
-  /** Revisions have left out some: the newest one is the compacted one. */
-  readonly raised: boolean;
-  readonly sessionEvents: readonly ((listener: SessionListener) => void)[];
-}
+/** Members compare their hashes at multiples of this index by default. */
+const defaultHashEvery = 1_024;
+const hashesMax = 16;
 
 /**
  * All that is replicated: the keys (in the store), revisions, log time, leases, sessions, the cluster, and the chain
@@ -43,12 +33,13 @@ export interface EntryEffects {
  */
 export class ReplicatedState implements TxnState {
   readonly #store: Store;
-  readonly #hashes = new StateHashes();
   readonly #hashEvery: number;
+  /** The hashes at the last indexes at which members compare, oldest first. */
+  #hashes: readonly StateHash[] = [];
   #sessions = new SessionTable();
   #leases = new LeaseTable();
   #quotas = new Quotas();
-  #chain = new Chain(0);
+  #chain = new HashChain(0);
   #content = new ContentSum();
   #appliedIndex = 0;
   #appliedTerm = 0;
@@ -118,7 +109,7 @@ export class ReplicatedState implements TxnState {
     return this.#featureLevel;
   }
 
-  get chain(): Chain {
+  get chain(): HashChain {
     return this.#chain;
   }
 
@@ -128,7 +119,7 @@ export class ReplicatedState implements TxnState {
   }
 
   get hashes(): readonly StateHash[] {
-    return this.#hashes.all;
+    return this.#hashes;
   }
 
   hash(): StateHash {
@@ -150,7 +141,7 @@ export class ReplicatedState implements TxnState {
     this.#times = times;
     this.#sessions = SessionTable.decode(sessions);
     this.#leases = LeaseTable.decode(state.leases);
-    this.#chain = new Chain(state.chain);
+    this.#chain = new HashChain(state.chain);
     this.#content = new ContentSum(state.contentSum, state.keys);
     this.#appliedIndex = state.appliedIndex;
     this.#appliedTerm = state.appliedTerm;
@@ -158,7 +149,7 @@ export class ReplicatedState implements TxnState {
     this.#compactRevision = state.compactRevision;
     this.#logTimeMs = state.logTimeMs;
     this.#cluster = state.cluster;
-    this.#hashes.clear();
+    this.#hashes = [];
     if (!this.#keepsTimes) this.#times.note(this.#logTimeMs, this.#revision);
   }
 
@@ -201,15 +192,16 @@ export class ReplicatedState implements TxnState {
     return this.#featureLevel >= featureLevels.endings;
   }
 
-  apply(entry: CommittedEntry, commands: readonly EntryCommand[]): EntryEffects {
+  /** Starts the next entry. Its commands follow, then {@link endEntry}. */
+  beginEntry(entry: CommittedEntry): void {
     this.#begin(entry.index, entry.term);
-    // Never back, and never to something that is no time: a stamp is a number that came over the network.
+    // The timestamp came over the network, so it may be earlier than log time, or not finite.
     if (entry.stampMs > this.#logTimeMs && Number.isFinite(entry.stampMs)) this.#logTimeMs = entry.stampMs;
-    const applied = new EntryApply(this, entry.index);
-    for (const command of commands) applied.command(command);
+  }
+
+  endEntry(): void {
     this.#times.note(this.#logTimeMs, this.#revision);
     this.#end();
-    return applied;
   }
 
   applyCluster(at: { readonly index: number; readonly term: number }, cluster: Uint8Array): void {
@@ -296,6 +288,6 @@ export class ReplicatedState implements TxnState {
     this.#chain.mixNumber(this.#appliedIndex);
     this.#chain.mixNumber(this.#revision);
     this.#chain.mixNumber(this.#quotas.liveBytes);
-    if (this.#appliedIndex % this.#hashEvery === 0) this.#hashes.add(this.hash());
+    if (this.#appliedIndex % this.#hashEvery === 0) this.#hashes = [...this.#hashes, this.hash()].slice(-hashesMax);
   }
 }

@@ -71,6 +71,10 @@ export class Refused extends Error {
   }
 }
 
+export function tooLarge(limit: number): Refused {
+  return new Refused({ kind: 'refused', code: 'ERR_TOO_LARGE', limit });
+}
+
 export function refuse(refusal: Refusal): Execution {
   return { outcome: refusal, change: undefined };
 }

@@ -1,6 +1,6 @@
 import { type PutOperation, replicatedLimits } from '@coterie/kv/commands';
 import type { KeyEvent, KeyRecord } from '@coterie/store';
-import { type LeaseGrant, type LeaseView, Refused } from './execution.js';
+import { type LeaseGrant, type LeaseView, Refused, tooLarge } from './execution.js';
 import { entryBytes } from './record.js';
 
 /** What a command adds to one lease, or takes from it. */
@@ -76,8 +76,4 @@ function deltasOf(events: readonly KeyEvent[]): ReadonlyMap<number, Delta> {
     if (after !== undefined && after.lease !== 0) add(after.lease, 1, entryBytes(key, after));
   }
   return deltas;
-}
-
-function tooLarge(limit: number): Refused {
-  return new Refused({ kind: 'refused', code: 'ERR_TOO_LARGE', limit });
 }

@@ -33,7 +33,7 @@ const surplusMax =
  * may delete records that are among those n when they are loaded, so each range is asked for with as many more as may
  * be deleted until then.
  */
-export class EntryWants {
+export class ReadSet {
   readonly #keys: BinaryKey[] = [];
   readonly #ranges: { readonly range: KeyRange; readonly limit: number }[] = [];
   readonly #keyDeletes: BinaryKey[] = [];
@@ -116,8 +116,8 @@ export class EntryWants {
 }
 
 /** What one request will read. */
-export function wants(request: WriteRequest): Wanted {
-  const gathered = new EntryWants();
+export function readSetOf(request: WriteRequest): Wanted {
+  const gathered = new ReadSet();
   gathered.add(request);
   return gathered.finish();
 }
@@ -130,5 +130,5 @@ function isOperation(request: WriteRequest): request is WriteOperation {
 
 /** Whether a request reads ranges: only then may deletes before it in its entry matter. */
 export function readsRanges(request: WriteRequest): boolean {
-  return request.kind !== 'put' && request.kind !== 'add' && wants(request).ranges.length > 0;
+  return request.kind !== 'put' && request.kind !== 'add' && readSetOf(request).ranges.length > 0;
 }

@@ -15,9 +15,9 @@ import {
 import type { KeyedRecord, KeyRecord, RevisionEvents } from '@coterie/store';
 import { holds } from './compare.js';
 import { addWithinBounds, counterBytes, counterValue } from './counter.js';
-import { Refused, type TxnState } from './execution.js';
+import { Refused, tooLarge, type TxnState } from './execution.js';
 import { LeaseUse } from './lease-use.js';
-import { Overlay, tooLarge } from './write-set.js';
+import { WriteSet } from './write-set.js';
 import { entryBytes, nextRecord, rawEntry } from './record.js';
 
 const emptyValue = new Uint8Array(0);
@@ -57,14 +57,14 @@ function additionsFit(operations: readonly Operation[], state: TxnState): boolea
 /** The operations of one transaction as they run, in order, each seeing what those before it wrote. */
 export class TxnRun {
   readonly #state: TxnState;
-  readonly #overlay: Overlay;
+  readonly #writes: WriteSet;
   /** What its puts tie their keys to. */
   readonly leases: LeaseUse;
   #resultBytes = 0;
 
   constructor(state: TxnState) {
     this.#state = state;
-    this.#overlay = new Overlay(state);
+    this.#writes = new WriteSet(state);
     this.leases = new LeaseUse(state.leases);
   }
 
@@ -79,7 +79,7 @@ export class TxnRun {
       const inner = decision.nested[nested++];
       invariant(inner !== undefined, 'each transaction of a branch was decided');
       const innerResults = this.branch(operation, inner);
-      const { revision } = this.#overlay;
+      const { revision } = this.#writes;
       results.push({ kind: 'txn', revision, succeeded: inner.succeeded, results: innerResults });
     }
     return results;
@@ -87,7 +87,7 @@ export class TxnRun {
 
   /** @throws Refused when a lease would get more than it may have */
   finish(): RevisionEvents | undefined {
-    const change = this.#overlay.finish();
+    const change = this.#writes.finish();
     if (change !== undefined) this.leases.check(change.events);
     return change;
   }
@@ -95,7 +95,7 @@ export class TxnRun {
   delete(operation: DeleteOperation): { readonly deleted: number; readonly prev?: readonly RawEntry[] } {
     const found = this.#find(operation.range, replicatedLimits.changesPerRevision + 1);
     // Also above the limit: adding the changes one by one ends with the refusal that says so.
-    this.#overlay.delete(found);
+    this.#writes.delete(found);
     if (!operation.prev) return { deleted: found.length };
     return { deleted: found.length, prev: found.map(({ key, record }) => this.#entry(key, record)) };
   }
@@ -104,14 +104,14 @@ export class TxnRun {
     switch (operation.kind) {
       case 'put': {
         const { key, value, prev } = operation;
-        const before = this.#overlay.lookup(key);
+        const before = this.#writes.lookup(key);
         this.#put(key, value, before, this.leases.choose(operation, before));
         return prev && before !== undefined ? { kind: 'put', prev: this.#entry(key, before) } : { kind: 'put' };
       }
       case 'delete':
         return { kind: 'delete', ...this.delete(operation) };
       case 'get': {
-        const record = this.#overlay.lookup(operation.key);
+        const record = this.#writes.lookup(operation.key);
         return record === undefined ? { kind: 'get' } : { kind: 'get', entry: this.#entry(operation.key, record) };
       }
       case 'range':
@@ -122,12 +122,12 @@ export class TxnRun {
   }
 
   #put(key: BinaryKey, value: Uint8Array, before: KeyRecord | undefined, lease: number): void {
-    this.#overlay.put(key, nextRecord(key, value, before, this.#state.revision + 1, lease), before);
+    this.#writes.put(key, nextRecord(key, value, before, this.#state.revision + 1, lease), before);
   }
 
   /** In the failure branch no compare has looked at the bounds: then the whole transaction is refused. */
   #add(operation: AddOperation): OperationResult {
-    const before = this.#overlay.lookup(operation.key);
+    const before = this.#writes.lookup(operation.key);
     const value = counterValue(before);
     if (value === undefined) throw new Refused({ kind: 'refused', code: 'ERR_NOT_A_NUMBER' });
     const sum = addWithinBounds(operation, value);
@@ -141,7 +141,7 @@ export class TxnRun {
     const allowed = replicatedLimits.txnRangeEntries;
     const found = this.#find(range, rangeNeed(operation));
     if (found.length > allowed) throw tooLarge(allowed);
-    const { revision } = this.#overlay;
+    const { revision } = this.#writes;
     if (countOnly) return { kind: 'range', revision, entries: [], more: false, count: found.length };
     const ordered = reverse ? [...found].reverse() : found;
     const more = limit > 0 && ordered.length > limit;
@@ -153,8 +153,8 @@ export class TxnRun {
 
   #find(range: KeyRange, limit: number): readonly KeyedRecord[] {
     const key = onlyKey(range);
-    if (key === undefined) return this.#overlay.scan(range, limit);
-    const record = this.#overlay.lookup(key);
+    if (key === undefined) return this.#writes.scan(range, limit);
+    const record = this.#writes.lookup(key);
     return record === undefined ? [] : [{ key, record }];
   }
 

@@ -1,6 +1,6 @@
 import { type BinaryKey, compareKeys, inRange, type KeyRange, replicatedLimits } from '@coterie/kv/commands';
 import type { KeyEvent, KeyedRecord, KeyRecord, RevisionEvents } from '@coterie/store';
-import { Refused, type TxnState } from './execution.js';
+import { Refused, tooLarge, type TxnState } from './execution.js';
 import { entryBytes } from './record.js';
 
 /**
@@ -11,7 +11,7 @@ import { entryBytes } from './record.js';
  * get by the check of its proposer), so the events of the revision are the changes in the order in which they were
  * made.
  */
-export class Overlay {
+export class WriteSet {
   readonly #state: TxnState;
   readonly #changes = new Map<BinaryKey, KeyEvent>();
   #bytes = 0;
@@ -52,16 +52,12 @@ export class Overlay {
   }
 
   put(key: BinaryKey, after: KeyRecord, before: KeyRecord | undefined): void {
-    if (this.#changes.has(key)) throw new Refused({ kind: 'refused', code: 'ERR_DUPLICATE_KEY' });
     this.#add({ key, after, before });
   }
 
   /** Deletes live keys. @throws Refused ERR_DUPLICATE_KEY when one of them was put by this transaction */
   delete(found: readonly KeyedRecord[]): void {
-    for (const { key, record } of found) {
-      if (this.#changes.has(key)) throw new Refused({ kind: 'refused', code: 'ERR_DUPLICATE_KEY' });
-      this.#add({ key, after: undefined, before: record });
-    }
+    for (const { key, record } of found) this.#add({ key, after: undefined, before: record });
   }
 
   finish(): RevisionEvents | undefined {
@@ -70,6 +66,7 @@ export class Overlay {
   }
 
   #add(event: KeyEvent): void {
+    if (this.#changes.has(event.key)) throw new Refused({ kind: 'refused', code: 'ERR_DUPLICATE_KEY' });
     this.#changes.set(event.key, event);
     if (this.#changes.size > replicatedLimits.changesPerRevision) throw tooLarge(replicatedLimits.changesPerRevision);
     this.#bytes += eventBytes(event);
@@ -81,8 +78,4 @@ export class Overlay {
 export function eventBytes(event: KeyEvent): number {
   const after = event.after === undefined ? 0 : entryBytes(event.key, event.after);
   return after + (event.before === undefined ? 0 : entryBytes(event.key, event.before));
-}
-
-export function tooLarge(limit: number): Refused {
-  return new Refused({ kind: 'refused', code: 'ERR_TOO_LARGE', limit });
 }

@@ -2,7 +2,7 @@ import { CoterieError } from '@coterie/errors';
 import type { TurnScheduler } from '@coterie/raft';
 import type { EngineStream, RawBatch, WatchRequest } from '@coterie/kv';
 import type { MvccLimits } from '@coterie/kv/commands';
-import type { EntryEffects } from '../state/replicated-state.js';
+import type { EntryEffects } from '../state/entry-apply.js';
 import type { RevisionEvents, Store } from '@coterie/store';
 import { CatchUp } from '../../watch/catch-up.js';
 import { fanOut } from '../../watch/fan-out.js';
