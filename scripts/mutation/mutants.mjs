@@ -101,7 +101,7 @@ const durability = [
   },
   {
     name: 'old-disk-under-its-old-id',
-    place: ['peer/network/ack-tracker', 'hasForgotten'],
+    place: ['peer/network/ack-tracker', 'isRolledBack'],
     broken: () => () => false,
     why: 'a member whose disk lacks what it acknowledged stays who it was (Raft §5.1)',
     seed: 689529248,

@@ -1,6 +1,6 @@
 import { encodeOpenSession, encodeWrite } from '@coterie/kv/commands';
 import { openPeer, openPeerEngine, type Peer } from '@coterie/peer';
-import { ClientDesk } from '@coterie/peer/parts';
+import { ClientHandler } from '@coterie/peer/parts';
 import { memberSurface } from '@coterie/session';
 import { MemberDialler } from '@coterie/transport-ws';
 import { spawn } from 'node:child_process';
@@ -82,7 +82,7 @@ describe('a member', () => {
   it('takes no settings, and no command of a session that is not the client’s own', async () => {
     const { engine } = await openPeerEngine({ name: 'a', cluster: { id: 'alone', solo: true } });
     await engine.ready(null, {});
-    const desk = new ClientDesk(engine);
+    const desk = new ClientHandler(engine);
     const news = desk.session({});
     await news.next();
     const foreign = await engine.write({ kind: 'put', key: 'k', value: new Uint8Array(1), prev: false }, {});
@@ -110,7 +110,7 @@ describe('a member', () => {
   it('opens a session that was asked for along with its news', async () => {
     const { engine } = await openPeerEngine({ name: 'a', cluster: { id: 'along', solo: true } });
     await engine.ready(null, {});
-    const desk = new ClientDesk(engine);
+    const desk = new ClientHandler(engine);
     const news = desk.session({});
     desk.submit({ commands: [encodeOpenSession('sixteen letters!')] });
     expect(await news.next()).toMatchObject([{ kind: 'state' }]);

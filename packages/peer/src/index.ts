@@ -13,8 +13,7 @@
  * ```
  */
 export { restoreBackup, type RestoreOptions } from './offline/restore-backup.js';
-export type { ClientAccount } from './clients/client-server.js';
-export type { Access, ClientRole } from './clients/rights.js';
+export type { Access, ClientAccount, ClientRole } from './options/client-accounts.js';
 export { closeOnSignals, type CloseOnSignalsOptions } from './signals/close-on-signals.js';
 export {
   engineSurface,

@@ -1,16 +1,18 @@
 import { CoterieError } from '@coterie/errors';
-import { guardedLogger, heldLevel, newestFeatureLevel } from '@coterie/mvcc';
-import { SystemClock, systemRandom, systemTurns, systemWall, type Transport } from '@coterie/raft';
+import { guardedLogger, type Logger } from '@coterie/kv';
+import { heldLevel, newestFeatureLevel } from '@coterie/kv/commands';
+import type { Transport } from '@coterie/raft';
+import { SystemClock, systemRandom, systemTurns, systemWall } from '@coterie/system';
 import { WsTransport } from '@coterie/transport-ws';
+import type { Peer } from './api/peer.js';
+import { PeerEngine } from './calls/peer-engine.js';
+import { PeerHandle } from './calls/peer-handle.js';
+import { ClientServer } from './clients/client-server.js';
 import { diskStorage } from './data-dir/disk-storage.js';
 import { memoryStorage } from './data-dir/memory-storage.js';
-import { PeerEngine } from './calls/peer-engine.js';
-import { ClientHall } from './clients/client-server.js';
-import { sortLimits } from './options/peer-limits.js';
-import { warnOfIdleOptions } from './options/ignored-options.js';
-import { asksForCertificates, checkPeerOptions, type Logger, type PeerOptions } from './options/peer-options.js';
-import { PeerHandle } from './calls/peer-handle.js';
-import type { Peer } from './api/peer.js';
+import { warnOfIgnoredOptions } from './options/ignored-options.js';
+import { resolvePeerLimits } from './options/peer-limits.js';
+import { asksForCertificates, checkPeerOptions, type PeerOptions } from './options/peer-options.js';
 
 /**
  * Opens a cluster member in this process.
@@ -42,7 +44,7 @@ export async function openPeer(options: PeerOptions): Promise<Peer> {
 /** What stands behind a peer, without its handle: for handles in other threads, and for tests of the boundary. */
 export interface OpenEngine {
   readonly engine: PeerEngine;
-  readonly limits: ReturnType<typeof sortLimits>['kv'];
+  readonly limits: ReturnType<typeof resolvePeerLimits>['kv'];
   /** The application's, or one that says nothing; never throws. */
   readonly logger: Logger;
   keepAlive(on: boolean): void;
@@ -55,11 +57,11 @@ export async function openPeerEngine(options: PeerOptions): Promise<OpenEngine> 
   const peers = cluster.peers ?? { [name]: '' };
   // A peer alone has nobody to promise anything: with the option on it would wait out promises that nobody was given.
   const leaseReads = Object.keys(peers).length > 1 && options.leaseReads === true;
-  const limits = sortLimits(options.limits, { ...options, leaseReads });
+  const limits = resolvePeerLimits(options.limits, { ...options, leaseReads });
   const ownClock = new SystemClock();
   const logger = guardedLogger(options.logger);
-  warnOfIdleOptions(options, logger);
-  const clients = new ClientHall(options.clients, logger);
+  warnOfIgnoredOptions(options, logger);
+  const clients = new ClientServer(options.clients, logger);
   const transport = cluster.solo === true ? undefined : (options.transport ?? wsTransport(options, clients, logger));
   const storage =
     options.dataDir === undefined ? memoryStorage() : diskStorage(options.dataDir, limits.checkpointBytes);
@@ -101,7 +103,7 @@ function holdsProcess(transport: Transport | undefined): transport is Transport 
   return typeof ref === 'function' && typeof unref === 'function';
 }
 
-function wsTransport(options: PeerOptions, clients: ClientHall, logger: Logger): Transport {
+function wsTransport(options: PeerOptions, clients: ClientServer, logger: Logger): Transport {
   const { listen } = options;
   if (listen === undefined) {
     throw new CoterieError('ERR_INVALID_ARGUMENT', { message: 'listen is required', argument: 'listen' });

@@ -13,7 +13,11 @@ export { parseIdentity, type Identity } from './data-dir/identity.js';
 export { PortStorage } from './data-dir/port-storage.js';
 export type { MemberLog, PeerStorage } from './data-dir/storage.js';
 export { PeerEngine } from './calls/peer-engine.js';
-export { ClientDesk } from './clients/client-handler.js';
+export {
+  ClientHandler,
+  /** @deprecated Use {@link ClientHandler}. */
+  ClientHandler as ClientDesk,
+} from './clients/client-handler.js';
 export { Rights } from './clients/rights.js';
 export type { IntegrityOptions } from './integrity/integrity-monitor.js';
 export { LinkDirectory } from './network/link-directory.js';

@@ -1,11 +1,11 @@
-import { connectEngine, serveEngine } from '@coterie/mvcc';
+import { connectEngine, serveEngine } from '@coterie/kv';
 import { kvSuite, type KvUnderTest } from '@coterie/mvcc/testing';
+import { MessageChannel } from 'node:worker_threads';
+import { afterAll, describe, it } from 'vitest';
+import { engineSurface, openPeer, openPeerEngine, PeerHandle, type Engine } from '../src/index.js';
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
-import { MessageChannel } from 'node:worker_threads';
-import { afterAll, describe, it } from 'vitest';
-import { type Engine, engineSurface, openPeer, openPeerEngine, PeerHandle } from '../src/index.js';
 
 const root = fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-surface-'));
 let count = 0;

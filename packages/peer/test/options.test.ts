@@ -1,10 +1,10 @@
-import { op } from '@coterie/mvcc';
-import fs from 'node:fs';
+import { op } from '@coterie/kv';
 import { createServer } from 'node:https';
-import os from 'node:os';
-import path from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { openPeer, type Logger, type Peer, type PeerOptions } from '../src/index.js';
+import fs from 'node:fs';
+import os from 'node:os';
+import path from 'node:path';
 
 const root = fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-options-'));
 afterAll(() => fs.rmSync(root, { recursive: true, force: true }));

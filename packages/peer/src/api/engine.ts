@@ -1,15 +1,8 @@
 import type { PlainError } from '@coterie/errors';
-import {
-  kvSurface,
-  type BackupChunk,
-  type BackupRequest,
-  type CallControl,
-  type EngineStream,
-  type KvEngine,
-  type StoreStatistics,
-  type Surface,
-} from '@coterie/mvcc';
-import type { PeerProblem, ProblemReason } from '../network/peer-problems.js';
+import { kvSurface, type CallControl, type EngineStream, type KvEngine, type Surface } from '@coterie/kv';
+import type { BackupChunk, BackupRequest } from '@coterie/mvcc';
+import type { LinkFaultReason } from '@coterie/raft';
+import type { StoreStatistics } from '@coterie/store';
 
 /** A member's Raft role. */
 export type PeerRole = 'leader' | 'follower' | 'candidate' | 'learner';
@@ -20,7 +13,25 @@ export type PeerRole = 'leader' | 'follower' | 'candidate' | 'learner';
  */
 export type PeerState = 'starting' | 'ready' | 'no-quorum' | 'rebuilding' | 'removed' | 'failed' | 'closed';
 
-export type { PeerProblem, ProblemReason };
+/**
+ * Why a peer is not participating: a {@link LinkFaultReason}, or one of the following.
+ *
+ * - `other-founding`: it belongs to a separately bootstrapped cluster with the same id.
+ * - `wiped`: it returned with a new data directory, and there is no leader to admit it.
+ * - `rolled-back`: its data directory is older than what it acknowledged, or has different committed entries.
+ * - `unreachable`: messages to it are lost, and the transport reports no cause.
+ */
+export type ProblemReason = LinkFaultReason | 'other-founding' | 'wiped' | 'rolled-back' | 'unreachable';
+
+/** Why a listed peer is not participating, as far as the local peer knows. */
+export interface PeerProblem {
+  readonly name: string;
+  /** The address that is dialed. */
+  readonly url: string;
+  readonly reason: ProblemReason;
+  /** The cause and its remedy, in one sentence. */
+  readonly message: string;
+}
 
 /** A member as this peer sees it. */
 export interface MemberInfo {

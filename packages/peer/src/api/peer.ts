@@ -1,5 +1,6 @@
 import type { CoterieError } from '@coterie/errors';
-import type { BackupOptions, BackupReport, ByteSink, CallOptions, EndlessOptions, Kv } from '@coterie/mvcc';
+import type { CallOptions, EndlessOptions, Kv } from '@coterie/kv';
+import type { BackupOptions, BackupReport, ByteSink } from '@coterie/mvcc';
 import type { MemberInfo, PeerDiagnostics, PeerStatus, QuotaInfo } from './engine.js';
 
 /** Why a peer has stopped serving. */

@@ -1,4 +1,4 @@
-import type { EngineStream } from '@coterie/mvcc';
+import type { EngineStream } from '@coterie/kv';
 
 /** A stream that is opened later; closing it before gives the opening up. */
 export function deferredStream<T>(open: (signal: AbortSignal) => Promise<EngineStream<T>>): EngineStream<T> {

@@ -1,4 +1,4 @@
-import type { WriteRequest } from '@coterie/mvcc';
+import type { WriteRequest } from '@coterie/kv/commands';
 import type { Random } from '@coterie/raft';
 
 /** Above the ids that a store counts up, below those of named clients. */

@@ -1,18 +1,15 @@
 import { CoterieError, fromPlainError } from '@coterie/errors';
 import {
-  backUp,
   callControl,
   KvHandle,
-  type BackupOptions,
-  type BackupReport,
-  type ByteSink,
-  type CallOptions,
-  type EndlessOptions,
-  type KvLimits,
   onceAborted,
   options,
   signalOf,
-} from '@coterie/mvcc';
+  type CallOptions,
+  type EndlessOptions,
+  type KvLimits,
+} from '@coterie/kv';
+import { backUp, type BackupOptions, type BackupReport, type ByteSink } from '@coterie/mvcc';
 import type { Engine, PeerDiagnostics, PeerStatus } from '../api/engine.js';
 import type { Members, Peer, PeerClosed, Quotas } from '../api/peer.js';
 import { quotaCalls } from './quota-calls.js';

@@ -1,5 +1,6 @@
 import { CoterieError } from '@coterie/errors';
-import type { CallControl, WriteResult } from '@coterie/mvcc';
+import type { CallControl } from '@coterie/kv';
+import type { WriteResult } from '@coterie/kv/commands';
 import type { Deadlines } from '@coterie/session';
 import type { Replica } from '../replica/replica.js';
 

@@ -1,5 +1,6 @@
 import { invalidWrite } from '@coterie/errors';
-import { callControl, prefixRange, textToKey, type CallOptions } from '@coterie/mvcc';
+import { callControl, textToKey, type CallOptions } from '@coterie/kv';
+import { prefixRange } from '@coterie/kv/commands';
 import type { Engine, QuotaInfo } from '../api/engine.js';
 import type { Quotas } from '../api/peer.js';
 

@@ -1,7 +1,7 @@
-import type { CallControl, Consistency } from '@coterie/mvcc';
+import type { CallControl, Consistency } from '@coterie/kv';
 import type { ReadPolicy, ReadWaiter } from '@coterie/raft';
 import type { Deadlines } from '@coterie/session';
-import type { PeerLife } from '../lifecycle/peer-lifecycle.js';
+import type { PeerLifecycle } from '../lifecycle/peer-lifecycle.js';
 import type { Replica } from '../replica/replica.js';
 
 /** How fresh a read must be. */
@@ -15,12 +15,16 @@ const pollMs = 5;
 
 /** Lets a read through when the replica is as fresh as was asked. */
 export class ReadGate {
-  readonly #life: Pick<PeerLife, 'stage' | 'shownRevision'>;
+  readonly #lifecycle: Pick<PeerLifecycle, 'stage' | 'shownRevision'>;
   readonly #deadlines: Deadlines;
   readonly #requestTimeoutMs: number;
 
-  constructor(life: Pick<PeerLife, 'stage' | 'shownRevision'>, deadlines: Deadlines, requestTimeoutMs: number) {
-    this.#life = life;
+  constructor(
+    lifecycle: Pick<PeerLifecycle, 'stage' | 'shownRevision'>,
+    deadlines: Deadlines,
+    requestTimeoutMs: number,
+  ) {
+    this.#lifecycle = lifecycle;
     this.#deadlines = deadlines;
     this.#requestTimeoutMs = requestTimeoutMs;
   }
@@ -34,7 +38,7 @@ export class ReadGate {
     } else if (!replica.before.isIn(replica.node.appliedIndex)) {
       await this.#remember(what, replica, control);
     }
-    const minRevision = Math.max(wanted.minRevision ?? 0, this.#life.shownRevision);
+    const minRevision = Math.max(wanted.minRevision ?? 0, this.#lifecycle.shownRevision);
     if (replica.machine.revision >= minRevision) return;
     const timeoutMs = control.timeoutMs ?? this.#requestTimeoutMs;
     await replica.machine.waitForRevision(minRevision, { ...control, timeoutMs });
@@ -60,7 +64,7 @@ export class ReadGate {
         settle: (error) => {
           if (error === undefined) resolve(undefined);
           // Why the peer has stopped says more than a read that was given up.
-          else reject(this.#life.stage.refusing ?? error);
+          else reject(this.#lifecycle.stage.refusal ?? error);
         },
       };
       replica.node.read(waiter, policy);

@@ -1,10 +1,11 @@
 import { CoterieError } from '@coterie/errors';
-import { levelOf, whyBehind, whyRefuseWrite, type CallControl, type WriteRequest } from '@coterie/mvcc';
-import type { Admission } from '../membership/membership-manager.js';
+import type { CallControl } from '@coterie/kv';
+import { levelOf, type WriteRequest } from '@coterie/kv/commands';
 import type { Deadlines } from '@coterie/session';
-import { againAs } from '../replica/peer-errors.js';
-import type { Replica } from '../replica/replica.js';
 import type { Stage } from '../lifecycle/stage.js';
+import type { FeatureLevelTracker } from '../membership/feature-level-tracker.js';
+import { errorForCall } from '../replica/peer-errors.js';
+import type { Replica } from '../replica/replica.js';
 
 /** How often it is looked whether the cluster has risen. */
 const pollMs = 20;
@@ -13,23 +14,8 @@ const pollMs = 20;
 const looksPerAsking = 25;
 
 /**
- * Why a write is refused when it is its turn to become a command, if it is: ERR_CORRUPT, ERR_OVERLOADED or ERR_NO_SPACE
- * with outcome 'not-applied'.
- *
- * @param doubt members hold different states and nobody knows whose is right
- */
-export function whyRefuse(
-  replica: Replica,
-  doubt: CoterieError | undefined,
-  request: WriteRequest,
-): CoterieError | undefined {
-  if (doubt !== undefined) return againAs(doubt, 'not-applied');
-  return whyBehind(replica, replica.node.overloaded) ?? whyRefuseWrite(replica, request);
-}
-
-/**
  * Lets a write in: the members' states agree, and the cluster knows what is asked for ({@link WriteGate.pass}). It may
- * then wait in the `WriteLine`, which asks for room ({@link whyRefuse}) when it is its turn. Behind that only raft
+ * then wait in the `WriteLine`, which asks for room  when it is its turn. Behind that only raft
  * refuses, where nobody leads, and apply, where a quota has been used up meanwhile.
  */
 export class WriteGate {
@@ -51,24 +37,24 @@ export class WriteGate {
    */
   pass(request: WriteRequest, replica: Replica, stage: Stage, control: CallControl): Promise<void> | undefined {
     const member = stage.name === 'running' ? stage : undefined;
-    const doubt = member?.doubt;
-    if (doubt !== undefined) throw againAs(doubt, 'not-applied');
+    const divergence = member?.divergence;
+    if (divergence !== undefined) throw errorForCall(divergence, 'not-applied');
     const level = levelOf(request);
     const { machine } = replica;
     if (machine.featureLevel >= level) return undefined;
-    if (member?.admission?.holdsBelow(level) === true) return Promise.reject(tooLow(level, machine, member.admission));
-    return this.#risen(level, replica, member?.admission, control);
+    if (member?.levels?.holdsBelow(level) === true) return Promise.reject(tooLow(level, machine, member.levels));
+    return this.#risen(level, replica, member?.levels, control);
   }
 
   async #risen(
     level: number,
     { machine, node }: Replica,
-    admission: Admission | undefined,
+    levels: FeatureLevelTracker | undefined,
     control: CallControl,
   ): Promise<void> {
     let looks = 0;
     const look = (): boolean => {
-      if (looks++ % looksPerAsking === 0) admission?.askLevels();
+      if (looks++ % looksPerAsking === 0) levels?.poll();
       return machine.featureLevel >= level;
     };
     try {
@@ -77,7 +63,7 @@ export class WriteGate {
       if (!(error instanceof CoterieError)) throw error;
       const { code, message } = error;
       if (code !== 'ERR_TIMEOUT') throw new CoterieError(code, { message, cause: error, outcome: 'not-applied' });
-      const why = tooLow(level, machine, admission);
+      const why = tooLow(level, machine, levels);
       // Without a leader nothing rises, whatever the builds know.
       throw node.leader === 0 ? new CoterieError(code, { message: why.message, outcome: 'not-applied' }) : why;
     }
@@ -85,11 +71,11 @@ export class WriteGate {
 }
 
 /** Names who keeps the cluster from rising. An earlier build and a hold look alike from outside. */
-function tooLow(level: number, machine: Replica['machine'], admission: Admission | undefined): CoterieError {
+function tooLow(level: number, machine: Replica['machine'], levels: FeatureLevelTracker | undefined): CoterieError {
   const supported = machine.featureLevel;
-  const names = (admission?.below(level) ?? []).map((name) => `'${name}'`).join(', ');
+  const names = (levels?.below(level) ?? []).map((name) => `'${name}'`).join(', ');
   const why =
-    admission?.holdsBelow(level) === true
+    levels?.holdsBelow(level) === true
       ? 'featureLevelMax of this peer holds it'
       : names === ''
         ? 'it rises when every member runs a build that supports it'

@@ -33,7 +33,7 @@ import { withLeaseId } from '../calls/lease-ids.js';
 import type { Replica } from '../replica/replica.js';
 import type { PeerStatus } from '../api/engine.js';
 import { checkRead } from './check-read.js';
-import type { SessionFollower } from '../replica/client-sessions.js';
+import type { SessionSubscriber } from '../replica/client-sessions.js';
 import { leasesOf, needsOf, type Rights } from './rights.js';
 
 const everything: KeyRange = { start: '' };
@@ -41,12 +41,12 @@ const everything: KeyRange = { start: '' };
 type Write = Extract<Command, { kind: 'write' }>;
 
 /** What one member does for one remote client: each call is checked, and then it is a call like those of the peer. */
-export class ClientDesk implements MemberEngine {
+export class ClientHandler implements MemberEngine {
   readonly #engine: PeerEngine;
   readonly #rights: Rights | undefined;
-  #follower: SessionFollower | undefined;
+  #subscriber: SessionSubscriber | undefined;
   /** Resolves when the first follower is there, or will not be. */
-  #following: Promise<unknown> | undefined;
+  #subscribing: Promise<unknown> | undefined;
   /** One message may come before it: the opening of a session, which a client sends along. */
   #early = false;
   /** Commands that have to wait for a look at leases hold back those behind them. */
@@ -65,19 +65,19 @@ export class ClientDesk implements MemberEngine {
     control: CallControl,
   ): Promise<{ readonly revision: number; readonly entry?: RawEntry }> {
     checkRead('get', request);
-    this.#mayRead([keyAlone(request.key)]);
+    this.#authorizeRead([keyAlone(request.key)]);
     return this.#engine.get(request, control);
   }
 
   async range(request: RangeRequest, control: CallControl): Promise<{ readonly revision: number } & RawRange> {
     checkRead('range', request);
-    this.#mayRead([request.range]);
+    this.#authorizeRead([request.range]);
     return this.#engine.range(request, control);
   }
 
   iterate(request: IterateRequest): EngineStream<IteratePage> {
     checkRead('iterate', request);
-    this.#mayRead([request.range]);
+    this.#authorizeRead([request.range]);
     return deferredStream(async (signal) => {
       const replica = await this.#engine.fresh('an iterate', { consistency: 'linearizable' }, { signal });
       // Said with each page, so that the client can go on through another member.
@@ -95,7 +95,7 @@ export class ClientDesk implements MemberEngine {
 
   watch(request: WatchRequest & { readonly minRevision?: number }): EngineStream<RawBatch> {
     checkRead('watch', request);
-    this.#mayRead(request.ranges);
+    this.#authorizeRead(request.ranges);
     const { minRevision = 0, ...watch } = request;
     return deferredStream(async (signal) => {
       const { machine } = await this.#engine.fresh('a watch', { consistency: 'serializable' }, { signal });
@@ -121,7 +121,7 @@ export class ClientDesk implements MemberEngine {
   }
 
   leases(request: LeasesRequest | null): EngineStream<RawLease> {
-    this.#mayRead([everything]);
+    this.#authorizeRead([everything]);
     return this.#engine.leases(request);
   }
 
@@ -129,49 +129,49 @@ export class ClientDesk implements MemberEngine {
 
   session({ nonce }: { readonly nonce?: string }): EngineStream<SessionNews> {
     checkRead('session', { nonce });
-    const follow = async (signal: AbortSignal): Promise<SessionFollower> => {
+    const follow = async (signal: AbortSignal): Promise<SessionSubscriber> => {
       // All that the client was ever told of its session has to be in this replica.
       const consistency = nonce === undefined ? 'serializable' : 'linearizable';
       const replica = await this.#engine.fresh('a session', { consistency }, { signal });
-      this.#follower?.close();
-      this.#follower = replica.clients.follow(nonce);
-      return this.#follower;
+      this.#subscriber?.close();
+      this.#subscriber = replica.clients.follow(nonce);
+      return this.#subscriber;
     };
     return deferredStream((signal) => {
-      const following = follow(signal);
-      this.#following ??= following.catch(() => undefined);
-      return following;
+      const subscribing = follow(signal);
+      this.#subscribing ??= subscribing.catch(() => undefined);
+      return subscribing;
     });
   }
 
   submit(request: { readonly commands: readonly Uint8Array[] }): void {
     // Where nobody follows a session yet there is nobody to tell, and the client sends again.
-    void this.#submit(request).catch((error: unknown) => this.#follower?.end(asError(error)));
+    void this.#submit(request).catch((error: unknown) => this.#subscriber?.end(asError(error)));
   }
 
   async #submit({ commands }: { readonly commands: readonly Uint8Array[] }): Promise<void> {
     checkRead('submit', { commands });
-    if (this.#follower === undefined && this.#following !== undefined && !this.#early) {
+    if (this.#subscriber === undefined && this.#subscribing !== undefined && !this.#early) {
       this.#early = true;
-      await this.#following;
+      await this.#subscribing;
     }
     if (this.#before !== undefined) await this.#before;
     const replica = this.#engine.replica;
-    const follower = this.#follower;
-    if (replica === undefined || follower === undefined) return;
+    const subscriber = this.#subscriber;
+    if (replica === undefined || subscriber === undefined) return;
     const decoded = commands.map(decodeCommand);
-    if (decoded.some((command) => this.#looksAtLeases(command))) {
+    if (decoded.some((command) => this.#needsLeaseKeys(command))) {
       // Which keys a lease has is known to whoever has applied all of the log.
       const fresh = this.#engine.fresh('a look at leases', { consistency: 'linearizable' }, {});
       const before = (this.#before = fresh.finally(() => (this.#before = undefined)));
       await before;
     }
     const result = replica.node.submit(
-      decoded.map((command, at) => this.#pass(command, commands[at]!, replica, follower)),
+      decoded.map((command, at) => this.#admit(command, commands[at]!, replica, subscriber)),
     );
     if (result.ok) return;
     const first = decoded.find((command) => 'sequence' in command);
-    follower.tell({ kind: 'refused', sequence: first?.sequence ?? 0, reason: result.reason });
+    subscriber.tell({ kind: 'refused', sequence: first?.sequence ?? 0, reason: result.reason });
   }
 
   recall({ request, kept }: Parameters<MemberEngine['recall']>[0]): Promise<WriteResult> {
@@ -224,36 +224,36 @@ export class ClientDesk implements MemberEngine {
     return replica;
   }
 
-  #mayRead(ranges: readonly KeyRange[]): void {
+  #authorizeRead(ranges: readonly KeyRange[]): void {
     this.#rights?.check(ranges.map((range) => ({ role: 'read', range })));
   }
 
   /** @returns the command that goes to the log: this one, or one that does nothing in its place */
-  #pass(command: Command, bytes: Uint8Array, replica: Replica, follower: SessionFollower): Uint8Array {
+  #admit(command: Command, bytes: Uint8Array, replica: Replica, subscriber: SessionSubscriber): Uint8Array {
     if (command.kind === 'openSession') {
-      follower.claim(command.nonce);
+      subscriber.claim(command.nonce);
       return bytes;
     }
     const known = ['write', 'skip', 'closeSession', 'touch'].includes(command.kind);
-    if (!known || !('session' in command) || !follower.owns(command.session))
+    if (!known || !('session' in command) || !subscriber.owns(command.session))
       throw new CoterieError('ERR_PERMISSION', { message: `a client may not send the command '${command.kind}'` });
     if (command.kind === 'closeSession' && replica.machine.featureLevel < featureLevels.endings)
       return encodeSkip(command.session, command.sequence, command.ackedBelow);
     if (command.kind !== 'write') return bytes;
     try {
-      this.#check(command, replica);
+      this.#authorizeWrite(command, replica);
       return this.#asLogged(command, bytes, replica);
     } catch (error) {
       if (!(error instanceof CoterieError)) throw error;
       const { session, sequence, ackedBelow } = command;
       const refusal = toPlainError(withOutcome(error, 'not-applied'));
-      follower.tell({ kind: 'forbidden', session, sequence, error: refusal });
+      subscriber.tell({ kind: 'forbidden', session, sequence, error: refusal });
       // Its sequence has to be taken, or everything behind it would wait for ever.
       return encodeSkip(session, sequence, ackedBelow);
     }
   }
 
-  #looksAtLeases(command: Command): boolean {
+  #needsLeaseKeys(command: Command): boolean {
     const rights = this.#rights;
     if (rights === undefined || command.kind !== 'write') return false;
     const { request } = command;
@@ -284,7 +284,7 @@ export class ClientDesk implements MemberEngine {
     return bytes;
   }
 
-  #check({ request }: Write, { machine }: Replica): void {
+  #authorizeWrite({ request }: Write, { machine }: Replica): void {
     // With a level that nobody knows, one client would stop every member for good.
     if (isSetting(request))
       throw new CoterieError('ERR_PERMISSION', { message: `'${request.kind}' is for peers`, outcome: 'not-applied' });

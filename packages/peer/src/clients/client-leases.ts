@@ -1,5 +1,5 @@
-import { createHash } from 'node:crypto';
 import type { Random } from '@coterie/raft';
+import { shareOf } from '../options/client-accounts.js';
 
 /**
  * Ids of leases that clients with a name get: whose one is stands in the id. So a member knows it without a look at the
@@ -9,7 +9,6 @@ import type { Random } from '@coterie/raft';
  */
 const idsFrom = 2 ** 52;
 const idsOfClient = 2 ** 28;
-const shares = 2 ** 24;
 
 /** The leases of one client. */
 export class ClientLeases {
@@ -30,9 +29,4 @@ export class ClientLeases {
     const id = draw();
     return taken(id) ? draw() : id;
   }
-}
-
-/** The part of all ids that a client has, the same on every member: two clients must not have one. */
-export function shareOf(client: string): number {
-  return createHash('sha256').update(client).digest().readUInt32BE(0) % shares;
 }

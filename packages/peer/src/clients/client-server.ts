@@ -1,21 +1,13 @@
 import { serveEngine, type Logger } from '@coterie/kv';
 import { memberPortLimits, memberSurface, type MemberEngine } from '@coterie/session';
-import type { ClientService, RemoteClient, ClientPort } from '@coterie/transport-ws';
+import type { ClientPort, ClientService, RemoteClient } from '@coterie/transport-ws';
 import type { PeerEngine } from '../calls/peer-engine.js';
-import { ClientDesk } from './client-handler.js';
-import { Rights, type RightsOptions } from './rights.js';
-
-/** The credentials and permissions of a named remote client. */
-export interface ClientAccount extends RightsOptions {
-  /**
-   * The client's secret. List two during rotation. Without a secret, the client authenticates with a certificate for
-   * its name, which requires `listen.tls.ca`.
-   */
-  readonly secret?: string | readonly string[] | undefined;
-}
+import type { ClientAccount } from '../options/client-accounts.js';
+import { ClientHandler } from './client-handler.js';
+import { Rights } from './rights.js';
 
 /** Serves the remote clients of one peer. */
-export class ClientHall implements ClientService {
+export class ClientServer implements ClientService {
   readonly #accounts: ReadonlyMap<string, ClientAccount>;
   readonly #logger: Logger;
   #engine: PeerEngine | undefined;
@@ -43,8 +35,8 @@ export class ClientHall implements ClientService {
       return;
     }
     const account = this.#accounts.get(name);
-    const desk = new ClientDesk(engine, account && new Rights(name, account));
-    serveEngine<MemberEngine>(desk, port, { surface: memberSurface, limits: memberPortLimits });
+    const handler = new ClientHandler(engine, account && new Rights(name, account));
+    serveEngine<MemberEngine>(handler, port, { surface: memberSurface, limits: memberPortLimits });
     this.#logger.debug({ client: name, remote: address }, 'client connected');
     port.on('close', () => this.#logger.debug({ client: name, remote: address, why: port.whyClosed }, 'client gone'));
   }

@@ -10,30 +10,8 @@ import {
   type Operation,
   type WriteRequest,
 } from '@coterie/kv/commands';
+import { roles, type Access, type ClientRole, type RightsOptions } from '../options/client-accounts.js';
 import { ClientLeases } from './client-leases.js';
-
-/** A client's permission on keys. Each role includes the preceding ones. `admin` can also compact. */
-export type ClientRole = 'read' | 'write' | 'admin';
-const roles = ['read', 'write', 'admin'] as const satisfies readonly ClientRole[];
-
-/** A client's request for access to keys, as passed to `allow`. */
-export interface Access {
-  /** The client's name. */
-  readonly client: string;
-  readonly role: ClientRole;
-  /** Whether every accessed key starts with `prefix`. */
-  within(prefix: string): boolean;
-  /** Whether any accessed key may start with `prefix`. To deny a prefix, require `!touches('secret/')`. */
-  touches(prefix: string): boolean;
-}
-
-/** A client's permissions. */
-export interface RightsOptions {
-  /** Roles by key prefix. The empty prefix matches all keys. */
-  readonly roles?: Readonly<Record<string, ClientRole>> | undefined;
-  /** A custom authorization check, used instead of `roles`. If it throws, access is denied. */
-  readonly allow?: ((access: Access) => boolean) | undefined;
-}
 
 /** Keys that a request touches, and the role that it takes. */
 export interface Need {

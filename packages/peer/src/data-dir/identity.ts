@@ -1,3 +1,4 @@
+import { type Random } from '@coterie/raft';
 import { CoterieError } from '@coterie/errors';
 
 /** A founder of a cluster, bound to one incarnation of its data directory. */
@@ -41,4 +42,14 @@ export function parseIdentity(found: Readonly<Record<string, unknown>>, dir: str
   if (typeof found['name'] === 'string' && typeof found['incarnation'] === 'string')
     return found as unknown as Identity;
   throw new CoterieError('ERR_CORRUPT', { message: `the identity file in ${dir} names no member` });
+}
+
+/** A directory that is nobody yet, under an incarnation that no other directory has. */
+export function freshIdentity(clusterId: string, name: string, random: Random): Identity {
+  const word = (): string =>
+    random
+      .nextInt(2 ** 32)
+      .toString(16)
+      .padStart(8, '0');
+  return { format: 1, clusterId, name, incarnation: word() + word() + word() + word() };
 }

@@ -1,5 +1,8 @@
-import type { LogToResume } from '@coterie/mvcc';
+import { CoterieError } from '@coterie/errors';
 import type { LoadedLog } from '@coterie/raft';
+import type { LogToResume } from '@coterie/wal';
+import type { Identity } from './identity.js';
+import type { PeerStorage } from './storage.js';
 
 /** The term of an entry of a log as it was loaded; undefined where the log does not reach. */
 export function termAt({ start, entries }: LoadedLog, index: number): number | undefined {
@@ -14,4 +17,10 @@ export function wholeLog(loaded: LoadedLog): LogToResume {
     termAt: (index) => termAt(loaded, index),
     from: () => Promise.resolve(loaded),
   };
+}
+
+/** @throws CoterieError ERR_CORRUPT for a member's directory whose log is gone, and with it what it voted */
+export function requireLog(storage: Pick<PeerStorage, 'hasLog'>, identity: Identity): void {
+  if (storage.hasLog(identity)) return;
+  throw new CoterieError('ERR_CORRUPT', { message: 'the data directory belongs to a member, but its log is missing' });
 }

@@ -1,4 +1,5 @@
-import { DataDir, type Condemned, type DataDirPorts, type Store, type TimeNote } from '@coterie/mvcc';
+import { DataDir, type Condemned, type DataDirPorts, type TimeNote } from '@coterie/mvcc';
+import type { Store } from '@coterie/store';
 import { parseIdentity, type Identity } from './identity.js';
 import { logMetadata } from './log-metadata.js';
 import type { MemberLog, PeerStorage } from './storage.js';

@@ -1,5 +1,7 @@
-import type { Condemned, LogToResume, Store, TimeNote } from '@coterie/mvcc';
+import type { Condemned, TimeNote } from '@coterie/mvcc';
 import type { LogStorage } from '@coterie/raft';
+import type { Store } from '@coterie/store';
+import type { LogToResume } from '@coterie/wal';
 import type { Identity } from './identity.js';
 
 /** The log of a member with what its driver wants to know of it. */

@@ -1,5 +1,5 @@
 import { CoterieError, invariant } from '@coterie/errors';
-import { verifyStore, type Store } from '@coterie/mvcc';
+import { verifyStore } from '@coterie/mvcc';
 import {
   SnapshotReception,
   type Clock,
@@ -8,12 +8,13 @@ import {
   type SnapshotMeta,
   type SnapshotSink,
 } from '@coterie/raft';
+import type { Store } from '@coterie/store';
 import type { Identity } from '../data-dir/identity.js';
-import type { MemberLog, PeerStorage } from '../data-dir/storage.js';
 import { termAt } from '../data-dir/member-log.js';
-import { decodeControl, encodeControl, type ControlMessage } from '../network/control-message.js';
-import type { LinkDirectory } from '../network/link-directory.js';
+import type { MemberLog, PeerStorage } from '../data-dir/storage.js';
 import { ReplacedMember, replacement } from '../membership/replacement.js';
+import { senderOf, type ControlMessage, type ControlMessageOf, type Sender } from '../network/control-message.js';
+import type { LinkDirectory } from '../network/link-directory.js';
 
 /** What a rebuild stands on. */
 export interface RebuildHost {
@@ -24,7 +25,7 @@ export interface RebuildHost {
   readonly clock: Clock;
   readonly electionTimeoutMs: number;
   readonly supportedLevel: number;
-  send(link: NodeId, bytes: Uint8Array): void;
+  send(link: NodeId, message: ControlMessage): void;
   /** The members were asked once more. */
   asked(attempts: number): void;
   /** The others have a configuration without this member. */
@@ -33,7 +34,7 @@ export interface RebuildHost {
 
 /** How often it is looked whether to ask again, and the longest rest between two questions. */
 const pollMs = 100;
-const restMsMax = 30_000;
+const backoffMsMax = 30_000;
 /** Questions without a snapshot that came through, a quarter of an hour of them: then a person is needed. */
 export const rebuildAttemptsMax = 40;
 /** How often a state is read again before it is thrown away. What is damaged ends each reading where it is found. */
@@ -156,10 +157,8 @@ export class Rebuild {
     );
   }
 
-  onControl(link: NodeId, bytes: Uint8Array): void {
-    const message = decodeControl(bytes);
-    if (message === undefined || this.#host.directory.nameOfLink(link) !== message.name) return;
-    if (message.type === 'who') this.#send(link, this.#iam());
+  onControl(link: NodeId, message: ControlMessage): void {
+    if (message.type === 'who') this.#host.send(link, this.#iam());
     else if (message.type === 'iam') this.#compare(message);
   }
 
@@ -183,23 +182,22 @@ export class Rebuild {
     if (this.#reception.busy) return;
     if (now < this.#nextAskMs) return;
     if (this.#attempts >= rebuildAttemptsMax) {
-      this.#settle?.reject(nobodyHelps(this.#attempts, this.#minIndex));
+      this.#settle?.reject(noSnapshotError(this.#attempts, this.#minIndex));
       return;
     }
-    this.#nextAskMs = now + Math.min(electionTimeoutMs * 2 ** Math.min(this.#attempts, 20), restMsMax);
+    this.#nextAskMs = now + Math.min(electionTimeoutMs * 2 ** Math.min(this.#attempts, 20), backoffMsMax);
     this.#attempts++;
     this.#host.asked(this.#attempts);
     const { memberId } = this.#host.identity;
     for (const link of directory.others) {
-      this.#send(link.id, { ...this.#me(), type: 'rebuild', memberId: memberId!, minIndex: this.#minIndex });
+      this.#host.send(link.id, { ...this.#me(), type: 'rebuild', memberId: memberId!, minIndex: this.#minIndex });
       // Whoever was removed meanwhile waits for nothing.
-      this.#send(link.id, { ...this.#me(), type: 'who' });
+      this.#host.send(link.id, { ...this.#me(), type: 'who' });
     }
   }
 
-  #me(): Pick<ControlMessage, 'name' | 'incarnation' | 'names'> & { state: 'member'; uid: number } {
-    const { name, incarnation, uid } = this.#host.identity;
-    return { name, incarnation, state: 'member', uid: uid!, names: this.#host.directory.names };
+  #me(): Sender {
+    return senderOf(this.#host.identity, this.#host.directory.names);
   }
 
   /** Its disk is there, so nobody may take it for a lost one; of the cluster it knows nothing just now. */
@@ -209,8 +207,8 @@ export class Rebuild {
     return { ...this.#me(), type: 'iam', url, ...known };
   }
 
-  /** As `Admission` has it: only who has applied all that we knew to be committed can say that we are gone. */
-  #compare({ uid, members, appliedIndex = 0 }: ControlMessage & { type: 'iam' }): void {
+  /** As `MembershipManager` has it: only who has applied all that we knew to be committed can say that we are gone. */
+  #compare({ uid, members, appliedIndex = 0 }: ControlMessageOf<'iam'>): void {
     const { identity, supportedLevel } = this.#host;
     if (uid !== identity.uid || members === undefined || members.length === 0) return;
     if (appliedIndex < Math.max(identity.memberId!, this.#loaded?.hardState.commit ?? Infinity)) return;
@@ -218,10 +216,6 @@ export class Rebuild {
     const why = replacement(identity, members, supportedLevel);
     if (why === undefined) this.#host.removed();
     else this.#settle?.reject(new ReplacedMember(why));
-  }
-
-  #send(link: NodeId, message: ControlMessage): void {
-    this.#host.send(link, encodeControl(message));
   }
 }
 
@@ -251,7 +245,7 @@ function mark(log: MemberLog, { hardState, start }: LoadedLog, meta: SnapshotMet
   });
 }
 
-function nobodyHelps(attempts: number, minIndex: number): CoterieError {
+function noSnapshotError(attempts: number, minIndex: number): CoterieError {
   const message =
     `no member sent a snapshot of entry ${minIndex} or later in ${attempts} attempts: the damaged state of this member ` +
     'cannot be rebuilt without a leader. Bring back a majority, then reopen this peer to resume the rebuild';

@@ -1,25 +1,12 @@
 import type { ScrubStep } from '@coterie/mvcc';
 import type { Clock } from '@coterie/raft';
-
-/** How a scrub spreads its work. */
-export interface ScrubOptions {
-  /** A round over everything takes about so long; default one day. 0: no scrub. */
-  readonly periodMs: number;
-  /** Never more than this, also when the period is too short for what is stored; default 8 MiB. */
-  readonly bytesPerSecond: number;
-}
-
-/**
- * One day: a process that is restarted once a week still ends whole rounds, since a round begins anew with its process;
- * and 100 GiB a day are 1.2 MiB/s, which a disk does not notice.
- */
-export const defaultScrubOptions: ScrubOptions = { periodMs: 86_400_000, bytesPerSecond: 8 * 1024 * 1024 };
+import type { ScrubOptions } from '../options/peer-limits.js';
 
 /** The history is read in what the keys leave of a period. */
 const keysShare = 0.75;
 
 /** What the pace needs of its member. */
-export interface PacedScrub {
+export interface ScrubHost {
   readonly clock: Clock;
   scrub(): Promise<ScrubStep | undefined>;
   /** Its disk or its store does not keep up: nothing is read meanwhile. */
@@ -30,8 +17,8 @@ export interface PacedScrub {
  * Paces a scrub: after a part of the period that part of the work is done. So a small store costs a read now and then,
  * and a big one is read evenly; one slice at a time, and none while the member is busy.
  */
-export class ScrubPace {
-  readonly #host: PacedScrub;
+export class ScrubScheduler {
+  readonly #host: ScrubHost;
   readonly #options: ScrubOptions;
   #partBeganMs: number;
   #part: ScrubStep['part'] = 'keys';
@@ -41,7 +28,7 @@ export class ScrubPace {
   /** Rounds that have ended. */
   rounds = 0;
 
-  constructor(host: PacedScrub, options: ScrubOptions) {
+  constructor(host: ScrubHost, options: ScrubOptions) {
     this.#host = host;
     this.#options = options;
     this.#partBeganMs = host.clock.now();

@@ -1,16 +1,16 @@
 import type { MvccStateMachine } from '@coterie/mvcc';
 import type { Clock, NodeId, Transport } from '@coterie/raft';
-import type { ControlMessage } from '../network/control-message.js';
+import type { ControlMessageOf } from '../network/control-message.js';
 import type { Member } from '../network/member-record.js';
 
 /** What the leader's side of a rebuild needs of its member. */
-export interface GiverHost {
+export interface SenderHost {
   readonly machine: Pick<MvccStateMachine, 'openSnapshot' | 'checkpointSoon' | 'checkpointIndex'>;
   readonly transport: Pick<Transport, 'sendSnapshot'>;
   readonly clock: Clock;
   readonly transferMs: number;
   /** It leads, or knows nobody who does, and nothing speaks against its own state. */
-  mayGive(): boolean;
+  maySend(): boolean;
   members(): readonly Member[];
 }
 
@@ -22,35 +22,35 @@ export interface GiverHost {
  * what a leader lacks (of three members one has lost its disk, one rebuilds), and everybody may give: every checkpoint
  * holds committed entries only. One at a time: a second one asks again.
  */
-export class SnapshotGiver {
-  readonly #host: GiverHost;
-  #giving: { readonly abort: AbortController; readonly startedMs: number } | undefined;
+export class SnapshotSender {
+  readonly #host: SenderHost;
+  #transfer: { readonly abort: AbortController; readonly startedMs: number } | undefined;
 
-  constructor(host: GiverHost) {
+  constructor(host: SenderHost) {
     this.#host = host;
   }
 
-  onRebuild(message: ControlMessage & { type: 'rebuild' }): void {
-    if (this.#giving !== undefined || !this.#host.mayGive()) return;
+  onRebuild(message: ControlMessageOf<'rebuild'>): void {
+    if (this.#transfer !== undefined || !this.#host.maySend()) return;
     const { memberId, name, incarnation, minIndex } = message;
     const known = this.#host.members().find(({ id }) => id === memberId);
     if (known?.name !== name || known.incarnation !== incarnation) return;
-    this.#giving = { abort: new AbortController(), startedMs: this.#host.clock.now() };
-    void this.#give(memberId, minIndex, this.#giving.abort.signal).finally(() => (this.#giving = undefined));
+    this.#transfer = { abort: new AbortController(), startedMs: this.#host.clock.now() };
+    void this.#send(memberId, minIndex, this.#transfer.abort.signal).finally(() => (this.#transfer = undefined));
   }
 
   /** Ends a transfer that takes too long: what was received is kept there, and the next one goes on with it. */
   sweep(): void {
-    if (this.#giving === undefined) return;
-    if (this.#host.clock.now() - this.#giving.startedMs > this.#host.transferMs) this.#giving.abort.abort();
+    if (this.#transfer === undefined) return;
+    if (this.#host.clock.now() - this.#transfer.startedMs > this.#host.transferMs) this.#transfer.abort.abort();
   }
 
   close(): void {
-    this.#giving?.abort.abort();
+    this.#transfer?.abort.abort();
   }
 
   /** Every failure is one thing: nothing came, and the member asks again. */
-  async #give(to: NodeId, minIndex: number, signal: AbortSignal): Promise<void> {
+  async #send(to: NodeId, minIndex: number, signal: AbortSignal): Promise<void> {
     const { machine, transport } = this.#host;
     try {
       // Checkpoints of members do not stand at equal places: the log there may begin behind ours, and must not be cut.

@@ -1,19 +1,20 @@
 import type { CoterieError } from '@coterie/errors';
 import type { NodeId } from '@coterie/raft';
 import type { Identity } from '../data-dir/identity.js';
-import { Enrolment } from '../membership/joiner.js';
+import { Joiner } from '../membership/joiner.js';
+import type { ControlMessage } from '../network/control-message.js';
 import type { StageHost } from './stage-host.js';
 
 /** How often enrolment asks round. */
-const enrolMs = 200;
+const joinPollMs = 200;
 
 /** A directory that is no member yet finds its cluster, or founds one with the others. */
-export class Enrolling {
-  readonly name = 'enrolling';
+export class Joining {
+  readonly name = 'joining';
   readonly replica = undefined;
-  readonly refusing = undefined;
+  readonly refusal = undefined;
   readonly onSnapshot = undefined;
-  readonly #enrolment: Enrolment;
+  readonly #joiner: Joiner;
   readonly #stop: () => void;
 
   /**
@@ -24,17 +25,17 @@ export class Enrolling {
     host: StageHost,
     identity: Identity,
     after: CoterieError | undefined,
-    enrolled: (identity: Identity) => void,
+    joined: (identity: Identity) => void,
   ) {
-    const { parts, around, transport } = host;
+    const { parts, view, transport } = host;
     const { storage, featureLevel, ports } = parts;
-    this.#enrolment = new Enrolment(
+    this.#joiner = new Joiner(
       {
-        ...{ directory: around.directory, random: ports.random, now: () => ports.clock.now(), enrolled },
+        ...{ directory: view.directory, random: ports.random, now: () => ports.clock.now(), joined },
         persist: (next) => storage.saveIdentity(next),
-        send: (link, bytes) => transport.sendControl(link, bytes),
+        send: (link, message) => transport.sendControl(link, message),
         problem: (error, objection) => {
-          around.problems.object(objection, error);
+          view.problems.report(objection, error);
           host.refuse(error);
         },
         supportedLevel: featureLevel,
@@ -43,18 +44,18 @@ export class Enrolling {
       parts.url,
     );
     const tick = (): void =>
-      host.during(this, () => {
-        if (after !== undefined) around.problems.object({ name: identity.name, reason: 'rolled-back' }, after);
-        this.#enrolment.tick();
-        if (around.changed(undefined)) host.changed();
+      host.runIfCurrent(this, () => {
+        if (after !== undefined) view.problems.report({ name: identity.name, reason: 'rolled-back' }, after);
+        this.#joiner.tick();
+        if (view.changed(undefined)) host.changed();
       });
-    const timer = ports.clock.setInterval(tick, enrolMs);
+    const timer = ports.clock.setInterval(tick, joinPollMs);
     this.#stop = () => ports.clock.clearInterval(timer);
     ports.turns.defer(tick);
   }
 
-  onControl(link: NodeId, bytes: Uint8Array): void {
-    this.#enrolment.onControl(link, bytes);
+  onControl(link: NodeId, message: ControlMessage): void {
+    this.#joiner.onControl(link, message);
   }
 
   leave(): void {

@@ -1,4 +1,4 @@
-import type { EngineStream } from '@coterie/mvcc';
+import type { EngineStream } from '@coterie/kv';
 
 /**
  * A value that changes and whose observers want the present one, not every one: a slow reader gets the latest, and

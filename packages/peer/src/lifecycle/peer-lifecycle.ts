@@ -1,33 +1,33 @@
 import { CoterieError, toPlainError } from '@coterie/errors';
-import type { Identity } from '../data-dir/identity.js';
-import { checkIdentity, requireLog, settledIdentity } from '../membership/identity-check.js';
+import type { CallControl } from '@coterie/kv';
+import type { Deadlines } from '@coterie/session';
+import type { PeerStatus, StopReason } from '../api/engine.js';
+import { freshIdentity, type Identity } from '../data-dir/identity.js';
+import { requireLog } from '../data-dir/member-log.js';
 import type { MemberLog } from '../data-dir/storage.js';
+import { checkIdentity, settledIdentity } from '../membership/identity-check.js';
+import { ClusterView } from '../network/cluster-view.js';
 import { LinkDirectory } from '../network/link-directory.js';
 import { MemberTransport } from '../network/member-transport.js';
 import { noTransport } from '../network/no-transport.js';
-import type { PeerStatus, StopReason } from '../api/engine.js';
-import type { CallControl } from '@coterie/mvcc';
-import type { Deadlines } from '@coterie/session';
-import { Enrolling } from './joining.js';
-import { LatestValue } from './latest-value.js';
 import { asCoterieError, closedError, DamagedStore, removedError } from '../replica/peer-errors.js';
-import type { PeerParts } from './peer-parts.js';
-import { RebuildBudget, Rebuilding } from './rebuilding.js';
-import { renounced } from './renounce.js';
 import { Replica } from '../replica/replica.js';
+import { Joining } from './joining.js';
+import { LatestValue } from './latest-value.js';
+import type { PeerParts } from './peer-parts.js';
+import { PendingCalls } from './pending-calls.js';
+import { prepareToStop } from './prepare-to-stop.js';
+import { RebuildBudget, Rebuilding } from './rebuilding.js';
 import { Running, type RunningHost } from './running.js';
 import type { Stage, Stopped } from './stage.js';
 import { statusOf } from './status.js';
-import { Surroundings } from '../network/cluster-view.js';
-import { takeLeave } from './prepare-to-stop.js';
-import { WaitingRoom } from './pending-calls.js';
 
 /** What a peer goes through from its start to its end: which {@link Stage} follows which, and why. */
-export class PeerLife {
-  readonly around: Surroundings;
+export class PeerLifecycle {
+  readonly view: ClusterView;
   readonly status: LatestValue<PeerStatus>;
   /** Calls that came before there was a replica. */
-  readonly callers: WaitingRoom<Replica>;
+  readonly pendingCalls: PendingCalls<Replica>;
   readonly stopped: Promise<StopReason>;
   readonly #settleStopped: (stopped: StopReason) => void;
   readonly #parts: PeerParts;
@@ -35,44 +35,44 @@ export class PeerLife {
   readonly #transport: MemberTransport;
   readonly #host: RunningHost;
   readonly #rebuilds: RebuildBudget;
-  #stage: Stage = { name: 'starting', replica: undefined, refusing: undefined };
+  #stage: Stage = { name: 'starting', replica: undefined, refusal: undefined };
   /** The way from the present stage to the next one. Never rejects. */
-  #underWay: Promise<void> = Promise.resolve();
+  #transition: Promise<void> = Promise.resolve();
   /** Of the replica that was given up last: it may still be closing, in a stage that has none. */
-  #pastLog: MemberLog | undefined;
+  #previousLog: MemberLog | undefined;
   #shownRevision = 0;
-  #begunAnew = false;
+  #rejoined = false;
   #closing: Promise<null> | undefined;
 
   constructor(parts: PeerParts, deadlines: Deadlines) {
     const directory = new LinkDirectory(parts.name, parts.peers);
-    const around = new Surroundings(parts, directory);
+    const view = new ClusterView(parts, directory);
     const links = parts.transport ?? noTransport;
-    const transport = new MemberTransport(links, directory, parts.clusterId, around.problems);
+    const transport = new MemberTransport(links, directory, parts.clusterId, view.problems);
     this.#parts = parts;
     this.#deadlines = deadlines;
-    this.around = around;
+    this.view = view;
     this.#transport = transport;
-    this.callers = new WaitingRoom(deadlines);
+    this.pendingCalls = new PendingCalls(deadlines);
     this.#rebuilds = new RebuildBudget(parts.ports.clock);
-    this.status = new LatestValue(statusOf(parts.name, this.#stage, around));
+    this.status = new LatestValue(statusOf(parts.name, this.#stage, view));
     let settle!: (stopped: StopReason) => void;
     this.stopped = new Promise((resolve) => (settle = resolve));
     this.#settleStopped = settle;
-    const ends = (stage: Stage, end: () => void): void => {
+    const ends = (stage: object, end: () => void): void => {
       if (stage === this.#stage) end();
     };
     this.#host = {
-      ...{ parts, around, transport },
+      ...{ parts, view, transport },
       status: () => this.status.value,
-      lasts: (stage) => stage === this.#stage,
-      during: (stage, work) => this.#during(stage, work),
+      isCurrent: (stage) => stage === this.#stage,
+      runIfCurrent: (stage, work) => this.#runIfCurrent(stage, work),
       changed: () => this.publish(),
-      refuse: (error) => this.callers.fail(error),
+      refuse: (error) => this.pendingCalls.fail(error),
       removed: (stage) => ends(stage, () => this.#stop('removed', removedError())),
       failed: (stage, error) => ends(stage, () => this.#fail(error)),
       damaged: (member, error) => ends(member, () => this.#rebuild(member.identity, error, member.replica)),
-      forgotten: (member, error) => ends(member, () => this.#beginAnew(member.replica, error)),
+      rolledBack: (member, error) => ends(member, () => this.#resetIdentity(member.replica, error)),
     };
   }
 
@@ -91,24 +91,24 @@ export class PeerLife {
   /**
    * It gave up its id in this life: until the new one votes, another member that does so too would leave no majority.
    */
-  get begunAnew(): boolean {
-    return this.#begunAnew;
+  get rejoined(): boolean {
+    return this.#rejoined;
   }
 
   /**
    * Waits while this peer gives up its id, and resolves at once where it does not.
    * @throws CoterieError ERR_TIMEOUT, ERR_ABORTED, ERR_CLOSED
    */
-  async renounced(control: CallControl): Promise<void> {
-    if (this.#stage.name !== 'renouncing') return;
+  async untilReset(control: CallControl): Promise<void> {
+    if (this.#stage.name !== 'resetting') return;
     await this.#deadlines.run<undefined>('giving up the old id', control, 0, (resolve) => {
-      void this.#underWay.then(() => resolve(undefined));
+      void this.#transition.then(() => resolve(undefined));
       return undefined;
     });
   }
 
   publish(): void {
-    this.status.set(statusOf(this.#parts.name, this.#stage, this.around));
+    this.status.set(statusOf(this.#parts.name, this.#stage, this.view));
   }
 
   // ------------------------------------------------------------------------------------------------------------- start
@@ -121,7 +121,7 @@ export class PeerLife {
    */
   async start(): Promise<void> {
     const { storage, clusterId, ports } = this.#parts;
-    const { directory } = this.around;
+    const { directory } = this.view;
     const found = storage.inspect();
     if (found !== undefined) checkIdentity(found, clusterId, directory, storage.path);
     await this.#listen();
@@ -133,8 +133,8 @@ export class PeerLife {
         requireLog(storage, identity);
         this.#transport.hold();
         await this.#open(identity);
-      } else if (directory.others.length === 0) await this.#foundAlone(identity);
-      else this.#enrol(identity);
+      } else if (directory.others.length === 0) await this.#bootstrapAlone(identity);
+      else this.#startJoining(identity);
     } catch (error) {
       await this.#transport.close();
       await storage.release();
@@ -146,7 +146,7 @@ export class PeerLife {
     return this.#transport.listen({
       onMessages: (messages) => this.#stage.replica?.node.receive(messages),
       onForwarded: (bytes) => this.#stage.replica?.node.receiveForwarded(bytes),
-      onControl: (link, bytes) => this.#during(this.#stage, () => this.#stage.onControl?.(link, bytes)),
+      onControl: (link, message) => this.#runIfCurrent(this.#stage, () => this.#stage.onControl?.(link, message)),
       onSnapshot: (from, meta) =>
         this.#stage.onSnapshot?.(from, meta) ?? Promise.reject(new Error('no snapshot is wanted now')),
       onUnreachable: (member, reason) => this.#stage.replica?.node.unreachable(member, reason),
@@ -159,26 +159,26 @@ export class PeerLife {
   #enter<Next extends Stage>(next: Next): Next {
     const past = this.#stage;
     this.#stage = next;
-    past.leave?.(next.refusing);
+    past.leave?.(next.refusal);
     return next;
   }
 
   /** @param after why a directory that was a member's begins anew */
-  #enrol(identity: Identity, after?: CoterieError): void {
-    const enrolled = (next: Identity): void => {
-      this.#underWay = this.#enrolled(next);
+  #startJoining(identity: Identity, after?: CoterieError): void {
+    const joined = (next: Identity): void => {
+      this.#transition = this.#becomeMember(next);
     };
-    this.#enter(new Enrolling(this.#host, identity, after, enrolled));
+    this.#enter(new Joining(this.#host, identity, after, joined));
   }
 
-  async #foundAlone(identity: Identity): Promise<void> {
+  async #bootstrapAlone(identity: Identity): Promise<void> {
     const { ports, url } = this.#parts;
     const founders = [{ name: identity.name, url, incarnation: identity.incarnation }];
-    await this.#enrolled({ ...identity, uid: 1 + ports.random.nextInt(2 ** 47), memberId: 1, founders });
-    if (this.#stage.name === 'stopped') throw this.#stage.refusing;
+    await this.#becomeMember({ ...identity, uid: 1 + ports.random.nextInt(2 ** 47), memberId: 1, founders });
+    if (this.#stage.name === 'stopped') throw this.#stage.refusal;
   }
 
-  async #enrolled(identity: Identity): Promise<void> {
+  async #becomeMember(identity: Identity): Promise<void> {
     const { storage } = this.#parts;
     try {
       await Replica.make(storage, identity);
@@ -193,7 +193,7 @@ export class PeerLife {
 
   /** Runs as the member of this directory, or builds its state anew where that is damaged. */
   async #open(identity: Identity): Promise<void> {
-    const { directory } = this.around;
+    const { directory } = this.view;
     directory.begin(identity.founders ?? []);
     this.#transport.enter(identity.uid!, identity.memberId!);
     const condemned = this.#parts.storage.condemned();
@@ -205,11 +205,11 @@ export class PeerLife {
     try {
       const replica = await running.open();
       if (replica === undefined) return;
-      this.callers.admit(replica);
+      this.pendingCalls.admit(replica);
       this.publish();
     } catch (error) {
-      const mendable = error instanceof DamagedStore && directory.others.length > 0;
-      if (!mendable || this.#stage !== running) throw error;
+      const repairable = error instanceof DamagedStore && directory.others.length > 0;
+      if (!repairable || this.#stage !== running) throw error;
       this.#rebuild(identity, error.cause, undefined);
     }
   }
@@ -219,31 +219,35 @@ export class PeerLife {
     const rebuilding = this.#enter(new Rebuilding(this.#host, identity, reason));
     // What a state that differs has shown is no measure of anything.
     if (replica?.machine.damage !== undefined) this.#hasShown(replica);
-    replica?.halt(rebuilding.refusing);
-    this.#pastLog = replica?.log;
-    this.#underWay = rebuilding
+    replica?.halt(rebuilding.refusal);
+    this.#previousLog = replica?.log;
+    this.#transition = rebuilding
       .run(replica, this.#rebuilds)
       .then(async (replaced) => {
         if (this.#stage !== rebuilding) return;
         if (replaced === undefined) await this.#open(identity);
-        else this.#beginAnew(undefined, replaced);
+        else this.#resetIdentity(undefined, replaced);
       })
       .catch((error: unknown) => this.#fail(error));
-    this.callers.fail(rebuilding.refusing);
+    this.pendingCalls.fail(rebuilding.refusal);
     this.publish();
   }
 
   /** A disk that lacks what it promised is a wiped one under an old name: it must never vote under its id again. */
-  #beginAnew(replica: Replica | undefined, reason: CoterieError): void {
-    const fresh = renounced(this.#parts, reason);
+  #resetIdentity(replica: Replica | undefined, reason: CoterieError): void {
+    const { storage, clusterId, name, ports, logger } = this.#parts;
+    // The new identity must be durable before this peer sends another message.
+    const fresh = freshIdentity(clusterId, name, ports.random);
+    storage.saveIdentity(fresh);
+    logger.error({ error: reason.message }, 'this peer gives up its id and joins as a new member');
     // Of an old state, but of this cluster: what takes its place must not be read before it has come as far.
     if (replica !== undefined) this.#hasShown(replica);
-    this.#begunAnew = true;
-    this.#pastLog = replica?.log;
-    const renouncing = this.#enter({ name: 'renouncing', replica: undefined, refusing: reason });
-    this.#underWay = Promise.resolve(replica?.close(reason))
+    this.#rejoined = true;
+    this.#previousLog = replica?.log;
+    const resetting = this.#enter({ name: 'resetting', replica: undefined, refusal: reason });
+    this.#transition = Promise.resolve(replica?.close(reason))
       .then(() => {
-        if (this.#stage === renouncing) this.#enrol(fresh, reason);
+        if (this.#stage === resetting) this.#startJoining(fresh, reason);
       })
       .catch((error: unknown) => this.#fail(error));
     this.publish();
@@ -255,7 +259,7 @@ export class PeerLife {
 
   // --------------------------------------------------------------------------------------------------------------- end
 
-  #during(stage: Stage, work: () => void): void {
+  #runIfCurrent(stage: object, work: () => void): void {
     if (stage !== this.#stage) return;
     try {
       work();
@@ -273,9 +277,9 @@ export class PeerLife {
 
   /** No other stage follows. */
   #end(state: Stopped['state'], error: CoterieError): Stopped {
-    const stopped: Stopped = { name: 'stopped', state, replica: this.#stage.replica, refusing: error };
+    const stopped: Stopped = { name: 'stopped', state, replica: this.#stage.replica, refusal: error };
     this.#enter(stopped);
-    this.callers.fail(error);
+    this.pendingCalls.fail(error);
     return stopped;
   }
 
@@ -299,17 +303,17 @@ export class PeerLife {
     const deadlines = this.#deadlines;
     const { storage, closeTimeoutMs: limitMs } = this.#parts;
     const serving = this.#stage.name === 'running' ? this.#stage.replica : undefined;
-    await takeLeave(serving, this.#parts, deadlines, limitMs / 4);
+    await prepareToStop(serving, this.#parts, deadlines, limitMs / 4);
     if (serving !== undefined) await deadlines.within(serving.machine.checkpointIfWorth(), limitMs / 8);
     const stopped = this.#stage.name === 'stopped' ? this.#stage : this.#end(undefined, closed);
     const { replica } = stopped;
     const transport = this.#transport.close();
-    await deadlines.within(this.#underWay, limitMs / 4);
-    const ending = Promise.allSettled([replica?.close(closed), this.#underWay]);
+    await deadlines.within(this.#transition, limitMs / 4);
+    const ending = Promise.allSettled([replica?.close(closed), this.#transition]);
     await deadlines.within(Promise.allSettled([ending, transport]), (limitMs * 3) / 8);
     // Nothing more where everything ended; a disk that does not answer is given up.
     replica?.log.abandon();
-    this.#pastLog?.abandon();
+    this.#previousLog?.abandon();
     const released = ending.then(() => storage.release());
     await deadlines.within(released, limitMs / 8);
     this.#stage = { ...stopped, state: 'closed' };

@@ -1,7 +1,8 @@
-import type { HistoryLimits, MvccLimits } from '@coterie/mvcc';
+import type { Logger } from '@coterie/kv';
+import type { MvccLimits } from '@coterie/kv/commands';
+import type { HistoryLimits } from '@coterie/mvcc';
 import type { CoreConfig, NodeOptions, Observer, Transport } from '@coterie/raft';
 import type { PeerStorage } from '../data-dir/storage.js';
-import type { Logger } from '../options/peer-options.js';
 import type { IntegrityOptions } from '../integrity/integrity-monitor.js';
 import type { SystemPorts } from '../replica/replica.js';
 

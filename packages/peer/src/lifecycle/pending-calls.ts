@@ -1,4 +1,4 @@
-import type { CallControl } from '@coterie/mvcc';
+import type { CallControl } from '@coterie/kv';
 import type { Deadlines } from '@coterie/session';
 
 interface Waiter<T> {
@@ -7,7 +7,7 @@ interface Waiter<T> {
 }
 
 /** Calls that came before what they need was there. Each waits for as long as its own deadline and signal let it. */
-export class WaitingRoom<T> {
+export class PendingCalls<T> {
   readonly #deadlines: Deadlines;
   readonly #waiters = new Set<Waiter<T>>();
 

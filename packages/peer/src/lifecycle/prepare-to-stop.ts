@@ -1,8 +1,9 @@
-import { featureLevels, leave } from '@coterie/mvcc';
+import { featureLevels } from '@coterie/kv/commands';
+import { leave } from '@coterie/mvcc';
 import type { Clock } from '@coterie/raft';
-import type { PeerStorage } from '../data-dir/storage.js';
 import type { Deadlines } from '@coterie/session';
-import { tryHandOver } from '../replica/leadership-transfer.js';
+import type { PeerStorage } from '../data-dir/storage.js';
+import { tryTransfer } from '../replica/leadership-transfer.js';
 import type { Replica } from '../replica/replica.js';
 
 /** What is needed of the peer. */
@@ -23,7 +24,7 @@ const pollMs = 5;
  * @param replica left out where none serves
  * @param timeoutMs for all of it
  */
-export async function takeLeave(
+export async function prepareToStop(
   replica: Replica | undefined,
   parts: Leaving,
   deadlines: Deadlines,
@@ -47,5 +48,5 @@ export async function takeLeave(
   let said = (): boolean => false;
   void leave(replica).then((isSaid) => (said = isSaid));
   await waitFor(() => said());
-  if (node.isLeader) await tryHandOver(node, parts, deadlines, timeoutMs - (clock.now() - begunMs));
+  if (node.isLeader) await tryTransfer(node, parts, deadlines, timeoutMs - (clock.now() - begunMs));
 }

@@ -1,9 +1,10 @@
 import { CoterieError, toPlainError } from '@coterie/errors';
 import type { Clock, NodeId, SnapshotMeta, SnapshotSink } from '@coterie/raft';
+import type { RebuildStatus } from '../api/engine.js';
 import type { Identity } from '../data-dir/identity.js';
 import { Rebuild } from '../integrity/rebuild.js';
 import { ReplacedMember } from '../membership/replacement.js';
-import type { RebuildStatus } from '../api/engine.js';
+import type { ControlMessage } from '../network/control-message.js';
 import type { Replica } from '../replica/replica.js';
 import { supportedLevel } from './peer-parts.js';
 import type { StageHost } from './stage-host.js';
@@ -38,7 +39,7 @@ export class Rebuilding {
   readonly name = 'rebuilding';
   readonly replica = undefined;
   readonly identity: Identity;
-  readonly refusing: CoterieError;
+  readonly refusal: CoterieError;
   readonly #host: StageHost;
   readonly #reason: CoterieError;
   #rebuild: Rebuild | undefined;
@@ -49,11 +50,11 @@ export class Rebuilding {
     this.identity = identity;
     this.#reason = reason;
     const message = `the stored state is unusable and is being rebuilt: ${reason.message}`;
-    this.refusing = new CoterieError('ERR_CORRUPT', { message, retryable: true, cause: reason });
+    this.refusal = new CoterieError('ERR_CORRUPT', { message, retryable: true, cause: reason });
   }
 
   get status(): RebuildStatus {
-    return { reason: toPlainError(this.refusing), attempts: this.#attempts };
+    return { reason: toPlainError(this.refusal), attempts: this.#attempts };
   }
 
   /**
@@ -64,14 +65,14 @@ export class Rebuilding {
    * @throws CoterieError ERR_CORRUPT, ERR_STORAGE, ERR_CLOSED; a later start goes on where it ended
    */
   async run(replica: Replica | undefined, budget: RebuildBudget): Promise<CoterieError | undefined> {
-    const { parts, around, transport } = this.#host;
+    const { parts, view, transport } = this.#host;
     const { storage, logger } = parts;
-    const { directory } = around;
+    const { directory } = view;
     try {
       budget.spend(this.#reason);
       if (directory.others.length === 0) throw alone(this.#reason);
     } catch (error) {
-      await replica?.close(this.refusing);
+      await replica?.close(this.refusal);
       throw error;
     }
     logger.error({ error: this.#reason.message }, 'rebuilding the state of this peer from another member');
@@ -81,13 +82,13 @@ export class Rebuilding {
       const checkpoint = replica?.checkpointIndex ?? 0;
       storage.condemnStore({ reason: this.#reason.message, checkpoint, differs });
     }
-    await replica?.close(this.refusing);
-    if (!this.#host.lasts(this)) return undefined;
+    await replica?.close(this.refusal);
+    if (!this.#host.isCurrent(this)) return undefined;
     this.#rebuild = new Rebuild({
       ...{ storage, identity: this.identity, url: parts.url, directory, clock: parts.ports.clock },
       electionTimeoutMs: parts.options.electionTimeoutMs,
       supportedLevel: supportedLevel(parts),
-      send: (link, bytes) => transport.sendControl(link, bytes),
+      send: (link, message) => transport.sendControl(link, message),
       asked: (attempts) => {
         this.#attempts = attempts;
         this.#host.changed();
@@ -100,8 +101,8 @@ export class Rebuilding {
     return replaced;
   }
 
-  onControl(link: NodeId, bytes: Uint8Array): void {
-    this.#rebuild?.onControl(link, bytes);
+  onControl(link: NodeId, message: ControlMessage): void {
+    this.#rebuild?.onControl(link, message);
   }
 
   onSnapshot(_from: NodeId, meta: SnapshotMeta): Promise<SnapshotSink> | undefined {

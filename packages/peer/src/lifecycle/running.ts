@@ -2,16 +2,18 @@ import type { CoterieError } from '@coterie/errors';
 import { Upkeep, whyNoSpace } from '@coterie/mvcc';
 import type { NodeId, RaftEvent, SnapshotMeta, SnapshotSink } from '@coterie/raft';
 import type { Identity } from '../data-dir/identity.js';
-import { Integrity } from '../integrity/integrity-monitor.js';
-import { defaultScrubOptions } from '../integrity/scrub-scheduler.js';
-import { Admission } from '../membership/membership-manager.js';
+import { IntegrityMonitor } from '../integrity/integrity-monitor.js';
+import type { FeatureLevelTracker } from '../membership/feature-level-tracker.js';
 import { LogSamples } from '../membership/log-samples.js';
-import { Recall } from '../membership/rollback-detector.js';
-import { Replica } from '../replica/replica.js';
-import { catchingUp } from './status.js';
-import type { StageHost } from './stage-host.js';
+import { MembershipManager } from '../membership/membership-manager.js';
+import { RollbackDetector } from '../membership/rollback-detector.js';
+import type { ControlMessage } from '../network/control-message.js';
+import { defaultScrubOptions } from '../options/peer-limits.js';
+import { catchingUp } from '../replica/catching-up.js';
 import { closedError } from '../replica/peer-errors.js';
+import { Replica } from '../replica/replica.js';
 import { supportedLevel } from './peer-parts.js';
+import type { StageHost } from './stage-host.js';
 
 /** How often the integrity of the state is looked after. */
 const integrityMs = 1000;
@@ -21,21 +23,21 @@ export interface RunningHost extends StageHost {
   /** Its state is damaged, or unlike that of a majority. */
   damaged(member: Running, error: CoterieError): void;
   /** Its disk lacks what it has promised, or is of an id that its name had before. */
-  forgotten(member: Running, error: CoterieError): void;
+  rolledBack(member: Running, error: CoterieError): void;
 }
 
 /** What a member consists of once its data is open. */
 interface Member {
   readonly replica: Replica;
-  readonly admission: Admission;
-  readonly integrity: Integrity;
+  readonly membership: MembershipManager;
+  readonly integrity: IntegrityMonitor;
   readonly timers: readonly unknown[];
 }
 
 /** A member that takes part: its replica, and what members say to each other beside raft. */
 export class Running {
   readonly name = 'running';
-  readonly refusing = undefined;
+  readonly refusal = undefined;
   readonly identity: Identity;
   readonly #host: RunningHost;
   #member: Member | undefined;
@@ -50,14 +52,13 @@ export class Running {
     return this.#member?.replica;
   }
 
-  /** This member's side of enrolment: it knows who holds the feature level. */
-  get admission(): Admission | undefined {
-    return this.#member?.admission;
+  get levels(): FeatureLevelTracker | undefined {
+    return this.#member?.membership.levels;
   }
 
   /** Why nothing is written, although reads are served. */
-  get doubt(): CoterieError | undefined {
-    return this.#member?.integrity.doubt;
+  get divergence(): CoterieError | undefined {
+    return this.#member?.integrity.divergence;
   }
 
   get scrubRounds(): number {
@@ -75,14 +76,14 @@ export class Running {
     const replica = await Replica.open({
       ...parts,
       ...{ transport, identity: this.identity, hashEvery: parts.integrity?.hashEvery },
-      whyPaused: () => this.doubt,
+      whyPaused: () => this.divergence,
       unreadable: (index, error) =>
         parts.logger.warn({ error: error.message, index }, 'a part of the log cannot be read back'),
       observer: (event) => {
-        if (host.lasts(this)) this.#onEvent(event);
+        if (host.isCurrent(this)) this.#onEvent(event);
       },
     });
-    if (!host.lasts(this)) {
+    if (!host.isCurrent(this)) {
       await replica.close(closedError());
       return undefined;
     }
@@ -98,27 +99,27 @@ export class Running {
   /** @throws CoterieError ERR_CORRUPT for a record of a member that cannot be read */
   #begin(replica: Replica): void {
     const host = this.#host;
-    const { parts, around } = host;
+    const { parts, view } = host;
     const { cluster } = replica.node;
-    if (replica.machine.cluster() !== undefined && cluster !== undefined) around.directory.apply(cluster.members);
+    if (replica.machine.cluster() !== undefined && cluster !== undefined) view.directory.apply(cluster.members);
     const upkeep = new Upkeep(replica, parts.history, parts.logger);
     const integrity = this.#integrityOf(replica);
     const every = (ms: number, work: () => void): unknown =>
-      parts.ports.clock.setInterval(() => host.during(this, work), ms);
+      parts.ports.clock.setInterval(() => host.runIfCurrent(this, work), ms);
     this.#member = {
-      ...{ replica, integrity, admission: this.#admissionOf(replica, upkeep) },
+      ...{ replica, integrity, membership: this.#membershipOf(replica, upkeep) },
       timers: [
         every(parts.options.heartbeatMs, () => this.#onHeartbeat()),
         ...upkeep.duties.map(({ everyMs, run }) => every(everyMs, run)),
         every(integrityMs, () => integrity.tick()),
       ],
     };
-    if (replica.node.isLeader) this.#member.admission.elected();
+    if (replica.node.isLeader) this.#member.membership.elected();
   }
 
-  onControl(link: NodeId, bytes: Uint8Array): void {
-    this.#member?.admission.onControl(link, bytes);
-    this.#member?.integrity.onControl(link, bytes);
+  onControl(link: NodeId, message: ControlMessage): void {
+    this.#member?.membership.onControl(link, message);
+    this.#member?.integrity.onControl(message);
   }
 
   onSnapshot(from: NodeId, meta: SnapshotMeta): Promise<SnapshotSink> | undefined {
@@ -132,7 +133,7 @@ export class Running {
 
   #onEvent(event: RaftEvent): void {
     const host = this.#host;
-    const { around, parts } = host;
+    const { view, parts } = host;
     if (event.type === 'failed') {
       const damage = this.replica?.machine.damage;
       // Known to be rebuilding before anybody hears of it.
@@ -142,9 +143,9 @@ export class Running {
     parts.observer?.(event);
     if (event.type === 'conf') this.#onConf();
     else if (event.type === 'role') {
-      around.led ||= event.leader !== 0;
+      view.hadLeader ||= event.leader !== 0;
       this.replica?.proposer.leaderChanged();
-      if (this.replica?.node.isLeader === true) this.#member?.admission.elected();
+      if (this.replica?.node.isLeader === true) this.#member?.membership.elected();
       host.changed();
     }
   }
@@ -152,14 +153,14 @@ export class Running {
   #onConf(): void {
     const cluster = this.replica?.node.cluster;
     if (cluster === undefined) return;
-    this.#host.around.directory.apply(cluster.members);
+    this.#host.view.directory.apply(cluster.members);
     this.#host.changed();
   }
 
   #onHeartbeat(): void {
-    const { replica, admission } = this.#member!;
-    const { around } = this.#host;
-    admission.tick();
+    const { replica, membership } = this.#member!;
+    const { view } = this.#host;
+    membership.tick();
     const { node } = replica;
     const status = this.#host.status();
     const moved =
@@ -167,41 +168,40 @@ export class Running {
       status.appliedIndex !== node.appliedIndex ||
       // Neither of them moves while a snapshot comes.
       status.catchingUp?.entries !== catchingUp(node).catchingUp?.entries;
-    const looksOther = around.changed(replica);
+    const looksOther = view.changed(node.status());
     if (moved || looksOther || status.noSpace?.message !== whyNoSpace(replica)?.message) this.#host.changed();
   }
 
-  #admissionOf({ node, log, identity, machine }: Replica, upkeep: Upkeep): Admission {
+  #membershipOf({ node, log, identity, machine }: Replica, upkeep: Upkeep): MembershipManager {
     const host = this.#host;
     const { parts, transport } = host;
-    const { directory, problems } = host.around;
+    const { directory, problems } = host.view;
     const { clock, random } = parts.ports;
     const known = { directory, identity, now: () => clock.now(), supportedLevel: supportedLevel(parts) };
-    const forgotten = (error: CoterieError): void => host.forgotten(this, error);
-    return new Admission({
-      ...{ ...known, url: parts.url, removed: () => host.removed(this), replaced: forgotten },
+    const rolledBack = (error: CoterieError): void => host.rolledBack(this, error);
+    return new MembershipManager({
+      ...{ ...known, url: parts.url, removed: () => host.removed(this), replaced: rolledBack },
       status: () => node.status(),
       change: (change, records) => node.changeMembership(change, records),
-      send: (link, bytes) => transport.sendControl(link, bytes),
-      problem: (error, objection) => problems.object(objection, error),
-      recall: new Recall({
+      send: (link, message) => transport.sendControl(link, message),
+      problem: (error, objection) => problems.report(objection, error),
+      rollback: new RollbackDetector({
         ...{ ...known, transport, problems, node, random, electionTimeoutMs: parts.options.electionTimeoutMs },
-        ...{ forgotten, divided: (error) => host.failed(this, error) },
-        samples: new LogSamples(node, log, (work) => host.during(this, work)),
+        ...{ rolledBack, diverged: (error) => host.failed(this, error) },
+        samples: new LogSamples(node, log, (work) => host.runIfCurrent(this, work)),
       }),
       featureLevel: () => machine.featureLevel,
       raiseLevel: (level, members) => upkeep.raiseLevel(level, members),
     });
   }
 
-  #integrityOf(replica: Replica): Integrity {
+  #integrityOf(replica: Replica): IntegrityMonitor {
     const host = this.#host;
     const { parts, transport } = host;
-    return new Integrity(
+    return new IntegrityMonitor(
       {
-        ...{ replica, identity: this.identity, directory: host.around.directory, transport, clock: parts.ports.clock },
+        ...{ replica, identity: this.identity, directory: host.view.directory, transport, clock: parts.ports.clock },
         ...{ transferMs: parts.options.snapshotTransferMs, logger: parts.logger },
-        send: (link, bytes) => transport.sendControl(link, bytes),
         differs: (error) => host.damaged(this, error),
         changed: () => host.changed(),
       },

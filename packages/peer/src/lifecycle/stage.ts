@@ -1,38 +1,38 @@
 import type { CoterieError } from '@coterie/errors';
-import type { Enrolling } from './joining.js';
+import type { Joining } from './joining.js';
 import type { Rebuilding } from './rebuilding.js';
 import type { Replica } from '../replica/replica.js';
 import type { Running } from './running.js';
 
 /** A stage that hears nobody, and that holds nothing which has to end. */
-interface Deaf {
+interface Inactive {
   readonly onControl?: undefined;
   readonly onSnapshot?: undefined;
   readonly leave?: undefined;
 }
 
 /** Its directory and its address are being looked at. */
-export interface Starting extends Deaf {
+export interface Starting extends Inactive {
   readonly name: 'starting';
   readonly replica: undefined;
-  readonly refusing: undefined;
+  readonly refusal: undefined;
 }
 
 /** Its disk lacks what it promised: the member that it was is being closed, to enrol as a new one. */
-export interface Renouncing extends Deaf {
-  readonly name: 'renouncing';
+export interface Resetting extends Inactive {
+  readonly name: 'resetting';
   readonly replica: undefined;
-  readonly refusing: CoterieError;
+  readonly refusal: CoterieError;
 }
 
 /** It takes part no more. The data directory stays this process's until the close has ended. */
-export interface Stopped extends Deaf {
+export interface Stopped extends Inactive {
   readonly name: 'stopped';
   /** Undefined while an orderly close is under way. */
   readonly state: 'closed' | 'removed' | 'failed' | undefined;
   /** What it served last, for its status. */
   readonly replica: Replica | undefined;
-  readonly refusing: CoterieError;
+  readonly refusal: CoterieError;
 }
 
 /**
@@ -54,4 +54,4 @@ export interface Stopped extends Deaf {
  *
  * Calls are refused with `refusing` where there is one. Where there is none and no `replica` either, they wait.
  */
-export type Stage = Starting | Enrolling | Running | Rebuilding | Renouncing | Stopped;
+export type Stage = Starting | Joining | Running | Rebuilding | Resetting | Stopped;

@@ -1,19 +1,10 @@
 import { toPlainError } from '@coterie/errors';
 import { whyNoSpace, type QuotaUse } from '@coterie/mvcc';
 import type { MemberInfo, PeerDiagnostics, PeerRole, PeerStatus, QuotaInfo } from '../api/engine.js';
+import type { ClusterView } from '../network/cluster-view.js';
+import { catchingUp } from '../replica/catching-up.js';
 import type { Replica } from '../replica/replica.js';
 import type { Stage } from './stage.js';
-import type { Surroundings } from '../network/cluster-view.js';
-
-/** So many entries may be on their way to a member that keeps up: those of a moment in which it stood still. */
-const keepsUpEntries = 200;
-/** Or so many bytes: twice what a leader sends without an answer. */
-const keepsUpBytes = 8 * 1024 * 1024;
-
-/** What a member lacks of what it knows to be committed, where that is more than a moment's. */
-export function catchingUp({ behind, behindBytes }: Replica['node']): Pick<PeerStatus, 'catchingUp'> {
-  return behind > keepsUpEntries || behindBytes > keepsUpBytes ? { catchingUp: { entries: behind } } : {};
-}
 
 /** What a peer tells of its inside. */
 export function diagnosticsOf({ machine, log, proposer }: Replica, scrubRounds: number): PeerDiagnostics {
@@ -38,8 +29,8 @@ export function quotaInfos(replica: Replica): readonly QuotaInfo[] {
 }
 
 /** Puts the status of a peer together. */
-export function statusOf(name: string, stage: Stage, around: Surroundings): PeerStatus {
-  const known = around.problems.list();
+export function statusOf(name: string, stage: Stage, view: ClusterView): PeerStatus {
+  const known = view.problems.list();
   const troubles = known.length === 0 ? {} : { problems: known };
   const { replica } = stage;
   if (replica === undefined) {
@@ -60,12 +51,12 @@ export function statusOf(name: string, stage: Stage, around: Surroundings): Peer
   }
   const { node, machine } = replica;
   const core = node.status();
-  around.look(core);
+  view.update(core);
   const voters = new Set([...core.conf.voters, ...core.conf.votersOutgoing]);
-  const { directory } = around;
+  const { directory } = view;
   const { members } = directory;
   const leader = members.find((member) => member.id === core.leader)?.name;
-  const running = core.leader !== 0 ? 'ready' : around.led ? 'no-quorum' : 'starting';
+  const running = core.leader !== 0 ? 'ready' : view.hadLeader ? 'no-quorum' : 'starting';
   const candidate = core.role === 'candidate' || core.role === 'preCandidate';
   const role: PeerRole =
     core.role === 'leader'
@@ -76,7 +67,7 @@ export function statusOf(name: string, stage: Stage, around: Surroundings): Peer
           ? 'candidate'
           : 'follower';
   const noSpace = whyNoSpace(replica);
-  const doubt = stage.name === 'running' ? stage.doubt : undefined;
+  const divergence = stage.name === 'running' ? stage.divergence : undefined;
   return {
     name,
     state: (stage.name === 'stopped' && stage.state) || running,
@@ -90,7 +81,7 @@ export function statusOf(name: string, stage: Stage, around: Surroundings): Peer
     quotas: quotaInfos(replica),
     ...catchingUp(node),
     ...(noSpace === undefined ? {} : { noSpace: toPlainError(noSpace) }),
-    ...(doubt === undefined ? {} : { doubt: toPlainError(doubt) }),
+    ...(divergence === undefined ? {} : { doubt: toPlainError(divergence) }),
     ...troubles,
     members: members.map((member): MemberInfo => {
       const progress = core.progress.find((p) => p.id === member.id);
@@ -99,7 +90,7 @@ export function statusOf(name: string, stage: Stage, around: Surroundings): Peer
         name: member.name,
         url: directory.linkNamed(member.name)?.address ?? member.url,
         voter: voters.has(member.id),
-        healthy: self || around.healthy(member, core.role === 'leader'),
+        healthy: self || view.healthy(member, core.role === 'leader'),
         ...(progress === undefined || self ? {} : { matchIndex: progress.match }),
       };
     }),

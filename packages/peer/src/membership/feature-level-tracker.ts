@@ -1,42 +1,79 @@
-import type { ConfState, NodeId } from '@coterie/raft';
+import type { CoreStatus, NodeId } from '@coterie/raft';
+import type { LinkDirectory } from '../network/link-directory.js';
 
-/** A member's word is believed for so long: it may be started again with an earlier build. */
+export interface FeatureLevelHost {
+  readonly directory: LinkDirectory;
+  /**
+   * The highest level that this member accepts: its build's, or `featureLevelMax`. No leader raises the cluster above
+   * it, but the cluster may be higher already.
+   */
+  readonly supportedLevel: number;
+  status(): CoreStatus;
+  now(): number;
+  /** The active level, as applied on this member. */
+  featureLevel(): number;
+  /** Proposes a level. Apply raises it only if the cluster has no members other than `members` by then. */
+  raiseLevel(level: number, members: readonly NodeId[]): void;
+}
+
+/** A reported level expires, because the member may restart with an older build. */
 const freshMs = 3000;
 
-/** What each member said of the feature levels that it knows, on the member that leads. */
-export class SupportedLevels {
-  readonly #heard = new Map<NodeId, { readonly level: number; readonly atMs: number }>();
+/** Tracks the feature level that each member supports. On the leader, it raises the cluster to the lowest of them. */
+export class FeatureLevelTracker {
+  readonly #host: FeatureLevelHost;
+  readonly #reports = new Map<NodeId, { readonly level: number; readonly atMs: number }>();
+  /** Asks all other members for their levels. The answers arrive through {@link record}. */
+  readonly poll: () => void;
 
-  /** A member that does not say knows the first level only. */
-  heard(member: NodeId, level: number | undefined, nowMs: number): void {
-    this.#heard.set(member, { level: level ?? 1, atMs: nowMs });
+  constructor(host: FeatureLevelHost, poll: () => void) {
+    this.#host = host;
+    this.poll = poll;
   }
 
-  /**
-   * The highest level that all members, learners too, know, and who they are: apply raises only if nobody else is a
-   * member by then. Undefined while one of them has not been heard of lately.
-   */
-  common(conf: ConfState, nowMs: number): { readonly level: number; readonly members: readonly NodeId[] } | undefined {
-    const members = membersOf(conf);
-    for (const known of this.#heard.keys()) if (!members.includes(known)) this.#heard.delete(known);
-    let level = Infinity;
-    for (const member of members) {
-      const heard = this.#heard.get(member);
-      if (heard === undefined || nowMs - heard.atMs > freshMs) return undefined;
-      level = Math.min(level, heard.level);
-    }
-    return members.length === 0 ? undefined : { level, members };
+  /** A member that reports no level supports only the first. */
+  record(member: NodeId, level = 1): void {
+    this.#reports.set(member, { level, atMs: this.#host.now() });
   }
 
-  /** The members that were heard of lately and know, or want, no more than what is below this level. */
-  below(level: number, conf: ConfState, nowMs: number): readonly NodeId[] {
-    return membersOf(conf).filter((member) => {
-      const heard = this.#heard.get(member);
-      return heard !== undefined && nowMs - heard.atMs <= freshMs && heard.level < level;
-    });
+  /** Raises the level if all members are known to support a higher one, and polls them otherwise. */
+  raise(): void {
+    if (this.#host.featureLevel() < this.#host.supportedLevel && !this.raiseIfAgreed()) this.poll();
+  }
+
+  /** @returns whether a higher level was proposed. That needs a fresh report from every voter and learner. */
+  raiseIfAgreed(): boolean {
+    const host = this.#host;
+    const status = host.status();
+    if (status.role !== 'leader') return false;
+    this.record(status.id, host.supportedLevel);
+    const members = membersOf(status);
+    for (const known of this.#reports.keys()) if (!members.includes(known)) this.#reports.delete(known);
+    const level = Math.min(...members.map((member) => this.#levelOf(member) ?? 0));
+    if (members.length === 0 || level <= host.featureLevel()) return false;
+    host.raiseLevel(level, members);
+    return true;
+  }
+
+  /** The names of the members, including this one, that recently reported a level below `level`. */
+  below(level: number): readonly string[] {
+    const status = this.#host.status();
+    this.record(status.id, this.#host.supportedLevel);
+    const ids = membersOf(status).filter((member) => (this.#levelOf(member) ?? level) < level);
+    return this.#host.directory.members.flatMap(({ id, name }) => (ids.includes(id) ? [name] : []));
+  }
+
+  /** Whether this member itself keeps the cluster below `level`. */
+  holdsBelow(level: number): boolean {
+    return this.#host.supportedLevel < level;
+  }
+
+  #levelOf(member: NodeId): number | undefined {
+    const report = this.#reports.get(member);
+    return report !== undefined && this.#host.now() - report.atMs <= freshMs ? report.level : undefined;
   }
 }
 
-function membersOf(conf: ConfState): readonly NodeId[] {
+function membersOf({ conf }: CoreStatus): readonly NodeId[] {
   return [...new Set([...conf.voters, ...conf.votersOutgoing, ...conf.learners, ...conf.learnersNext])];
 }

@@ -1,18 +1,7 @@
 import { CoterieError } from '@coterie/errors';
 import type { Random } from '@coterie/raft';
+import { freshIdentity, type Identity } from '../data-dir/identity.js';
 import type { LinkDirectory } from '../network/link-directory.js';
-import type { Identity } from '../data-dir/identity.js';
-import type { PeerStorage } from '../data-dir/storage.js';
-
-/** A directory that is nobody yet, under an incarnation that no other directory has. */
-export function freshIdentity(clusterId: string, name: string, random: Random): Identity {
-  const word = (): string =>
-    random
-      .nextInt(2 ** 32)
-      .toString(16)
-      .padStart(8, '0');
-  return { format: 1, clusterId, name, incarnation: word() + word() + word() + word() };
-}
 
 /**
  * Who a peer is as it starts: as its directory says, or somebody new.
@@ -35,12 +24,6 @@ export function settledIdentity(
     incarnation: link === self ? found.incarnation : '',
   }));
   return { ...found, founders };
-}
-
-/** @throws CoterieError ERR_CORRUPT for a member's directory whose log is gone, and with it what it voted */
-export function requireLog(storage: Pick<PeerStorage, 'hasLog'>, identity: Identity): void {
-  if (storage.hasLog(identity)) return;
-  throw new CoterieError('ERR_CORRUPT', { message: 'the data directory belongs to a member, but its log is missing' });
 }
 
 /**

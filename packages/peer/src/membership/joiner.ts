@@ -1,29 +1,29 @@
 import { CoterieError } from '@coterie/errors';
 import type { NodeId, Random } from '@coterie/raft';
 import type { Founder, Identity } from '../data-dir/identity.js';
-import { decodeControl, encodeControl, type ControlMessage } from '../network/control-message.js';
+import { senderOf, type ControlMessage, type ControlMessageOf, type Sender } from '../network/control-message.js';
 import type { LinkDirectory } from '../network/link-directory.js';
-import type { Objection } from '../network/peer-problems.js';
+import type { ProblemReport } from '../network/peer-problems.js';
 
 /** What an enrolment needs. `persist` is durable when it returns. */
-export interface EnrolmentHost {
+export interface JoinerHost {
   readonly directory: LinkDirectory;
   readonly random: Random;
   now(): number;
   persist(identity: Identity): void;
-  send(link: NodeId, bytes: Uint8Array): void;
+  send(link: NodeId, message: ControlMessage): void;
   /**
    * This directory is a member from here on: the log may be made (with the founding entries, if it founded) and raft
    * may start.
    */
-  enrolled(identity: Identity): void;
+  joined(identity: Identity): void;
   /** Something only a person can mend. Said again for as long as it is so. */
-  problem(error: CoterieError, objection: Objection): void;
+  problem(error: CoterieError, report: ProblemReport): void;
   /** The highest feature level that this build takes part in. */
   readonly supportedLevel: number;
 }
 
-type Answer = ControlMessage & { readonly type: 'iam' };
+type Answer = ControlMessageOf<'iam'>;
 
 /** A word of a peer is believed for so long. */
 const freshMs = 3000;
@@ -40,14 +40,14 @@ const refusalMax = 500;
  * nothing was ever committed (it is a minority alone), and a new promise to its new incarnation takes the old one's
  * place everywhere, or nowhere: one member that refuses stops it.
  */
-export class Enrolment {
-  readonly #host: EnrolmentHost;
+export class Joiner {
+  readonly #host: JoinerHost;
   #identity: Identity;
   readonly #url: string;
   readonly #heard = new Map<string, { readonly message: Answer; readonly atMs: number }>();
   #done = false;
 
-  constructor(host: EnrolmentHost, identity: Identity, url: string) {
+  constructor(host: JoinerHost, identity: Identity, url: string) {
     this.#host = host;
     this.#identity = identity;
     this.#url = url;
@@ -61,43 +61,26 @@ export class Enrolment {
   tick(): void {
     if (this.#done) return;
     const { directory } = this.#host;
-    for (const link of directory.others) this.#say(link.id, { ...this.#me(), type: 'who' });
+    for (const link of directory.others) this.#host.send(link.id, { ...this.#me(), type: 'who' });
     const member = this.#freshMember();
-    if (member !== undefined) this.#approach(member);
-    else if (directory.self.id === 1) this.#found();
+    if (member !== undefined) this.#requestJoin(member);
+    else if (directory.self.id === 1) this.#bootstrap();
   }
 
-  /** @returns whether the message was for an enrolment */
-  onControl(link: NodeId, bytes: Uint8Array): void {
-    const message = decodeControl(bytes);
-    if (message === undefined || this.#done) return;
-    if (this.#host.directory.nameOfLink(link) !== message.name) return;
-    if (!this.#sameList(message)) return;
+  onControl(link: NodeId, message: ControlMessage): void {
+    if (this.#done || !this.#sameList(message)) return;
     // Only answers count: a question of a member says less than its answer does, and must not take the answer's place.
     if (message.type === 'iam') this.#heard.set(message.name, { message, atMs: this.#host.now() });
-    if (message.type === 'who') this.#say(link, { ...this.#me(), type: 'iam', url: this.#url });
+    if (message.type === 'who') this.#host.send(link, { ...this.#me(), type: 'iam', url: this.#url });
     else if ('to' in message && message.to !== this.#identity.incarnation) return;
-    else if (message.type === 'promise') this.#promise(link, message.promiseUid);
-    else if (message.type === 'joined') this.#joined(message);
+    else if (message.type === 'promise') this.#onPromise(link, message.promiseUid);
+    else if (message.type === 'joined') this.#onJoined(message);
     else if (message.type === 'refused') this.#problem(message.reason.slice(0, refusalMax), 'not-admitted');
   }
 
-  #me(): Pick<ControlMessage, 'name' | 'incarnation' | 'state' | 'names' | 'supports'> & { uid?: number } {
-    const { name, incarnation, uid } = this.#identity;
-    const state = uid === undefined ? 'empty' : 'promised';
-    const supports = this.#host.supportedLevel;
-    return {
-      name,
-      incarnation,
-      state,
-      names: this.#host.directory.names,
-      supports,
-      ...(uid === undefined ? {} : { uid }),
-    };
-  }
-
-  #say(link: NodeId, message: ControlMessage): void {
-    this.#host.send(link, encodeControl(message));
+  #me(): Sender {
+    const { directory, supportedLevel } = this.#host;
+    return { ...senderOf(this.#identity, directory.names), supports: supportedLevel };
   }
 
   #sameList(message: ControlMessage): boolean {
@@ -130,18 +113,18 @@ export class Enrolment {
   // ---------------------------------------------------------------------------------------------------------- founding
 
   /** The first name only. */
-  #found(): void {
+  #bootstrap(): void {
     const { directory, random } = this.#host;
     const answers = directory.others.map((link) => this.#fresh(link.name));
     if (answers.some((answer) => answer === undefined)) return;
     if (this.#identity.uid === undefined) {
       // Drawn once and durable before it is spoken: a second founding attempt of this directory is of the same cluster.
-      this.#become({ ...this.#identity, uid: 1 + random.nextInt(2 ** 47) });
+      this.#persist({ ...this.#identity, uid: 1 + random.nextInt(2 ** 47) });
     }
     const uid = this.#identity.uid!;
     directory.others.forEach((link, i) => {
       if (answers[i]!.uid !== uid)
-        this.#say(link.id, { ...this.#me(), type: 'promise', to: answers[i]!.incarnation, promiseUid: uid });
+        this.#host.send(link.id, { ...this.#me(), type: 'promise', to: answers[i]!.incarnation, promiseUid: uid });
     });
     if (answers.some((answer) => answer!.uid !== uid || answer!.state !== 'promised')) return;
     const founders = directory.links.map((link): Founder => {
@@ -149,19 +132,19 @@ export class Enrolment {
       const answer = this.#fresh(link.name)!;
       return { name: link.name, url: link.address, incarnation: answer.incarnation };
     });
-    this.#enrol({ ...this.#identity, memberId: directory.self.id, founders });
+    this.#finish({ ...this.#identity, memberId: directory.self.id, founders });
   }
 
   /** Bound from here on: the answer goes out only when the promise is on disk. */
-  #promise(link: NodeId, uid: number): void {
+  #onPromise(link: NodeId, uid: number): void {
     if (link !== 1 || this.#host.directory.self.id === 1) return;
-    if (this.#identity.uid !== uid) this.#become({ ...this.#identity, uid });
-    this.#say(link, { ...this.#me(), type: 'iam', url: this.#url });
+    if (this.#identity.uid !== uid) this.#persist({ ...this.#identity, uid });
+    this.#host.send(link, { ...this.#me(), type: 'iam', url: this.#url });
   }
 
   // ----------------------------------------------------------------------------------------------------------- joining
 
-  #approach(member: Answer): void {
+  #requestJoin(member: Answer): void {
     const { supportedLevel } = this.#host;
     if ((member.featureLevel ?? 1) > supportedLevel) {
       this.#host.problem(
@@ -180,18 +163,18 @@ export class Enrolment {
     // Only into the cluster of the present promise: a late word of a founder whose disk is gone must not undo a newer
     // promise.
     if (place >= 0 && uid === member.uid) {
-      this.#enrol({ ...this.#identity, memberId: place + 1, founders });
+      this.#finish({ ...this.#identity, memberId: place + 1, founders });
       return;
     }
     this.#checkQuorum(member);
     for (const link of this.#host.directory.others) {
-      this.#say(link.id, { ...this.#me(), type: 'join', url: this.#url });
+      this.#host.send(link.id, { ...this.#me(), type: 'join', url: this.#url });
     }
   }
 
-  #joined(message: ControlMessage & { type: 'joined' }): void {
+  #onJoined(message: ControlMessageOf<'joined'>): void {
     if (message.state !== 'member' || message.uid === undefined) return;
-    this.#enrol({ ...this.#identity, uid: message.uid, memberId: message.memberId, founders: message.founders });
+    this.#finish({ ...this.#identity, uid: message.uid, memberId: message.memberId, founders: message.founders });
   }
 
   /**
@@ -218,19 +201,19 @@ export class Enrolment {
 
   // ------------------------------------------------------------------------------------------------------------ shared
 
-  #become(identity: Identity): void {
+  #persist(identity: Identity): void {
     this.#host.persist(identity);
     this.#identity = identity;
   }
 
-  #enrol(identity: Identity): void {
+  #finish(identity: Identity): void {
     this.#done = true;
     this.#identity = identity;
-    this.#host.enrolled(identity);
+    this.#host.joined(identity);
   }
 
   /** What keeps this peer itself from becoming a member. */
-  #problem(message: string, reason: Objection['reason']): void {
+  #problem(message: string, reason: ProblemReport['reason']): void {
     const error = new CoterieError('ERR_NO_LEADER', { message, retryable: true });
     this.#host.problem(error, { name: this.#identity.name, reason });
   }

@@ -1,5 +1,5 @@
-import { crc32c } from '@coterie/mvcc';
 import type { Entry, Index, LogStorage, RaftNode } from '@coterie/raft';
+import { crc32c } from '@coterie/wal';
 import type { LogSample } from '../network/control-message.js';
 
 /** What tells two entries of one index and term apart stands at their front: the stamp and the session. */

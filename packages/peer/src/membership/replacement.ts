@@ -1,9 +1,7 @@
 import { CoterieError } from '@coterie/errors';
-import { featureLevels } from '@coterie/mvcc';
+import { featureLevels } from '@coterie/kv/commands';
 import type { Identity } from '../data-dir/identity.js';
-import type { ControlMessage } from '../network/control-message.js';
-
-type Listed = NonNullable<(ControlMessage & { readonly type: 'iam' })['members']>;
+import type { ReportedMember } from '../network/control-message.js';
 
 /**
  * Why a member whose id is no longer in the cluster begins anew; undefined: it was removed, and its name with it.
@@ -16,7 +14,7 @@ type Listed = NonNullable<(ControlMessage & { readonly type: 'iam' })['members']
  */
 export function replacement(
   { name, memberId = 0 }: Identity,
-  members: Listed,
+  members: readonly ReportedMember[],
   supportedLevel: number,
 ): CoterieError | undefined {
   const successor = Math.max(0, ...members.filter((member) => member.name === name).map(({ id }) => id));

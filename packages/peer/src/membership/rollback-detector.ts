@@ -1,20 +1,20 @@
 import { CoterieError } from '@coterie/errors';
-import { featureLevels } from '@coterie/mvcc';
-import type { CoreStatus, NodeId, Random, RaftNode } from '@coterie/raft';
+import { featureLevels } from '@coterie/kv/commands';
+import type { CoreStatus, NodeId, RaftNode, Random } from '@coterie/raft';
 import type { Identity } from '../data-dir/identity.js';
-import { encodeControl, type ControlMessage, type LogSample } from '../network/control-message.js';
+import { isRolledBack } from '../network/ack-tracker.js';
+import { senderOf, type ControlMessage, type ControlMessageOf, type LogSample } from '../network/control-message.js';
 import type { LinkDirectory } from '../network/link-directory.js';
-import { isSame, type LogSamples } from './log-samples.js';
 import type { MemberTransport } from '../network/member-transport.js';
 import type { PeerProblems } from '../network/peer-problems.js';
-import { hasForgotten } from '../network/ack-tracker.js';
+import { isSame, type LogSamples } from './log-samples.js';
 
 /** What the comparison of disks needs of its member. */
-export interface RecallHost {
+export interface RollbackHost {
   readonly directory: LinkDirectory;
   readonly identity: Identity;
-  readonly transport: Pick<MemberTransport, 'witness' | 'floor' | 'held' | 'sendControl'>;
-  readonly problems: Pick<PeerProblems, 'list' | 'object'>;
+  readonly transport: Pick<MemberTransport, 'acks' | 'floor' | 'held' | 'sendControl'>;
+  readonly problems: Pick<PeerProblems, 'list' | 'report'>;
   readonly node: Pick<RaftNode, 'status' | 'durable' | 'termAt'>;
   readonly samples: LogSamples;
   readonly random: Random;
@@ -23,15 +23,15 @@ export interface RecallHost {
   readonly electionTimeoutMs: number;
   now(): number;
   /** The disk of this member lacks what it has promised: it must not take part under this id any more. */
-  forgotten(error: CoterieError): void;
+  rolledBack(error: CoterieError): void;
   /** The cluster goes on without what is committed here. */
-  divided(error: CoterieError): void;
+  diverged(error: CoterieError): void;
 }
 
-type Standing = ControlMessage & { readonly type: 'standing' };
+type Standing = ControlMessageOf<'standing'>;
 
 /** From this feature level on members speak of their disks. */
-const recallLevel: number = featureLevels.endings;
+const detectionLevel: number = featureLevels.endings;
 /** Who has not answered is asked again, and what is no news is told again, every so many heartbeats. */
 const againTicks = 10;
 /** Who cannot be reached may be starting too, and is waited for this part of an election timeout. */
@@ -50,25 +50,25 @@ const missedAfter = 5;
  * anybody present knows as committed. What only absent members have is found when they come back: committed entries are
  * equal everywhere, so a member for which they are not is told from the rest and stops.
  */
-export class Recall {
-  readonly #host: RecallHost;
+export class RollbackDetector {
+  readonly #host: RollbackHost;
   /** Links of those that know of this; the others are spoken to as ever. */
-  readonly #fluent = new Set<NodeId>();
+  readonly #capable = new Set<NodeId>();
   readonly #answered = new Set<NodeId>();
   readonly #begunMs: number;
   /** Of this process's questions. */
-  readonly #question: number;
+  readonly #nonce: number;
   #ticks = 0;
-  #told = '';
+  #announced = '';
   /** Who knows of the newest committed entry. */
-  #keeper = '';
+  #commitSource = '';
   #ledMs: number;
 
-  constructor(host: RecallHost) {
+  constructor(host: RollbackHost) {
     this.#host = host;
     this.#begunMs = this.#ledMs = host.now();
-    this.#question = 1 + host.random.nextInt(2 ** 31);
-    if (host.supportedLevel < recallLevel) host.transport.held = false;
+    this.#nonce = 1 + host.random.nextInt(2 ** 31);
+    if (host.supportedLevel < detectionLevel) host.transport.held = false;
   }
 
   /** Others may still tell what this disk has held, or that what is committed here is not what is committed there. */
@@ -79,40 +79,40 @@ export class Recall {
   /** Called on every heartbeat. */
   tick(status: CoreStatus, ask: (link: NodeId) => void): void {
     const { transport, directory, supportedLevel } = this.#host;
-    if (supportedLevel < recallLevel) return;
-    transport.witness.look(status);
+    if (supportedLevel < detectionLevel) return;
+    transport.acks.observeProgress(status);
     const again = this.#ticks++ % againTicks === 0;
     if (transport.held || again) for (const { id } of directory.others) if (!this.#answered.has(id)) ask(id);
-    this.#goOn();
+    this.#releaseIfDone();
     if (status.role === 'leader') this.#announce(status, again);
     if (status.leader !== 0) this.#ledMs = this.#host.now();
-    else if (again) this.#missCommitted(status);
+    else if (again) this.#reportMissingEntries(status);
   }
 
   /** A word of a peer, whose name and link were compared. */
   onControl(link: NodeId, message: ControlMessage): void {
     const { identity, supportedLevel } = this.#host;
-    if (supportedLevel < recallLevel || message.type === 'hashes' || message.type === 'rebuild') return;
-    const fluent = message.state === 'member' && message.uid === identity.uid;
+    if (supportedLevel < detectionLevel || message.type === 'hashes' || message.type === 'rebuild') return;
+    const capable = message.state === 'member' && message.uid === identity.uid;
     if (message.type === 'standing') {
-      if (fluent) this.#onStanding(link, message);
+      if (capable) this.#onStanding(link, message);
       return;
     }
-    if (fluent && (message.supports ?? 1) >= recallLevel) this.#fluent.add(link);
-    else this.#fluent.delete(link);
+    if (capable && (message.supports ?? 1) >= detectionLevel) this.#capable.add(link);
+    else this.#capable.delete(link);
     if (message.type !== 'iam' || this.#answered.has(link)) return;
-    if (this.#fluent.has(link)) this.#say(link, this.#host.node.status(), { asks: this.#question });
+    if (this.#capable.has(link)) this.#send(link, this.#host.node.status(), { asks: this.#nonce });
     // It knows nothing of us, or does not say.
     else this.#hasAnswered(link);
   }
 
   #hasAnswered(link: NodeId): void {
     this.#answered.add(link);
-    this.#goOn();
+    this.#releaseIfDone();
   }
 
   /** Hears raft again, if nobody is left who could tell something. */
-  #goOn(): void {
+  #releaseIfDone(): void {
     const { transport, directory, problems, electionTimeoutMs } = this.#host;
     if (!transport.held) return;
     const elapsedMs = this.#host.now() - this.#begunMs;
@@ -125,28 +125,28 @@ export class Recall {
   #announce(status: CoreStatus, again: boolean): void {
     const { term, index } = this.#host.node.durable;
     const news = `${term} ${index} ${status.commit}`;
-    if (news === this.#told && !again) return;
-    this.#told = news;
+    if (news === this.#announced && !again) return;
+    this.#announced = news;
     const { directory } = this.#host;
-    for (const link of this.#fluent)
-      this.#say(link, status, { about: directory.memberOfName(directory.nameOfLink(link) ?? '') });
+    for (const link of this.#capable)
+      this.#send(link, status, { about: directory.memberOfName(directory.nameOfLink(link) ?? '') });
   }
 
-  #say(link: NodeId, status: CoreStatus, saying: Saying): void {
-    const { asks = 0, answers = 0, about, committed = this.#host.samples.inMemory(status.commit) } = saying;
+  #send(link: NodeId, status: CoreStatus, fields: StandingFields): void {
+    const { asks = 0, answers = 0, about, committed = this.#host.samples.inMemory(status.commit) } = fields;
     const { transport, directory, identity, node } = this.#host;
-    const { name, incarnation, uid } = identity;
-    const { term = 0, index = 0, vote = 0 } = about === undefined ? {} : (transport.witness.of(about) ?? {});
+
+    const { term = 0, index = 0, vote = 0 } = about === undefined ? {} : (transport.acks.of(about) ?? {});
     const { durable } = node;
     const message: Standing = {
-      ...{ type: 'standing', state: 'member', name, incarnation, uid: uid!, names: directory.names, asks, answers },
+      ...{ ...senderOf(identity, directory.names), type: 'standing', asks, answers },
       ...{ memberId: status.id, term: status.term, lastIndex: status.lastIndex, leads: status.role === 'leader' },
       durable: [durable.term, durable.index],
       commit: [node.termAt(status.commit) ?? 0, status.commit],
       ...(committed === undefined ? {} : { committed }),
       ...(about === undefined ? {} : { recalls: [about, term, index, vote] }),
     };
-    transport.sendControl(link, encodeControl(message));
+    transport.sendControl(link, message);
   }
 
   #onStanding(link: NodeId, message: Standing): void {
@@ -155,20 +155,20 @@ export class Recall {
     const { recalls } = message;
     if (recalls !== undefined && recalls[0] === identity.memberId) {
       const [, term, index, vote] = recalls;
-      if (hasForgotten(status, { term, index, vote })) {
+      if (isRolledBack(status, { term, index, vote })) {
         transport.held = false;
-        this.#host.forgotten(forgottenError(message.name, status, term, index));
+        this.#host.rolledBack(rolledBackError(message.name, status, term, index));
         return;
       }
     }
-    if (message.asks !== 0) transport.witness.look(status);
+    if (message.asks !== 0) transport.acks.observeProgress(status);
     const index = Math.min(message.committed?.[0] ?? Infinity, status.commit);
     if (!samples.isOnDiskAlone(index)) {
       this.#compare(link, message, samples.inMemory(index));
       return;
     }
     // Who asks waits for an election timeout at most: what is known of its disk must not wait for ours.
-    if (message.asks !== 0) this.#say(link, status, { about: message.memberId });
+    if (message.asks !== 0) this.#send(link, status, { about: message.memberId });
     samples.read(index, (own) => this.#compare(link, message, own));
   }
 
@@ -177,24 +177,25 @@ export class Recall {
     const status = this.#host.node.status();
     const why = this.#difference(message, status, own);
     if (why === undefined) this.#learn(message);
-    if (message.asks !== 0) this.#say(link, status, { answers: message.asks, about: message.memberId, committed: own });
+    if (message.asks !== 0)
+      this.#send(link, status, { answers: message.asks, about: message.memberId, committed: own });
     if (why !== undefined) this.#onDifference(message, why);
-    else if (message.answers === this.#question) this.#hasAnswered(link);
+    else if (message.answers === this.#nonce) this.#hasAnswered(link);
   }
 
   #learn({ name, memberId, term, leads, durable, commit }: Standing): void {
-    const { witness, floor, held } = this.#host.transport;
+    const { acks, floor, held } = this.#host.transport;
     // A follower's log may be cut in the very term in which it says how long it is; a leader's is not.
-    witness.note(memberId, durable[0], leads ? durable[1] : 0);
+    acks.note(memberId, durable[0], leads ? durable[1] : 0);
     if (held) floor.reached(term);
-    if (floor.committed({ term: commit[0], index: commit[1] })) this.#keeper = name;
+    if (floor.committed({ term: commit[0], index: commit[1] })) this.#commitSource = name;
   }
 
   /** What is committed is equal everywhere, for ever, and in the log of every later leader (Raft §5.4). */
   #difference(message: Standing, status: CoreStatus, own: LogSample | undefined): string | undefined {
     const { name, term, leads, lastIndex, committed, answers } = message;
     // Only an answer to this process, while it is deaf: nothing can have been committed here since the other one spoke.
-    const fresh = answers === this.#question && this.#host.transport.held;
+    const fresh = answers === this.#nonce && this.#host.transport.held;
     if (fresh && leads && term >= status.term && status.commit > lastIndex)
       return `'${name}' leads with a log up to entry ${lastIndex}, and up to ${status.commit} is committed here`;
     if (own === undefined || own[0] !== committed?.[0] || isSame(own, committed)) return undefined;
@@ -206,12 +207,12 @@ export class Recall {
       `${why}: a member's disk was rolled back, and a majority continued without entries that it had acknowledged. ` +
       'Nothing was discarded; an operator must choose which history to keep (docs/recovery.md)';
     const error = new CoterieError('ERR_CORRUPT', { message, retryable: false });
-    if (this.#host.transport.held || leads) this.#host.divided(error);
-    else this.#host.problems.object({ name, reason: 'rolled-back' }, error);
+    if (this.#host.transport.held || leads) this.#host.diverged(error);
+    else this.#host.problems.report({ name, reason: 'rolled-back' }, error);
   }
 
   /** Nobody here may lead: who has the committed entries is away. */
-  #missCommitted({ lastIndex }: CoreStatus): void {
+  #reportMissingEntries({ lastIndex }: CoreStatus): void {
     const { node, transport, directory, problems, electionTimeoutMs } = this.#host;
     if (this.#host.now() - this.#ledMs < missedAfter * electionTimeoutMs) return;
     // Without a majority there is no leader in any case.
@@ -220,11 +221,14 @@ export class Recall {
     const message =
       `it knows of committed entries after ${lastIndex}, where this peer's log ends, and no member that has them can ` +
       'be elected. Bring it back; if its disk is lost, restart the others (docs/recovery.md)';
-    problems.object({ name: this.#keeper, reason: 'rolled-back' }, new CoterieError('ERR_NO_LEADER', { message }));
+    problems.report(
+      { name: this.#commitSource, reason: 'rolled-back' },
+      new CoterieError('ERR_NO_LEADER', { message }),
+    );
   }
 }
 
-interface Saying {
+interface StandingFields {
   /** Which question it asks, or answers; 0: none. */
   readonly asks?: number;
   readonly answers?: number;
@@ -234,7 +238,7 @@ interface Saying {
   readonly committed?: LogSample | undefined;
 }
 
-function forgottenError(name: string, status: CoreStatus, term: number, index: number): CoterieError {
+function rolledBackError(name: string, status: CoreStatus, term: number, index: number): CoterieError {
   const message =
     `the data directory of this peer is older than what it has acknowledged: it ends at term ${status.term}, entry ` +
     `${status.lastIndex}, but '${name}' saw it at term ${term}, entry ${index}. Was a snapshot or a copy ` +

@@ -3,7 +3,7 @@ import type { CoreStatus, Message, NodeId } from '@coterie/raft';
 /**
  * What a member's disk is known to have held: in `term` its log reached `index`, and its vote was `vote` (0: unknown).
  */
-export interface Testimony {
+export interface AckedState {
   readonly term: number;
   readonly index: number;
   readonly vote: NodeId;
@@ -24,17 +24,17 @@ const membersMax = 64;
  *
  * In a later term a newer leader may lawfully have cut the log, so nothing is concluded from its length then.
  */
-export class Witness {
-  readonly #seen = new Map<NodeId, Testimony>();
+export class AckTracker {
+  readonly #seen = new Map<NodeId, AckedState>();
 
   /** A leader knows what the others hold. Called on every heartbeat, and before anybody is told. */
-  look({ role, term, id, progress }: CoreStatus): void {
+  observeProgress({ role, term, id, progress }: CoreStatus): void {
     if (role !== 'leader') return;
     for (const { id: member, match } of progress) if (member !== id && match > 0) this.note(member, term, match);
   }
 
   /** Votes for this member are not in any status. */
-  hear(messages: readonly Message[]): void {
+  observeVotes(messages: readonly Message[]): void {
     for (const message of messages)
       if (message.type === 'voteResponse' && !message.reject) this.note(message.from, message.term, 0, message.to);
   }
@@ -48,15 +48,15 @@ export class Witness {
     this.#seen.set(member, { term, index: Math.max(index, same.index), vote: vote === 0 ? same.vote : vote });
   }
 
-  of(member: NodeId): Testimony | undefined {
+  of(member: NodeId): AckedState | undefined {
     return this.#seen.get(member);
   }
 }
 
 /** Whether a member that stands here has lost what its disk once held. */
-export function hasForgotten(
+export function isRolledBack(
   { term, vote, lastIndex }: Pick<CoreStatus, 'term' | 'vote' | 'lastIndex'>,
-  known: Testimony,
+  known: AckedState,
 ): boolean {
   if (term !== known.term) return term < known.term;
   return lastIndex < known.index || (known.vote !== 0 && vote !== known.vote);

@@ -1,12 +1,12 @@
-import type { Founder } from '../data-dir/identity.js';
+import type { Founder, Identity } from '../data-dir/identity.js';
 
 /** How far a peer is: nobody yet, bound to a cluster to come, or a member. */
-export type EnrolmentState = 'empty' | 'promised' | 'member';
+export type JoinState = 'empty' | 'promised' | 'member';
 
-interface Sender {
+export interface Sender {
   readonly name: string;
   readonly incarnation: string;
-  readonly state: EnrolmentState;
+  readonly state: JoinState;
   readonly uid?: number;
   /** The sender's static list, sorted: a different list is refused. */
   readonly names: readonly string[];
@@ -80,6 +80,8 @@ export type ControlMessage = Sender &
       }
   );
 
+export type ControlMessageOf<Type extends ControlMessage['type']> = ControlMessage & { readonly type: Type };
+
 /** An entry of a log, to be compared with another log's. `digest` 0: only its place and term are known. */
 export type LogSample = readonly [index: number, term: number, digest: number];
 
@@ -94,6 +96,12 @@ const hashesMax = 16;
 
 /** A control message is never larger; longer bytes are dropped unread. */
 const controlBytesMax = 64 * 1024;
+
+/** The fields that identify the sender of a control message. */
+export function senderOf({ name, incarnation, uid, memberId }: Identity, names: readonly string[]): Sender {
+  if (uid === undefined) return { name, incarnation, state: 'empty', names };
+  return { name, incarnation, state: memberId === undefined ? 'promised' : 'member', uid, names };
+}
 
 export function encodeControl(message: ControlMessage): Uint8Array {
   return Buffer.from(JSON.stringify(message), 'utf8');

@@ -15,7 +15,7 @@ export class MemberHealth {
   }
 
   /** Called on every heartbeat, and whenever somebody wants to know. */
-  look({ role, progress }: Pick<CoreStatus, 'role' | 'progress'>, nowMs: number): void {
+  update({ role, progress }: Pick<CoreStatus, 'role' | 'progress'>, nowMs: number): void {
     const members = new Set(role === 'leader' ? progress.map(({ id }) => id) : []);
     for (const id of this.#activeAtMs.keys()) if (!members.has(id)) this.#activeAtMs.delete(id);
     for (const { id, recentActive } of progress) if (members.has(id) && recentActive) this.#activeAtMs.set(id, nowMs);

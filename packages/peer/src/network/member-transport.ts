@@ -9,16 +9,17 @@ import type {
   TransportPeer,
   UnreachableReason,
 } from '@coterie/raft';
+import { AckTracker } from './ack-tracker.js';
+import { decodeControl, encodeControl, type ControlMessage } from './control-message.js';
 import type { LinkDirectory } from './link-directory.js';
 import type { PeerProblems } from './peer-problems.js';
 import { VoteFloor } from './vote-floor.js';
-import { Witness } from './ack-tracker.js';
 
 /** What arrives for a member or for its enrolment. */
 export interface MemberHandler {
   onMessages(messages: readonly Message[]): void;
   onForwarded(bytes: Uint8Array): void;
-  onControl(link: NodeId, bytes: Uint8Array): void;
+  onControl(link: NodeId, message: ControlMessage): void;
   onSnapshot(from: NodeId, meta: SnapshotMeta): Promise<SnapshotSink>;
   onUnreachable(member: NodeId, reason?: UnreachableReason): void;
   /** The transport has told how a link stands. */
@@ -39,12 +40,12 @@ const forwardedHeadBytes = 9;
  */
 export class MemberTransport implements Transport {
   /** What is known of the others' disks, for as long as this process lives. */
-  readonly witness = new Witness();
+  readonly acks = new AckTracker();
   /** What others have told, for as long as this process lives: who may be elected. */
   readonly floor = new VoteFloor();
   /**
    * Nothing of raft comes in: this member was started again, and does not know yet whether its disk has all that it
-   * promised. See {@link Recall}.
+   * promised. See {@link RollbackDetector}.
    */
   held = false;
   readonly #links: Transport;
@@ -104,9 +105,9 @@ export class MemberTransport implements Transport {
   send(to: NodeId, messages: readonly Message[]): void {
     const link = this.#directory.linkOfMember(to);
     if (link === undefined) return;
-    const said = messages.every((message) => this.floor.speaks(message))
+    const said = messages.every((message) => this.floor.maySend(message))
       ? messages
-      : messages.filter((message) => this.floor.speaks(message));
+      : messages.filter((message) => this.floor.maySend(message));
     if (said.length > 0) this.#links.send(link, said);
   }
 
@@ -120,7 +121,8 @@ export class MemberTransport implements Transport {
     this.#links.sendBytes(link, framed);
   }
 
-  sendControl(link: NodeId, bytes: Uint8Array): void {
+  sendControl(link: NodeId, message: ControlMessage): void {
+    const bytes = encodeControl(message);
     const framed = new Uint8Array(1 + bytes.length);
     framed[0] = controlKind;
     framed.set(bytes, 1);
@@ -148,11 +150,11 @@ export class MemberTransport implements Transport {
     const mine = (message: Message): boolean =>
       message.group === this.#uid &&
       message.to === this.#memberId &&
-      this.floor.hears(message) &&
+      this.floor.mayReceive(message) &&
       this.#directory.admits(link, message.from);
     // Nearly always all of a frame is ours: then it is handed on as it is.
     const ours = messages.every(mine) ? messages : messages.filter(mine);
-    this.witness.hear(ours);
+    this.acks.observeVotes(ours);
     this.#handler.onMessages(ours);
   }
 
@@ -160,7 +162,9 @@ export class MemberTransport implements Transport {
     this.#problems?.heard(link);
     if (this.#handler === undefined || bytes.length === 0) return;
     if (bytes[0] === controlKind) {
-      this.#handler.onControl(link, bytes.subarray(1));
+      const message = decodeControl(bytes.subarray(1));
+      if (message !== undefined && message.name === this.#directory.nameOfLink(link))
+        this.#handler.onControl(link, message);
       return;
     }
     if (bytes[0] !== forwardedKind || bytes.length < forwardedHeadBytes) return;

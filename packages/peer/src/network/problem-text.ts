@@ -15,13 +15,13 @@ export interface ProblemContext {
 /** What is wrong with the link to a peer and what to do about it, in one sentence that begins in its middle. */
 export function problemText(peer: TransportPeer, fault: LinkFault, context: ProblemContext): string {
   if (fault.reason === 'other-list') return otherList(peer, fault, context);
-  const cure = cures[fault.reason](peer, context, fault);
-  return `${fault.detail}${whereElse(peer, fault, context)}: ${cure}`;
+  const remedy = remedies[fault.reason](peer, context, fault);
+  return `${fault.detail}${addressHint(peer, fault, context)}: ${remedy}`;
 }
 
-type Cure = (peer: TransportPeer, context: ProblemContext, fault: LinkFault) => string;
+type Remedy = (peer: TransportPeer, context: ProblemContext, fault: LinkFault) => string;
 
-const cures: Readonly<Record<Exclude<LinkFaultReason, 'other-list'>, Cure>> = {
+const remedies: Readonly<Record<Exclude<LinkFaultReason, 'other-list'>, Remedy>> = {
   refused: (peer, _, { callsFrom }) => {
     if (callsFrom !== undefined)
       return 'correct its address in cluster.peers, or call listen() on the server that it is attached to';
@@ -71,23 +71,23 @@ function otherList(peer: TransportPeer, { detail, ids }: LinkFault, { directory 
 }
 
 /** Faults that a wrong address may have. */
-const wrongPlaces: ReadonlySet<LinkFaultReason> = new Set<LinkFaultReason>([
+const addressFaults: ReadonlySet<LinkFaultReason> = new Set<LinkFaultReason>([
   ...(['refused', 'unresolved', 'no-answer', 'http', 'foreign', 'misdirected'] as const),
 ]);
 
 /** What is known of the address that the peer really has. */
-function whereElse(peer: TransportPeer, { reason, callsFrom }: LinkFault, context: ProblemContext): string {
-  const recorded = wrongPlaces.has(reason) ? context.recordedUrl(peer.name) : undefined;
+function addressHint(peer: TransportPeer, { reason, callsFrom }: LinkFault, context: ProblemContext): string {
+  const recorded = addressFaults.has(reason) ? context.recordedUrl(peer.name) : undefined;
   const calls = callsFrom === undefined ? '' : `, although '${peer.name}' is up and connects from ${callsFrom}`;
   const moved =
-    recorded === undefined || placeOf(recorded) === placeOf(peer.address)
+    recorded === undefined || withoutScheme(recorded) === withoutScheme(peer.address)
       ? ''
       : ` (it joined the cluster at ${recorded})`;
   return calls + moved;
 }
 
 /** An address without how it is spoken to: that changes when a cluster is secured. */
-function placeOf(address: string): string {
+function withoutScheme(address: string): string {
   return address.replace(/^wss?:/i, '');
 }
 

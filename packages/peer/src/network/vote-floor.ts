@@ -45,12 +45,12 @@ export class VoteFloor {
    * Whether a request for a vote may be heard. A question before an election promises nothing, and the candidate has to
    * get to a later term by it.
    */
-  hears(message: Message): boolean {
-    return this.speaks(message) && (message.type !== 'vote' || message.term > this.#term);
+  mayReceive(message: Message): boolean {
+    return this.maySend(message) && (message.type !== 'vote' || message.term > this.#term);
   }
 
   /** Whether a request for a vote may leave. */
-  speaks(message: Message): boolean {
+  maySend(message: Message): boolean {
     if (message.type !== 'vote' && message.type !== 'preVote') return true;
     return !this.isAbove({ term: message.lastTerm, index: message.lastIndex });
   }

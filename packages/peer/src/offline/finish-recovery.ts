@@ -1,11 +1,12 @@
 import { CoterieError } from '@coterie/errors';
-import { drawGenerationGap, newestFeatureLevel } from '@coterie/mvcc';
-import { completeNodeOptions, SystemClock, systemRandom, systemTurns, systemWall } from '@coterie/raft';
-import type { AppendBatch } from '@coterie/raft';
-import { Replica } from '../replica/replica.js';
+import { newestFeatureLevel } from '@coterie/kv/commands';
+import { drawGenerationGap } from '@coterie/mvcc';
+import { completeNodeOptions, type AppendBatch } from '@coterie/raft';
+import { SystemClock, systemRandom, systemTurns, systemWall } from '@coterie/system';
 import type { Identity } from '../data-dir/identity.js';
 import type { PeerStorage } from '../data-dir/storage.js';
 import { noTransport } from '../network/no-transport.js';
+import { Replica } from '../replica/replica.js';
 
 /** How often the member's progress is checked, in ms. */
 const pollMs = 5;
@@ -25,7 +26,7 @@ interface Checkpointed {
  * @returns the revision of the recovered state
  * @throws CoterieError ERR_CORRUPT, ERR_STORAGE; the recovery must then be run again
  */
-export async function settle(storage: PeerStorage): Promise<number> {
+export async function finishRecovery(storage: PeerStorage): Promise<number> {
   await storage.untilLeft();
   const identity = storage.inspect()!;
   await storage.open();

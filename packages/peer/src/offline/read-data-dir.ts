@@ -1,11 +1,12 @@
-import { MvccStateMachine } from '@coterie/mvcc';
-import { clusterAtEnd, everybodyIn, SystemClock, systemTurns, type ClusterState, type LoadedLog } from '@coterie/raft';
 import { CoterieError } from '@coterie/errors';
+import { MvccStateMachine } from '@coterie/mvcc';
+import { clusterAtEnd, everybodyIn, type ClusterState, type LoadedLog } from '@coterie/raft';
+import { SystemClock, systemTurns } from '@coterie/system';
 import type { Identity } from '../data-dir/identity.js';
-import type { PeerStorage } from '../data-dir/storage.js';
 import { wholeLog } from '../data-dir/member-log.js';
-import { checkFit } from '../replica/replica.js';
+import type { PeerStorage } from '../data-dir/storage.js';
 import { decodeMember, type Member } from '../network/member-record.js';
+import { checkFit } from '../replica/replica.js';
 
 /** A voter or learner, as recorded in a data directory. */
 export interface SurveyedMember extends Member {
@@ -33,7 +34,7 @@ export interface DataDirReport {
 }
 
 /** A directory's content, taken into memory. */
-export interface Survey {
+export interface DataDirContents {
   readonly identity: Identity;
   readonly loaded: LoadedLog;
   readonly cluster: ClusterState;
@@ -46,7 +47,7 @@ export interface Survey {
  * @param storage opened by the caller
  * @throws CoterieError ERR_CORRUPT, ERR_STORAGE
  */
-export async function survey(storage: PeerStorage, identity: Identity): Promise<Survey> {
+export async function readDataDir(storage: PeerStorage, identity: Identity): Promise<DataDirContents> {
   if (!storage.hasLog(identity)) {
     throw new CoterieError('ERR_CORRUPT', {
       message: 'the data directory belongs to a member, but its log is missing',

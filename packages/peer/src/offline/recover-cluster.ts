@@ -1,10 +1,10 @@
 import { CoterieError } from '@coterie/errors';
-import { diskStorage } from '../data-dir/disk-storage.js';
 import { checkedBump } from '@coterie/mvcc';
-import { systemRandom } from '@coterie/raft';
-import { inspectStorage, recoverStorage, type RecoveryReport } from './recover-storage.js';
-import { settle } from './finish-recovery.js';
+import { systemRandom } from '@coterie/system';
+import { diskStorage } from '../data-dir/disk-storage.js';
+import { finishRecovery } from './finish-recovery.js';
 import type { DataDirReport } from './read-data-dir.js';
+import { inspectStorage, recoverStorage, type RecoveryReport } from './recover-storage.js';
 
 /** The result of {@link recoverCluster}. */
 export interface RecoveredCluster extends RecoveryReport {
@@ -51,7 +51,7 @@ export async function recoverCluster(options: RecoverOptions): Promise<Recovered
   if (typeof allowLearner !== 'boolean') throw invalid('allowLearner', 'allowLearner is not a boolean');
   const bumpRevisions = checkedBump(options.bumpRevisions);
   const report = await recoverStorage(diskStorage(dataDir, undefined), systemRandom, { allowLearner, bumpRevisions });
-  return { ...report, revision: await settle(diskStorage(dataDir, undefined)) };
+  return { ...report, revision: await finishRecovery(diskStorage(dataDir, undefined)) };
 }
 
 function checkedDir(options: { readonly dataDir: string }): string {

@@ -1,9 +1,10 @@
 import { CoterieError } from '@coterie/errors';
-import { defaultBumpRevisions, encodeRaiseRevision } from '@coterie/mvcc';
+import { encodeRaiseRevision } from '@coterie/kv/commands';
+import { defaultBumpRevisions } from '@coterie/mvcc';
 import { everybodyIn, forcedBatch, type AppendBatch, type Entry, type LoadedLog, type Random } from '@coterie/raft';
 import type { Identity } from '../data-dir/identity.js';
 import type { MemberLog, PeerStorage } from '../data-dir/storage.js';
-import { survey, type DataDirReport, type Survey } from './read-data-dir.js';
+import { readDataDir, type DataDirContents, type DataDirReport } from './read-data-dir.js';
 
 /** What whoever recovers decides. */
 export interface RecoveryChoices {
@@ -34,7 +35,7 @@ export interface RecoveryReport {
  * @throws CoterieError ERR_INVALID_ARGUMENT when it is of no member; ERR_DATA_DIR_IN_USE, ERR_CORRUPT, ERR_STORAGE
  */
 export async function inspectStorage(storage: PeerStorage): Promise<DataDirReport> {
-  return (await whileHeld(storage, (identity) => survey(storage, identity))).report;
+  return (await whileHeld(storage, (identity) => readDataDir(storage, identity))).report;
 }
 
 /**
@@ -52,7 +53,7 @@ export async function recoverStorage(
   { allowLearner, bumpRevisions = defaultBumpRevisions }: RecoveryChoices,
 ): Promise<RecoveryReport> {
   return whileHeld(storage, async (identity) => {
-    const found = await survey(storage, identity);
+    const found = await readDataDir(storage, identity);
     refuseUnlessMember(found, allowLearner);
     // Those who are lost may have given out revisions that the survivor never saw, as tokens of locks among others.
     const batch = forcedBatch(found.loaded, identity.memberId!, [encodeRaiseRevision(bumpRevisions)]);
@@ -81,7 +82,7 @@ async function whileHeld<T>(storage: PeerStorage, work: (identity: Identity) => 
   }
 }
 
-function refuseUnlessMember({ identity, cluster, report }: Survey, allowLearner: boolean): void {
+function refuseUnlessMember({ identity, cluster, report }: DataDirContents, allowLearner: boolean): void {
   if (!everybodyIn(cluster).includes(identity.memberId!)) {
     throw new CoterieError('ERR_REMOVED', {
       message: `'${identity.name}' was removed from the cluster it would recover`,
@@ -100,7 +101,12 @@ function anotherUid(uid: number, random: Random): number {
   return drawn === uid ? drawn + 1 : drawn;
 }
 
-async function writeLog(storage: PeerStorage, identity: Identity, { loaded, cluster }: Survey, end: AppendBatch) {
+async function writeLog(
+  storage: PeerStorage,
+  identity: Identity,
+  { loaded, cluster }: DataDirContents,
+  end: AppendBatch,
+) {
   storage.eraseLog(identity);
   const log = storage.openLog(identity);
   try {

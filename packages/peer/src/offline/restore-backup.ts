@@ -1,6 +1,6 @@
 import { invalid } from '@coterie/errors';
+import { callControl, type CallOptions } from '@coterie/kv';
 import {
-  callControl,
   checkedBump,
   checkSource,
   DataDir,
@@ -8,14 +8,13 @@ import {
   readAll,
   restoreDirectory,
   type ByteSource,
-  type CallOptions,
   type DataDirPorts,
   type RestoreOwner,
   type RestoreReport,
 } from '@coterie/mvcc';
-import { systemRandom, type Random } from '@coterie/raft';
-import { freshIdentity } from '../membership/identity-check.js';
-import type { Identity } from '../data-dir/identity.js';
+import type { Random } from '@coterie/raft';
+import { systemRandom } from '@coterie/system';
+import { freshIdentity, type Identity } from '../data-dir/identity.js';
 import { logMetadata } from '../data-dir/log-metadata.js';
 import { encodeMember } from '../network/member-record.js';
 import { checkPeerOptions } from '../options/peer-options.js';

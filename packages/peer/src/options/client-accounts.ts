@@ -1,13 +1,45 @@
-import { normalizeSecret } from '@coterie/transport-ws';
 import { invalid } from '@coterie/errors';
 import { nearestName, shown } from '@coterie/kv';
 import { replicatedLimits } from '@coterie/kv/commands';
-import { shareOf } from '../clients/client-leases.js';
+import { normalizeSecret } from '@coterie/transport-ws';
+import { createHash } from 'node:crypto';
+
+/** A client's permission on keys. Each role includes the preceding ones. `admin` can also compact. */
+export type ClientRole = 'read' | 'write' | 'admin';
+export const roles = ['read', 'write', 'admin'] as const satisfies readonly ClientRole[];
+
+/** A client's request for access to keys, as passed to `allow`. */
+export interface Access {
+  /** The client's name. */
+  readonly client: string;
+  readonly role: ClientRole;
+  /** Whether every accessed key starts with `prefix`. */
+  within(prefix: string): boolean;
+  /** Whether any accessed key may start with `prefix`. To deny a prefix, require `!touches('secret/')`. */
+  touches(prefix: string): boolean;
+}
+
+/** A client's permissions. */
+export interface RightsOptions {
+  /** Roles by key prefix. The empty prefix matches all keys. */
+  readonly roles?: Readonly<Record<string, ClientRole>> | undefined;
+  /** A custom authorization check, used instead of `roles`. If it throws, access is denied. */
+  readonly allow?: ((access: Access) => boolean) | undefined;
+}
+
+/** The credentials and permissions of a named remote client. */
+export interface ClientAccount extends RightsOptions {
+  /**
+   * The client's secret. List two during rotation. Without a secret, the client authenticates with a certificate for
+   * its name, which requires `listen.tls.ca`.
+   */
+  readonly secret?: string | readonly string[] | undefined;
+}
 
 const fields = ['secret', 'roles', 'allow'];
 /** All prefixes of a client stand in one command when it ends a lease. */
 const prefixBytesMax = 100_000;
-const roles = ['read', 'write', 'admin'];
+const shares = 2 ** 24;
 const example = "{ billing: { secret: '…', roles: { 'billing/': 'write' } } }";
 
 /**
@@ -77,10 +109,15 @@ function checkRoles(argument: string, account: Readonly<Record<string, unknown>>
     throw invalid(`${argument}.roles`, `has more than ${limits}: use an allow function instead`);
   }
   for (const [prefix, role] of Object.entries(granted))
-    if (!roles.includes(role as string))
+    if (!roles.includes(role as ClientRole))
       throw invalid(`${argument}.roles['${prefix}']`, `must be ${roles.join(', ')}, not ${shown(role)}`);
 }
 
 function isObject(value: unknown): value is Record<string, unknown> {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
+}
+
+/** The part of all ids that a client has, the same on every member: two clients must not have one. */
+export function shareOf(client: string): number {
+  return createHash('sha256').update(client).digest().readUInt32BE(0) % shares;
 }

@@ -1,10 +1,11 @@
-import type { Logger, PeerOptions } from './peer-options.js';
+import type { Logger } from '@coterie/kv';
+import type { PeerOptions } from './peer-options.js';
 
 /** What has been warned of in this process without a logger. */
 const warned = new Set<string>();
 
 /** What an option that is set does not do, by its name. */
-function idleOptions({ autopilot, cluster, listen, transport }: PeerOptions): Readonly<Record<string, string>> {
+function ignoredOptions({ autopilot, cluster, listen, transport }: PeerOptions): Readonly<Record<string, string>> {
   const alone = 'has no effect with cluster.solo: a solo peer does not use the network';
   return {
     ...(autopilot === undefined ? {} : { autopilot: 'has no effect in this version' }),
@@ -14,18 +15,18 @@ function idleOptions({ autopilot, cluster, listen, transport }: PeerOptions): Re
 }
 
 /** Warns of options that are taken and do nothing, or less than somebody may count on. */
-export function warnOfIdleOptions(options: PeerOptions, logger: Logger): void {
+export function warnOfIgnoredOptions(options: PeerOptions, logger: Logger): void {
   if (options.cluster.lenient === true)
     logger.warn({ option: 'cluster.lenient' }, 'unauthenticated peers are accepted until cluster.lenient is removed');
-  for (const [option, why] of Object.entries(idleOptions(options)))
-    warnOfIdle(option, `openPeer: the option ${option} ${why}`, options.logger && logger);
+  for (const [option, why] of Object.entries(ignoredOptions(options)))
+    warnOfIgnored(option, `openPeer: the option ${option} ${why}`, options.logger && logger);
 }
 
 /**
  * Without a logger it is a warning of the process, once: a peer that is not asked to log says nothing of its work, but
  * this is a mistake in the program, and Node has a place for those that can be silenced (`--no-warnings`).
  */
-export function warnOfIdle(option: string, text: string, logger: Logger | undefined): void {
+export function warnOfIgnored(option: string, text: string, logger: Logger | undefined): void {
   if (logger !== undefined) {
     logger.warn({ option }, text);
   } else if (!warned.has(text)) {

@@ -1,13 +1,21 @@
 import { CoterieError } from '@coterie/errors';
-import {
-  defaultHistoryLimits,
-  defaultKvLimits,
-  resolveKvLimits,
-  type HistoryLimits,
-  type KvLimits,
-} from '@coterie/mvcc';
-import { defaultScrubOptions, type ScrubOptions } from '../integrity/scrub-scheduler.js';
+import { defaultKvLimits, resolveKvLimits, type KvLimits } from '@coterie/kv';
+import { defaultHistoryLimits, type HistoryLimits } from '@coterie/mvcc';
 import { completeNodeOptions, type CoreConfig, type NodeOptions } from '@coterie/raft';
+
+/** How a scrub spreads its work. */
+export interface ScrubOptions {
+  /** A round over everything takes about so long; default one day. 0: no scrub. */
+  readonly periodMs: number;
+  /** Never more than this, also when the period is too short for what is stored; default 8 MiB. */
+  readonly bytesPerSecond: number;
+}
+
+/**
+ * One day: a process that is restarted once a week still ends whole rounds, since a round begins anew with its process;
+ * and 100 GiB a day are 1.2 MiB/s, which a disk does not notice.
+ */
+export const defaultScrubOptions: ScrubOptions = { periodMs: 86_400_000, bytesPerSecond: 8 * 1024 * 1024 };
 
 /** All limits of one peer, complete. */
 export interface PeerLimits {
@@ -39,7 +47,7 @@ const ownNames = [
  * @throws CoterieError ERR_INVALID_ARGUMENT for an unknown name: a limit that is misspelt must not be a limit
  *   that is off
  */
-export function sortLimits(
+export function resolvePeerLimits(
   given: Readonly<Record<string, number | undefined>> | undefined,
   choices: NodeChoices,
 ): PeerLimits {

@@ -1,13 +1,12 @@
 import { invalid } from '@coterie/errors';
 import { checkMethods, checkName, checkOptionNames, shown, type Logger } from '@coterie/kv';
-import { heldLevel } from '@coterie/mvcc';
+import { heldLevel } from '@coterie/kv/commands';
 import type { Clock, Transport } from '@coterie/raft';
 import { isLoopback, type CertificateFiles } from '@coterie/transport-ws';
 import type { Server as HttpServer } from 'node:http';
 import type { Server as HttpsServer } from 'node:https';
 import type { SecureContextOptions } from 'node:tls';
-import { checkClients } from './client-accounts.js';
-import type { ClientAccount } from '../clients/client-server.js';
+import { checkClients, type ClientAccount } from './client-accounts.js';
 
 export type { Logger };
 

@@ -7,7 +7,7 @@ import type { KeptOutcome, SessionListener, SessionLookup, SessionNews } from '@
 const newsMax = 3 * replicatedLimits.openOperations;
 
 /** What one connection hears of its client's sessions. */
-export class SessionFollower implements EngineStream<SessionNews> {
+export class SessionSubscriber implements EngineStream<SessionNews> {
   readonly #host: ClientSessions;
   readonly #sessions = new Set<number>();
   #nonce: string | undefined;
@@ -81,9 +81,9 @@ export class SessionFollower implements EngineStream<SessionNews> {
 /** Tells each remote client that is connected here what becomes of its own sessions. */
 export class ClientSessions implements SessionListener {
   readonly #replica: { readonly sessions: SessionLookup };
-  readonly #byNonce = new Map<string, SessionFollower>();
-  readonly #bySession = new Map<number, SessionFollower>();
-  readonly #open = new Set<SessionFollower>();
+  readonly #byNonce = new Map<string, SessionSubscriber>();
+  readonly #bySession = new Map<number, SessionSubscriber>();
+  readonly #open = new Set<SessionSubscriber>();
 
   constructor(replica: { readonly sessions: SessionLookup }) {
     this.#replica = replica;
@@ -95,38 +95,38 @@ export class ClientSessions implements SessionListener {
   }
 
   /** @param nonce of a session that was opened before, through any member */
-  follow(nonce?: string): SessionFollower {
-    const follower = new SessionFollower(this);
-    this.#open.add(follower);
-    if (nonce !== undefined) follower.claim(nonce);
-    follower.tell(this.#stateOf(nonce));
-    return follower;
+  follow(nonce?: string): SessionSubscriber {
+    const subscriber = new SessionSubscriber(this);
+    this.#open.add(subscriber);
+    if (nonce !== undefined) subscriber.claim(nonce);
+    subscriber.tell(this.#stateOf(nonce));
+    return subscriber;
   }
 
-  claimed(nonce: string, follower: SessionFollower): void {
+  claimed(nonce: string, subscriber: SessionSubscriber): void {
     // A client that has connected anew may come before its old connection is known to be dead.
-    this.#byNonce.set(nonce, follower);
+    this.#byNonce.set(nonce, subscriber);
     const session = this.#sessions.find(nonce);
-    if (session !== undefined) this.#own(session, follower);
+    if (session !== undefined) this.#own(session, subscriber);
   }
 
-  left(follower: SessionFollower, sessions: ReadonlySet<number>): void {
-    this.#open.delete(follower);
-    for (const session of sessions) if (this.#bySession.get(session) === follower) this.#bySession.delete(session);
-    for (const [nonce, other] of this.#byNonce) if (other === follower) this.#byNonce.delete(nonce);
+  left(subscriber: SessionSubscriber, sessions: ReadonlySet<number>): void {
+    this.#open.delete(subscriber);
+    for (const session of sessions) if (this.#bySession.get(session) === subscriber) this.#bySession.delete(session);
+    for (const [nonce, other] of this.#byNonce) if (other === subscriber) this.#byNonce.delete(nonce);
   }
 
   /** Ends what every client hears: this replica is given up. */
   close(reason: CoterieError): void {
-    for (const follower of [...this.#open]) follower.end(reason);
+    for (const subscriber of [...this.#open]) subscriber.end(reason);
   }
 
   opened(nonce: string, session: number | undefined, full = false): void {
-    const follower = this.#byNonce.get(nonce);
-    if (follower === undefined) return;
-    if (session !== undefined) this.#own(session, follower);
+    const subscriber = this.#byNonce.get(nonce);
+    if (subscriber === undefined) return;
+    if (session !== undefined) this.#own(session, subscriber);
     const known = session === undefined ? { last: 0 } : { session, last: this.#sessions.lastSequence(session) };
-    follower.tell({ kind: 'opened', nonce, ...known, full });
+    subscriber.tell({ kind: 'opened', nonce, ...known, full });
   }
 
   settled(session: number, sequence: number, outcome: KeptOutcome): void {
@@ -138,23 +138,23 @@ export class ClientSessions implements SessionListener {
   }
 
   ended(session: number): void {
-    const follower = this.#bySession.get(session);
+    const subscriber = this.#bySession.get(session);
     this.#bySession.delete(session);
-    follower?.has(session, false);
-    follower?.tell({ kind: 'ended', session });
+    subscriber?.has(session, false);
+    subscriber?.tell({ kind: 'ended', session });
   }
 
   rebound(): void {
-    for (const follower of this.#open) {
-      if (follower.nonce !== undefined) follower.claim(follower.nonce);
-      follower.tell(this.#stateOf(follower.nonce));
+    for (const subscriber of this.#open) {
+      if (subscriber.nonce !== undefined) subscriber.claim(subscriber.nonce);
+      subscriber.tell(this.#stateOf(subscriber.nonce));
     }
   }
 
-  #own(session: number, follower: SessionFollower): void {
+  #own(session: number, subscriber: SessionSubscriber): void {
     this.#bySession.get(session)?.has(session, false);
-    this.#bySession.set(session, follower);
-    follower.has(session, true);
+    this.#bySession.set(session, subscriber);
+    subscriber.has(session, true);
   }
 
   #stateOf(nonce: string | undefined): SessionNews {

@@ -1,8 +1,8 @@
 import { CoterieError } from '@coterie/errors';
-import type { CallControl } from '@coterie/mvcc';
-import type { Member } from '../network/member-record.js';
-import type { Deadlines } from '@coterie/session';
+import type { CallControl } from '@coterie/kv';
 import type { Clock, NodeId, RaftNode } from '@coterie/raft';
+import type { Deadlines } from '@coterie/session';
+import type { Member } from '../network/member-record.js';
 
 interface Timing {
   readonly ports: { readonly clock: Clock };
@@ -31,7 +31,7 @@ function memberNamed(members: readonly Member[], name: string): NodeId {
  * @param to 0: whoever is best prepared
  * @returns what stops waiting
  */
-function handOver(
+function startTransfer(
   node: RaftNode,
   { ports: { clock }, options: { electionTimeoutMs } }: Timing,
   to: NodeId,
@@ -81,7 +81,7 @@ export async function transfer(
 ): Promise<null> {
   const to = name === undefined ? 0 : memberNamed(members, name);
   await deadlines.run<undefined>('transferLeadership', control, timing.requestTimeoutMs, (resolve, reject) =>
-    handOver(node, timing, to, resolve, reject),
+    startTransfer(node, timing, to, resolve, reject),
   );
   return null;
 }
@@ -95,13 +95,15 @@ function whyNot(leader: NodeId): string {
  * Once, and whatever comes of it. The deadline is its own, because that takes the poll's timer away when nobody takes
  * over.
  */
-export async function tryHandOver(
+export async function tryTransfer(
   node: RaftNode,
   timing: Timing,
   deadlines: Deadlines,
   timeoutMs: number,
 ): Promise<void> {
   await deadlines
-    .run<undefined>('the hand-over', {}, timeoutMs, (resolve, reject) => handOver(node, timing, 0, resolve, reject))
+    .run<undefined>('the hand-over', {}, timeoutMs, (resolve, reject) =>
+      startTransfer(node, timing, 0, resolve, reject),
+    )
     .catch(() => undefined);
 }

@@ -1,16 +1,17 @@
-import { encodeStamp, type MvccStateMachine } from '@coterie/mvcc';
+import { encodeStamp } from '@coterie/kv/commands';
+import type { MvccStateMachine } from '@coterie/mvcc';
 import type { NodeId, RaftNode } from '@coterie/raft';
 
 /** Looks after which a request that brought nothing is made again: it may have been lost. */
-const patienceLooks = 20;
+const retryTicks = 20;
 
 /**
  * Looks after which a leader has not said that it knows the time; the first stamp of one that does comes at once. A
  * member that has it from its last process leaves the others the time to ask first.
  */
-const silentLooks = { sure: 5, noted: 10 } as const;
+const silentTicks = { sure: 5, noted: 10 } as const;
 /** How often a leader that was away is asked to let this member lead. */
-const handOversMax = 5;
+const transfersMax = 5;
 
 /**
  * Keeps log time among the members while nobody writes, at the price of an entry for each that comes back.
@@ -19,14 +20,14 @@ const handOversMax = 5;
  * that it finds, and if it led next, all that has passed since would be lost. Where one leads all the same, as its log
  * is as good as the others', a member that knows the time leads in its place for as long as it takes to stamp it.
  */
-export class LogTimeRequest {
+export class LogTimeSync {
   readonly #node: RaftNode;
   readonly #machine: Pick<MvccStateMachine, 'logTimeMs'>;
   #asking = false;
   /** Log time here when the stamp was asked for. */
   #askedMs: number | undefined;
-  #looks = 0;
-  #aheadLooks = 0;
+  #ticks = 0;
+  #aheadTicks = 0;
   /** Waits until all is applied that the leader had committed. */
   #comparing = false;
   readonly #id: NodeId;
@@ -38,24 +39,24 @@ export class LogTimeRequest {
   }
 
   /** Called now and then while another member leads. */
-  look(): void {
+  tick(): void {
     const node = this.#node;
     if (node.leader !== 0 && node.logTimeAhead) this.#lead();
-    else this.#aheadLooks = 0;
+    else this.#aheadTicks = 0;
     if (!node.logTimeBehind || node.leader === 0 || this.#asking) return;
     if (this.#askedMs !== undefined && this.#machine.logTimeMs() > this.#askedMs) {
       this.#askedMs = undefined;
       node.logTimeSeen();
       return;
     }
-    if (this.#askedMs !== undefined && ++this.#looks < patienceLooks) return;
+    if (this.#askedMs !== undefined && ++this.#ticks < retryTicks) return;
     this.#ask();
   }
 
   #lead(): void {
     const node = this.#node;
-    const looks = node.logTimeSure ? silentLooks.sure : silentLooks.noted;
-    if (this.#comparing || ++this.#aheadLooks % looks !== 0) return;
+    const ticks = node.logTimeSure ? silentTicks.sure : silentTicks.noted;
+    if (this.#comparing || ++this.#aheadTicks % ticks !== 0) return;
     // Where this member was cut off, the leader's stamp is on its way, among all that was missed. Whoever took that for
     // silence would get the lead back after every cut, and with a bad link lose it again.
     this.#comparing = true;
@@ -65,7 +66,7 @@ export class LogTimeRequest {
         this.#comparing = false;
         if (error !== undefined || node.leader === 0 || !node.logTimeAhead) return;
         node.claimLogTime();
-        if (this.#aheadLooks / looks > handOversMax || !node.transferLeadership(this.#id)) node.giveInLogTime();
+        if (this.#aheadTicks / ticks > transfersMax || !node.transferLeadership(this.#id)) node.giveInLogTime();
       },
     });
   }
@@ -73,7 +74,7 @@ export class LogTimeRequest {
   /** What the log has up to now may be old: a stamp tells the time only if it comes behind all of that. */
   #ask(): void {
     this.#asking = true;
-    this.#looks = 0;
+    this.#ticks = 0;
     this.#node.read({
       cancelled: false,
       settle: (error) => {

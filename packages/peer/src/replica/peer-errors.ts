@@ -20,7 +20,7 @@ export function asCoterieError(error: unknown, what: string): CoterieError {
 }
 
 /** The reason why a peer stopped, as the error of one call. */
-export function againAs(error: CoterieError, outcome: Outcome | undefined): CoterieError {
+export function errorForCall(error: CoterieError, outcome: Outcome | undefined): CoterieError {
   const { code, message, retryable, ...fields } = error;
   const again = outcome === 'unknown' ? {} : { retryable };
   const known = outcome === undefined ? {} : { outcome };

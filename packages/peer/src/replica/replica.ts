@@ -1,17 +1,14 @@
 import { CoterieError } from '@coterie/errors';
+import type { EngineStream } from '@coterie/kv';
+import type { MvccLimits, WriteRequest } from '@coterie/kv/commands';
 import {
   isBehind,
   isNoteDue,
   MvccStateMachine,
-  ownerOf,
-  Proposer,
   TakenCommands,
-  WriteLine,
+  whyBehind,
+  whyRefuseWrite,
   type BackupChunk,
-  type EngineStream,
-  type LogToResume,
-  type MvccLimits,
-  type Store,
   type UpkeepHost,
 } from '@coterie/mvcc';
 import {
@@ -28,15 +25,17 @@ import {
   type TurnScheduler,
   type WallClock,
 } from '@coterie/raft';
-import { ClientSessions } from './client-sessions.js';
+import { ownerOf, Proposer, WriteLine } from '@coterie/session';
+import type { Store } from '@coterie/store';
+import type { LogToResume } from '@coterie/wal';
 import type { Identity } from '../data-dir/identity.js';
-import type { MemberLog, PeerStorage } from '../data-dir/storage.js';
 import { wholeLog } from '../data-dir/member-log.js';
+import type { MemberLog, PeerStorage } from '../data-dir/storage.js';
 import { encodeMember } from '../network/member-record.js';
-import { KnownBefore } from './restart-barrier.js';
-import { LogTimeRequest } from './log-time-sync.js';
-import { DamagedStore } from './peer-errors.js';
-import { whyRefuse } from '../calls/write-gate.js';
+import { ClientSessions } from './client-sessions.js';
+import { LogTimeSync } from './log-time-sync.js';
+import { DamagedStore, errorForCall } from './peer-errors.js';
+import { RestartBarrier } from './restart-barrier.js';
 
 /** Time, turns and chance. */
 export interface SystemPorts {
@@ -80,11 +79,11 @@ export class Replica implements UpkeepHost {
   readonly proposer: Proposer;
   /** The way of this process's writes to the proposer. */
   readonly line: WriteLine;
-  readonly before: KnownBefore;
+  readonly before: RestartBarrier;
   /** Who hears of the sessions of remote clients. */
   readonly clients: ClientSessions;
   readonly #wall: WallClock;
-  readonly #logTime: LogTimeRequest;
+  readonly #logTime: LogTimeSync;
   readonly #storage: PeerStorage;
   /** Log time as it was noted last. */
   #notedMs = 0;
@@ -96,7 +95,7 @@ export class Replica implements UpkeepHost {
     this.log = log;
     this.#storage = parts.storage;
     this.machine = machine;
-    this.before = new KnownBefore(loaded, machine.applied().index);
+    this.before = new RestartBarrier(loaded, machine.applied().index);
     this.clients = new ClientSessions(machine);
     const taken = new TakenCommands();
     // Before the proposer: what apply refuses must be forgotten by the time it is sent again.
@@ -128,7 +127,7 @@ export class Replica implements UpkeepHost {
     });
     // The core has the entries now. The node keeps its parts, through which they would never leave the memory.
     lent.entries = [];
-    this.#logTime = new LogTimeRequest(this.node, identity.memberId!, machine);
+    this.#logTime = new LogTimeSync(this.node, identity.memberId!, machine);
     this.proposer = new Proposer({
       replica: machine,
       clock: ports.clock,
@@ -226,7 +225,7 @@ export class Replica implements UpkeepHost {
   }
 
   follow(): void {
-    this.#logTime.look();
+    this.#logTime.tick();
   }
 
   submit(commands: readonly Uint8Array[]): SubmitResult {
@@ -252,6 +251,21 @@ export class Replica implements UpkeepHost {
     await this.machine.close();
     await this.log.close();
   }
+}
+
+/**
+ * Why a write is refused when it is its turn to become a command, if it is: ERR_CORRUPT, ERR_OVERLOADED or ERR_NO_SPACE
+ * with outcome 'not-applied'.
+ *
+ * @param doubt members hold different states and nobody knows whose is right
+ */
+function whyRefuse(
+  replica: Replica,
+  divergence: CoterieError | undefined,
+  request: WriteRequest,
+): CoterieError | undefined {
+  if (divergence !== undefined) return errorForCall(divergence, 'not-applied');
+  return whyBehind(replica, replica.node.overloaded) ?? whyRefuseWrite(replica, request);
 }
 
 function openMachine(store: Store, { ports, limits, featureLevel, hashEvery }: ReplicaParts): MvccStateMachine {

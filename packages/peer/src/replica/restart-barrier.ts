@@ -1,4 +1,4 @@
-import { mayChangeKeys } from '@coterie/mvcc';
+import { mayChangeKeys } from '@coterie/kv/commands';
 import { decodeEntryBatch, type Entry, type Index, type LoadedLog } from '@coterie/raft';
 
 /**
@@ -9,7 +9,7 @@ import { decodeEntryBatch, type Entry, type Index, type LoadedLog } from '@coter
  * committed: only a leader can tell. What is no write, such as the end of a session, does not matter: members that are
  * closed together leave some of it uncommitted.
  */
-export class KnownBefore {
+export class RestartBarrier {
   /** Whether all of it is known to be committed: it is applied without anybody's help. */
   readonly certain: boolean;
   readonly #last: Index;

@@ -1,13 +1,13 @@
-import type { Logger } from '../options/peer-options.js';
+import type { Logger } from '@coterie/kv';
 import { closeThing, type Closing } from './close-thing.js';
-import { serverOf, ServerWatch } from './socket-tracker.js';
+import { serverOf, SocketTracker } from './socket-tracker.js';
 
 /** How often a server that closes is looked at. */
-const lookMs = 20;
+const pollMs = 20;
 
 /** Things that are to be closed one after the other, and what is known of their servers until then. */
 export class CloseInOrder {
-  readonly #things: readonly { readonly thing: Closing; readonly name: string; readonly watch?: ServerWatch }[];
+  readonly #things: readonly { readonly thing: Closing; readonly name: string; readonly tracker?: SocketTracker }[];
   readonly #logger: Logger;
   #late = false;
 
@@ -16,13 +16,13 @@ export class CloseInOrder {
     this.#things = things.map((thing, i) => {
       const server = serverOf(thing);
       const name = `${i + 1}: ${thing.constructor?.name ?? 'object'}`;
-      return { thing, name, ...(server === undefined ? {} : { watch: new ServerWatch(server) }) };
+      return { thing, name, ...(server === undefined ? {} : { tracker: new SocketTracker(server) }) };
     });
   }
 
   /** Forgets the servers. */
   stop(): void {
-    for (const { watch } of this.#things) watch?.stop();
+    for (const { tracker } of this.#things) tracker?.stop();
   }
 
   /** Waits for nothing any more: what has not been told to close is told now, and sockets end. */
@@ -39,18 +39,18 @@ export class CloseInOrder {
     const open = new Set<string>();
     const closing: Promise<void>[] = [];
     const alone: Promise<void>[] = [];
-    for (const { thing, name, watch } of this.#things) {
+    for (const { thing, name, tracker } of this.#things) {
       open.add(name);
       const done = this.#close(thing, name).then(() => void open.delete(name));
       closing.push(done);
-      if (watch === undefined) alone.push(done);
-      await this.#until(done, watch);
+      if (tracker === undefined) alone.push(done);
+      await this.#until(done, tracker);
     }
     await this.#until(Promise.all(alone));
-    for (const { watch } of this.#things) {
-      if (watch !== undefined) await this.#until(Promise.all(closing), watch);
+    for (const { tracker } of this.#things) {
+      if (tracker !== undefined) await this.#until(Promise.all(closing), tracker);
       // Whoever would end them has had the time for it.
-      watch?.endSockets();
+      tracker?.endSockets();
     }
     if (this.#late && open.size > 0)
       this.#logger.warn({ open: [...open] }, 'closing is taking too long: the remaining sockets were destroyed');
@@ -66,13 +66,13 @@ export class CloseInOrder {
   }
 
   /** Until something is done, or a server is quiet, or it is late. */
-  async #until(done: Promise<unknown>, watch?: ServerWatch): Promise<void> {
+  async #until(done: Promise<unknown>, tracker?: SocketTracker): Promise<void> {
     await new Promise<void>((resolve) => {
-      const look = (): void => {
-        watch?.endIdle();
-        if (this.#late || watch?.quiet === true) settle();
+      const poll = (): void => {
+        tracker?.endIdle();
+        if (this.#late || tracker?.quiet === true) settle();
       };
-      const timer = setInterval(look, lookMs);
+      const timer = setInterval(poll, pollMs);
       const settle = (): void => {
         clearInterval(timer);
         resolve();

@@ -1,12 +1,10 @@
 import { invalid } from '@coterie/errors';
-import { guardedLogger } from '@coterie/mvcc';
-import os from 'node:os';
+import { guardedLogger, nearestName, shown, type Logger } from '@coterie/kv';
+import { warnOfIgnored } from '../options/ignored-options.js';
 import { CloseInOrder } from './close-in-order.js';
 import type { Closing } from './close-thing.js';
 import { endBySignal } from './end-process.js';
-import { warnOfIdle } from '../options/ignored-options.js';
-import { nearestName, shown } from '@coterie/kv';
-import type { Logger } from '../options/peer-options.js';
+import os from 'node:os';
 
 /** Options of {@link closeOnSignals}. */
 export interface CloseOnSignalsOptions {
@@ -100,15 +98,15 @@ function after(ms: number, work: () => void): NodeJS.Timeout {
 function warnOfUnknown(opts: unknown, logger: Logger | undefined): void {
   if (typeof opts !== 'object' || opts === null || Array.isArray(opts)) {
     const text = `closeOnSignals: opts has no effect: it must be an object such as { timeoutMs: 5000 }, not ${shown(opts)}`;
-    warnOfIdle('opts', text, logger);
+    warnOfIgnored('opts', text, logger);
     return;
   }
   const names = Object.keys(known);
   for (const option of Object.keys(opts)) {
     if (Object.hasOwn(known, option)) continue;
     const near = nearestName(option, names);
-    const cure = near === undefined ? `there are ${names.join(', ')}` : `did you mean ${near}?`;
-    warnOfIdle(option, `closeOnSignals: the option ${option} has no effect: ${cure}`, logger);
+    const hint = near === undefined ? `there are ${names.join(', ')}` : `did you mean ${near}?`;
+    warnOfIgnored(option, `closeOnSignals: the option ${option} has no effect: ${hint}`, logger);
   }
 }
 

@@ -23,7 +23,7 @@ export function serverOf(thing: object): AnyServer | undefined {
  * Knows what holds back a server that closes. Its `close` waits for every socket, also for those that a WebSocket took
  * over, which belong to others: to the peer that listens on it, to a `ws` server, or to nobody who would end them.
  */
-export class ServerWatch {
+export class SocketTracker {
   readonly #server: AnyServer;
   readonly #sockets = new Set<Socket>();
   readonly #sessions = new Set<{ close(): void }>();

@@ -1,12 +1,13 @@
 import { CoterieError } from '@coterie/errors';
-import { DataDir, InlineWalRunner, openStore, type DataDirPorts } from '@coterie/mvcc';
-import { ModelOrderedStores, MemoryDisk } from '@coterie/mvcc/testing';
+import { DataDir, openStore, type DataDirPorts } from '@coterie/mvcc';
+import { MemoryDisk, ModelOrderedStores } from '@coterie/mvcc/testing';
 import { SeededRandom, VirtualTime } from '@coterie/raft/testing';
+import { drainMicrotasks } from '@coterie/simulator';
+import { InlineWalRunner } from '@coterie/wal';
 import { Writable } from 'node:stream';
 import { expect, test } from 'vitest';
-import { restoreBackupAt } from '../../src/offline/restore-backup.js';
 import { PortStorage } from '../../src/data-dir/port-storage.js';
-import { drainMicrotasks } from '@coterie/simulator';
+import { restoreBackupAt } from '../../src/offline/restore-backup.js';
 
 const keys = 30;
 

@@ -1,11 +1,12 @@
-import { expect, test } from 'vitest';
+import { MvccStateMachine } from '@coterie/mvcc';
+import { MemoryDisk, ModelOrderedStores } from '@coterie/mvcc/testing';
+import { completeNodeOptions, foundingBatch, RaftNode, type Message } from '@coterie/raft';
 import { SeededRandom, VirtualTime } from '@coterie/raft/testing';
-import { foundingBatch, RaftNode, completeNodeOptions, type Message } from '@coterie/raft';
-import { InlineWalRunner, MvccStateMachine } from '@coterie/mvcc';
-import { ModelOrderedStores, MemoryDisk } from '@coterie/mvcc/testing';
+import { drainMicrotasks } from '@coterie/simulator';
+import { InlineWalRunner } from '@coterie/wal';
+import { expect, test } from 'vitest';
 import { PortStorage } from '../../src/data-dir/port-storage.js';
 import { encodeMember } from '../../src/network/member-record.js';
-import { drainMicrotasks } from '@coterie/simulator';
 
 test('a checkpoint never gets ahead of the log in its present form', async () => {
   const time = new VirtualTime();

@@ -1,11 +1,12 @@
-import { completeNodeOptions, MemoryNetwork, SystemClock, systemRandom, systemTurns, systemWall } from '@coterie/raft';
 import { MemoryDisk } from '@coterie/mvcc/testing';
+import { completeNodeOptions, MemoryNetwork } from '@coterie/raft';
 import { SeededRandom } from '@coterie/raft/testing';
+import { SystemClock, systemRandom, systemTurns, systemWall } from '@coterie/system';
 import { expect, test } from 'vitest';
+import { PeerEngine } from '../../src/calls/peer-engine.js';
 import { memoryStorage } from '../../src/data-dir/memory-storage.js';
 import { PortStorage } from '../../src/data-dir/port-storage.js';
 import type { PeerStorage } from '../../src/data-dir/storage.js';
-import { PeerEngine } from '../../src/calls/peer-engine.js';
 
 const peers = { a: 'memory://a', b: 'memory://b' };
 const silent = { debug: () => undefined, info: () => undefined, warn: () => undefined, error: () => undefined };

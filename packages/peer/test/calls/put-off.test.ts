@@ -1,4 +1,4 @@
-import { op } from '@coterie/mvcc';
+import { op } from '@coterie/kv';
 import { expect, test } from 'vitest';
 import { openPeer } from '../../src/open-peer.js';
 

@@ -1,6 +1,6 @@
-import { InlineWalRunner } from '@coterie/mvcc';
-import { ModelOrderedStores, MemoryDisk } from '@coterie/mvcc/testing';
+import { MemoryDisk, ModelOrderedStores } from '@coterie/mvcc/testing';
 import { SeededRandom } from '@coterie/raft/testing';
+import { InlineWalRunner } from '@coterie/wal';
 import { expect, test } from 'vitest';
 import { PortStorage } from '../../src/data-dir/port-storage.js';
 

@@ -1,4 +1,4 @@
-import { newestFeatureLevel } from '@coterie/mvcc';
+import { newestFeatureLevel } from '@coterie/kv/commands';
 import { completeNodeOptions } from '@coterie/raft';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';

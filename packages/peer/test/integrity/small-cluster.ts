@@ -1,10 +1,11 @@
 import { CoterieError } from '@coterie/errors';
-import { InlineWalRunner } from '@coterie/mvcc';
-import { ModelOrderedStores, MemoryDisk } from '@coterie/mvcc/testing';
-import { completeNodeOptions, MemoryNetwork, SystemClock, systemRandom, systemTurns, systemWall } from '@coterie/raft';
+import { MemoryDisk, ModelOrderedStores } from '@coterie/mvcc/testing';
+import { completeNodeOptions, MemoryNetwork } from '@coterie/raft';
 import { SeededRandom } from '@coterie/raft/testing';
-import { PortStorage } from '../../src/data-dir/port-storage.js';
+import { SystemClock, systemRandom, systemTurns, systemWall } from '@coterie/system';
+import { InlineWalRunner } from '@coterie/wal';
 import { PeerEngine } from '../../src/calls/peer-engine.js';
+import { PortStorage } from '../../src/data-dir/port-storage.js';
 import type { PeerParts } from '../../src/lifecycle/peer-parts.js';
 
 const silent = { debug: () => undefined, info: () => undefined, warn: () => undefined, error: () => undefined };

@@ -1,4 +1,4 @@
-import { newestFeatureLevel } from '@coterie/mvcc';
+import { newestFeatureLevel } from '@coterie/kv/commands';
 import { afterEach, expect, test } from 'vitest';
 import type { PeerStorage } from '../../src/data-dir/storage.js';
 import { codeOf, Machine, SmallCluster, until } from './small-cluster.js';

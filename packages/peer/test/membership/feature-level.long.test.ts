@@ -1,11 +1,12 @@
-import { completeNodeOptions, MemoryNetwork, SystemClock, systemRandom, systemTurns, systemWall } from '@coterie/raft';
+import { prefixRange } from '@coterie/kv/commands';
+import { completeNodeOptions, MemoryNetwork } from '@coterie/raft';
+import { SystemClock, systemRandom, systemTurns, systemWall } from '@coterie/system';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { prefixRange } from '@coterie/mvcc';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { diskStorage } from '../../src/data-dir/disk-storage.js';
 import { PeerEngine } from '../../src/calls/peer-engine.js';
+import { diskStorage } from '../../src/data-dir/disk-storage.js';
 
 const peers = { a: 'memory://a', b: 'memory://b', c: 'memory://c' };
 type Name = keyof typeof peers;

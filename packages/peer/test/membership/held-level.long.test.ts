@@ -1,11 +1,11 @@
-import { newestFeatureLevel } from '@coterie/mvcc';
+import { newestFeatureLevel } from '@coterie/kv/commands';
 import { MemoryNetwork } from '@coterie/raft';
 import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { openPeer } from '../../src/index.js';
 import type { Peer } from '../../src/api/peer.js';
+import { openPeer } from '../../src/index.js';
 
 const peers = { a: 'memory://a', b: 'memory://b', c: 'memory://c' };
 type Name = keyof typeof peers;

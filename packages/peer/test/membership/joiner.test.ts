@@ -1,9 +1,9 @@
 import { SeededRandom } from '@coterie/raft/testing';
 import { describe, expect, test } from 'vitest';
 import type { Identity } from '../../src/data-dir/identity.js';
-import { Admission } from '../../src/membership/membership-manager.js';
-import { decodeControl } from '../../src/network/control-message.js';
-import { Enrolment } from '../../src/membership/joiner.js';
+import { Joiner } from '../../src/membership/joiner.js';
+import { MembershipManager } from '../../src/membership/membership-manager.js';
+import { decodeControl, encodeControl, type ControlMessage } from '../../src/network/control-message.js';
 import { LinkDirectory } from '../../src/network/link-directory.js';
 import { encodeMember } from '../../src/network/member-record.js';
 
@@ -14,23 +14,23 @@ const conf = { voters: [1, 2, 3], votersOutgoing: [], learners: [], learnersNext
 
 /** The enrolments of three data directories, and the words between them in the order in which they were said. */
 class World {
-  readonly desks = new Map<Name, Desk>();
+  readonly peers = new Map<Name, TestPeer>();
   readonly random = new SeededRandom(35);
-  readonly said: { from: Desk; to: number; bytes: Uint8Array }[] = [];
+  readonly said: { from: TestPeer; to: number; bytes: Uint8Array }[] = [];
   nowMs = 0;
   /** Words that are lost on the way. */
   loses: (to: number, type: string | undefined) => boolean = () => false;
 
-  open(name: Name, incarnation = `${name}1`): Desk {
-    const desk = new Desk(this, name, incarnation);
-    this.desks.set(name, desk);
-    return desk;
+  open(name: Name, incarnation = `${name}1`): TestPeer {
+    const peer = new TestPeer(this, name, incarnation);
+    this.peers.set(name, peer);
+    return peer;
   }
 
   /** Everybody asks round and is answered, so many times. */
   rounds(count: number): void {
     for (let i = 0; i < count; i++) {
-      for (const desk of this.desks.values()) desk.tick();
+      for (const peer of this.peers.values()) peer.tick();
       this.deliver();
       this.nowMs += 300;
     }
@@ -40,19 +40,19 @@ class World {
     for (let next = this.said.shift(); next !== undefined; next = this.said.shift()) {
       if (this.loses(next.to, decodeControl(next.bytes)?.type)) continue;
       const name = (['a', 'b', 'c'] as const)[next.to - 1]!;
-      this.desks.get(name)?.hear(next.from.directory.self.id, next.bytes);
+      this.peers.get(name)?.hear(next.from.directory.self.id, next.bytes);
     }
   }
 }
 
 /** One data directory: enrolling, and once it is a member answering as one. */
-class Desk {
+class TestPeer {
   readonly directory: LinkDirectory;
   readonly persisted: Identity[] = [];
   readonly problems: string[] = [];
-  enrolled: Identity | undefined;
-  #enrolment: Enrolment;
-  #admission: Admission | undefined;
+  joined: Identity | undefined;
+  #joiner: Joiner;
+  #manager: MembershipManager | undefined;
 
   constructor(
     readonly world: World,
@@ -61,49 +61,51 @@ class Desk {
   ) {
     this.directory = new LinkDirectory(name, peers);
     const identity: Identity = { format: 1, clusterId: 'x', name, incarnation };
-    this.#enrolment = this.#enrol(identity);
+    this.#joiner = this.#newJoiner(identity);
   }
 
   tick(): void {
-    if (this.#admission === undefined) this.#enrolment.tick();
+    if (this.#manager === undefined) this.#joiner.tick();
   }
 
   hear(link: number, bytes: Uint8Array): void {
-    if (this.#admission === undefined) this.#enrolment.onControl(link, bytes);
-    else this.#admission.onControl(link, bytes);
+    const message = decodeControl(bytes)!;
+    if (this.#manager === undefined) this.#joiner.onControl(link, message);
+    else this.#manager.onControl(link, message);
   }
 
   /** The process starts again with what was made durable. */
   restart(): void {
-    if (this.enrolled === undefined) this.#enrolment = this.#enrol(this.persisted.at(-1) ?? this.#enrolment.identity);
+    if (this.joined === undefined) this.#joiner = this.#newJoiner(this.persisted.at(-1) ?? this.#joiner.identity);
   }
 
-  #enrol(identity: Identity): Enrolment {
+  #newJoiner(identity: Identity): Joiner {
     const { world, directory } = this;
     const host = {
       directory,
       random: world.random,
       now: () => world.nowMs,
       persist: (next: Identity) => void this.persisted.push(next),
-      send: (to: number, bytes: Uint8Array) => void world.said.push({ from: this, to, bytes }),
-      enrolled: (next: Identity) => this.#become(next),
+      send: (to: number, message: ControlMessage) =>
+        void world.said.push({ from: this, to, bytes: encodeControl(message) }),
+      joined: (next: Identity) => this.#become(next),
       problem: (error: Error) => void this.problems.push(error.message),
       supportedLevel: 1,
     };
-    return new Enrolment(host, identity, peers[this.name]);
+    return new Joiner(host, identity, peers[this.name]);
   }
 
   #become(identity: Identity): void {
-    this.enrolled = identity;
+    this.joined = identity;
     const { world, directory } = this;
     directory.apply(identity.founders!.map((founder, i) => ({ id: i + 1, data: encodeMember(founder) })));
-    this.#admission = new Admission({
+    this.#manager = new MembershipManager({
       directory,
       identity,
       url: peers[this.name],
       status: () => ({ id: identity.memberId, role: 'follower', leader: 0, applied: 5, conf, progress: [] }) as never,
       change: () => ({ ok: false, reason: 'notLeader' }),
-      send: (to, bytes) => void world.said.push({ from: this, to, bytes }),
+      send: (to, message) => void world.said.push({ from: this, to, bytes: encodeControl(message) }),
       removed: () => undefined,
       replaced: () => undefined,
       problem: () => undefined,
@@ -123,7 +125,7 @@ describe('joining', () => {
 
   function problemsWith(b: object, c: object): readonly string[] {
     const world = new World();
-    const desk = world.open('a', incarnation);
+    const peer = world.open('a', incarnation);
     const say = (link: number, name: Name, of: string, more: object): void => {
       const iam = {
         type: 'iam',
@@ -136,12 +138,12 @@ describe('joining', () => {
         founders: [],
         ...more,
       };
-      desk.hear(link, Buffer.from(JSON.stringify(iam)));
+      peer.hear(link, Buffer.from(JSON.stringify(iam)));
     };
     say(2, 'b', 'b1', b);
     say(3, 'c', 'c0', c);
-    desk.tick();
-    return desk.problems;
+    peer.tick();
+    return peer.problems;
   }
 
   test('believes of the members the one that is furthest: one that is behind names disks that were replaced', () => {
@@ -164,12 +166,12 @@ describe('founding by a static list', () => {
     const a = world.open('a');
     const b = world.open('b');
     world.rounds(20);
-    expect([a.enrolled, b.enrolled]).toEqual([undefined, undefined]);
+    expect([a.joined, b.joined]).toEqual([undefined, undefined]);
     const c = world.open('c');
     world.rounds(5);
-    const uid = a.enrolled?.uid;
+    const uid = a.joined?.uid;
     expect(uid).toBeGreaterThan(0);
-    expect([a, b, c].map((desk) => [desk.enrolled?.uid, desk.enrolled?.memberId])).toEqual([
+    expect([a, b, c].map((peer) => [peer.joined?.uid, peer.joined?.memberId])).toEqual([
       [uid, 1],
       [uid, 2],
       [uid, 3],
@@ -181,10 +183,10 @@ describe('founding by a static list', () => {
     const [a, , c] = (['a', 'b', 'c'] as const).map((name) => world.open(name));
     world.loses = (to, type) => to === 3 && type === 'promise';
     world.rounds(10);
-    expect([a?.enrolled, c?.persisted]).toEqual([undefined, []]);
+    expect([a?.joined, c?.persisted]).toEqual([undefined, []]);
     world.loses = () => false;
     world.rounds(5);
-    expect([a?.enrolled?.memberId, c?.enrolled?.memberId]).toEqual([1, 3]);
+    expect([a?.joined?.memberId, c?.joined?.memberId]).toEqual([1, 3]);
   });
 
   test('a founder that starts again in the middle founds the same cluster, not another', () => {
@@ -199,36 +201,36 @@ describe('founding by a static list', () => {
     }
     world.rounds(5);
     expect(new Set(a.persisted.map(({ uid }) => uid)).size).toBe(1);
-    expect(new Set([a, b, c].map((desk) => desk.enrolled?.uid)).size).toBe(1);
+    expect(new Set([a, b, c].map((peer) => peer.joined?.uid)).size).toBe(1);
   });
 
   test('the first name with an empty disk founds nothing where the others are members', () => {
     const world = new World();
     for (const name of ['a', 'b', 'c'] as const) world.open(name);
     world.rounds(5);
-    const uid = world.desks.get('b')?.enrolled?.uid;
+    const uid = world.peers.get('b')?.joined?.uid;
     expect(uid).toBeGreaterThan(0);
     const wiped = world.open('a', 'a2');
     world.rounds(20);
-    expect(wiped.enrolled).toBeUndefined();
+    expect(wiped.joined).toBeUndefined();
     expect(wiped.persisted).toEqual([]);
-    expect(['b', 'c'].map((name) => world.desks.get(name as Name)?.enrolled?.uid)).toEqual([uid, uid]);
+    expect(['b', 'c'].map((name) => world.peers.get(name as Name)?.joined?.uid)).toEqual([uid, uid]);
   });
 
   test('nor where one of them has not answered yet whether it is one', () => {
     const world = new World();
     for (const name of ['a', 'b', 'c'] as const) world.open(name);
     world.rounds(5);
-    const b = world.desks.get('b')!;
-    world.desks.delete('b');
+    const b = world.peers.get('b')!;
+    world.peers.delete('b');
     const wiped = world.open('a', 'a2');
     world.open('c', 'c2');
     world.rounds(20);
-    expect(wiped.enrolled).toBeUndefined();
-    world.desks.set('b', b);
+    expect(wiped.joined).toBeUndefined();
+    world.peers.set('b', b);
     world.rounds(20);
     // Two of three disks are gone: nobody may begin anew beside what is left, and it is said.
-    expect(wiped.enrolled).toBeUndefined();
+    expect(wiped.joined).toBeUndefined();
     expect(wiped.problems.join()).toContain('lost its quorum');
   });
 });

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import { Admission } from '../../src/membership/membership-manager.js';
+import { MembershipManager } from '../../src/membership/membership-manager.js';
+import type { ControlMessage } from '../../src/network/control-message.js';
 import { LinkDirectory } from '../../src/network/link-directory.js';
 import { encodeMember, type Member } from '../../src/network/member-record.js';
-import { encodeControl, type ControlMessage } from '../../src/network/control-message.js';
 
 /** What a peer knows that was given the list of a, b and c, and has applied a configuration of these members. */
 function directoryOf(name: string, members: readonly Member[]): LinkDirectory {
@@ -14,27 +14,27 @@ function directoryOf(name: string, members: readonly Member[]): LinkDirectory {
 const nobody = { voters: [], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false };
 
 /** What a member named a says of itself. */
-function iam(says: Pick<ControlMessage & { readonly type: 'iam' }, 'members' | 'appliedIndex'>): Uint8Array {
+function iam(says: Pick<ControlMessage & { readonly type: 'iam' }, 'members' | 'appliedIndex'>): ControlMessage {
   const sender = { name: 'a', incarnation: 'a1', state: 'member', uid: 7, names: ['a', 'b', 'c'] } as const;
-  return encodeControl({ ...sender, type: 'iam', url: 'm://a', memberId: 1, founders: [], ...says });
+  return { ...sender, type: 'iam', url: 'm://a', memberId: 1, founders: [], ...says };
 }
 
 const voter = (id: number, name: string) => ({ id, name, incarnation: `${name}1`, voter: true });
 
-function admissionOf(
+function managerOf(
   status: object,
   members: readonly Member[] = [],
   supportedLevel = 1,
 ): {
-  readonly admission: Admission;
+  readonly manager: MembershipManager;
   readonly removals: () => number;
   readonly replaced: readonly string[];
-  readonly objections: readonly string[];
+  readonly problems: readonly string[];
 } {
-  const objections: string[] = [];
+  const problems: string[] = [];
   let removed = 0;
   const replaced: string[] = [];
-  const admission = new Admission({
+  const manager = new MembershipManager({
     directory: directoryOf('c', members),
     identity: { format: 1, clusterId: 'x', name: 'c', incarnation: 'c2', uid: 7, memberId: 57, founders: [] },
     url: 'm://c',
@@ -44,22 +44,22 @@ function admissionOf(
     send: () => undefined,
     removed: () => removed++,
     replaced: ({ message }) => void replaced.push(message),
-    problem: (_error, { name, reason }) => void objections.push(`${name} ${reason}`),
+    problem: (_error, { name, reason }) => void problems.push(`${name} ${reason}`),
     now: () => 0,
     supportedLevel,
     featureLevel: () => 1,
     raiseLevel: () => undefined,
   });
-  return { admission, removals: () => removed, replaced, objections };
+  return { manager, removals: () => removed, replaced, problems };
 }
 
 test('what does not fit in the others is told: a wiped disk that nobody can let in, another founding, another list', () => {
   const members = ['a', 'b'].map((name, i) => ({ id: i + 1, name, url: '', incarnation: `${name}1` }));
   const said = (message: object, status: object = {}): readonly string[] => {
-    const { admission, objections } = admissionOf(status, members);
+    const { manager, problems } = managerOf(status, members);
     const who = { type: 'who', name: 'a', incarnation: 'a1', state: 'member', uid: 7, names: ['a', 'b', 'c'] };
-    admission.onControl(1, Buffer.from(JSON.stringify({ ...who, ...message })));
-    return objections;
+    manager.onControl(1, { ...who, ...message } as ControlMessage);
+    return problems;
   };
   expect(said({})).toEqual([]);
   expect(said({ state: 'empty', incarnation: 'a2' })).toEqual(['a wiped']);
@@ -72,21 +72,21 @@ test('what does not fit in the others is told: a wiped disk that nobody can let 
 
 test('a member that has applied its own removal goes on until another one has applied it too', () => {
   const conf = { ...nobody, voters: [1, 2] };
-  const { admission, removals } = admissionOf({ applied: 60, conf });
-  admission.tick();
+  const { manager, removals } = managerOf({ applied: 60, conf });
+  manager.tick();
   expect(removals()).toBe(0);
-  admission.onControl(1, iam({ members: [voter(1, 'a')], appliedIndex: 59 }));
+  manager.onControl(1, iam({ members: [voter(1, 'a')], appliedIndex: 59 }));
   expect(removals()).toBe(0);
-  admission.onControl(1, iam({ members: [voter(1, 'a')], appliedIndex: 60 }));
+  manager.onControl(1, iam({ members: [voter(1, 'a')], appliedIndex: 60 }));
   expect(removals()).toBe(1);
 });
 
 test('a disk from before its name had another id begins anew; a member that was removed, or replaced while it ran, ends', () => {
   const told = (listed: readonly (readonly [number, string])[], leader = 0, level = 3): readonly [number, number] => {
-    const { admission, removals, replaced } = admissionOf({ leader }, [], level);
-    admission.tick();
+    const { manager, removals, replaced } = managerOf({ leader }, [], level);
+    manager.tick();
     const members = [voter(1, 'a'), voter(2, 'b'), ...listed.map(([id, name]) => voter(id, name))];
-    admission.onControl(1, iam({ members, appliedIndex: 90 }));
+    manager.onControl(1, iam({ members, appliedIndex: 90 }));
     return [replaced.length, removals()];
   };
   expect(told([[80, 'c']])).toEqual([1, 0]);
@@ -101,9 +101,9 @@ test('a disk from before its name had another id begins anew; a member that was 
 });
 
 test('a member that has just joined is not told it was removed by one that has not applied its joining yet', () => {
-  const { admission, removals } = admissionOf({});
-  admission.tick();
-  admission.onControl(1, iam({ members: [voter(1, 'a'), voter(2, 'b'), voter(3, 'c')], appliedIndex: 50 }));
+  const { manager, removals } = managerOf({});
+  manager.tick();
+  manager.onControl(1, iam({ members: [voter(1, 'a'), voter(2, 'b'), voter(3, 'c')], appliedIndex: 50 }));
   expect(removals()).toBe(0);
 });
 
@@ -113,7 +113,7 @@ test('a peer that loses its disk again and again leaves one learner behind, and 
   const member = (id: number, name: string) => ({ id, name, url: `m://${name}`, incarnation: `${name}${id}` });
   const members = [member(1, 'a'), member(2, 'b'), member(3, 'c'), member(41, 'c'), member(57, 'b')];
   const directory = directoryOf('a', members);
-  const admission = new Admission({
+  const manager = new MembershipManager({
     directory,
     identity: { format: 1, clusterId: 'x', name: 'a', incarnation: 'a1', uid: 7, memberId: 1, founders: [] },
     url: 'm://a',
@@ -136,10 +136,7 @@ test('a peer that loses its disk again and again leaves one learner behind, and 
     raiseLevel: () => undefined,
   });
   const link = directory.others.find((other) => other.name === 'c')!.id;
-  admission.onControl(
-    link,
-    encodeControl({ type: 'join', name: 'c', incarnation: 'c-new', state: 'empty', names, url: 'm://c' }),
-  );
+  manager.onControl(link, { type: 'join', name: 'c', incarnation: 'c-new', state: 'empty', names, url: 'm://c' });
   expect(changes).toEqual([
     [
       [

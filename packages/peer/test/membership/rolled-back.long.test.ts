@@ -1,4 +1,4 @@
-import { newestFeatureLevel } from '@coterie/mvcc';
+import { newestFeatureLevel } from '@coterie/kv/commands';
 import { completeNodeOptions } from '@coterie/raft';
 import { afterEach, expect, test } from 'vitest';
 import { codeOf, Machine, SmallCluster, until } from '../integrity/small-cluster.js';

@@ -1,4 +1,4 @@
-import { newestFeatureLevel } from '@coterie/mvcc';
+import { newestFeatureLevel } from '@coterie/kv/commands';
 import { expect, test, vi } from 'vitest';
 import type { PeerEngine } from '../../src/calls/peer-engine.js';
 import { SmallCluster } from '../integrity/small-cluster.js';

@@ -1,7 +1,7 @@
 import type { CoreStatus, Message } from '@coterie/raft';
 import { expect, test } from 'vitest';
 import { VoteFloor } from '../../src/network/vote-floor.js';
-import { hasForgotten, Witness } from '../../src/network/ack-tracker.js';
+import { isRolledBack, AckTracker } from '../../src/network/ack-tracker.js';
 
 const head = { group: 0, from: 2, to: 1 } as const;
 const leading = (term: number, match: number): CoreStatus =>
@@ -16,23 +16,23 @@ const leading = (term: number, match: number): CoreStatus =>
   }) as unknown as CoreStatus;
 
 test('what a member acknowledged or voted counts in its term, and no length of a log in a later one', () => {
-  const witness = new Witness();
-  expect(witness.of(2)).toBeUndefined();
-  witness.look(leading(3, 10));
-  witness.look(leading(3, 8));
-  witness.hear([{ ...head, type: 'voteResponse', term: 3, reject: false }]);
-  witness.hear([{ ...head, type: 'voteResponse', term: 4, reject: true }]);
-  const known = witness.of(2)!;
+  const acks = new AckTracker();
+  expect(acks.of(2)).toBeUndefined();
+  acks.observeProgress(leading(3, 10));
+  acks.observeProgress(leading(3, 8));
+  acks.observeVotes([{ ...head, type: 'voteResponse', term: 3, reject: false }]);
+  acks.observeVotes([{ ...head, type: 'voteResponse', term: 4, reject: true }]);
+  const known = acks.of(2)!;
   expect(known).toEqual({ term: 3, index: 10, vote: 1 });
-  expect(hasForgotten({ term: 3, vote: 1, lastIndex: 10 }, known)).toBe(false);
-  expect(hasForgotten({ term: 3, vote: 1, lastIndex: 9 }, known)).toBe(true);
-  expect(hasForgotten({ term: 3, vote: 3, lastIndex: 12 }, known)).toBe(true);
-  expect(hasForgotten({ term: 2, vote: 1, lastIndex: 12 }, known)).toBe(true);
+  expect(isRolledBack({ term: 3, vote: 1, lastIndex: 10 }, known)).toBe(false);
+  expect(isRolledBack({ term: 3, vote: 1, lastIndex: 9 }, known)).toBe(true);
+  expect(isRolledBack({ term: 3, vote: 3, lastIndex: 12 }, known)).toBe(true);
+  expect(isRolledBack({ term: 2, vote: 1, lastIndex: 12 }, known)).toBe(true);
   // Whoever leads term 4 may have cut it.
-  expect(hasForgotten({ term: 4, vote: 0, lastIndex: 2 }, known)).toBe(false);
-  witness.note(2, 4, 0);
-  witness.note(2, 3, 50);
-  expect(witness.of(2)).toEqual({ term: 4, index: 0, vote: 0 });
+  expect(isRolledBack({ term: 4, vote: 0, lastIndex: 2 }, known)).toBe(false);
+  acks.note(2, 4, 0);
+  acks.note(2, 3, 50);
+  expect(acks.of(2)).toEqual({ term: 4, index: 0, vote: 0 });
 });
 
 test('nobody is elected without what is committed, or by a vote of a term that was there before', () => {
@@ -40,17 +40,17 @@ test('nobody is elected without what is committed, or by a vote of a term that w
   const vote = (type: 'vote' | 'preVote', term: number, lastTerm: number, lastIndex: number): Message => ({
     ...{ ...head, type, term, lastTerm, lastIndex },
   });
-  expect(floor.hears(vote('vote', 1, 0, 0))).toBe(true);
+  expect(floor.mayReceive(vote('vote', 1, 0, 0))).toBe(true);
   expect(floor.committed({ term: 2, index: 20 })).toBe(true);
   expect(floor.committed({ term: 1, index: 30 })).toBe(false);
   floor.reached(5);
-  expect(floor.hears(vote('vote', 6, 2, 19))).toBe(false);
-  expect(floor.speaks(vote('preVote', 6, 1, 30))).toBe(false);
-  expect(floor.hears(vote('vote', 6, 2, 20))).toBe(true);
-  expect(floor.hears(vote('vote', 6, 3, 4))).toBe(true);
-  expect(floor.hears(vote('vote', 5, 2, 20))).toBe(false);
+  expect(floor.mayReceive(vote('vote', 6, 2, 19))).toBe(false);
+  expect(floor.maySend(vote('preVote', 6, 1, 30))).toBe(false);
+  expect(floor.mayReceive(vote('vote', 6, 2, 20))).toBe(true);
+  expect(floor.mayReceive(vote('vote', 6, 3, 4))).toBe(true);
+  expect(floor.mayReceive(vote('vote', 5, 2, 20))).toBe(false);
   // A question promises nothing; refused, whoever is behind would never get to a later term.
-  expect(floor.hears(vote('preVote', 5, 2, 20))).toBe(true);
-  expect(floor.speaks(vote('vote', 5, 2, 20))).toBe(true);
-  expect(floor.hears({ ...head, type: 'timeoutNow', term: 1 })).toBe(true);
+  expect(floor.mayReceive(vote('preVote', 5, 2, 20))).toBe(true);
+  expect(floor.maySend(vote('vote', 5, 2, 20))).toBe(true);
+  expect(floor.mayReceive({ ...head, type: 'timeoutNow', term: 1 })).toBe(true);
 });

@@ -52,7 +52,7 @@ test('what a peer said itself counts more than its link, for as long as it says 
   const { world, problems } = desk();
   problems.link(2, undefined);
   const error = new CoterieError('ERR_NO_LEADER', { message: 'it was founded anew' });
-  problems.object({ name: 'b', reason: 'other-founding' }, error);
+  problems.report({ name: 'b', reason: 'other-founding' }, error);
   const before = problems.version;
   expect(problems.list()).toEqual([
     { name: 'b', url: 'ws://h:2', reason: 'other-founding', message: 'it was founded anew' },

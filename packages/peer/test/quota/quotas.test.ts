@@ -1,7 +1,7 @@
-import { newestFeatureLevel } from '@coterie/mvcc';
+import { newestFeatureLevel } from '@coterie/kv/commands';
 import { afterEach, expect, test } from 'vitest';
-import { openPeer } from '../../src/open-peer.js';
 import type { Peer } from '../../src/api/peer.js';
+import { openPeer } from '../../src/open-peer.js';
 
 const refusals = 50;
 

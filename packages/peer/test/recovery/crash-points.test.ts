@@ -1,13 +1,14 @@
-import { InlineWalRunner, MvccStateMachine } from '@coterie/mvcc';
-import { ModelOrderedStores, MemoryDisk } from '@coterie/mvcc/testing';
+import { MvccStateMachine } from '@coterie/mvcc';
+import { MemoryDisk, ModelOrderedStores } from '@coterie/mvcc/testing';
 import { encodeConfChange, foundingBatch, type ConfChange, type Entry } from '@coterie/raft';
 import { SeededRandom, VirtualTime } from '@coterie/raft/testing';
+import { drainMicrotasks } from '@coterie/simulator';
+import { InlineWalRunner } from '@coterie/wal';
 import { expect, test } from 'vitest';
 import type { Identity } from '../../src/data-dir/identity.js';
 import { PortStorage } from '../../src/data-dir/port-storage.js';
 import { encodeMember } from '../../src/network/member-record.js';
 import { inspectStorage, recoverStorage } from '../../src/offline/recover-storage.js';
-import { drainMicrotasks } from '@coterie/simulator';
 
 const names = ['a', 'b', 'c'];
 const founders = names.map((name) => ({ name, url: `memory://${name}`, incarnation: name }));

@@ -1,6 +1,5 @@
-import { inspectDataDir, recoverCluster } from '../../src/index.js';
-import type { MemberInfo } from '../../src/index.js';
 import { afterEach, expect, test } from 'vitest';
+import { inspectDataDir, recoverCluster, type MemberInfo } from '../../src/index.js';
 import { identityOf } from '../e2e/processes/identity-of.js';
 import { PeerCluster } from '../e2e/processes/peer-cluster.js';
 import { endProcesses } from '../e2e/processes/peer-process.js';

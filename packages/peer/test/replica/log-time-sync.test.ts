@@ -1,6 +1,6 @@
 import type { RaftNode, ReadWaiter } from '@coterie/raft';
 import { describe, expect, it } from 'vitest';
-import { LogTimeRequest } from '../../src/replica/log-time-sync.js';
+import { LogTimeSync } from '../../src/replica/log-time-sync.js';
 
 const id = 1;
 
@@ -15,36 +15,36 @@ function follower() {
     giveInLogTime: () => void did.push('give in'),
     transferLeadership: (to: number) => did.push(`lead ${to}`) > 0,
   };
-  const request = new LogTimeRequest(node as unknown as RaftNode, id, { logTimeMs: () => 0 });
-  const look = (times: number): void => {
-    for (let n = 0; n < times; n++) request.look();
+  const request = new LogTimeSync(node as unknown as RaftNode, id, { logTimeMs: () => 0 });
+  const tick = (times: number): void => {
+    for (let n = 0; n < times; n++) request.tick();
   };
-  return { node, reads, did, look };
+  return { node, reads, did, tick };
 }
 
 describe('a member that knows of more log time than the leader has stamped', () => {
   it('does not ask to lead while the stamp may be among what it has missed', () => {
-    const { node, reads, did, look } = follower();
-    look(100);
+    const { node, reads, did, tick } = follower();
+    tick(100);
     expect([did, reads.length]).toEqual([[], 1]);
     // All that the leader had committed is applied, its stamp too.
     node.logTimeAhead = false;
     reads[0]!.settle(undefined, 7);
-    look(100);
+    tick(100);
     expect([did, reads.length]).toEqual([[], 1]);
   });
 
   it('leads for a moment if the leader has stamped nothing', () => {
-    const { reads, did, look } = follower();
-    look(100);
+    const { reads, did, tick } = follower();
+    tick(100);
     reads[0]!.settle(undefined, 7);
     expect(did).toEqual(['claim', 'lead 1']);
   });
 
   it('gives in when that helps nothing again and again', () => {
-    const { reads, did, look } = follower();
+    const { reads, did, tick } = follower();
     for (let n = 0; n < 6; n++) {
-      look(5);
+      tick(5);
       reads[n]!.settle(undefined, 7);
     }
     expect(did.filter((what) => what === 'lead 1')).toHaveLength(5);

@@ -1,6 +1,6 @@
 import type { MemberLink } from '@coterie/client';
 import { connectEngine, onceAborted, serveEngine } from '@coterie/kv';
-import { ClientDesk } from '@coterie/peer/parts';
+import { ClientHandler } from '@coterie/peer/parts';
 import { SeededRandom, type VirtualTime } from '@coterie/raft/testing';
 import { memberSurface, type MemberEngine } from '@coterie/session';
 import type { RunUntil } from '../run-until.js';
@@ -179,7 +179,7 @@ export class RemoteHosts {
       { owner: member, cut: () => this.#isCut(member.name, host.name), keepAliveMs: memberKeepAliveMs },
     );
     this.#wires = [...this.#wires.filter((wire) => !wire.ends.every(({ closed }) => closed)), { host, member, ends }];
-    serveEngine<MemberEngine>(new ClientDesk(member.engine), ends[1], { surface: memberSurface });
+    serveEngine<MemberEngine>(new ClientHandler(member.engine), ends[1], { surface: memberSurface });
     return ends[0];
   }
 
