@@ -13,6 +13,7 @@
  * ```
  */
 export { restoreBackup, type RestoreOptions } from './offline/restore-backup.js';
+export type { Logger } from '@coterie/kv';
 export type { Access, ClientAccount, ClientRole } from './options/client-accounts.js';
 export { closeOnSignals, type CloseOnSignalsOptions } from './signals/close-on-signals.js';
 export {
@@ -28,7 +29,7 @@ export {
   type QuotaInfo,
 } from './api/engine.js';
 export { openPeer, openPeerEngine } from './open-peer.js';
-export type { ClusterOptions, ListenOptions, Logger, PeerOptions } from './options/peer-options.js';
+export type { ClusterOptions, ListenOptions, PeerOptions } from './options/peer-options.js';
 export type { Members, Peer, PeerClosed, Quotas } from './api/peer.js';
 export { PeerHandle } from './calls/peer-handle.js';
 export {

@@ -53,3 +53,18 @@ export function freshIdentity(clusterId: string, name: string, random: Random): 
       .padStart(8, '0');
   return { format: 1, clusterId, name, incarnation: word() + word() + word() + word() };
 }
+
+/** Draws the uid of a new cluster. */
+export function drawUid(random: Random): number {
+  return 1 + random.nextInt(2 ** 47);
+}
+
+/** The directory of the log that this identity uses. */
+export function logName(identity: Identity): string {
+  return identity.log === undefined ? 'wal' : `wal-${identity.log}`;
+}
+
+/** Marks the log's owner, so that a log copied from another directory is refused, even within one cluster. */
+export function logMetadata(identity: Identity): Uint8Array {
+  return Buffer.from(JSON.stringify([1, identity.uid, identity.memberId, identity.incarnation]), 'utf8');
+}

@@ -1,7 +1,6 @@
-import { DataDir, type Condemned, type DataDirPorts, type TimeNote } from '@coterie/mvcc';
+import { DataDir, diskPorts, memoryPorts, type Condemned, type DataDirPorts, type TimeNote } from '@coterie/mvcc';
 import type { Store } from '@coterie/store';
-import { parseIdentity, type Identity } from './identity.js';
-import { logMetadata } from './log-metadata.js';
+import { logMetadata, logName, parseIdentity, type Identity } from './identity.js';
 import type { MemberLog, PeerStorage } from './storage.js';
 
 /** The data directory of a peer over the file ports: a real disk, memory, or a simulated disk. */
@@ -97,6 +96,12 @@ export class PortStorage implements PeerStorage {
   }
 }
 
-function logName(identity: Identity): string {
-  return identity.log === undefined ? 'wal' : `wal-${identity.log}`;
+/** A data directory on a real disk. @param checkpointBytes default: the store's own */
+export function diskStorage(dataDir: string, checkpointBytes?: number): PeerStorage {
+  return new PortStorage(diskPorts(dataDir, checkpointBytes));
+}
+
+/** A data directory in memory. A restart is then equivalent to a wiped disk. */
+export function memoryStorage(): PeerStorage {
+  return new PortStorage(memoryPorts());
 }

@@ -10,9 +10,9 @@ import {
 } from '@coterie/raft';
 import type { Store } from '@coterie/store';
 import type { Identity } from '../data-dir/identity.js';
-import { termAt } from '../data-dir/member-log.js';
+import { append, termAt } from '../data-dir/member-log.js';
 import type { MemberLog, PeerStorage } from '../data-dir/storage.js';
-import { ReplacedMember, replacement } from '../membership/replacement.js';
+import { replacement } from '../membership/replacement.js';
 import { senderOf, type ControlMessage, type ControlMessageOf, type Sender } from '../network/control-message.js';
 import type { LinkDirectory } from '../network/link-directory.js';
 
@@ -31,6 +31,9 @@ export interface RebuildHost {
   /** The others have a configuration without this member. */
   removed(): void;
 }
+
+/** The snapshot that was received, or the reason why this member's id was replaced meanwhile. */
+type Outcome = SnapshotMeta | CoterieError;
 
 /** How often it is looked whether to ask again, and the longest rest between two questions. */
 const pollMs = 100;
@@ -63,7 +66,7 @@ export class Rebuild {
   readonly #reception: SnapshotReception;
   #attempts = 0;
   #nextAskMs = 0;
-  #settle: { readonly resolve: (meta: SnapshotMeta) => void; readonly reject: (error: Error) => void } | undefined;
+  #settle: { readonly resolve: (outcome: Outcome) => void; readonly reject: (error: Error) => void } | undefined;
   #ended: Error | undefined;
 
   constructor(host: RebuildHost) {
@@ -73,9 +76,9 @@ export class Rebuild {
 
   /**
    * @throws CoterieError ERR_CORRUPT when the log is damaged or nobody sends a snapshot, ERR_STORAGE, ERR_CLOSED
-   * @throws ReplacedMember when this is the disk of an id that its name had before
+   * @returns undefined once the state is sound, or the reason why this peer must rejoin under a new id
    */
-  async run(): Promise<void> {
+  async run(): Promise<CoterieError | undefined> {
     const { storage, identity, clock } = this.#host;
     const log = (this.#log = storage.openLog(identity));
     try {
@@ -85,7 +88,7 @@ export class Rebuild {
       if (condemned?.differs === false) {
         if (await this.#isSoundAfterAll(loaded)) {
           storage.storeRebuilt();
-          return;
+          return undefined;
         }
         // A later start may find what is received from here on, whole, and must not take it for what it was.
         storage.condemnStore({ ...condemned, differs: true });
@@ -93,6 +96,7 @@ export class Rebuild {
       await storage.discardStore();
       this.#store = await storage.openStore(0);
       const meta = await this.#received(clock);
+      if (meta instanceof Error) return meta;
       if (termAt(loaded, meta.index) !== meta.term) await mark(log, loaded, meta);
       this.#store.installSnapshot(meta);
     } finally {
@@ -101,6 +105,7 @@ export class Rebuild {
       await log.close();
     }
     storage.storeRebuilt();
+    return undefined;
   }
 
   /**
@@ -166,9 +171,9 @@ export class Rebuild {
     return this.#loaded?.start.index ?? Infinity;
   }
 
-  #received(clock: Clock): Promise<SnapshotMeta> {
+  #received(clock: Clock): Promise<Outcome> {
     const timer = clock.setInterval(() => this.#tick(), pollMs);
-    return new Promise<SnapshotMeta>((resolve, reject) => {
+    return new Promise<Outcome>((resolve, reject) => {
       this.#settle = { resolve, reject };
       if (this.#ended !== undefined) reject(this.#ended);
       else this.#tick();
@@ -215,7 +220,7 @@ export class Rebuild {
     if (members.some(({ id }) => id === identity.memberId)) return;
     const why = replacement(identity, members, supportedLevel);
     if (why === undefined) this.#host.removed();
-    else this.#settle?.reject(new ReplacedMember(why));
+    else this.#settle?.resolve(why);
   }
 }
 
@@ -237,12 +242,7 @@ function mark(log: MemberLog, { hardState, start }: LoadedLog, meta: SnapshotMet
   invariant(meta.index > start.index, 'a snapshot replaces a log only where it covers its start', { start, meta });
   const { term, vote } = hardState.term >= meta.term ? hardState : { term: meta.term, vote: 0 };
   const next = { term, vote, commit: Math.max(hardState.commit, meta.index) };
-  return new Promise((resolve, reject) => {
-    log.append({ seq: 0, snapshot: meta, hardState: next, entries: [], mustSync: true }, (error) => {
-      if (error === undefined) resolve();
-      else reject(error);
-    });
-  });
+  return append(log, { seq: 0, snapshot: meta, hardState: next, entries: [], mustSync: true });
 }
 
 function noSnapshotError(attempts: number, minIndex: number): CoterieError {

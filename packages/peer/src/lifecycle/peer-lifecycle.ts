@@ -2,9 +2,10 @@ import { CoterieError, toPlainError } from '@coterie/errors';
 import type { CallControl } from '@coterie/kv';
 import type { Deadlines } from '@coterie/session';
 import type { PeerStatus, StopReason } from '../api/engine.js';
-import { freshIdentity, type Identity } from '../data-dir/identity.js';
+import { drawUid, freshIdentity, type Identity } from '../data-dir/identity.js';
 import { requireLog } from '../data-dir/member-log.js';
 import type { MemberLog } from '../data-dir/storage.js';
+import { createFirstLog } from '../membership/first-log.js';
 import { checkIdentity, settledIdentity } from '../membership/identity-check.js';
 import { ClusterView } from '../network/cluster-view.js';
 import { LinkDirectory } from '../network/link-directory.js';
@@ -174,14 +175,14 @@ export class PeerLifecycle {
   async #bootstrapAlone(identity: Identity): Promise<void> {
     const { ports, url } = this.#parts;
     const founders = [{ name: identity.name, url, incarnation: identity.incarnation }];
-    await this.#becomeMember({ ...identity, uid: 1 + ports.random.nextInt(2 ** 47), memberId: 1, founders });
+    await this.#becomeMember({ ...identity, uid: drawUid(ports.random), memberId: 1, founders });
     if (this.#stage.name === 'stopped') throw this.#stage.refusal;
   }
 
   async #becomeMember(identity: Identity): Promise<void> {
     const { storage } = this.#parts;
     try {
-      await Replica.make(storage, identity);
+      await createFirstLog(storage, identity);
       // Only now, when the log is there: a crash before this line begins the enrolment again, one after it finds a
       // whole member.
       storage.saveIdentity(identity);

@@ -2,8 +2,8 @@ import type { CallControl } from '@coterie/kv';
 import type { Deadlines } from '@coterie/session';
 
 interface Waiter<T> {
-  go(value: T): void;
-  fail(error: Error): void;
+  resolve(value: T): void;
+  reject(error: Error): void;
 }
 
 /** Calls that came before what they need was there. Each waits for as long as its own deadline and signal let it. */
@@ -18,7 +18,7 @@ export class PendingCalls<T> {
   /** @throws CoterieError ERR_TIMEOUT, ERR_ABORTED, or what `fail` is given */
   wait(what: string, control: CallControl, timeoutMs: number): Promise<T> {
     return this.#deadlines.run<T>(what, control, timeoutMs, (resolve, reject) => {
-      const waiter: Waiter<T> = { go: resolve, fail: reject };
+      const waiter: Waiter<T> = { resolve, reject };
       this.#waiters.add(waiter);
       return () => this.#waiters.delete(waiter);
     });
@@ -27,12 +27,12 @@ export class PendingCalls<T> {
   admit(value: T): void {
     const waiters = [...this.#waiters];
     this.#waiters.clear();
-    for (const waiter of waiters) waiter.go(value);
+    for (const waiter of waiters) waiter.resolve(value);
   }
 
   fail(error: Error): void {
     const waiters = [...this.#waiters];
     this.#waiters.clear();
-    for (const waiter of waiters) waiter.fail(error);
+    for (const waiter of waiters) waiter.reject(error);
   }
 }

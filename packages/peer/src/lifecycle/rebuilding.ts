@@ -3,7 +3,6 @@ import type { Clock, NodeId, SnapshotMeta, SnapshotSink } from '@coterie/raft';
 import type { RebuildStatus } from '../api/engine.js';
 import type { Identity } from '../data-dir/identity.js';
 import { Rebuild } from '../integrity/rebuild.js';
-import { ReplacedMember } from '../membership/replacement.js';
 import type { ControlMessage } from '../network/control-message.js';
 import type { Replica } from '../replica/replica.js';
 import { supportedLevel } from './peer-parts.js';
@@ -95,7 +94,7 @@ export class Rebuilding {
       },
       removed: () => this.#host.removed(this),
     });
-    const replaced = await this.#rebuild.run().then(() => undefined, whyReplaced);
+    const replaced = await this.#rebuild.run();
     this.#rebuild = undefined;
     if (replaced === undefined) logger.warn({ attempts: this.#attempts }, 'the state of this peer has been rebuilt');
     return replaced;
@@ -112,12 +111,6 @@ export class Rebuilding {
   leave(why: CoterieError | undefined): void {
     if (why !== undefined) this.#rebuild?.close(why);
   }
-}
-
-/** @throws whatever else ended the rebuild */
-function whyReplaced(error: unknown): CoterieError {
-  if (error instanceof ReplacedMember) return error.cause;
-  throw error;
 }
 
 function alone(reason: CoterieError): CoterieError {

@@ -1,6 +1,6 @@
 import { CoterieError } from '@coterie/errors';
 import type { NodeId, Random } from '@coterie/raft';
-import type { Founder, Identity } from '../data-dir/identity.js';
+import { drawUid, type Founder, type Identity } from '../data-dir/identity.js';
 import { senderOf, type ControlMessage, type ControlMessageOf, type Sender } from '../network/control-message.js';
 import type { LinkDirectory } from '../network/link-directory.js';
 import type { ProblemReport } from '../network/peer-problems.js';
@@ -119,7 +119,7 @@ export class Joiner {
     if (answers.some((answer) => answer === undefined)) return;
     if (this.#identity.uid === undefined) {
       // Drawn once and durable before it is spoken: a second founding attempt of this directory is of the same cluster.
-      this.#persist({ ...this.#identity, uid: 1 + random.nextInt(2 ** 47) });
+      this.#persist({ ...this.#identity, uid: drawUid(random) });
     }
     const uid = this.#identity.uid!;
     directory.others.forEach((link, i) => {

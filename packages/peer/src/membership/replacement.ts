@@ -25,13 +25,3 @@ export function replacement(
     `runs as '${name}' (docs/recovery.md)`;
   return new CoterieError('ERR_CORRUPT', { message, retryable: true });
 }
-
-/** Ends the rebuild of a state that is no member's any more. */
-export class ReplacedMember extends Error {
-  override readonly cause: CoterieError;
-
-  constructor(cause: CoterieError) {
-    super(cause.message);
-    this.cause = cause;
-  }
-}

@@ -4,9 +4,11 @@ import { drawGenerationGap } from '@coterie/mvcc';
 import { completeNodeOptions, type AppendBatch } from '@coterie/raft';
 import { SystemClock, systemRandom, systemTurns, systemWall } from '@coterie/system';
 import type { Identity } from '../data-dir/identity.js';
+import { append, withLog } from '../data-dir/member-log.js';
 import type { PeerStorage } from '../data-dir/storage.js';
 import { noTransport } from '../network/no-transport.js';
 import { Replica } from '../replica/replica.js';
+import { whileLocked } from './read-data-dir.js';
 
 /** How often the member's progress is checked, in ms. */
 const pollMs = 5;
@@ -27,17 +29,12 @@ interface Checkpointed {
  * @throws CoterieError ERR_CORRUPT, ERR_STORAGE; the recovery must then be run again
  */
 export async function finishRecovery(storage: PeerStorage): Promise<number> {
-  await storage.untilLeft();
-  const identity = storage.inspect()!;
-  await storage.open();
-  try {
+  return whileLocked(storage, async (identity) => {
     // The log goes first. The change of state below is not in it, so peers that join must get a snapshot instead.
     await truncateLog(storage, identity, await runAlone(storage, identity));
     const gap = drawGenerationGap(systemRandom);
     return (await runAlone(storage, identity, ({ machine }) => machine.beginHistory(gap))).revision;
-  } finally {
-    await storage.release();
-  }
+  });
 }
 
 /** @param change runs before the entry of this run's election is applied, so the final checkpoint includes it */
@@ -84,15 +81,7 @@ async function runAlone(
 
 /** Makes the log start after the checkpoint, as if that had been received as a snapshot. */
 async function truncateLog(storage: PeerStorage, identity: Identity, { snapshot }: Checkpointed): Promise<void> {
-  const log = storage.openLog(identity);
-  try {
-    const hardState = { ...log.load().hardState, commit: snapshot.index };
-    await new Promise<void>((resolve, reject) => {
-      log.append({ seq: 0, snapshot, entries: [], hardState, mustSync: true }, (error) =>
-        error === undefined ? resolve() : reject(error),
-      );
-    });
-  } finally {
-    await log.close();
-  }
+  await withLog(storage, identity, (log, { hardState }) =>
+    append(log, { seq: 0, snapshot, entries: [], hardState: { ...hardState, commit: snapshot.index }, mustSync: true }),
+  );
 }

@@ -3,7 +3,7 @@ import { MvccStateMachine } from '@coterie/mvcc';
 import { clusterAtEnd, everybodyIn, type ClusterState, type LoadedLog } from '@coterie/raft';
 import { SystemClock, systemTurns } from '@coterie/system';
 import type { Identity } from '../data-dir/identity.js';
-import { wholeLog } from '../data-dir/member-log.js';
+import { requireLog, wholeLog, withLog } from '../data-dir/member-log.js';
 import type { PeerStorage } from '../data-dir/storage.js';
 import { decodeMember, type Member } from '../network/member-record.js';
 import { checkFit } from '../replica/replica.js';
@@ -48,19 +48,13 @@ export interface DataDirContents {
  * @throws CoterieError ERR_CORRUPT, ERR_STORAGE
  */
 export async function readDataDir(storage: PeerStorage, identity: Identity): Promise<DataDirContents> {
-  if (!storage.hasLog(identity)) {
-    throw new CoterieError('ERR_CORRUPT', {
-      message: 'the data directory belongs to a member, but its log is missing',
-    });
-  }
+  requireLog(storage, identity);
   const condemned = storage.condemned();
   if (condemned !== undefined) {
     const message = `the store of this member is marked as damaged and is not rebuilt yet: ${condemned.reason}`;
     throw new CoterieError('ERR_CORRUPT', { message });
   }
-  const log = storage.openLog(identity);
-  try {
-    const loaded = log.load();
+  return withLog(storage, identity, async (_log, loaded) => {
     const store = await storage.openStore(loaded.start.index);
     const machine = new MvccStateMachine({ store, clock: new SystemClock(), scheduler: systemTurns });
     try {
@@ -71,8 +65,22 @@ export async function readDataDir(storage: PeerStorage, identity: Identity): Pro
     } finally {
       await machine.close();
     }
+  });
+}
+
+/** Locks a member's directory for the duration of `work`. */
+export async function whileLocked<T>(storage: PeerStorage, work: (identity: Identity) => Promise<T>): Promise<T> {
+  await storage.untilLeft();
+  const identity = storage.inspect();
+  if (identity?.memberId === undefined) {
+    const what = identity === undefined ? 'is empty or does not exist' : 'belongs to a peer that never became a member';
+    throw new CoterieError('ERR_INVALID_ARGUMENT', { message: `the data directory ${what}`, argument: 'dataDir' });
+  }
+  await storage.open();
+  try {
+    return await work(identity);
   } finally {
-    await log.close();
+    await storage.release();
   }
 }
 

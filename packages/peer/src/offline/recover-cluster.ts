@@ -1,7 +1,7 @@
-import { CoterieError } from '@coterie/errors';
+import { invalid } from '@coterie/errors';
 import { checkedBump } from '@coterie/mvcc';
 import { systemRandom } from '@coterie/system';
-import { diskStorage } from '../data-dir/disk-storage.js';
+import { diskStorage } from '../data-dir/port-storage.js';
 import { finishRecovery } from './finish-recovery.js';
 import type { DataDirReport } from './read-data-dir.js';
 import { inspectStorage, recoverStorage, type RecoveryReport } from './recover-storage.js';
@@ -32,7 +32,7 @@ export interface RecoverOptions {
  * @throws CoterieError ERR_INVALID_ARGUMENT, ERR_DATA_DIR_IN_USE, ERR_CORRUPT, ERR_STORAGE
  */
 export async function inspectDataDir(options: { readonly dataDir: string }): Promise<DataDirReport> {
-  return inspectStorage(diskStorage(checkedDir(options), undefined));
+  return inspectStorage(diskStorage(checkedDir(options)));
 }
 
 /**
@@ -48,18 +48,14 @@ export async function inspectDataDir(options: { readonly dataDir: string }): Pro
 export async function recoverCluster(options: RecoverOptions): Promise<RecoveredCluster> {
   const dataDir = checkedDir(options);
   const { allowLearner = false } = options;
-  if (typeof allowLearner !== 'boolean') throw invalid('allowLearner', 'allowLearner is not a boolean');
+  if (typeof allowLearner !== 'boolean') throw invalid('allowLearner', 'is not a boolean');
   const bumpRevisions = checkedBump(options.bumpRevisions);
-  const report = await recoverStorage(diskStorage(dataDir, undefined), systemRandom, { allowLearner, bumpRevisions });
-  return { ...report, revision: await finishRecovery(diskStorage(dataDir, undefined)) };
+  const report = await recoverStorage(diskStorage(dataDir), systemRandom, { allowLearner, bumpRevisions });
+  return { ...report, revision: await finishRecovery(diskStorage(dataDir)) };
 }
 
 function checkedDir(options: { readonly dataDir: string }): string {
   const dataDir: unknown = (options as { readonly dataDir?: unknown } | undefined)?.dataDir;
   if (typeof dataDir === 'string' && dataDir !== '' && !dataDir.includes('\0')) return dataDir;
-  throw invalid('dataDir', 'dataDir is not the path of a directory');
-}
-
-function invalid(argument: string, message: string): CoterieError {
-  return new CoterieError('ERR_INVALID_ARGUMENT', { message, argument });
+  throw invalid('dataDir', 'is not the path of a directory');
 }

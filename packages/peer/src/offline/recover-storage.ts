@@ -2,9 +2,10 @@ import { CoterieError } from '@coterie/errors';
 import { encodeRaiseRevision } from '@coterie/kv/commands';
 import { defaultBumpRevisions } from '@coterie/mvcc';
 import { everybodyIn, forcedBatch, type AppendBatch, type Entry, type LoadedLog, type Random } from '@coterie/raft';
-import type { Identity } from '../data-dir/identity.js';
-import type { MemberLog, PeerStorage } from '../data-dir/storage.js';
-import { readDataDir, type DataDirContents, type DataDirReport } from './read-data-dir.js';
+import { drawUid, logName, type Identity } from '../data-dir/identity.js';
+import { append, withLog } from '../data-dir/member-log.js';
+import type { PeerStorage } from '../data-dir/storage.js';
+import { readDataDir, whileLocked, type DataDirContents, type DataDirReport } from './read-data-dir.js';
 
 /** What whoever recovers decides. */
 export interface RecoveryChoices {
@@ -35,7 +36,7 @@ export interface RecoveryReport {
  * @throws CoterieError ERR_INVALID_ARGUMENT when it is of no member; ERR_DATA_DIR_IN_USE, ERR_CORRUPT, ERR_STORAGE
  */
 export async function inspectStorage(storage: PeerStorage): Promise<DataDirReport> {
-  return (await whileHeld(storage, (identity) => readDataDir(storage, identity))).report;
+  return (await whileLocked(storage, (identity) => readDataDir(storage, identity))).report;
 }
 
 /**
@@ -52,7 +53,7 @@ export async function recoverStorage(
   random: Random,
   { allowLearner, bumpRevisions = defaultBumpRevisions }: RecoveryChoices,
 ): Promise<RecoveryReport> {
-  return whileHeld(storage, async (identity) => {
+  return whileLocked(storage, async (identity) => {
     const found = await readDataDir(storage, identity);
     refuseUnlessMember(found, allowLearner);
     // Those who are lost may have given out revisions that the survivor never saw, as tokens of locks among others.
@@ -62,24 +63,9 @@ export async function recoverStorage(
     await writeLog(storage, next, found, batch);
     storage.saveIdentity(next);
     const { index, term } = batch.entries[0];
-    const formerLog = identity.log === undefined ? 'wal' : `wal-${identity.log}`;
-    return { before: found.report, uid: next.uid, index, term, formerLog };
-  });
-}
 
-async function whileHeld<T>(storage: PeerStorage, work: (identity: Identity) => Promise<T>): Promise<T> {
-  await storage.untilLeft();
-  const identity = storage.inspect();
-  if (identity?.memberId === undefined) {
-    const what = identity === undefined ? 'is empty or does not exist' : 'belongs to a peer that never became a member';
-    throw new CoterieError('ERR_INVALID_ARGUMENT', { message: `the data directory ${what}`, argument: 'dataDir' });
-  }
-  await storage.open();
-  try {
-    return await work(identity);
-  } finally {
-    await storage.release();
-  }
+    return { before: found.report, uid: next.uid, index, term, formerLog: logName(identity) };
+  });
 }
 
 function refuseUnlessMember({ identity, cluster, report }: DataDirContents, allowLearner: boolean): void {
@@ -97,7 +83,7 @@ function refuseUnlessMember({ identity, cluster, report }: DataDirContents, allo
 }
 
 function anotherUid(uid: number, random: Random): number {
-  const drawn = 1 + random.nextInt(2 ** 47);
+  const drawn = drawUid(random);
   return drawn === uid ? drawn + 1 : drawn;
 }
 
@@ -108,9 +94,7 @@ async function writeLog(
   end: AppendBatch,
 ) {
   storage.eraseLog(identity);
-  const log = storage.openLog(identity);
-  try {
-    log.load();
+  await withLog(storage, identity, async (log) => {
     let seq = 0;
     if (loaded.start.index > 0) {
       // The mark says where the log begins. Its configuration counts only without a checkpoint, and there is one: the
@@ -120,9 +104,7 @@ async function writeLog(
     }
     for (const entries of portions(loaded)) await append(log, { seq: seq++, entries, mustSync: false });
     await append(log, { ...end, seq });
-  } finally {
-    await log.close();
-  }
+  });
 }
 
 function* portions({ entries }: LoadedLog): Iterable<readonly Entry[]> {
@@ -135,10 +117,4 @@ function* portions({ entries }: LoadedLog): Iterable<readonly Entry[]> {
     from = i + 1;
     bytes = 0;
   }
-}
-
-function append(log: MemberLog, batch: AppendBatch): Promise<void> {
-  return new Promise((resolve, reject) => {
-    log.append(batch, (error) => (error === undefined ? resolve() : reject(error)));
-  });
 }

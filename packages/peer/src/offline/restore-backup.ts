@@ -14,8 +14,7 @@ import {
 } from '@coterie/mvcc';
 import type { Random } from '@coterie/raft';
 import { systemRandom } from '@coterie/system';
-import { freshIdentity, type Identity } from '../data-dir/identity.js';
-import { logMetadata } from '../data-dir/log-metadata.js';
+import { drawUid, freshIdentity, logMetadata, logName, type Identity } from '../data-dir/identity.js';
 import { encodeMember } from '../network/member-record.js';
 import { checkPeerOptions } from '../options/peer-options.js';
 
@@ -69,7 +68,7 @@ export async function restoreBackupAt(
   const control = callControl({ signal, timeoutMs });
   const fresh = freshIdentity(cluster.id, name, random);
   // Another uid than any before: members of the old cluster speak of another one, and are told so.
-  const uid = 1 + random.nextInt(2 ** 47);
+  const uid = drawUid(random);
   return restoreDirectory({
     dir: new DataDir(ports),
     dirArgument: 'dataDir',
@@ -100,7 +99,7 @@ function owner(
   const identity: Identity = { ...fresh, uid, memberId, ...(founders === undefined ? {} : { founders }) };
   return {
     identity,
-    logName: 'wal',
+    logName: logName(identity),
     logOwner: logMetadata(identity),
     cluster: {
       conf: { voters: [memberId], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false },

@@ -1,8 +1,9 @@
+import { createHash } from 'node:crypto';
 import { invalid } from '@coterie/errors';
 import { nearestName, shown } from '@coterie/kv';
 import { replicatedLimits } from '@coterie/kv/commands';
 import { normalizeSecret } from '@coterie/transport-ws';
-import { createHash } from 'node:crypto';
+import { checkedSecrets, isObject } from './value-checks.js';
 
 /** A client's permission on keys. Each role includes the preceding ones. `admin` can also compact. */
 export type ClientRole = 'read' | 'write' | 'admin';
@@ -77,16 +78,7 @@ export function checkClients(clients: unknown, clusterSecret: unknown, certifica
 }
 
 function checkSecrets(argument: string, given: unknown, clusterSecret: unknown): void {
-  if (given === undefined) return;
-  const secrets: readonly unknown[] = Array.isArray(given) ? given : [given];
-  if (secrets.length < 1 || secrets.length > 2)
-    throw invalid(
-      argument,
-      `must be one secret, or a list of the new and the old one, not a list of ${secrets.length}`,
-    );
-  if (secrets.some((secret) => typeof secret !== 'string' || secret.length < 16))
-    throw invalid(argument, 'must be a string of 16 characters or more, such as `openssl rand -base64 32` prints');
-  const normalized = (secrets as readonly string[]).map(normalizeSecret);
+  const normalized = checkedSecrets(argument, given).map(normalizeSecret);
   if (
     [clusterSecret].flat().some((secret) => typeof secret === 'string' && normalized.includes(normalizeSecret(secret)))
   )
@@ -111,10 +103,6 @@ function checkRoles(argument: string, account: Readonly<Record<string, unknown>>
   for (const [prefix, role] of Object.entries(granted))
     if (!roles.includes(role as ClientRole))
       throw invalid(`${argument}.roles['${prefix}']`, `must be ${roles.join(', ')}, not ${shown(role)}`);
-}
-
-function isObject(value: unknown): value is Record<string, unknown> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
 /** The part of all ids that a client has, the same on every member: two clients must not have one. */

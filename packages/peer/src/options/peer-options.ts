@@ -7,8 +7,7 @@ import type { Server as HttpServer } from 'node:http';
 import type { Server as HttpsServer } from 'node:https';
 import type { SecureContextOptions } from 'node:tls';
 import { checkClients, type ClientAccount } from './client-accounts.js';
-
-export type { Logger };
+import { checkedSecrets, isObject } from './value-checks.js';
 
 interface ClusterBase {
   /** The cluster's name. Peers with another id are refused. */
@@ -211,7 +210,7 @@ function checkCluster(options: PeerOptions): void {
       'is not supported in this version: list all peers with their addresses in cluster.peers',
     );
   }
-  checkSecret(cluster['secret']);
+  checkedSecrets('cluster.secret', cluster['secret']);
   if (cluster['lenient'] !== undefined && typeof cluster['lenient'] !== 'boolean')
     throw invalid('cluster.lenient', `must be a boolean, not ${shown(cluster['lenient'])}`);
   if (cluster['lenient'] === true && cluster['secret'] === undefined && options.listen?.tls === undefined)
@@ -229,22 +228,6 @@ function checkCluster(options: PeerOptions): void {
 /** A server of the application, or a transport of its own, may ask for certificates as well. */
 function mayHaveCertificates({ listen, transport }: PeerOptions): boolean {
   return transport !== undefined || listen?.server !== undefined || listen?.tls !== undefined;
-}
-
-/** Never shows it. */
-function checkSecret(given: unknown): void {
-  if (given === undefined) return;
-  const secrets: readonly unknown[] = Array.isArray(given) ? given : [given];
-  if (secrets.length < 1 || secrets.length > 2)
-    throw invalid(
-      'cluster.secret',
-      `must be one secret, or a list of the new and the old one, not a list of ${secrets.length}`,
-    );
-  if (secrets.some((secret) => typeof secret !== 'string' || secret.length < 16))
-    throw invalid(
-      'cluster.secret',
-      'must be a string of 16 characters or more, such as `openssl rand -base64 32` prints',
-    );
 }
 
 function checkPeers(name: string, peers: unknown, anyScheme: boolean): void {
@@ -375,8 +358,4 @@ function asNumber(port: unknown): string {
 function checkOptionalString(argument: string, value: unknown): void {
   if (value !== undefined && (typeof value !== 'string' || value === ''))
     throw invalid(argument, `must be a non-empty string, not ${shown(value)}`);
-}
-
-function isObject(value: unknown): value is Record<string, unknown> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }

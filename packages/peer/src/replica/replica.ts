@@ -12,7 +12,6 @@ import {
   type UpkeepHost,
 } from '@coterie/mvcc';
 import {
-  foundingBatch,
   RaftNode,
   type Clock,
   type CoreConfig,
@@ -31,7 +30,6 @@ import type { LogToResume } from '@coterie/wal';
 import type { Identity } from '../data-dir/identity.js';
 import { wholeLog } from '../data-dir/member-log.js';
 import type { MemberLog, PeerStorage } from '../data-dir/storage.js';
-import { encodeMember } from '../network/member-record.js';
 import { ClientSessions } from './client-sessions.js';
 import { LogTimeSync } from './log-time-sync.js';
 import { DamagedStore, errorForCall } from './peer-errors.js';
@@ -174,37 +172,6 @@ export class Replica implements UpkeepHost {
       await log.close();
       throw error;
     }
-  }
-
-  /** Makes the log of a new member, founder or not. */
-  static make(storage: PeerStorage, identity: Identity): Promise<void> {
-    const founder = identity.founders!.some(({ incarnation }) => incarnation === identity.incarnation);
-    return founder ? Replica.found(storage, identity) : Replica.begin(storage, identity);
-  }
-
-  /** Writes the first entries of a new cluster, before the directory says that it is a member of it. */
-  static async found(storage: PeerStorage, identity: Identity): Promise<void> {
-    await storage.erase();
-    const log = storage.openLog(identity);
-    try {
-      log.load();
-      await new Promise<void>((resolve, reject) => {
-        log.append(foundingBatch(identity.founders!.map(encodeMember)), (error) =>
-          error === undefined ? resolve() : reject(error),
-        );
-      });
-    } finally {
-      // It is opened again as the member's own: one owner at a time.
-      await log.close();
-    }
-  }
-
-  /** Makes the empty log of a member that joins: the leader will fill it. */
-  static async begin(storage: PeerStorage, identity: Identity): Promise<void> {
-    await storage.erase();
-    const log = storage.openLog(identity);
-    log.load();
-    await log.close();
   }
 
   /** A backup of this moment. */

@@ -4,8 +4,7 @@ import { SeededRandom } from '@coterie/raft/testing';
 import { SystemClock, systemRandom, systemTurns, systemWall } from '@coterie/system';
 import { expect, test } from 'vitest';
 import { PeerEngine } from '../../src/calls/peer-engine.js';
-import { memoryStorage } from '../../src/data-dir/memory-storage.js';
-import { PortStorage } from '../../src/data-dir/port-storage.js';
+import { memoryStorage, PortStorage } from '../../src/data-dir/port-storage.js';
 import type { PeerStorage } from '../../src/data-dir/storage.js';
 
 const peers = { a: 'memory://a', b: 'memory://b' };

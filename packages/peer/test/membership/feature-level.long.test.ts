@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { PeerEngine } from '../../src/calls/peer-engine.js';
-import { diskStorage } from '../../src/data-dir/disk-storage.js';
+import { diskStorage } from '../../src/data-dir/port-storage.js';
 
 const peers = { a: 'memory://a', b: 'memory://b', c: 'memory://c' };
 type Name = keyof typeof peers;

@@ -1,0 +1,18 @@
+import { foundingBatch } from '@coterie/raft';
+import type { Identity } from '../data-dir/identity.js';
+import { append, withLog } from '../data-dir/member-log.js';
+import type { PeerStorage } from '../data-dir/storage.js';
+import { encodeMember } from '../network/member-record.js';
+
+/**
+ * Creates the log of a new member. A founder's starts with the cluster's first configuration. Any other starts empty,
+ * and the leader fills it.
+ */
+export async function createFirstLog(storage: PeerStorage, identity: Identity): Promise<void> {
+  const founders = identity.founders!;
+  await storage.erase();
+  await withLog(storage, identity, async (log) => {
+    if (founders.some(({ incarnation }) => incarnation === identity.incarnation))
+      await append(log, foundingBatch(founders.map(encodeMember)));
+  });
+}

@@ -1,0 +1,19 @@
+import { invalid } from '@coterie/errors';
+
+/** Checks one secret or a pair for rotation. The error never contains a secret. */
+export function checkedSecrets(argument: string, given: unknown): readonly string[] {
+  if (given === undefined) return [];
+  const secrets: readonly unknown[] = Array.isArray(given) ? given : [given];
+  if (secrets.length < 1 || secrets.length > 2)
+    throw invalid(
+      argument,
+      `must be one secret, or a list of the new and the old one, not a list of ${secrets.length}`,
+    );
+  if (secrets.some((secret) => typeof secret !== 'string' || secret.length < 16))
+    throw invalid(argument, 'must be a string of 16 characters or more, such as `openssl rand -base64 32` prints');
+  return secrets as readonly string[];
+}
+
+export function isObject(value: unknown): value is Record<string, unknown> {
+  return typeof value === 'object' && value !== null && !Array.isArray(value);
+}
