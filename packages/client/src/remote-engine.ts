@@ -14,7 +14,7 @@ import type {
   WatchRequest,
 } from '@coterie/kv';
 import { featureLevels, type RawEntry, type RawRange, type WriteRequest, type WriteResult } from '@coterie/kv/commands';
-import { Deadlines, Proposer, WriteLine, type MemberEngine } from '@coterie/session';
+import { Deadlines, Proposer, WriteQueue, type MemberEngine } from '@coterie/session';
 import { replacedText } from './cluster-history.js';
 import { isHistoryBound } from './history-bound.js';
 import { closedError, MemberPool, type PoolOptions, type Use } from './member-pool.js';
@@ -36,7 +36,7 @@ export class RemoteEngine implements KvEngine {
   readonly #budget = new RetryBudget();
   readonly #session: RemoteSession;
   readonly #proposer: Proposer;
-  readonly #line: WriteLine;
+  readonly #queue: WriteQueue;
   /** The newest revision that this client has been shown: no member may show it an older state. */
   #revision = 0;
   /** The epoch of the history in which a write that refers to leases or revisions was issued. */
@@ -63,7 +63,7 @@ export class RemoteEngine implements KvEngine {
       errorOf: (sequence, code) => session.errorOf(sequence, code),
     });
     session.follow(this.#proposer);
-    this.#line = new WriteLine({
+    this.#queue = new WriteQueue({
       ...{ clock, turns: scheduler, requestTimeoutMs, leaderKnown },
       whyRefuse: (request) => this.#whyOutdated(request) ?? this.#proposer.whyFull(),
       take: (request, control) => this.#proposer.write(request, control),
@@ -82,7 +82,7 @@ export class RemoteEngine implements KvEngine {
     this.#writes++;
     if (isHistoryBound(request)) this.#issuedIn.set(request, this.pool.history.epoch);
     try {
-      const result = await this.#line.write(request, control);
+      const result = await this.#queue.write(request, control);
       this.#shown(result.revision);
       if (request.kind === 'compact' && request.physical === true) await this.#deleted(request.revision, control);
       return result;
@@ -144,12 +144,12 @@ export class RemoteEngine implements KvEngine {
     const untilMs = clock.now() + timeoutMs;
     const canEnd = (): boolean => (this.pool.news?.featureLevel ?? 0) >= featureLevels.endings;
     // What waits in the line, or for the first news of a member, is not in the session yet.
-    if (this.#writes > 0 && (this.#line.size > 0 || !canEnd()))
+    if (this.#writes > 0 && (this.#queue.size > 0 || !canEnd()))
       await this.#deadlines.within(new Promise<void>((resolve) => (this.#written = resolve)), timeoutMs);
     // Below that level no member could read it; the session ends with its time.
     if (canEnd() && (this.#proposer.session !== 0 || this.#proposer.open > 0))
       await this.#deadlines.within(this.#proposer.end(), Math.max(1, untilMs - clock.now()));
-    this.#line.close(closedError());
+    this.#queue.close(closedError());
     this.#proposer.close(closedError());
     this.pool.close();
     this.#deadlines.close(closedError());
@@ -228,10 +228,7 @@ export class RemoteEngine implements KvEngine {
         const link = await this.pool.link(what, left());
         const end = this.pool.awaiting(link);
         try {
-          const answer = await this.#deadlines.run<T>(what, left(), timeoutMs, (resolve, reject) => {
-            void ask(link.engine, left()).then(resolve, reject);
-            return undefined;
-          });
+          const answer = await this.#deadlines.race(what, left(), timeoutMs, () => ask(link.engine, left()));
           if (answer !== null && answer !== undefined && 'revision' in answer) this.#shown(answer.revision);
           return answer;
         } catch (error) {

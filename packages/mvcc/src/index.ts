@@ -88,8 +88,8 @@ export { DataDir } from './data-dir/data-dir.js';
 export { isNoteDue, type TimeNote } from './data-dir/time-note.js';
 export { diskPorts, memoryPorts, type DataDirPorts } from './data-dir/data-dir-ports.js';
 export type { DataDirLock } from './data-dir/directory-lock.js';
-export { defaultHistoryLimits, type HistoryLimits } from './maintenance/auto-compaction.js';
-export { Upkeep, type UpkeepHost } from './maintenance/maintenance.js';
+export { defaultHistoryLimits, historyLimitsOf, type HistoryLimits } from './maintenance/auto-compaction.js';
+export { Maintenance, type MaintenanceHost } from './maintenance/maintenance.js';
 export { crc32c } from '@coterie/wal';
 export type { BackgroundFiles } from '@coterie/wal';
 export { writeFileAtomically, type FileSystem } from '@coterie/wal';
@@ -109,10 +109,11 @@ export {
   type ProposerOptions,
   type WriteLineOptions,
 } from '@coterie/session';
-export { leave, type Leaver } from './session/close-session.js';
-export { TakenCommands } from './session/duplicate-filter.js';
-export { whyNoSpace } from './session/why-no-space.js';
-export { isBehind, whyBehind, whyRefuseWrite, type WriteTaker } from './session/write-admission.js';
+export { closeSession, type ClosingHost } from './session/close-session.js';
+export { awaitPhysicalCompaction } from './session/physical-compaction.js';
+export { failIfCutShort } from './read/cut-short.js';
+export { DuplicateFilter } from './session/duplicate-filter.js';
+export { isBehind, whyBehind, whyNoSpace, whyRefuseWrite, type WriteTaker } from './session/write-admission.js';
 export { classicOrderedStores } from '@coterie/store';
 export type { OrderedStores } from '@coterie/store';
 export { openLevelStore, type OpenLevelStoreOptions } from '@coterie/store';
@@ -123,3 +124,21 @@ export { InlineWalRunner, type InlineWalRunnerOptions } from '@coterie/wal';
 export { ThreadWalRunner } from '@coterie/wal';
 export type { WalRunner } from '@coterie/wal';
 export { Wal, type LogToResume, type WalOptions } from '@coterie/wal';
+
+// ---- earlier names
+export {
+  /** @deprecated Use `closeSession`. */
+  closeSession as leave,
+  /** @deprecated Use `ClosingHost`. */
+  type ClosingHost as Leaver,
+} from './session/close-session.js';
+export {
+  /** @deprecated Use `DuplicateFilter`. */
+  DuplicateFilter as TakenCommands,
+} from './session/duplicate-filter.js';
+export {
+  /** @deprecated Use `Maintenance`. */
+  Maintenance as Upkeep,
+  /** @deprecated Use `MaintenanceHost`. */
+  type MaintenanceHost as UpkeepHost,
+} from './maintenance/maintenance.js';

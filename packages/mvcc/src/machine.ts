@@ -389,7 +389,7 @@ export class MvccStateMachine implements Required<StateMachine>, SnapshotStore, 
     return this.#store.recovered().appliedIndex;
   }
 
-  /** Why no checkpoint could be written, while the disk is full; the upkeep tries it again. */
+  /** Why no checkpoint could be written, while the disk is full; the maintenance tries it again. */
   get noSpace(): CoterieError | undefined {
     return this.#store.noSpace;
   }

@@ -91,12 +91,14 @@ export class Deadlines {
     });
   }
 
-  /** Waits for the end of this work, however it ends, but no longer than this. */
+  /** Starts `work` and settles as it does, or rejects with ERR_TIMEOUT or ERR_ABORTED first. */
+  race<T>(what: string, control: CallControl, defaultTimeoutMs: number, work: () => Promise<T>): Promise<T> {
+    return this.run<T>(what, control, defaultTimeoutMs, (resolve, reject) => void work().then(resolve, reject));
+  }
+
+  /** Waits until `work` has settled, for at most `ms`. Never rejects. */
   within(work: Promise<unknown>, ms: number): Promise<unknown> {
-    return this.run('the end of it', {}, ms, (resolve) => {
-      void work.then(resolve, resolve);
-      return undefined;
-    }).catch(() => undefined);
+    return this.race('the wait', {}, ms, () => work.catch((error: unknown) => error)).catch(() => undefined);
   }
 
   /** Ends everything that waits. */

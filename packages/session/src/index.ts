@@ -31,4 +31,10 @@ export { refuseLater } from './refuse-later.js';
 export type { KeptOutcome, SessionListener, SessionLookup, SessionReplica } from './replica.js';
 export { ownerOf } from './session-opening.js';
 export { closedError, sessionExpiredError, withOutcome } from './write-errors.js';
-export { WriteLine, type WriteLineOptions } from './write-queue.js';
+export { WriteQueue, type WriteQueueOptions } from './write-queue.js';
+export {
+  /** @deprecated Use `WriteQueue`. */
+  WriteQueue as WriteLine,
+  /** @deprecated Use `WriteQueueOptions`. */
+  type WriteQueueOptions as WriteLineOptions,
+} from './write-queue.js';

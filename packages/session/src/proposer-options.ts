@@ -1,6 +1,6 @@
 import type { CoterieError, ErrorCode } from '@coterie/errors';
 import type { Clock, Random, SubmitResult } from '@coterie/raft';
-import { resolveLimits, type MvccLimits } from '@coterie/kv/commands';
+import type { MvccLimits } from '@coterie/kv/commands';
 import type { SessionReplica } from './replica.js';
 
 /** What a proposer stands on. */
@@ -46,17 +46,4 @@ export interface ProposerOptions {
    * chance.
    */
   readonly resendMs?: number;
-}
-
-/** The options with the times and limits that hold where none are given. */
-export type CompleteOptions = ProposerOptions & {
-  readonly requestTimeoutMs: number;
-  readonly resendMs: number;
-  readonly limits: MvccLimits;
-};
-
-/** Puts in what is left out. */
-export function complete(options: ProposerOptions): CompleteOptions {
-  const { requestTimeoutMs = 10_000, resendMs = 1_000 } = options;
-  return { ...options, requestTimeoutMs, resendMs, limits: resolveLimits(options.limits) };
 }

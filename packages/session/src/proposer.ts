@@ -9,12 +9,13 @@ import {
   readdress,
   refusalError,
   replicatedLimits,
+  resolveLimits,
 } from '@coterie/kv/commands';
-import type { WriteRequest, WriteResult } from '@coterie/kv/commands';
+import type { MvccLimits, WriteRequest, WriteResult } from '@coterie/kv/commands';
 import type { CallControl } from '@coterie/kv';
 import { Call } from './call.js';
 import { InflightWindow } from './inflight-window.js';
-import { complete, type ProposerOptions, type CompleteOptions } from './proposer-options.js';
+import type { ProposerOptions } from './proposer-options.js';
 import type { KeptOutcome, SessionListener } from './replica.js';
 import { ResendSchedule } from './resend-schedule.js';
 import { SessionOpening } from './session-opening.js';
@@ -40,7 +41,7 @@ const touchMs = replicatedLimits.sessionTtlMs / 4;
  * told so, what had been submitted is ERR_SESSION_EXPIRED with outcome 'unknown'.
  */
 export class Proposer implements SessionListener {
-  readonly #options: CompleteOptions;
+  readonly #options: ProposerOptions & { readonly requestTimeoutMs: number; readonly limits: MvccLimits };
   readonly #window = new InflightWindow();
   readonly #opening: SessionOpening;
   readonly #resends: ResendSchedule;
@@ -62,9 +63,10 @@ export class Proposer implements SessionListener {
   #ending: (() => void) | undefined;
 
   constructor(options: ProposerOptions) {
-    this.#options = complete(options);
-    this.#opening = new SessionOpening(options.random, options.owner);
-    this.#resends = new ResendSchedule(this.#options);
+    const { clock, random, requestTimeoutMs = 10_000, resendMs = 1_000 } = options;
+    this.#options = { ...options, requestTimeoutMs, limits: resolveLimits(options.limits) };
+    this.#opening = new SessionOpening(random, options.owner);
+    this.#resends = new ResendSchedule({ clock, random, resendMs });
     options.replica.listen(this);
   }
 

@@ -12,7 +12,7 @@ import { refuseLater } from './refuse-later.js';
 import { abortError, closedError, timeoutError, withOutcome } from './write-errors.js';
 
 /** What a line leads to. */
-export interface WriteLineOptions {
+export interface WriteQueueOptions {
   readonly clock: Clock;
   readonly turns: TurnScheduler;
   readonly limits?: Partial<MvccLimits>;
@@ -64,8 +64,8 @@ interface Waiting {
  * Once one waits, all that come after it do, so that the order stays. Only renewals of leases go first: they are in no
  * order with other writes, and a lease must not end because its holder has much to write.
  */
-export class WriteLine {
-  readonly #options: WriteLineOptions;
+export class WriteQueue {
+  readonly #options: WriteQueueOptions;
   readonly #limits: MvccLimits;
   readonly #renewals = new Set<Waiting>();
   readonly #writes = new Set<Waiting>();
@@ -79,7 +79,7 @@ export class WriteLine {
   #closed: CoterieError | undefined;
   #emptied: (() => void) | undefined;
 
-  constructor(options: WriteLineOptions) {
+  constructor(options: WriteQueueOptions) {
     this.#options = options;
     this.#limits = resolveLimits(options.limits);
   }

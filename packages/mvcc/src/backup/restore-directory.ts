@@ -6,7 +6,7 @@ import { throwIfAborted } from '@coterie/kv';
 import { revisionMax } from '@coterie/kv/commands';
 import { encodeCluster } from '../apply/state/cluster-codec.js';
 import { drawGenerationGap, forNewHistory } from '../apply/state/new-history.js';
-import type { StoreBuilder, StoreState } from '@coterie/store';
+import type { StoreState } from '@coterie/store';
 import type { BackupHeader } from './backup-format.js';
 import { readBackup, type BackupPart } from './read-backup.js';
 
@@ -115,7 +115,7 @@ async function build(
       else if (part.kind === 'end') keys = part.keys;
     }
   } catch (error) {
-    await closeQuietly(builder);
+    await builder.close().catch(() => undefined);
     throw error;
   }
   if (keys === undefined) throw new Error('a backup that was read has an end');
@@ -176,10 +176,6 @@ async function beginLog(
   } finally {
     await wal.close();
   }
-}
-
-async function closeQuietly(builder: StoreBuilder): Promise<void> {
-  await builder.close().catch(() => undefined);
 }
 
 /** The option as it was given. @throws CoterieError ERR_INVALID_ARGUMENT */

@@ -88,13 +88,7 @@ export class DataDir {
 
   /** What the identity file says; undefined without one. @throws CoterieError ERR_CORRUPT, ERR_STORAGE */
   identity(): Readonly<Record<string, unknown>> | undefined {
-    const path = this.#path(identityName);
-    if (!this.#ports.files.exists(path)) return undefined;
-    try {
-      return decodeIdentityFile(this.#ports.files.readFile(path));
-    } catch (error) {
-      throw storageError(`cannot read ${path}`, error);
-    }
+    return this.#read(identityName, decodeIdentityFile);
   }
 
   /**
@@ -141,13 +135,7 @@ export class DataDir {
 
   /** Why the store is to be built anew before anything is read from it, if it is. @throws CoterieError ERR_STORAGE */
   condemned(): Condemned | undefined {
-    const path = this.#path(condemnedName);
-    if (!this.#ports.files.exists(path)) return undefined;
-    try {
-      return decodeCondemned(this.#ports.files.readFile(path));
-    } catch (error) {
-      throw storageError(`cannot read ${path}`, error);
-    }
+    return this.#read(condemnedName, decodeCondemned);
   }
 
   /** Notes that the store must never be used again. Durable when it returns. @throws CoterieError ERR_STORAGE */
@@ -251,6 +239,17 @@ export class DataDir {
     const lock = this.#lock;
     this.#lock = undefined;
     await lock?.release();
+  }
+
+  /** @returns undefined if the file does not exist */
+  #read<T>(name: string, decode: (bytes: Uint8Array) => T): T | undefined {
+    const path = this.#path(name);
+    if (!this.#ports.files.exists(path)) return undefined;
+    try {
+      return decode(this.#ports.files.readFile(path));
+    } catch (error) {
+      throw storageError(`cannot read ${path}`, error);
+    }
   }
 
   #path(name: string): string {

@@ -1,6 +1,6 @@
 import { invalid } from '@coterie/errors';
 import { defaultKvLimits, isPlainObject, type KvLimits, resolveKvLimits } from '@coterie/kv';
-import { defaultHistoryLimits, type HistoryLimits } from '../maintenance/auto-compaction.js';
+import { historyLimitsOf, type HistoryLimits } from '../maintenance/auto-compaction.js';
 import { defaultLocalLogLimits, type LocalLogLimits } from './local-log.js';
 
 /** All limits of one store, complete. */
@@ -41,11 +41,7 @@ export function sortStoreLimits(given: unknown): LocalLimits {
       entryCommands: chosen['entryCommands'] ?? defaultLocalLogLimits.entryCommands,
       queueBytes: chosen['queueBytes'] ?? defaultLocalLogLimits.queueBytes,
     },
-    history: {
-      revisions: chosen['historyRevisions'] ?? defaultHistoryLimits.revisions,
-      ms: chosen['historyMs'] ?? defaultHistoryLimits.ms,
-      bytes: chosen['historyBytes'] ?? defaultHistoryLimits.bytes,
-    },
+    history: historyLimitsOf(chosen),
     ...(checkpointBytes === undefined ? {} : { checkpointBytes }),
   };
 }

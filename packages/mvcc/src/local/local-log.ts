@@ -57,7 +57,7 @@ export interface LocalLogParts {
  * A driver of its own, though a `RaftNode` that is alone leads as well: that one begins each life with a term, a vote
  * and an entry, where a store that is opened for a look writes nothing; it keeps the log in memory for others, where
  * this one replays it from its files; and it answers nothing before its sync. The entries of the two are stored in
- * formats of their own. What is above the log is the same for both: state machine, sessions, upkeep.
+ * formats of their own. What is above the log is the same for both: state machine, sessions, maintenance.
  */
 export class LocalLog {
   readonly #parts: LocalLogParts;

@@ -26,19 +26,19 @@ import {
   throwIfAborted,
   type WatchRequest,
 } from '@coterie/kv';
-import { storageError, type Wal } from '@coterie/wal';
+import { storageError } from '@coterie/wal';
 import type { MvccStateMachine } from '../machine.js';
-import { leave } from '../session/close-session.js';
-import { ownerOf, Proposer, WriteLine } from '@coterie/session';
-import { whyRefuseWrite } from '../session/write-admission.js';
-import { whyNoSpace } from '../session/why-no-space.js';
+import { failIfCutShort } from '../read/cut-short.js';
+import { closeSession } from '../session/close-session.js';
+import { closedError, Deadlines, ownerOf, Proposer, WriteQueue } from '@coterie/session';
+import { whyNoSpace, whyRefuseWrite } from '../session/write-admission.js';
+import { awaitPhysicalCompaction } from '../session/physical-compaction.js';
 import type { HistoryLimits } from '../maintenance/auto-compaction.js';
-import { Upkeep, type UpkeepHost } from '../maintenance/maintenance.js';
+import { Maintenance, type MaintenanceHost } from '../maintenance/maintenance.js';
 import type { LocalDiagnostics, LocalEngine, LocalStop } from './engine.js';
 import { LocalLog, type Durability, type LocalLogLimits } from './local-log.js';
-import { localIdentity, type LocalIdentity } from './local-identity.js';
+import { localIdentity } from './local-identity.js';
 import { openReplica, type LocalReplica } from './open-replica.js';
-import { physicallyDeleted } from './physical-compaction.js';
 
 /** Everything a {@link StoreEngine} stands on. */
 export interface StoreEngineParts {
@@ -54,25 +54,24 @@ export interface StoreEngineParts {
   /** The level up to which this store rises by itself. Default: the newest. */
   readonly featureLevelMax?: number;
   readonly requestTimeoutMs: number;
-  /** As of a {@link WriteLine}. */
+  /** As of a {@link WriteQueue}. */
   readonly patient?: boolean;
   readonly closeTimeoutMs: number;
   readonly logger: Logger;
 }
 
 /** The engine of a store of one process: the same log, state machine and sessions as a peer's, without the others. */
-export class StoreEngine implements LocalEngine, UpkeepHost {
+export class StoreEngine implements LocalEngine, MaintenanceHost {
   readonly machine: MvccStateMachine;
   readonly proposer: Proposer;
-  readonly #line: WriteLine;
+  readonly #queue: WriteQueue;
+  readonly #deadlines: Deadlines;
   readonly #parts: StoreEngineParts;
-  readonly #wal: Wal;
-  readonly #identity: LocalIdentity;
+  readonly #replica: LocalReplica;
   readonly #log: LocalLog;
-  readonly #releaseLog: () => void;
   readonly #stopped: Promise<LocalStop>;
   readonly #timers: readonly unknown[];
-  readonly #upkeep: Upkeep;
+  readonly #maintenance: Maintenance;
   /** Log time as the data directory has it noted. */
   #notedMs: number;
   #settleStopped!: (stop: LocalStop) => void;
@@ -80,10 +79,10 @@ export class StoreEngine implements LocalEngine, UpkeepHost {
   #closing: Promise<null> | undefined;
 
   private constructor(parts: StoreEngineParts, replica: LocalReplica) {
-    const { clock, random, limits, requestTimeoutMs } = parts;
+    const { clock } = parts;
     this.#parts = parts;
-    this.#wal = replica.wal;
-    this.#identity = replica.identity;
+    this.#replica = replica;
+    this.#deadlines = new Deadlines(clock);
     this.machine = replica.machine;
     this.#stopped = new Promise((resolve) => (this.#settleStopped = resolve));
     const failed = (error: unknown): void => this.#fail(error);
@@ -93,27 +92,22 @@ export class StoreEngine implements LocalEngine, UpkeepHost {
       replica.lastIndex,
     );
     this.proposer = new Proposer({
+      ...parts,
       replica: this.machine,
-      clock,
-      random,
       owner: ownerOf(replica.identity.store),
       submit: (commands) => this.submit(commands),
-      limits,
-      requestTimeoutMs,
-      patient: parts.patient,
     });
-    this.#line = new WriteLine({
-      ...{ clock, turns: parts.turns, limits, requestTimeoutMs, patient: parts.patient },
-      whyRefuse: (request) => this.#whyRefuse(request),
+    this.#queue = new WriteQueue({
+      ...parts,
+      whyRefuse: (request) => this.#whyLevelCapped(request) ?? this.#log.whyRefuse() ?? whyRefuseWrite(this, request),
       take: (request, control) => this.proposer.write(request, control),
     });
-    const upkeep = (this.#upkeep = new Upkeep(this, parts.history, parts.logger));
-    this.#timers = upkeep.duties.map(({ everyMs, run }) => clock.setInterval(() => this.#guard(run), everyMs));
-    this.#releaseLog = () => replica.releaseLog();
+    const maintenance = (this.#maintenance = new Maintenance(this, parts.history, parts.logger));
+    this.#timers = maintenance.duties.map(({ everyMs, run }) => clock.setInterval(() => this.#guard(run), everyMs));
     replica.attach(failed);
     // Nobody else has to know it.
     const level = parts.featureLevelMax ?? newestFeatureLevel;
-    if (this.machine.featureLevel < level) upkeep.raiseLevel(level, []);
+    if (this.machine.featureLevel < level) maintenance.raiseLevel(level, []);
   }
 
   /**
@@ -130,7 +124,7 @@ export class StoreEngine implements LocalEngine, UpkeepHost {
       // Looked at again now that nobody else can change it.
       const engine = new StoreEngine(parts, await openReplica(parts, localIdentity(dir.look(), dir.path)));
       // What was due when the last process closed is not shown any more, however short this one's life is.
-      engine.#upkeep.endLeases();
+      engine.#maintenance.endLeases();
       await engine.#log.drain();
       return engine;
     } catch (error) {
@@ -158,32 +152,20 @@ export class StoreEngine implements LocalEngine, UpkeepHost {
 
   async write(request: WriteRequest, control: CallControl): Promise<WriteResult> {
     if (this.#error !== undefined) throw this.#refusal('not-applied');
-    const result = this.#line.write(request, control);
-    return request.kind === 'compact' && request.physical === true
-      ? this.#deleted(request.revision, result, control)
-      : result;
-  }
-
-  #whyRefuse(request: WriteRequest): CoterieError | undefined {
-    return this.#whyHeld(request) ?? this.#log.whyRefuse() ?? whyRefuseWrite(this, request);
+    const written = this.#queue.write(request, control);
+    if (request.kind !== 'compact') return written;
+    const { requestTimeoutMs } = this.#parts;
+    return awaitPhysicalCompaction(request, written, this.machine, this.#deadlines, control, requestTimeoutMs);
   }
 
   /** Without a hold the raise was proposed before any request. */
-  #whyHeld(request: WriteRequest): CoterieError | undefined {
+  #whyLevelCapped(request: WriteRequest): CoterieError | undefined {
     const { featureLevelMax = newestFeatureLevel } = this.#parts;
     const level = levelOf(request);
     const supported = this.machine.featureLevel;
     if (level <= featureLevelMax || level <= supported) return undefined;
     const message = `this needs feature level ${level}, and featureLevelMax: ${featureLevelMax} holds the store at ${supported}`;
     return new CoterieError('ERR_FEATURE_LEVEL', { message, level, supported, outcome: 'not-applied' });
-  }
-
-  async #deleted(revision: number, done: Promise<WriteResult>, control: CallControl): Promise<WriteResult> {
-    const result = await done;
-    const { clock, requestTimeoutMs } = this.#parts;
-    const timeoutMs = control.timeoutMs ?? requestTimeoutMs;
-    await physicallyDeleted(this.machine.deleteCompacted(revision), clock, { ...control, timeoutMs });
-    return result;
   }
 
   async get(
@@ -200,13 +182,11 @@ export class StoreEngine implements LocalEngine, UpkeepHost {
   }
 
   iterate(request: IterateRequest): EngineStream<RawEntry> {
-    this.#check();
-    return this.#whole(this.machine.iterate(request));
+    return this.#stream(() => this.machine.iterate(request));
   }
 
   watch(request: WatchRequest): EngineStream<RawBatch> {
-    this.#check();
-    return this.#whole(this.machine.watch(request));
+    return this.#stream(() => this.machine.watch(request));
   }
 
   async lease(request: { readonly id: number }, control: CallControl): ReturnType<LocalEngine['lease']> {
@@ -215,21 +195,19 @@ export class StoreEngine implements LocalEngine, UpkeepHost {
   }
 
   leases(_: null): EngineStream<RawLease> {
-    this.#check();
-    return this.#whole(this.machine.leases());
+    return this.#stream(() => this.machine.leases());
   }
 
   backup(_request: BackupRequest): EngineStream<BackupChunk> {
-    this.#check();
-    const wallMs = this.#parts.wall.wallMs();
-    return this.#whole(this.machine.backup({ source: 'store', clusterId: '', uid: this.#identity.store, wallMs }));
+    const origin = { source: 'store', clusterId: '', uid: this.#replica.identity.store } as const;
+    return this.#stream(() => this.machine.backup({ ...origin, wallMs: this.#parts.wall.wallMs() }));
   }
 
   diagnostics(_: null, _control: CallControl): Promise<LocalDiagnostics> {
-    const noSpace = whyNoSpace({ machine: this.machine, log: this.#wal });
+    const noSpace = whyNoSpace({ machine: this.machine, log: this.#replica.wal });
     return Promise.resolve({
       stateHash: this.machine.stateHash(),
-      walSyncs: this.#wal.syncCount,
+      walSyncs: this.#replica.wal.syncCount,
       openWrites: this.proposer.open,
       compactRevision: this.machine.compactRevision,
       store: { ...this.machine.storeStatistics },
@@ -250,24 +228,11 @@ export class StoreEngine implements LocalEngine, UpkeepHost {
     await this.machine.waitForRevision(minRevision, { ...control, timeoutMs });
   }
 
-  /**
-   * A stream that ends because this store has failed must not look as if it had come to its end. Closing ends watches
-   * normally.
-   */
-  #whole<T>(stream: EngineStream<T>): EngineStream<T> {
-    let closed = false;
-    return {
-      next: async () => {
-        const items = await stream.next();
-        if (items === undefined && !closed && this.#error !== undefined && this.#error.code !== 'ERR_CLOSED')
-          throw this.#refusal();
-        return items;
-      },
-      close: () => {
-        closed = true;
-        stream.close();
-      },
-    };
+  /** Opens a stream that fails if the store fails. Closing the store ends it normally. */
+  #stream<T>(open: () => EngineStream<T>): EngineStream<T> {
+    this.#check();
+    const failed = (): boolean => this.#error !== undefined && this.#error.code !== 'ERR_CLOSED';
+    return failIfCutShort(open(), () => (failed() ? this.#refusal() : undefined));
   }
 
   #check(): void {
@@ -305,7 +270,7 @@ export class StoreEngine implements LocalEngine, UpkeepHost {
   #halt(reason: CoterieError): void {
     for (const timer of this.#timers) this.#parts.clock.clearInterval(timer);
     this.#log.stop();
-    this.#line.close(reason);
+    this.#queue.close(reason);
     this.proposer.close(reason);
   }
 
@@ -316,23 +281,23 @@ export class StoreEngine implements LocalEngine, UpkeepHost {
 
   async #close(): Promise<null> {
     const { closeTimeoutMs, dir } = this.#parts;
-    const closed = new CoterieError('ERR_CLOSED', { message: 'the store is closed' });
+    const closed = closedError();
     const orderly = this.#error === undefined;
     this.#error ??= closed;
     dir.leaving?.();
     if (orderly) {
       // So that the next start has nothing to replay.
-      const left = this.#line.drain().then(() => leave(this));
+      const left = this.#queue.drain().then(() => closeSession(this));
       const written = left.then(() => this.#log.drain());
       await this.#within(written, closeTimeoutMs / 4);
       await this.#within(this.machine.checkpointNow(), closeTimeoutMs / 4);
-      this.#releaseLog();
+      this.#replica.releaseLog();
     }
     this.#halt(closed);
-    const ending = this.machine.close().then(() => this.#wal.close());
+    const ending = this.machine.close().then(() => this.#replica.wal.close());
     await this.#within(ending, closeTimeoutMs / 4);
     // Nothing more where everything ended; a disk that does not answer is given up.
-    this.#wal.abandon();
+    this.#replica.wal.abandon();
     // Not before the last write to it, however long that takes: the next owner must be the only one.
     const release = (): Promise<void> => dir.release();
     await this.#within(ending.then(release, release), closeTimeoutMs / 8);

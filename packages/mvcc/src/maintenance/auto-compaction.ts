@@ -11,7 +11,14 @@ export interface HistoryLimits {
 /** How much is kept unless told. */
 export const defaultHistoryLimits: HistoryLimits = { revisions: 100_000, ms: 300_000, bytes: 256 << 20 };
 
-/** What is looked at of the state. */
+/** Reads the history limits from the `limits` option of a store or peer. */
+export function historyLimitsOf(limits: Readonly<Record<string, number | undefined>>): HistoryLimits {
+  const { revisions, ms, bytes } = defaultHistoryLimits;
+  const { historyRevisions = revisions, historyMs = ms, historyBytes = bytes } = limits;
+  return { revisions: historyRevisions, ms: historyMs, bytes: historyBytes };
+}
+
+/** The part of the state that compaction depends on. */
 export interface History {
   readonly revision: number;
   readonly compactRevision: number;

@@ -14,8 +14,8 @@ const expiryMs = 50;
 /** What is looked at of a state machine. */
 type Looked = 'takeDueLeases' | 'expiredSessions' | 'quotaCounts' | 'historyFrom' | 'noSpace' | 'retryCheckpoint';
 
-/** What the upkeep looks at and proposes through: a member of a cluster, or the store of one process. */
-export interface UpkeepHost {
+/** What the maintenance looks at and proposes through: a member of a cluster, or the store of one process. */
+export interface MaintenanceHost {
   readonly machine: Pick<MvccStateMachine, Looked> & Partial<Pick<MvccStateMachine, 'look'>> & History;
   readonly proposer: Pick<Proposer, 'write'>;
   /** The log time that the next entry would be stamped with; undefined where this process may not stamp. */
@@ -31,8 +31,8 @@ export interface UpkeepHost {
  * What whoever stamps the log does for the state: it ends sessions without contact and leases whose time is over,
  * counts for new quotas and lets old history go. All of it is only proposed; apply decides from the replicated state.
  */
-export class Upkeep {
-  readonly #host: UpkeepHost;
+export class Maintenance {
+  readonly #host: MaintenanceHost;
   readonly #history: HistoryLimits;
   readonly #logger: Logger;
   readonly #space: CheckpointRetry;
@@ -44,7 +44,7 @@ export class Upkeep {
     { everyMs: expiryMs, run: () => this.endLeases() },
   ];
 
-  constructor(host: UpkeepHost, history: HistoryLimits, logger: Logger) {
+  constructor(host: MaintenanceHost, history: HistoryLimits, logger: Logger) {
     this.#host = host;
     this.#history = history;
     this.#space = new CheckpointRetry(host.machine, logger);

@@ -3,7 +3,7 @@ import { encodeStamp, featureLevels } from '@coterie/kv/commands';
 import type { Proposer } from '@coterie/session';
 
 /** A process that is about to close. */
-export interface Leaver {
+export interface ClosingHost {
   readonly machine: { readonly featureLevel: number; readonly nextLeaseEndMs: number; logTimeMs(): number };
   readonly proposer: Pick<Proposer, 'session' | 'open' | 'end'>;
   /** The log time of now, where this process knows it. */
@@ -21,16 +21,16 @@ const lostMsMost = 100;
  *
  * @returns when the session has ended; without one at once, with what tells whether the stamp is there
  */
-export async function leave(leaver: Leaver): Promise<() => boolean> {
-  const { machine, proposer } = leaver;
+export async function closeSession(host: ClosingHost): Promise<() => boolean> {
+  const { machine, proposer } = host;
   const before = machine.logTimeMs();
   if (machine.featureLevel >= featureLevels.endings && (proposer.session !== 0 || proposer.open > 0)) {
     await proposer.end();
     return () => true;
   }
-  const logTimeMs = leaver.logTimeMs();
+  const logTimeMs = host.logTimeMs();
   const lostMs = logTimeMs === undefined ? Infinity : logTimeMs - before;
   if (lostMs === 0 || (lostMs < lostMsMost && machine.nextLeaseEndMs === Infinity)) return () => true;
-  const { ok } = leaver.submit([encodeStamp()]);
+  const { ok } = host.submit([encodeStamp()]);
   return () => !ok || machine.logTimeMs() > before;
 }

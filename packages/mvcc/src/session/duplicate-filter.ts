@@ -26,7 +26,7 @@ interface Run {
  * is a gap before it, apply refuses all of them, the run is forgotten, and they are taken when they come again. The
  * same when apply puts a command off. So as long as a run is remembered, what of it was not applied will be, in turn.
  */
-export class TakenCommands implements CommandFilter, SessionListener {
+export class DuplicateFilter implements CommandFilter, SessionListener {
   readonly #runs = new Map<number, Run>();
   /** Nonces of sessions that are being opened. */
   readonly #openings = new Set<string>();

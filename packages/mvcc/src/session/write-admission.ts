@@ -1,53 +1,69 @@
+/*
+ * Whether a write may enter the log of a replica. A write passes these checks in this order:
+ *
+ * 1. Its engine: the store or peer has not stopped, replicas have not diverged, and the feature level suffices.
+ * 2. `whyBehind`: the disk, the store and the command queue keep up.
+ * 3. `whyRefuseWrite`: the session has capacity, and no quota is certain to refuse the write.
+ *
+ * The `WriteQueue` runs 2 and 3 when the write is first in line, and lets it wait on ERR_OVERLOADED. Resent, forwarded
+ * and maintenance commands bypass the queue, so the proposer checks its own capacity again and the log checks
+ * `isBehind`. Apply makes the final decision on quotas.
+ */
 import { CoterieError } from '@coterie/errors';
 import type { WriteRequest } from '@coterie/kv/commands';
+import type { Proposer } from '@coterie/session';
+import { noSpaceError } from '@coterie/wal';
 import type { Exceeded } from '../apply/quota/quotas.js';
 import { beyondQuota } from '../apply/quota/refusing-quota.js';
-import type { Proposer } from '@coterie/session';
-import { whyNoSpace, type SpaceTakers } from './why-no-space.js';
 
-/** A member's log and state machine, which every write has to go through. */
-interface WayOfWrites extends SpaceTakers {
-  readonly machine: SpaceTakers['machine'] & { readonly overloaded: boolean };
-  readonly log: SpaceTakers['log'] & { readonly backlogBytes?: number };
+/** The parts of a replica that can find the disk full. */
+interface DiskUsers {
+  readonly machine: { readonly noSpace: CoterieError | undefined };
+  readonly log: { readonly outOfSpace: boolean };
 }
 
-/** Log bytes that wait for the disk; beyond it no command is taken. */
-const logBacklogBytesMax = 32 << 20;
-
-/**
- * Whether the store or the log keep up no more: then nothing is taken, be it from here or sent on by another member.
- */
-export function isBehind({ machine, log }: WayOfWrites): boolean {
-  return machine.overloaded || log.outOfSpace || (log.backlogBytes ?? 0) > logBacklogBytesMax;
+/** The parts of a replica that can fall behind. */
+interface WritePath extends DiskUsers {
+  readonly machine: DiskUsers['machine'] & { readonly overloaded: boolean };
+  readonly log: DiskUsers['log'] & { readonly backlogBytes?: number };
 }
 
-/**
- * Why nothing is written because the disk or the store is behind: a write would only queue up. ERR_NO_SPACE where it is
- * for want of room, which the store feels only when its memory is full; otherwise ERR_OVERLOADED.
- *
- * @param behind whether something else in front of them is full
- */
-export function whyBehind(way: WayOfWrites, behind: boolean): CoterieError | undefined {
-  if (!behind && !isBehind(way)) return undefined;
-  const noSpace = way.log.outOfSpace || way.machine.overloaded ? whyNoSpace(way) : undefined;
-  if (noSpace !== undefined)
-    return new CoterieError('ERR_NO_SPACE', { message: noSpace.message, cause: noSpace, outcome: 'not-applied' });
-  return new CoterieError('ERR_OVERLOADED', {
-    message: 'the disk or the store cannot keep up',
-    outcome: 'not-applied',
-  });
-}
-
-/** Who would take the write. */
+/** The parts of a replica that accept a write. */
 export interface WriteTaker {
   readonly proposer: Pick<Proposer, 'open' | 'whyFull'>;
   readonly machine: { quotaRefusing(request: WriteRequest): Exceeded | undefined };
 }
 
+/** No command is accepted while more log bytes than this wait for the disk. */
+const logBacklogBytesMax = 32 << 20;
+
+/** Returns ERR_NO_SPACE if the disk has no space for the next log segment or for a checkpoint. */
+export function whyNoSpace({ machine, log }: DiskUsers): CoterieError | undefined {
+  return log.outOfSpace ? noSpaceError('the disk has no space for the next segment of the log') : machine.noSpace;
+}
+
+/** Whether the store or the log cannot keep up. No command is accepted then, local or forwarded. */
+export function isBehind({ machine, log }: WritePath): boolean {
+  return machine.overloaded || log.outOfSpace || (log.backlogBytes ?? 0) > logBacklogBytesMax;
+}
+
 /**
- * Why this process refuses a write before it becomes an entry of the log, if it does: ERR_OVERLOADED where too many are
- * open, ERR_NO_SPACE where a quota would refuse it. What is under way may make room, or take it, before this write
- * would apply: then apply decides.
+ * Returns the error for a write while the disk or the store is behind: ERR_NO_SPACE if the cause is a full disk,
+ * otherwise ERR_OVERLOADED. A failed checkpoint counts only once the store's memory is full.
+ *
+ * @param queueFull whether the command queue in front of the log is full
+ */
+export function whyBehind(path: WritePath, queueFull: boolean): CoterieError | undefined {
+  if (!queueFull && !isBehind(path)) return undefined;
+  const outcome = 'not-applied';
+  const cause = path.log.outOfSpace || path.machine.overloaded ? whyNoSpace(path) : undefined;
+  if (cause !== undefined) return new CoterieError('ERR_NO_SPACE', { message: cause.message, cause, outcome });
+  return new CoterieError('ERR_OVERLOADED', { message: 'the disk or the store cannot keep up', outcome });
+}
+
+/**
+ * Returns ERR_OVERLOADED if too many writes are in flight, or ERR_NO_SPACE if a quota would refuse this one. Quotas are
+ * left to apply while other writes are in flight, because those may free or use space first.
  */
 export function whyRefuseWrite({ proposer, machine }: WriteTaker, request: WriteRequest): CoterieError | undefined {
   const full = proposer.whyFull();

@@ -190,7 +190,7 @@ test('any other fault of the history stops the store as before', async () => {
   expect(member.writer.failures).toMatchObject([{ code: 'ERR_STORAGE' }]);
 });
 
-test('the upkeep tries again after 1, 2, 4 … and at most 32 looks, and tells twice', () => {
+test('the maintenance tries again after 1, 2, 4 … and at most 32 looks, and tells twice', () => {
   const said: string[] = [];
   const logger = {
     debug: () => undefined,

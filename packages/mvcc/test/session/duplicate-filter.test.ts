@@ -9,7 +9,7 @@ import {
   replicatedLimits,
   type WriteRequest,
 } from '@coterie/kv/commands';
-import { TakenCommands } from '../../src/session/duplicate-filter.js';
+import { DuplicateFilter } from '../../src/session/duplicate-filter.js';
 import { MemoryStore } from '../machine/memory-store.js';
 import { settle } from '../machine/virtual-clock.js';
 import { Process, WriteCluster } from './write-cluster.js';
@@ -20,32 +20,32 @@ const put = (sequence: number, of = session) =>
   encodeWrite(of, sequence, 1, { kind: 'put', key: 'k', value: Buffer.from('v'), prev: false });
 
 /** Which of these sequences are taken. */
-const takenOf = (taken: TakenCommands, sequences: readonly number[]) =>
+const takenOf = (taken: DuplicateFilter, sequences: readonly number[]) =>
   sequences.filter((sequence) => taken.take(put(sequence)));
 
 describe('the commands that a leader has taken', () => {
   it('passes over what is sent again, and takes what is new behind it', () => {
-    const taken = new TakenCommands();
+    const taken = new DuplicateFilter();
     expect(takenOf(taken, [1, 2, 3])).toEqual([1, 2, 3]);
     expect(takenOf(taken, [1, 2, 3, 4, 3, 5])).toEqual([4, 5]);
   });
 
   it('takes what was lost before a run, and then all of the run again', () => {
-    const taken = new TakenCommands();
+    const taken = new DuplicateFilter();
     expect(takenOf(taken, [5, 6])).toEqual([5, 6]);
     expect(takenOf(taken, [3, 4, 5, 6, 7])).toEqual([3, 4, 5, 6, 7]);
     expect(takenOf(taken, [3, 7])).toEqual([]);
   });
 
   it('takes what follows upon a gap, and what filled the gap', () => {
-    const taken = new TakenCommands();
+    const taken = new DuplicateFilter();
     expect(takenOf(taken, [1, 2, 4, 5])).toEqual([1, 2, 4, 5]);
     // 4 and 5 are refused without 3, so that all of them must go once more.
     expect(takenOf(taken, [3, 4, 5])).toEqual([3, 4, 5]);
   });
 
   it('keeps sessions apart', () => {
-    const taken = new TakenCommands();
+    const taken = new DuplicateFilter();
     expect(taken.take(put(1, 7))).toBe(true);
     expect(taken.take(put(1, 8))).toBe(true);
     expect(taken.take(put(1, 7))).toBe(false);
@@ -56,7 +56,7 @@ describe('the commands that a leader has taken', () => {
   });
 
   it('forgets a session that apply has put off or ended, and all of them with the term', () => {
-    const taken = new TakenCommands();
+    const taken = new DuplicateFilter();
     takenOf(taken, [1, 2]);
     taken.gap(session, 1, 1);
     expect(takenOf(taken, [1, 2])).toEqual([1, 2]);
@@ -71,7 +71,7 @@ describe('the commands that a leader has taken', () => {
   // A lost frame lets thousands behind it be refused, one entry each. Were each to make the leader forget what was sent
   // again for the first, it would take the whole window with every resend in between.
   it('keeps what was sent again while apply refuses what came before it', () => {
-    const taken = new TakenCommands();
+    const taken = new DuplicateFilter();
     takenOf(taken, [1, 4, 5]);
     taken.gap(session, 2, 4);
     expect(takenOf(taken, [2, 3, 4, 5])).toEqual([2, 3, 4, 5]);
@@ -88,7 +88,7 @@ describe('the commands that a leader has taken', () => {
   });
 
   it('takes every command without a place in a session, and bytes that are none', () => {
-    const taken = new TakenCommands();
+    const taken = new DuplicateFilter();
     const others = [
       encodeOpenSession('0123456789abcde'),
       encodeTouch(session, 1),
@@ -102,7 +102,7 @@ describe('the commands that a leader has taken', () => {
   });
 
   it('passes over the opening of a session until apply has answered it', () => {
-    const taken = new TakenCommands();
+    const taken = new DuplicateFilter();
     const [one, other] = ['0123456789abcdef', '0123456789abcdeg'] as const;
     const take = (nonce: string) => taken.take(encodeOpenSession(nonce));
     expect([take(one), take(one), take(other), take(other)]).toEqual([true, false, true, false]);
@@ -113,7 +113,7 @@ describe('the commands that a leader has taken', () => {
   });
 
   it('remembers no more sessions than may live', () => {
-    const taken = new TakenCommands();
+    const taken = new DuplicateFilter();
     for (let id = 1; id <= replicatedLimits.sessions; id++) taken.take(put(1, id));
     expect(taken.take(put(1, 1))).toBe(false);
     taken.take(put(1, replicatedLimits.sessions + 1));
@@ -125,7 +125,7 @@ describe('the commands that a leader has taken', () => {
 function setUp() {
   const cluster = new WriteCluster(new SeededRandom(2));
   const { leader } = cluster;
-  const taken = new TakenCommands();
+  const taken = new DuplicateFilter();
   leader.machine.listen(taken);
   const queue: Uint8Array[] = [];
   const receive = (commands: readonly Uint8Array[]) => {

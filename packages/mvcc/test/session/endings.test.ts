@@ -8,7 +8,7 @@ import {
   featureLevels,
   replicatedLimits,
 } from '@coterie/kv/commands';
-import { leave } from '../../src/session/close-session.js';
+import { closeSession } from '../../src/session/close-session.js';
 import { emptyImage, MemoryStore } from '../machine/memory-store.js';
 import { put, Replica } from '../machine/replica.js';
 import { settle } from '../machine/virtual-clock.js';
@@ -109,7 +109,7 @@ describe('a process', () => {
       return ids.filter((id) => cluster.leader.machine.sessions.has(id)).length;
     };
     const leaving = (process: Process) =>
-      leave({
+      closeSession({
         machine: process.machine,
         proposer: process.proposer,
         logTimeMs: () => cluster.clock.now(),

@@ -2,7 +2,7 @@ import { CoterieError } from '@coterie/errors';
 import { describe, expect, test } from 'vitest';
 import type { WriteRequest } from '@coterie/kv/commands';
 import type { CallControl } from '@coterie/kv';
-import { WriteLine, type WriteLineOptions } from '@coterie/session';
+import { WriteQueue, type WriteQueueOptions } from '@coterie/session';
 import { settle, VirtualClock } from '../machine/virtual-clock.js';
 
 const put = (key: string, bytes = 1): WriteRequest => ({
@@ -15,13 +15,13 @@ const renewal: WriteRequest = { kind: 'renewLeases', leases: [{ id: 1, generatio
 const nameOf = (request: WriteRequest): string => (request.kind === 'put' ? request.key : request.kind);
 
 /** A line before something that has room for so many writes, and answers them when it is told to. */
-function setUp(options: Partial<WriteLineOptions> = {}) {
+function setUp(options: Partial<WriteQueueOptions> = {}) {
   const clock = new VirtualClock();
   const taken: { name: string; control: CallControl; answer: () => void }[] = [];
   const said: string[] = [];
   const way = { room: 1, refusal: undefined as CoterieError | undefined };
   const overloaded = new CoterieError('ERR_OVERLOADED', { message: 'full', outcome: 'not-applied' });
-  const line = new WriteLine({
+  const line = new WriteQueue({
     clock,
     turns: { defer: (fn) => void Promise.resolve().then(fn) },
     whyRefuse: () => way.refusal ?? (way.room > 0 ? undefined : overloaded),

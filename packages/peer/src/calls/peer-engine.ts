@@ -11,8 +11,8 @@ import type {
   RawLease,
   WatchRequest,
 } from '@coterie/kv';
-import type { RawEntry, RawRange, WriteRequest, WriteResult } from '@coterie/kv/commands';
-import type { BackupChunk, BackupRequest } from '@coterie/mvcc';
+import { levelOf, type RawEntry, type RawRange, type WriteRequest, type WriteResult } from '@coterie/kv/commands';
+import { awaitPhysicalCompaction, failIfCutShort, type BackupChunk, type BackupRequest } from '@coterie/mvcc';
 import type { Random } from '@coterie/raft';
 import { Deadlines, type HistoryInfo } from '@coterie/session';
 import type { Engine, MemberInfo, PeerDiagnostics, PeerStatus, QuotaInfo, StopReason } from '../api/engine.js';
@@ -23,10 +23,9 @@ import { transfer } from '../replica/leadership-transfer.js';
 import { errorForCall, noLeaderError } from '../replica/peer-errors.js';
 import type { Replica } from '../replica/replica.js';
 import { deferredStream } from './deferred-stream.js';
+import { awaitFeatureLevel } from './feature-level-gate.js';
 import { withLeaseId } from './lease-ids.js';
-import { deleted } from './physical-compaction.js';
 import { ReadGate, type Freshness } from './read-gate.js';
-import { WriteGate } from './write-gate.js';
 
 const voterPollMs = 20;
 
@@ -39,7 +38,6 @@ export class PeerEngine implements Engine {
   readonly #deadlines: Deadlines;
   readonly #lifecycle: PeerLifecycle;
   readonly #reads: ReadGate;
-  readonly #writes: WriteGate;
 
   constructor(parts: PeerParts) {
     const deadlines = new Deadlines(parts.ports.clock);
@@ -48,7 +46,6 @@ export class PeerEngine implements Engine {
     this.#deadlines = deadlines;
     this.#lifecycle = lifecycle;
     this.#reads = new ReadGate(lifecycle, deadlines, parts.requestTimeoutMs);
-    this.#writes = new WriteGate(deadlines, parts.requestTimeoutMs);
   }
 
   get random(): Random {
@@ -81,14 +78,21 @@ export class PeerEngine implements Engine {
   async write(request: WriteRequest, control: CallControl): Promise<WriteResult> {
     const replica = this.replica ?? (await this.#awaitReplica('a write', control, 'not-applied'));
     const { stage } = this.#lifecycle;
-    if (stage.refusal !== undefined) throw errorForCall(stage.refusal, 'not-applied');
-    const level = this.#writes.pass(request, replica, stage, control);
-    if (level !== undefined) await this.#explainNoLeader(level, control, 'not-applied');
-    const written = replica.line.write(withLeaseId(request, this.random), control);
-    // The way of a write is short where somebody leads.
+    const { requestTimeoutMs } = this.#parts;
+    const running = stage.name === 'running' ? stage : undefined;
+    const refusal = stage.refusal ?? running?.divergence;
+    if (refusal !== undefined) throw errorForCall(refusal, 'not-applied');
+    const level = levelOf(request);
+    // Writes of keys never wait here, so they keep the order of their calls.
+    if (replica.machine.featureLevel < level) {
+      const reached = awaitFeatureLevel(level, replica, running?.levels, this.#deadlines, control, requestTimeoutMs);
+      await this.#explainNoLeader(reached, control, 'not-applied');
+    }
+    const written = replica.queue.write(withLeaseId(request, this.random), control);
+    // With a known leader, the write path skips the extra promise.
     const done = replica.node.leader === 0 ? this.#explainNoLeader(written, control, 'not-applied') : written;
     if (request.kind !== 'compact') return done;
-    return deleted(request, done, replica, this.#deadlines, control, this.#parts.requestTimeoutMs);
+    return awaitPhysicalCompaction(request, done, replica.machine, this.#deadlines, control, requestTimeoutMs);
   }
 
   async get(
@@ -219,22 +223,13 @@ export class PeerEngine implements Engine {
 
   /** A stream that ends because its replica was given up must not look as if it had come to its end. */
   #failOnRebuild<T>(replica: Replica, stream: EngineStream<T>): EngineStream<T> {
-    let closed = false;
-    return {
-      next: async () => {
-        const items = await stream.next();
-        if (items !== undefined || closed) return items;
-        const refusal = this.#refusal;
-        // A close ends watches normally; a peer that has failed ended nothing.
-        if (refusal?.code === 'ERR_CLOSED' || (refusal === undefined && this.replica === replica)) return items;
-        const message = "the peer's state was rebuilt during the read, or is being rebuilt: start the read again";
-        throw refusal ?? new CoterieError('ERR_CORRUPT', { message, retryable: true });
-      },
-      close: () => {
-        closed = true;
-        stream.close();
-      },
-    };
+    return failIfCutShort(stream, () => {
+      const refusal = this.#refusal;
+      // Closing the peer ends watches normally.
+      if (refusal !== undefined) return refusal.code === 'ERR_CLOSED' ? undefined : refusal;
+      const message = "the peer's state was rebuilt during the read, or is being rebuilt: start the read again";
+      return this.replica === replica ? undefined : new CoterieError('ERR_CORRUPT', { message, retryable: true });
+    });
   }
 
   /** The replica, once this read of it is as fresh as was asked. */

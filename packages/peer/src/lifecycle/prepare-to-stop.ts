@@ -1,5 +1,5 @@
 import { featureLevels } from '@coterie/kv/commands';
-import { leave } from '@coterie/mvcc';
+import { closeSession } from '@coterie/mvcc';
 import type { Clock } from '@coterie/raft';
 import type { Deadlines } from '@coterie/session';
 import type { PeerStorage } from '../data-dir/storage.js';
@@ -46,7 +46,7 @@ export async function prepareToStop(
   const mayRise = (): boolean => node.isLeader && machine.featureLevel < featureLevels.endings && proposer.open > 0;
   if (mayRise()) await waitFor(() => !mayRise());
   let said = (): boolean => false;
-  void leave(replica).then((isSaid) => (said = isSaid));
+  void closeSession(replica).then((isSaid) => (said = isSaid));
   await waitFor(() => said());
   if (node.isLeader) await tryTransfer(node, parts, deadlines, timeoutMs - (clock.now() - begunMs));
 }

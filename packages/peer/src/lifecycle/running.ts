@@ -1,5 +1,5 @@
 import type { CoterieError } from '@coterie/errors';
-import { Upkeep, whyNoSpace } from '@coterie/mvcc';
+import { Maintenance, whyNoSpace } from '@coterie/mvcc';
 import type { NodeId, RaftEvent, SnapshotMeta, SnapshotSink } from '@coterie/raft';
 import type { Identity } from '../data-dir/identity.js';
 import { IntegrityMonitor } from '../integrity/integrity-monitor.js';
@@ -102,15 +102,15 @@ export class Running {
     const { parts, view } = host;
     const { cluster } = replica.node;
     if (replica.machine.cluster() !== undefined && cluster !== undefined) view.directory.apply(cluster.members);
-    const upkeep = new Upkeep(replica, parts.history, parts.logger);
+    const maintenance = new Maintenance(replica, parts.history, parts.logger);
     const integrity = this.#integrityOf(replica);
     const every = (ms: number, work: () => void): unknown =>
       parts.ports.clock.setInterval(() => host.runIfCurrent(this, work), ms);
     this.#member = {
-      ...{ replica, integrity, membership: this.#membershipOf(replica, upkeep) },
+      ...{ replica, integrity, membership: this.#membershipOf(replica, maintenance) },
       timers: [
         every(parts.options.heartbeatMs, () => this.#onHeartbeat()),
-        ...upkeep.duties.map(({ everyMs, run }) => every(everyMs, run)),
+        ...maintenance.duties.map(({ everyMs, run }) => every(everyMs, run)),
         every(integrityMs, () => integrity.tick()),
       ],
     };
@@ -172,7 +172,7 @@ export class Running {
     if (moved || looksOther || status.noSpace?.message !== whyNoSpace(replica)?.message) this.#host.changed();
   }
 
-  #membershipOf({ node, log, identity, machine }: Replica, upkeep: Upkeep): MembershipManager {
+  #membershipOf({ node, log, identity, machine }: Replica, maintenance: Maintenance): MembershipManager {
     const host = this.#host;
     const { parts, transport } = host;
     const { directory, problems } = host.view;
@@ -191,7 +191,7 @@ export class Running {
         samples: new LogSamples(node, log, (work) => host.runIfCurrent(this, work)),
       }),
       featureLevel: () => machine.featureLevel,
-      raiseLevel: (level, members) => upkeep.raiseLevel(level, members),
+      raiseLevel: (level, members) => maintenance.raiseLevel(level, members),
     });
   }
 

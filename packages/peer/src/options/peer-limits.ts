@@ -1,6 +1,6 @@
 import { CoterieError } from '@coterie/errors';
 import { defaultKvLimits, resolveKvLimits, type KvLimits } from '@coterie/kv';
-import { defaultHistoryLimits, type HistoryLimits } from '@coterie/mvcc';
+import { historyLimitsOf, type HistoryLimits } from '@coterie/mvcc';
 import { completeNodeOptions, type CoreConfig, type NodeOptions } from '@coterie/raft';
 
 /** How a scrub spreads its work. */
@@ -69,11 +69,7 @@ export function resolvePeerLimits(
     }),
     // Refused here, before anything is opened, if one lies above what the cluster allows.
     kv: resolveKvLimits(chosen(kvNames)),
-    history: {
-      revisions: limits['historyRevisions'] ?? defaultHistoryLimits.revisions,
-      ms: limits['historyMs'] ?? defaultHistoryLimits.ms,
-      bytes: limits['historyBytes'] ?? defaultHistoryLimits.bytes,
-    },
+    history: historyLimitsOf(limits),
     scrub: {
       periodMs: limits['scrubPeriodMs'] ?? defaultScrubOptions.periodMs,
       bytesPerSecond: limits['scrubBytesPerSecond'] ?? defaultScrubOptions.bytesPerSecond,

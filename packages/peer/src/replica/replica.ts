@@ -1,15 +1,15 @@
 import { CoterieError } from '@coterie/errors';
 import type { EngineStream } from '@coterie/kv';
-import type { MvccLimits, WriteRequest } from '@coterie/kv/commands';
+import type { MvccLimits } from '@coterie/kv/commands';
 import {
   isBehind,
   isNoteDue,
   MvccStateMachine,
-  TakenCommands,
+  DuplicateFilter,
   whyBehind,
   whyRefuseWrite,
   type BackupChunk,
-  type UpkeepHost,
+  type MaintenanceHost,
 } from '@coterie/mvcc';
 import {
   RaftNode,
@@ -24,7 +24,7 @@ import {
   type TurnScheduler,
   type WallClock,
 } from '@coterie/raft';
-import { ownerOf, Proposer, WriteLine } from '@coterie/session';
+import { ownerOf, Proposer, WriteQueue } from '@coterie/session';
 import type { Store } from '@coterie/store';
 import type { LogToResume } from '@coterie/wal';
 import type { Identity } from '../data-dir/identity.js';
@@ -54,7 +54,7 @@ export interface ReplicaParts {
   /** The highest feature level that this member takes part in. */
   readonly featureLevel: number;
   readonly requestTimeoutMs: number;
-  /** As of a {@link WriteLine}. */
+  /** As of a {@link WriteQueue}. */
   readonly patient?: boolean | undefined;
   readonly observer: Observer;
   /** As of a raft node. */
@@ -69,14 +69,14 @@ export interface ReplicaParts {
  * One member's copy of the state and what keeps it: log, store, state machine, raft node, and the session of this
  * process's writes.
  */
-export class Replica implements UpkeepHost {
+export class Replica implements MaintenanceHost {
   readonly identity: Identity;
   readonly log: MemberLog;
   readonly machine: MvccStateMachine;
   readonly node: RaftNode;
   readonly proposer: Proposer;
   /** The way of this process's writes to the proposer. */
-  readonly line: WriteLine;
+  readonly queue: WriteQueue;
   readonly before: RestartBarrier;
   /** Who hears of the sessions of remote clients. */
   readonly clients: ClientSessions;
@@ -95,9 +95,9 @@ export class Replica implements UpkeepHost {
     this.machine = machine;
     this.before = new RestartBarrier(loaded, machine.applied().index);
     this.clients = new ClientSessions(machine);
-    const taken = new TakenCommands();
+    const filter = new DuplicateFilter();
     // Before the proposer: what apply refuses must be forgotten by the time it is sent again.
-    machine.listen(taken);
+    machine.listen(filter);
     machine.listen(this.clients);
     const lent = { ...loaded };
     this.node = new RaftNode({
@@ -121,29 +121,28 @@ export class Replica implements UpkeepHost {
         parts.unreadable(index, error);
       },
       overloaded: () => parts.whyPaused() !== undefined || isBehind(this),
-      filter: taken,
+      filter,
     });
     // The core has the entries now. The node keeps its parts, through which they would never leave the memory.
     lent.entries = [];
     this.#logTime = new LogTimeSync(this.node, identity.memberId!, machine);
+    const { limits, requestTimeoutMs, patient } = parts;
+    const writes = { ...ports, limits, requestTimeoutMs, patient, leaderKnown: () => this.node.leader !== 0 };
     this.proposer = new Proposer({
+      ...writes,
       replica: machine,
-      clock: ports.clock,
-      random: ports.random,
       owner: ownerOf(identity.incarnation),
       submit: (commands) => this.node.submit(commands),
-      leaderKnown: () => this.node.leader !== 0,
-      limits: parts.limits,
-      requestTimeoutMs: parts.requestTimeoutMs,
-      patient: parts.patient,
       resendMs: parts.options.electionTimeoutMs,
     });
-    this.line = new WriteLine({
-      ...{ clock: ports.clock, turns: ports.turns, limits: parts.limits },
-      ...{ requestTimeoutMs: parts.requestTimeoutMs, patient: parts.patient },
-      whyRefuse: (request) => whyRefuse(this, parts.whyPaused(), request),
+    this.queue = new WriteQueue({
+      ...writes,
+      whyRefuse: (request) => {
+        const paused = parts.whyPaused();
+        if (paused !== undefined) return errorForCall(paused, 'not-applied');
+        return whyBehind(this, this.node.overloaded) ?? whyRefuseWrite(this, request);
+      },
       take: (request, control) => this.proposer.write(request, control),
-      leaderKnown: () => this.node.leader !== 0,
     });
   }
 
@@ -207,7 +206,7 @@ export class Replica implements UpkeepHost {
   /** Stops at once, without any of the work of an orderly close. Safe to call twice. */
   halt(reason: CoterieError): void {
     this.node.stop();
-    this.line.close(reason);
+    this.queue.close(reason);
     this.proposer.close(reason);
     this.clients.close(reason);
   }
@@ -218,21 +217,6 @@ export class Replica implements UpkeepHost {
     await this.machine.close();
     await this.log.close();
   }
-}
-
-/**
- * Why a write is refused when it is its turn to become a command, if it is: ERR_CORRUPT, ERR_OVERLOADED or ERR_NO_SPACE
- * with outcome 'not-applied'.
- *
- * @param doubt members hold different states and nobody knows whose is right
- */
-function whyRefuse(
-  replica: Replica,
-  divergence: CoterieError | undefined,
-  request: WriteRequest,
-): CoterieError | undefined {
-  if (divergence !== undefined) return errorForCall(divergence, 'not-applied');
-  return whyBehind(replica, replica.node.overloaded) ?? whyRefuseWrite(replica, request);
 }
 
 function openMachine(store: Store, { ports, limits, featureLevel, hashEvery }: ReplicaParts): MvccStateMachine {
