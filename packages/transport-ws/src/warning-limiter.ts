@@ -1,13 +1,13 @@
 import { monotonicNow } from '@coterie/system';
 import type { Logger } from './logger.js';
 
-/** Different lines of one kind that are worth a warning in so long a time. */
+/** The maximum number of distinct warnings of one kind per `rememberedMs`. */
 const linesMax = 16;
 const rememberedMs = 600_000;
 
 /**
- * Warnings about callers, each once. Strangers may knock as often and under as many names as they like: they fill the
- * room of their own kind of mistake alone, and the log says that it is full.
+ * Deduplicates and rate-limits warnings about incoming connections. Each kind has its own quota, so a flood of
+ * unauthenticated clients cannot hide other warnings. Reaching a quota is logged.
  */
 export class WarningLimiter {
   readonly #logger: Logger;
@@ -19,9 +19,9 @@ export class WarningLimiter {
   }
 
   /**
-   * Loud the first time, and never again for whom there is no room.
-   * @param kind one of a few, never a text of the caller's own
-   * @param line what makes it a new one
+   * Logs a new warning at level `warn`. Repeats, and warnings beyond the quota, are logged at level `debug`.
+   * @param kind one of a fixed set, never text from the remote end
+   * @param line the deduplication key
    */
   warn(kind: string, line: string, fields: object, message: string): void {
     if (monotonicNow() - this.#sinceMs > rememberedMs) {

@@ -31,7 +31,7 @@ import { SnapshotLane } from './snapshot/snapshot-lane.js';
 import { Sockets } from './connection/sockets.js';
 import { clearTimeout, setTimeout } from '@coterie/system';
 
-/** Everything that lives between `start` and `close`. */
+/** The components that exist between `start` and `close`. */
 interface Running {
   readonly keepalive: Keepalive;
   readonly links: PeerLinks;
@@ -67,7 +67,7 @@ export class WsTransport implements Transport {
     this.#warnings = new WarningLimiter(logger);
     const served = 'server' in listen ? undefined : listen.tls;
     this.#serving = served === undefined ? undefined : new Credentials(served, 'listen.tls', logger);
-    // Most show the same to whom they dial: one line for each renewal is enough.
+    // Listener and dialler usually share their certificate files: log each renewal once.
     const told = served !== undefined && ofSameFiles(served, tls);
     this.#dialling = new Credentials(tls, 'tls', told ? silentLogger : logger);
   }
@@ -209,22 +209,22 @@ export class WsTransport implements Transport {
     this.#usePeers();
   }
 
-  /** What is shown to whoever dials, and asked of him. */
+  /** The listener's TLS options. */
   #served(): TlsListenOptions | undefined {
     const { lenient, secrets, mutual } = this.#options;
     if (this.#serving === undefined) return undefined;
     return {
-      // Both a proof and a certificate that names its owner are asked of peers alone, which speak it.
+      // A proof needs TLS 1.3. Only Coterie connects to an authenticated port, so the requirement excludes no client.
       ...(mutual || secrets.length > 0 ? { minVersion: 'TLSv1.3' } : {}),
       ...this.#serving.options,
-      // Who has no certificate is heard while the cluster is being secured.
+      // Peers without a certificate are accepted while the cluster is being secured.
       ...(lenient ? { rejectUnauthorized: false } : {}),
     };
   }
 
   #makeFaults(handler: TransportHandler): LinkFaults {
     const { limits } = this.#options;
-    // Whoever makes a mistake dials again within the longest wait; it is forgotten when that has passed twice.
+    // A misconfigured peer redials within the maximum backoff, so its fault expires after twice that time.
     const ticks = Math.ceil((2 * limits.backoffCapMs) / limits.pingIntervalMs) + 3;
     return new LinkFaults(ticks, (id, fault) => this.#guard(() => handler.onLink?.(id, fault)));
   }
@@ -308,7 +308,7 @@ export class WsTransport implements Transport {
     this.#running.links.setPeers(others);
   }
 
-  /** A handler must not throw; one that does breaks neither the link nor the process. */
+  /** Catches an exception from a handler, so that it breaks neither the link nor the process. */
   #guard(call: () => void): void {
     if (this.#closing !== undefined) return;
     try {
@@ -319,7 +319,7 @@ export class WsTransport implements Transport {
   }
 
   async #close(): Promise<void> {
-    // A start under way ends first, one way or the other: a port is never left behind.
+    // Wait for a pending start, so that its port is not leaked.
     await this.#starting?.catch(() => undefined);
     const running = this.#running;
     this.#running = undefined;
@@ -335,7 +335,7 @@ export class WsTransport implements Transport {
     await closed;
   }
 
-  /** Waits, but not longer than the grace of a close. */
+  /** Waits for `work`, for at most `limits.closeGraceMs`. */
   async #waitWithGrace(work: Promise<void>): Promise<void> {
     let timer: NodeJS.Timeout | undefined;
     const enough = new Promise<void>((resolve) => {

@@ -3,23 +3,23 @@ import type { Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
 import { legacySpellings, normalizeSecret } from './secret-text.js';
 
-/** Secrets that count at a time: the one in use and, during a rotation, the one before or after it. */
+/** The maximum number of valid secrets: the current one and, during a rotation, the previous or next one. */
 export const secretsMax = 2;
-/** Shorter ones could be found by trying. */
+/** A shorter secret could be found by brute force. */
 export const secretCharactersMin = 16;
 
 const proofBytes = 32;
 
-/** Which end of a connection proves: the proof of one is none of the other. */
+/** The end that creates a proof. One end's proof is not valid for the other. */
 export type Prover = 'dialler' | 'listener';
 
-/** What is proved with: one connection, and everything that was said on it. */
+/** What a proof covers: one connection and its handshake messages. */
 export interface Transcript {
-  /** Of the TLS session beneath, see {@link channelOf}; empty where there is none. */
+  /** The TLS channel binding, see {@link channelOf}. Empty without TLS. */
   readonly channel: Uint8Array;
-  /** What the two ends have drawn for this connection. */
+  /** The random values that the two ends chose for this connection. */
   readonly nonces: readonly [dialler: string, listener: string];
-  /** All of the handshake, up to the message that carries the proof; that one without its proof. */
+  /** The handshake messages so far. The last one is encoded without its proof. */
   readonly messages: readonly Uint8Array[];
 }
 
@@ -92,8 +92,8 @@ export class ClusterSecret {
 }
 
 /**
- * What ties a proof to the TLS session beneath it (RFC 9266 §4): one that is relayed from another session, by somebody
- * with a certificate of his own in the middle, does not count.
+ * The channel binding that ties a proof to its TLS session (RFC 9266 §4). A man in the middle cannot relay a proof from
+ * another session.
  */
 export function channelOf(socket: Socket): Uint8Array {
   const { encrypted, exportKeyingMaterial } = socket as Partial<TLSSocket>;
@@ -101,7 +101,7 @@ export function channelOf(socket: Socket): Uint8Array {
   return exportKeyingMaterial.call(socket, 32, 'EXPORTER-Channel-Binding', Buffer.alloc(0));
 }
 
-/** Keys of late: a program may have many clients, or one for each piece of work. */
+/** Recently derived keys. A program may create many clients, even one per task. */
 const keys = new Map<string, Promise<Buffer>>();
 const keysMax = 32;
 
@@ -128,7 +128,7 @@ function newKey(secret: string, clusterId: string): Promise<Buffer> {
 }
 
 function sign(key: Buffer, prover: Prover, { channel, nonces, messages }: Transcript): Buffer {
-  // Digests of one length each, so that no two transcripts look alike.
+  // Fixed-length digests make the concatenation unambiguous.
   const parts = [prover, ...nonces, channel, ...messages].map((part) => createHash('sha256').update(part).digest());
   return createHmac('sha256', key).update(Buffer.concat(parts)).digest();
 }

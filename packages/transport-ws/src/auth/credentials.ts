@@ -16,24 +16,24 @@ export interface CertificateFiles {
 
 const fields = { certFile: 'cert', keyFile: 'key', caFile: 'ca' } as const;
 
-/** What the files hold; texts, so that a change is seen without reading certificates. */
+/** The files' contents, kept as text to detect a change without parsing certificates. */
 type Texts = { readonly [K in (typeof fields)[keyof typeof fields]]?: string };
 
-/** A certificate is about to expire in its last two weeks, or in the last sixth of a life of less than twelve weeks. */
+/** A certificate needs renewal in its last two weeks, or in the last sixth of a validity under twelve weeks. */
 const soonMs = 14 * 86_400_000;
 const soonShare = 1 / 6;
 
-/** The certificate, key and authorities of one end, as they are now. */
+/** The current certificate, key and CAs of one end. */
 export class Credentials<Given extends SecureContextOptions = SecureContextOptions> {
   readonly #given: Given & CertificateFiles;
   readonly #logger: Logger;
   #files: Texts;
-  /** The last ones that did not fit: they do not fit the next time either. */
+  /** The last rejected contents, so that they are not parsed again. */
   #refused: Texts | undefined;
   #checked: CheckedCertificates;
   #fault: string | undefined;
 
-  /** @throws CoterieError ERR_INVALID_ARGUMENT where a file cannot be read, or key and certificate do not fit */
+  /** @throws CoterieError ERR_INVALID_ARGUMENT if a file is unreadable, or the key does not match the certificate */
   constructor(given: Given & CertificateFiles, argument: string, logger: Logger) {
     this.#given = given;
     this.#logger = logger;
@@ -46,19 +46,19 @@ export class Credentials<Given extends SecureContextOptions = SecureContextOptio
     }
   }
 
-  /** The options with what the files hold. */
+  /** The options, merged with the files' contents. */
   get options(): Given {
     return { ...this.#given, ...this.#files };
   }
 
-  /** For `tls.connect`, which would read all certificates again for each connection. */
+  /** Adds a cached context, because `tls.connect` would parse all certificates for each connection. */
   get dialOptions(): Given & { readonly secureContext: SecureContext } {
     return { ...this.options, secureContext: this.#checked.secureContext };
   }
 
   /**
-   * Reads the files again. What does not fit is left alone: a certificate may be there a moment before its key.
-   * @returns whether something else counts from now on
+   * Reloads the files. Unusable contents are ignored: a certificate may be written a moment before its key.
+   * @returns whether the credentials changed
    */
   refresh(): boolean {
     try {
@@ -83,7 +83,7 @@ export class Credentials<Given extends SecureContextOptions = SecureContextOptio
     }
   }
 
-  /** Undefined while there is time. */
+  /** Why the certificate needs renewal, or `undefined` if it does not. */
   whyRenew(wallMs: number): string | undefined {
     const { certificate } = this.#checked;
     if (certificate === undefined) return undefined;
@@ -118,16 +118,14 @@ function same(a: Texts, b: Texts): boolean {
   return Object.values(fields).every((field) => a[field] === b[field]);
 }
 
-/** Whether both name the same files, or none: what is said of one is true of the other. */
+/** Whether both name the same files, or none. */
 export function ofSameFiles(a: CertificateFiles, b: CertificateFiles): boolean {
   return (Object.keys(fields) as (keyof typeof fields)[]).every((name) => a[name] === b[name]);
 }
 
-/**
- * An empty file would be taken for one that was not given: for a certificate none, for authorities all that are known.
- */
+/** Rejects an empty file. Node would treat it as not given: no certificate, or all built-in CAs. */
 function pemOf(path: string, field: 'cert' | 'key' | 'ca'): string {
-  // Reading a pipe would wait for whoever writes to it, and everything else with it.
+  // Reading a pipe would block the event loop until its writer sends data.
   if (!statSync(path).isFile()) throw new Error(`${path} is not a file`);
   const text = decode(readFileSync(path));
   if (!(field === 'key' ? /-----BEGIN [A-Z ]*PRIVATE KEY-----/ : /-----BEGIN [A-Z ]*CERTIFICATE-----/).test(text))

@@ -12,12 +12,12 @@ import {
 } from '../wire/hello.js';
 import { formatOffer, type Offer } from '../wire/protocol-header.js';
 
-/** What the ends of a connection ask of each other. */
+/** The authentication that both ends of a connection require. */
 export interface HandshakeRules {
   readonly secret: ClusterSecret;
-  /** While a running cluster is being secured: who proves nothing is talked to as well. */
+  /** Also accepts unauthenticated peers, while a running cluster is being secured. */
   readonly lenient: boolean;
-  /** Whoever dials has to show a certificate that is trusted here and names him. */
+  /** The dialler must present a trusted certificate with its name. */
   readonly mutual: boolean;
 }
 
@@ -25,7 +25,7 @@ export interface HandshakeRules {
 export const legacyWrongSecret = 'cluster.secret differs';
 const wrongSecret = `${legacyWrongSecret} (ignoring surrounding white space)`;
 
-/** What is proved on one connection, by both ends. */
+/** Creates and verifies the proofs of one connection. */
 export class Handshake {
   readonly version: number;
   readonly #rules: HandshakeRules;
@@ -35,7 +35,7 @@ export class Handshake {
   /** The spelling of the secret that the other end used, once that is known. */
   #matched: ClusterSecret | undefined;
 
-  /** @param offers undefined where one end knows of none: then nothing can be proved */
+  /** @param offers undefined if one end speaks only protocol 1, which has no proofs */
   constructor(rules: HandshakeRules, socket: Socket, offers: readonly [dialler: Offer, listener: Offer] | undefined) {
     this.#rules = rules;
     this.#socket = socket;
@@ -46,22 +46,22 @@ export class Handshake {
     this.#transcript = { channel: channelOf(socket), nonces };
   }
 
-  /** The same connection with somebody who knows another secret than the peers. */
+  /** The same handshake with another secret, such as a named client's. */
   withSecret(secret: ClusterSecret): Handshake {
     return new Handshake({ ...this.#rules, secret }, this.#socket, this.#offers);
   }
 
-  /** A hello with its proof, to send. */
+  /** Encodes a hello with its proof. */
   hello(bare: Hello): Uint8Array {
     return encodeHello({ ...bare, proof: this.#prove('dialler', [encodeHello(bare)]) });
   }
 
-  /** @param hello as it came, or went */
+  /** @param hello the encoded hello, as it was transmitted */
   welcome(bare: Welcome, hello: Uint8Array): Uint8Array {
     return encodeWelcome({ ...bare, proof: this.#prove('listener', [hello, encodeWelcome(bare)]) });
   }
 
-  /** Call before a hello is judged: its proof may need keys that have not been derived yet. */
+  /** Call before a hello is checked: its proof may need keys that have not been derived yet. */
   async prepareFor(hello: Hello): Promise<void> {
     if (this.#whyUnproven(hello.proof, 'dialler', [withoutProof(hello)]) === wrongSecret)
       await this.#rules.secret.loadLegacy();
@@ -76,9 +76,9 @@ export class Handshake {
   }
 
   /**
-   * Why somebody who is no peer is not let in.
-   * @param certified his certificate has to name him, instead of a proof
-   * @param peers whose certificates are enough for a client without a name, where nobody has a secret
+   * Why a remote client fails authentication, or `undefined` if it passes.
+   * @param certified the client authenticates with a certificate for its name instead of a proof
+   * @param peers without a secret, an unnamed client may use the certificate of one of these
    */
   whyNotClient(hello: Hello, certified: boolean, peers: Iterable<TransportPeer>): string | undefined {
     const messages = [withoutProof(hello)];
@@ -106,12 +106,12 @@ export class Handshake {
   #whyUnproven(proof: Uint8Array, prover: Prover, messages: readonly Uint8Array[]): string | undefined {
     const { secret, lenient } = this.#rules;
     if (this.version === protocolVersion && proof.length > 0) return 'protocol 1 has no proofs';
-    // Who proves a secret to one that has none is of a cluster that is just being secured.
+    // Without a local secret, a proof is ignored: it comes from a cluster that is being secured.
     if (!secret.isSet) return undefined;
     if (proof.length === 0 && lenient) return undefined;
     if (proof.length === 0)
       return prover === 'listener' ? 'it proves no cluster.secret' : 'a proof of cluster.secret is missing';
-    // Two sessions of an older TLS may have one master secret, and a proof would count on both (RFC 9266 §5).
+    // Before TLS 1.3, two sessions may share a master secret, so a proof would be valid on both (RFC 9266 §5).
     const socket = this.#socket;
     if (socket instanceof TLSSocket && socket.getProtocol() !== 'TLSv1.3') return 'a proof needs TLS 1.3';
     this.#matched = secret.match(proof, prover, { ...this.#transcript, messages });
@@ -131,7 +131,7 @@ function withoutProof(hello: Hello): Uint8Array {
   return encodeHello({ ...hello, proof: new Uint8Array() });
 }
 
-/** Whether the certificate of the far end is that of a peer: for the host of its address, or for its name. */
+/** Whether the remote certificate is valid for the peer's host or name. */
 function isNamed(socket: TLSSocket, { name, address }: TransportPeer): boolean {
   const certificate = socket.getPeerCertificate();
   const hosts = address === '' ? [] : [new URL(address).hostname.replace(/^\[|\]$/g, '')];

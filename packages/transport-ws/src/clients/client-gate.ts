@@ -22,27 +22,27 @@ export interface ClientService {
   accept(port: ClientPort, client: RemoteClient): void;
 }
 
-/** Why a client is not let in. */
+/** Why a client is refused. */
 export interface ClientRefusal {
   readonly code: CloseCode;
   readonly reason: string;
 }
 
-/** Decides who is a client, and keeps the keys of their secrets: each takes tens of milliseconds to make. */
+/** Authenticates remote clients. It caches their keys, because deriving one takes tens of milliseconds. */
 export class ClientGate {
   readonly #service: ClientService;
   readonly #clusterId: string;
   readonly #peers: () => Iterable<TransportPeer>;
   readonly #keys = new Map<string, Promise<ClusterSecret>>();
 
-  /** @param peers whose certificates also speak for a client without a name */
+  /** @param peers an unnamed client may use the certificate of one of these */
   constructor(service: ClientService, clusterId: string, peers: () => Iterable<TransportPeer>) {
     this.#service = service;
     this.#clusterId = clusterId;
     this.#peers = peers;
   }
 
-  /** @returns the handshake that the welcome is proved with, or why there is none */
+  /** @returns the handshake to create the welcome with, or the refusal */
   async judge(hello: Hello, handshake: Handshake): Promise<Handshake | ClientRefusal> {
     const { name } = hello.from;
     if (hello.version !== handshake.version)

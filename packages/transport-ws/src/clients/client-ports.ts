@@ -5,10 +5,10 @@ import { closeCodes, type Hello } from '../wire/hello.js';
 import type { ClientGate, ClientRefusal } from './client-gate.js';
 import { SocketPort } from './socket-port.js';
 
-/** Bytes on their way to one client beyond which it is hung up on: more than a few of the largest answers. */
+/** A client is disconnected when its send backlog exceeds this. It holds several of the largest responses. */
 const backlogBytesMax = 256 << 20;
 
-/** The connections of those who were let in as clients: a bounded number, so that peers always find room. */
+/** The accepted client connections. Their number is limited, so that peers can always connect. */
 export class ClientPorts {
   readonly #gate: ClientGate;
   readonly #keepalive: Keepalive;
@@ -21,7 +21,7 @@ export class ClientPorts {
     this.#max = max;
   }
 
-  /** As the gate, and whether there is room: whoever is let in and hung up on would come back at once. */
+  /** Also checks capacity before the welcome: a client that is accepted and then dropped would redial immediately. */
   async judge(hello: Hello, handshake: Handshake): Promise<Handshake | ClientRefusal> {
     const verdict = await this.#gate.judge(hello, handshake);
     return 'code' in verdict ? verdict : (this.#whyFull() ?? verdict);
@@ -44,7 +44,7 @@ export class ClientPorts {
     return { code: closeCodes.full, reason: `${this.#max} clients are connected here (limit maxClients)` };
   }
 
-  /** Politely: clients go on elsewhere. */
+  /** Closes gracefully. The clients fail over to other members. */
   close(): void {
     for (const port of this.#open) port.close();
   }

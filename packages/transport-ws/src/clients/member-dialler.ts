@@ -40,10 +40,10 @@ interface Dialled {
   readonly member: string;
 }
 
-/** Largest frame taken from a member: a range may give back 64 MiB. */
+/** The largest frame accepted from a member. A range response may have 64 MiB. */
 const maxFrameBytes = 128 << 20;
 const backlogBytesMax = 256 << 20;
-/** Signs of life are asked for this often within `keepAliveMs`. */
+/** The number of pings per `keepAliveMs`. */
 const ticksPerKeepAlive = 2;
 const closeGraceMs = 500;
 
@@ -81,18 +81,18 @@ export class MemberDialler {
   async dial(url: string, signal: AbortSignal): Promise<Dialled> {
     this.check(url, 'url');
     const { clusterId, name = '', dialTimeoutMs } = this.#options;
-    // Read while another thread makes the keys of the secret: both take tens of milliseconds, once.
+    // Load the libraries while another thread derives the secret's keys. Both take tens of milliseconds, once.
     ws();
     msgpackr();
     const secret = await this.#secret;
-    // Once a dial and not on a timer: what is renewed counts for the next connection, and nothing else uses it.
+    // Reloaded per dial instead of on a timer, because only new connections use the certificate.
     this.#credentials?.refresh();
     const nobody = (): undefined => undefined;
     const open = await dial(
       {
         judge: { self: { id: 0, name }, clusterId, peer: nobody, peerNamed: nobody, admit: () => true },
         rules: { secret, lenient: false, mutual: false },
-        // The authorities of the system take a while to read, which a program that starts often need not wait for.
+        // Loaded only for TLS: parsing the system's CAs would slow down short-lived programs.
         tls: /^wss:/i.test(url) ? (this.#credentials ??= this.#read()).dialOptions : {},
         whyRejected: () => this.#credentials?.whyRejected(wallNow()),
         incarnation: new Uint8Array(),
@@ -123,7 +123,7 @@ export class MemberDialler {
 
   /** Releases every socket, once all ports are closed. Pending data gets up to `graceMs` to be sent. */
   async close(graceMs = closeGraceMs): Promise<void> {
-    // The member need not say goodbye as well: that would take another round trip, and a process waits for it.
+    // Do not wait for the member's close frame, which would delay the process's exit by a round trip.
     for (const socket of this.#connected) socket.destroySoon();
     const graceTimer = setTimeout(() => void this.#sockets.destroyAll(), graceMs);
     await this.#sockets.drained();
@@ -139,7 +139,7 @@ export class MemberDialler {
 export function lastingFault(error: unknown, url: string, clusterId: string): CoterieError | undefined {
   if (!(error instanceof DialError)) return undefined;
   const reason = error.fault?.reason;
-  // In the words of the member, without the code that it closed with. OpenSSL has none for people.
+  // Use the member's reason without its close code. OpenSSL's messages are unreadable, so use the fault's detail.
   const said = error.message.includes('SSL routines') ? error.fault?.detail : error.message;
   const message = `${url} refuses this client: ${said?.replace(/^refused: \d+ /, '')}`;
   if (reason === 'other-cluster')

@@ -7,23 +7,23 @@ import type { ClientPort } from './client-port.js';
 
 type Listener = (message: unknown) => void;
 
-/** A frame is one MessagePack array of messages; this is the head of one with any number of them. */
+/** A frame is one MessagePack array of messages. This header type allows any length. */
 const array32 = 0xdd;
 /** Messages share a frame up to this size. */
 const frameBytes = 1 << 20;
 
-/** How a port ends that is open for ever otherwise. */
+/** The conditions under which a port closes itself. */
 export interface PortOptions {
-  /** Bytes on their way to the far end beyond which it is given up: it does not read. */
+  /** The send backlog at which the remote end is disconnected for not reading. */
   readonly backlogBytesMax: number;
-  /** Asks for signs of life. */
+  /** Detects a dead connection. */
   readonly keepalive: Keepalive;
 }
 
 /**
- * A `MessagePort` over a WebSocket: data of any shape, in order, those of one turn of the event loop in one frame.
+ * A `MessagePort` over a WebSocket. Messages arrive in order, and those of one event-loop iteration share a frame.
  *
- * What arrives is data and nothing else, but of any shape: whoever serves calls checks them.
+ * Incoming messages are plain data of any shape. The handler must validate them.
  */
 export class SocketPort implements ClientPort {
   readonly packs = true;
@@ -36,7 +36,7 @@ export class SocketPort implements ClientPort {
     messageerror: new Set(),
     close: new Set(),
   };
-  /** Packed messages of this turn. */
+  /** The packed messages of this event-loop iteration. */
   #outbox: Buffer[] = [];
   #why: string | undefined;
 
@@ -55,7 +55,7 @@ export class SocketPort implements ClientPort {
     return this.#why;
   }
 
-  /** Of all frames, of whatever kind. */
+  /** The bytes received, in frames of all kinds. */
   get bytesRead(): number {
     return this.#socket.bytesRead;
   }
@@ -65,21 +65,21 @@ export class SocketPort implements ClientPort {
     return this;
   }
 
-  /** @throws where the message cannot be packed: functions, symbols */
+  /** @throws if the message cannot be serialized, such as a function or symbol */
   postMessage(message: unknown): void {
     if (this.#why !== undefined) return;
-    // Its own memory: the packer uses its buffer again.
+    // Copied, because the packer reuses its buffer.
     if (this.#outbox.push(Buffer.from(this.#packr.pack(message))) === 1) setImmediate(() => this.#flush());
   }
 
-  /** What was posted before goes out first. */
+  /** Closes after sending the messages already posted. */
   close(): void {
     if (this.#why !== undefined) return;
     this.#flush();
     this.#connection.close(closeCodes.closing, 'done');
   }
 
-  /** At once: the far end does not answer. */
+  /** Closes immediately, for a remote end that does not respond. */
   terminate(reason: string): void {
     this.#connection.terminate(reason);
   }
@@ -96,7 +96,7 @@ export class SocketPort implements ClientPort {
     const packed = this.#outbox;
     this.#outbox = [];
     for (let from = 0, to = 0; from < packed.length; from = to) {
-      // What comes in one turn may be more than the far end takes at once.
+      // One iteration's messages may exceed the remote frame limit.
       for (let bytes = 0; to < packed.length && (to === from || bytes < frameBytes); to++) bytes += packed[to]!.length;
       const head = Buffer.alloc(5);
       head[0] = array32;
@@ -112,7 +112,7 @@ export class SocketPort implements ClientPort {
       const messages = this.#packr.unpack(data) as readonly unknown[];
       for (const message of messages) for (const listener of this.#listeners.message) listener(message);
     } catch (error) {
-      // No frame of theirs, be it malformed or of a shape that nobody expects, may throw into the process.
+      // A malformed or unexpected frame must never throw into the application.
       this.#connection.terminate(`a frame that cannot be read: ${String(error)}`);
     }
   }

@@ -1,8 +1,8 @@
 import type { Random } from '@coterie/raft';
 
 /**
- * Waits between attempts: exponential with full jitter, so that peers that lost the same member do not come back in
- * step (https://aws.amazon.com/blogs/architecture/exponential-backoff-and-jitter/).
+ * Exponential backoff with full jitter, so that peers that lost the same member do not redial in lockstep
+ * (https://aws.amazon.com/blogs/architecture/exponential-backoff-and-jitter/).
  */
 export class Backoff {
   readonly #baseMs: number;
@@ -16,7 +16,7 @@ export class Backoff {
     this.#random = random;
   }
 
-  /** A random wait in [0, min(cap, base · 2^attempts)] ms; the next one is drawn from twice that. */
+  /** Returns a random delay in [0, min(cap, base · 2^attempts)] ms, and counts the attempt. */
   next(): number {
     const ceiling = Math.min(this.#capMs, this.#baseMs * 2 ** Math.min(this.#attempts, 31));
     this.#attempts++;

@@ -3,31 +3,31 @@ import type { RawData, WebSocket } from 'ws';
 import type { CloseCode } from '../wire/hello.js';
 import { ReadThrottle } from './read-throttle.js';
 
-/** A WebSocket after its hello, and the socket beneath it. */
+/** A WebSocket after the handshake, and its underlying socket. */
 export interface OpenSocket {
   readonly ws: WebSocket;
   readonly socket: Socket;
-  /** Who has answered, where that was not known before. */
+  /** The name of the member that answered a dial. */
   readonly from?: string;
 }
 
 /**
- * Pings that may come at once: those that were asked while a long frame took minutes on a slow way. `ws` ends the
- * connection at 60, as soon as the frame is there.
+ * The maximum burst of pings. They queue up behind a large frame that takes minutes on a slow link. With its default of
+ * 60, `ws` would close the connection as soon as that frame arrives.
  */
 export const pendingPongsMax = 4_096;
 
-/** What a connection tells its owner. Neither is called again after `closed`. */
+/** A connection's callbacks. Neither is called after `closed`. */
 export interface ConnectionEvents {
   message(data: Buffer): void;
-  /** @param code of the far end's close frame; 1006 when there was none (RFC 6455 §7.1.5) */
+  /** @param code from the remote close frame; 1006 if there was none (RFC 6455 §7.1.5) */
   closed(why: string, code: number): void;
 }
 
 /**
- * An open WebSocket after its hello: binary messages, a sign of life now and then, and one end.
+ * An open WebSocket after the handshake. It carries binary messages, sends pings, and reports its close once.
  *
- * `ws` emits `error` and then `close` for every fault; both are heard here for as long as the socket lives.
+ * `ws` emits `error` and then `close` for every fault. Both listeners stay for the life of the socket.
  */
 export class Connection {
   readonly #ws: WebSocket;
@@ -48,11 +48,11 @@ export class Connection {
     ws.on('message', (data: RawData, isBinary: boolean) => this.#message(data, isBinary));
     ws.on('error', (error) => (this.#fault ??= error.message));
     ws.on('close', (code, reason) => this.#end(code, reason));
-    // A socket that closed before anybody listened will not say so again.
+    // A socket that is already closed will not emit 'close' again.
     if (ws.readyState === ws.CLOSED) queueMicrotask(() => this.#end(1006, Buffer.alloc(0)));
   }
 
-  /** Bytes accepted and not yet taken by the operating system. */
+  /** Queued bytes that the operating system has not accepted yet. */
   get backlogBytes(): number {
     return this.#ws.bufferedAmount;
   }
@@ -61,13 +61,13 @@ export class Connection {
     return !this.#ended && this.#ws.readyState === this.#ws.OPEN;
   }
 
-  /** Never throws; on a connection that is ending the data go nowhere. */
+  /** Never throws. A closing connection discards the data. */
   send(data: Uint8Array): void {
     if (!this.open) return;
     this.#ws.send(data);
   }
 
-  /** Ends politely: what was sent before goes out first. Whoever cannot wait calls `terminate`. */
+  /** Closes gracefully, after the queued data is sent. `terminate` closes immediately. */
   close(code: CloseCode, reason: string): void {
     this.#fault ??= reason;
     this.#ws.close(code, reason);
@@ -79,12 +79,11 @@ export class Connection {
   }
 
   /**
-   * One beat of the heart: asks for a sign of life, and counts the beats without one.
+   * Sends a ping, or terminates the connection after more than `missesMax` ticks without incoming data.
    *
-   * Beats are counted, not milliseconds: after a stall of this process's own event loop, one late beat is one beat, and
-   * what the peer sent meanwhile is read before the next. Any byte is a sign, because a long frame on a slow way takes
-   * many beats to arrive; and as both ends ask, the peer's own question comes in time even when the answer to ours
-   * waits behind a backlog.
+   * It counts ticks instead of milliseconds: after a stall of the local event loop, a late tick counts once, and
+   * pending data is read before the next. Any byte counts, because a large frame on a slow link takes many ticks. Both
+   * ends ping, so the peer's ping arrives in time even if our ping waits behind a backlog.
    */
   tick(missesMax: number): void {
     if (!this.open) return;

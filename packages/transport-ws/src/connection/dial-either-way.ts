@@ -2,19 +2,19 @@ import type { LinkFault } from '@coterie/raft';
 import type { OpenSocket } from './connection.js';
 import { DialError } from './dial.js';
 
-/** How a dial ends that spoke TLS to one that does not, or the other way round. */
+/** The faults of a TLS dial to a plaintext port, or the reverse. */
 const otherReasons: ReadonlySet<string | undefined> = new Set(['tls', 'foreign', 'dropped']);
 
-/** How OpenSSL takes the answer of a server that speaks no TLS. */
+/** OpenSSL's errors for a response that is not TLS. */
 const noTls = /^(EPROTO|ERR_SSL_WRONG_VERSION_NUMBER|ERR_SSL_PACKET_LENGTH_TOO_LONG)$/;
 
 /**
- * While a cluster is being secured, a peer may have been started again since the list was written, or not yet: it is
- * dialled as the list says, and then the other way, with TLS or without.
+ * Dials the listed address, and on a protocol mismatch retries with the other scheme (`ws:` or `wss:`). While a cluster
+ * is being secured, a peer may or may not have restarted with TLS yet.
  *
- * @param distrusted told of a certificate that was refused, although the peer could be had without TLS: nobody would
- *   hear of it before the cluster is secured, and the peer out of it
- * @throws DialError the one that says more
+ * @param distrusted called if the certificate was rejected but the plaintext dial succeeded. Otherwise the problem
+ *   would stay hidden until TLS is required and the peer is locked out.
+ * @throws DialError the more informative of the two
  */
 export async function dialEitherWay(
   address: string,
@@ -29,11 +29,11 @@ export async function dialEitherWay(
     const refused = fault?.reason === 'tls' && !noTls.test(code) ? fault : undefined;
     const other = address.replace(/^ws(s?):/i, (_, secure: string) => (secure === '' ? 'wss:' : 'ws:'));
     const socket = await dial(other).catch((second: unknown) => {
-      // A server that takes nothing but TLS has no more to say to who comes without.
+      // A TLS-only server gives a plaintext dial no useful error.
       const mute = second instanceof DialError && otherReasons.has(second.fault?.reason);
       throw refused !== undefined && mute ? first : second;
     });
-    // One that hangs up may have been stopping.
+    // A reset may only mean that the peer was stopping.
     if (refused !== undefined && code !== 'ECONNRESET') distrusted(refused);
     return socket;
   }

@@ -4,12 +4,12 @@ import type { LinkFault, TransportPeer } from '@coterie/raft';
 import { closeCodes } from '../wire/hello.js';
 import { quoted } from '../wire/quoted.js';
 
-/** Workers of `node:cluster` take the connections to one port in turns, whoever is meant. */
+/** `node:cluster` distributes the connections to a shared port round-robin among its workers. */
 export const sharedPortHint = cluster.isWorker
   ? ' (node:cluster workers share a port that they all listen on: each peer needs one of its own)'
   : '';
 
-/** Codes with which name lookups fail (https://nodejs.org/api/dns.html#error-codes, getaddrinfo(3)). */
+/** The error codes of DNS lookups (https://nodejs.org/api/dns.html#error-codes, getaddrinfo(3)). */
 const lookupCodes = new Set(['ENOTFOUND', 'EAI_AGAIN', 'EAI_NONAME', 'EAI_NODATA', 'EAI_FAIL']);
 const routeCodes = new Set(['EHOSTUNREACH', 'ENETUNREACH', 'EHOSTDOWN', 'ENETDOWN', 'ETIMEDOUT']);
 
@@ -31,7 +31,7 @@ export function explainDialError(error: NodeJS.ErrnoException): NodeJS.ErrnoExce
   return error.message === '' ? reworded(error.code ?? error.name) : error;
 }
 
-/** What an error of a socket or of the WebSocket handshake says about a dial. */
+/** Classifies an error of the socket or of the WebSocket handshake. */
 export function faultOfError(error: Error, peer: TransportPeer): LinkFault {
   const { code = '' } = error as NodeJS.ErrnoException;
   const url = new URL(peer.address);
@@ -57,9 +57,9 @@ export function faultOfStatus(status: number, peer: TransportPeer): LinkFault {
 }
 
 /**
- * Nobody has said no; how far it came tells a firewall from a server that speaks something else.
+ * Classifies a dial timeout. How far the dial got distinguishes a firewall from a server with another protocol.
  *
- * @param namePending the address of the host is not known yet
+ * @param namePending the DNS lookup has not finished
  */
 export function faultOfSilence({ connecting }: Socket, namePending: boolean, timeoutMs: number): LinkFault {
   if (namePending)
@@ -69,7 +69,7 @@ export function faultOfSilence({ connecting }: Socket, namePending: boolean, tim
   return { reason: 'foreign', detail };
 }
 
-/** What the code says with which the far end closed instead of a welcome. */
+/** Classifies the close code that the listener sent instead of a welcome. */
 export function faultOfClose(code: number, said: string, peer: TransportPeer, clusterId: string): LinkFault {
   switch (code) {
     case closeCodes.otherVersion:
@@ -90,7 +90,7 @@ export function faultOfClose(code: number, said: string, peer: TransportPeer, cl
   }
 }
 
-/** Texts of the far end and of errors stand in logs: short, and on one line. */
+/** Makes remote text safe to log: short, and on one line. */
 function clipped(text: string): string {
   return text.replace(/\p{Cc}+/gu, ' ').slice(0, 200);
 }

@@ -25,13 +25,13 @@ export interface DialHost {
   readonly closeGraceMs: number;
 }
 
-/** Why a dial came to nothing. */
+/** A failed dial. */
 export class DialError extends Error {
   override readonly name = 'DialError';
   readonly reason: UnreachableReason;
-  /** Undefined: nobody is to blame, it was given up here. */
+  /** Undefined if the dial was aborted locally. */
   readonly fault: LinkFault | undefined;
-  /** Of the error of the socket, if there was one. */
+  /** The socket error's code, if any. */
   readonly code: string | undefined;
   /** The reason in the listener's close frame, if it sent one. */
   closeReason: string | undefined;
@@ -47,17 +47,16 @@ export class DialError extends Error {
 }
 
 /**
- * Masks nothing. RFC 6455 §5.3 masks what clients send so that a page cannot make a browser write chosen bytes through
- * a proxy that mistakes them for HTTP; no page chooses the framing here, and a zero mask saves a copy and a pass over
- * every payload byte.
+ * A zero mask. RFC 6455 §5.3 masks client frames so that a web page cannot send chosen bytes through a proxy that
+ * mistakes them for HTTP. No page is involved here, and a zero mask saves a copy and a pass over the payload.
  */
 const noMask = (mask: Buffer): void => void mask.fill(0);
 
 /**
- * Connects, says who calls and waits for the answer, all within `connectTimeoutMs`.
+ * Connects, sends the hello and waits for the welcome, all within `connectTimeoutMs`.
  *
- * The listener must not speak after its welcome until it is spoken to: between the welcome and the caller's first
- * listener nothing is heard. Both lanes keep to that.
+ * After its welcome, the listener must wait for the dialler to send first: messages that arrive before the caller adds
+ * a message listener are lost. All lanes follow this rule.
  *
  * @throws DialError
  */
@@ -68,7 +67,7 @@ export async function dial(host: DialHost, peer: TransportPeer, lane: Lane, sign
     return await dialOnce(host, peer, lane, signal);
   } catch (refusal) {
     if (!refusedByLegacy(refusal)) throw refusal;
-    // The listener may have the same secret with the line break of its file.
+    // The listener may have the same secret with a trailing line break from its file.
     for (const secret of await host.rules.secret.loadLegacy()) {
       try {
         return await dialOnce({ ...host, rules: { ...host.rules, secret } }, peer, lane, signal);
@@ -131,7 +130,7 @@ function dialOnce(host: DialHost, peer: TransportPeer, lane: Lane, signal: Abort
     signal.addEventListener('abort', give, { once: true });
     ws.on('message', answer);
     ws.on('close', closed);
-    // Stays for the life of the socket: an 'error' nobody hears would end the process.
+    // This listener is never removed: an unhandled 'error' would end the process.
     ws.on('error', (error) => {
       failure ??= socketFailure(error, peer, host, secured && handshake === undefined);
     });
@@ -208,8 +207,7 @@ function openSocket({ tls, sockets }: DialHost, peer: TransportPeer): Socket {
   const servername = isIP(host) === 0 ? host : '';
   const socket = secure
     ? connectTls({
-        // For the host of the address, or for the name of the peer: with an authority of the cluster's own, both are
-        // his.
+        // The certificate may name the host or the peer: under the cluster's own CA, both identify the peer.
         checkServerIdentity: (expected, certificate) => {
           const fault = checkServerIdentity(expected, certificate);
           // Clients know the addresses of members, and not their names.

@@ -1,7 +1,7 @@
 import type { Connection } from './connection.js';
 import { clearInterval, setInterval } from '@coterie/system';
 
-/** One timer for the signs of life of all connections of a transport. */
+/** One timer that pings all connections of a transport. */
 export class Keepalive {
   readonly #connections = new Set<Connection>();
   readonly #timer: NodeJS.Timeout;
@@ -11,7 +11,7 @@ export class Keepalive {
       for (const connection of this.#connections) connection.tick(missesMax);
       onTick();
     }, intervalMs);
-    // Sockets hold the process, timers never do: without a socket there is nothing to ask.
+    // Only sockets keep the process alive: without one, there is nothing to ping.
     this.#timer.unref();
   }
 

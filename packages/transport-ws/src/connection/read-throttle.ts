@@ -1,10 +1,10 @@
 import { monotonicNow, setImmediate } from '@coterie/system';
 
-/** How long the large messages of one connection are handled in a turn of the event loop. */
+/** The time budget for one connection's large messages per event-loop iteration. */
 const shareMs = 2;
-/** Or this part of the last turn, where that was cut short: a member has to keep up beside long turns too. */
+/** After a throttled iteration, the budget is at least this share of it, so that a busy member still keeps up. */
 const turnShare = 1 / 4;
-/** Smaller messages are those of a cluster at ordinary work, and are not worth a look at the clock. */
+/** Smaller messages are normal traffic, and not worth reading the clock for. */
 const largeBytes = 32 * 1024;
 
 interface Reading {
@@ -13,19 +13,19 @@ interface Reading {
 }
 
 /**
- * Shares the event loop between a connection that has much to say and the application.
+ * Keeps a busy connection from starving the application's event loop.
  *
- * libuv reads a socket up to 32 times in a row, 2 MiB (`uv__read`): tens of thousands of entries for a member that
- * catches up. What is not read in this turn waits in the kernel, and TCP holds the sender back.
+ * libuv reads a socket up to 32 times in a row, 2 MiB (`uv__read`): tens of thousands of entries for a member that is
+ * catching up. Data that is not read in this iteration waits in the kernel, and TCP applies backpressure.
  */
 export class ReadThrottle {
   readonly #reading: Reading;
   readonly #now: () => number;
-  /** Of this turn; undefined before its first large message. */
+  /** The remaining budget of this iteration. Undefined before its first large message. */
   #leftMs: number | undefined;
   #turnBeganMs = 0;
   #messageBeganMs: number | undefined;
-  /** In this turn, or in the last one until the next large message. */
+  /** Whether the budget ran out. It stays set until the first large message of a later iteration. */
   #usedUp = false;
 
   constructor(reading: Reading, now: () => number = monotonicNow) {
@@ -33,7 +33,7 @@ export class ReadThrottle {
     this.#now = now;
   }
 
-  /** A message of so many bytes has come. */
+  /** Call before a message is handled. */
   begin(bytes: number): void {
     if (bytes < largeBytes) return;
     const now = (this.#messageBeganMs = this.#now());
@@ -44,7 +44,7 @@ export class ReadThrottle {
     setImmediate(() => this.#nextTurn());
   }
 
-  /** It was handled. */
+  /** Call after the message is handled. */
   end(): void {
     if (this.#messageBeganMs === undefined || this.#leftMs === undefined) return;
     this.#leftMs -= this.#now() - this.#messageBeganMs;

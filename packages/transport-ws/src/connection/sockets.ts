@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net';
 
-/** Every socket a transport owns, so that it can let the process go, hold it again, and leave none behind. */
+/** Tracks a transport's sockets, to ref, unref and destroy them together. */
 export class Sockets {
   readonly #open = new Set<Socket>();
   #held = true;
@@ -22,7 +22,7 @@ export class Sockets {
     for (const socket of this.#open) socket.unref();
   }
 
-  /** Resolves when those that are open now have closed by themselves. */
+  /** Resolves when the currently open sockets have closed. */
   async drained(): Promise<void> {
     await Promise.all(
       [...this.#open].map((socket) => new Promise<void>((resolve) => socket.once('close', () => resolve()))),

@@ -1,15 +1,15 @@
 import type { LinkFault } from '@coterie/raft';
 
-/** Beats that a link may be one-way: the other side's wait between two dials is over by then. */
+/** Ticks after which a one-way link is a fault. The remote backoff has ended by then. */
 const oneWayTicks = 2;
 
 interface LinkHealth {
   /** Undefined until the first dial has ended. */
   connected: boolean | undefined;
-  /** Whether a dial has ever succeeded: the address is right, whatever becomes of the peer. */
+  /** Whether a dial has ever succeeded, which shows that the address is right. */
   reached: boolean;
   dial: LinkFault | undefined;
-  /** What was seen of the peer beside our own dials; forgotten when it was not seen again for a while. */
+  /** A fault observed outside our own dials. It expires unless it is observed again. */
   seen: { readonly fault: LinkFault; readonly proven: boolean; ticksLeft: number } | undefined;
   oneWay: number;
   callsFrom: string | undefined;
@@ -20,15 +20,15 @@ const nothingReported = undefined;
 const healthy = '';
 
 /**
- * What is wrong with the link to each listed peer, from all that is seen of it: the one most telling fault. One entry a
- * peer, whoever knocks.
+ * Combines all observations about each link into its most informative fault. There is one entry per listed peer, so
+ * unauthenticated clients cannot grow it.
  */
 export class LinkFaults {
   readonly #ticksMax: number;
   readonly #report: (id: number, fault: LinkFault | undefined) => void;
   readonly #links = new Map<number, LinkHealth>();
 
-  /** @param ticksMax how many beats of the heart something that was seen once is held for true */
+  /** @param ticksMax the keepalive ticks after which an observed fault expires */
   constructor(ticksMax: number, report: (id: number, fault: LinkFault | undefined) => void) {
     this.#ticksMax = ticksMax;
     this.#report = report;
@@ -59,19 +59,19 @@ export class LinkFaults {
     this.#links.delete(id);
   }
 
-  /** The peer is looked for at another address from now on. */
+  /** The peer's address has changed. */
   moved(id: number): void {
     const health = this.#links.get(id);
     if (health !== undefined) health.reached = false;
   }
 
-  /** Our dial ended so. */
+  /** Records the result of an outgoing dial. */
   dialled(id: number, fault: LinkFault | undefined): void {
     this.#change(id, (health) => {
       health.connected = fault === undefined;
       health.reached ||= health.connected;
-      // It is up, and we have never got there: told from a peer that is merely down. One that stops may refuse us while
-      // its own connection is still closing.
+      // The peer connects to us but we never reached it, so it is not merely down. `reached` excludes a stopping peer,
+      // which may refuse us while its own connection is still closing.
       const { callsFrom, reached } = health;
       health.dial = fault === undefined || callsFrom === undefined || reached ? fault : { ...fault, callsFrom };
       health.oneWay = 0;
@@ -79,21 +79,21 @@ export class LinkFaults {
   }
 
   /**
-   * A process of this peer's name has shown this.
-   * @param proven whether it may say so: anybody who reaches the port can use a name
-   * @returns whether it is what the link is said to suffer from
+   * Records a fault of a process that uses this peer's name.
+   * @param proven whether the process authenticated; any client can claim a name
+   * @returns whether this is now the link's reported fault
    */
   seen(id: number, fault: LinkFault, proven: boolean): boolean {
     this.#change(id, (health) => {
       if (health.seen?.proven === true && !proven) return;
-      // Whoever shares a name disturbs more than it says.
+      // A duplicate name causes the other faults, so it takes precedence.
       if (health.seen?.fault.reason === 'name-taken' && fault.reason !== 'name-taken') return;
       health.seen = { fault, proven, ticksLeft: this.#ticksMax };
     });
     return this.of(id)?.detail === fault.detail;
   }
 
-  /** The peer has made a connection of its own that is in order, or has none any more. */
+  /** Records the source address of the peer's incoming connection, or `undefined` when it closes. */
   heard(id: number, callsFrom: string | undefined): void {
     this.#change(id, (health) => {
       health.callsFrom = callsFrom;
@@ -106,7 +106,7 @@ export class LinkFaults {
     });
   }
 
-  /** @param heard whether the peer has a connection on which it sends to us */
+  /** @param heard whether there is an incoming connection from the peer */
   tick(id: number, heard: boolean): void {
     this.#change(id, (health) => {
       if (health.seen !== undefined && --health.seen.ticksLeft <= 0) health.seen = undefined;
@@ -132,7 +132,8 @@ function withoutCaller({ callsFrom: _, ...fault }: LinkFault): LinkFault {
 }
 
 function worst({ connected, dial, seen, oneWay }: LinkHealth): LinkFault | undefined {
-  // What the peer says itself tells more than how it refuses us; where we have reached it, others may use its name.
+  // The peer's hello explains more than its refusal of our dial. But if our dial succeeds, the hello may come from
+  // another process that uses its name.
   const { reason } = seen?.fault ?? {};
   const outranks =
     connected !== true || (seen?.proven === true && (reason === 'name-taken' || reason === 'misdirected'));

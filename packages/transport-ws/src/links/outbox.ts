@@ -4,14 +4,14 @@ import { bytesFrame, maxPiecesPerFrame, pieceOverheadBytes } from '../wire/bytes
 
 type Run = { readonly messages: Message[]; bytes: number } | { readonly pieces: Uint8Array[]; bytes: number };
 
-/** Messages in one frame, well below what a receiver takes. */
+/** Messages per frame, well below the receiver's limit. */
 const maxMessagesPerRun = 16_384;
 
 /**
- * Gathers what one turn of the event loop sends to one peer.
+ * Batches what one event-loop iteration sends to one peer.
  *
- * Order is kept: neighbours of one kind share a frame, a change of kind begins a new one. A frame that would exceed the
- * limit is split.
+ * Order is preserved: consecutive items of one kind share a frame, and a change of kind starts a new one. A frame that
+ * would exceed the limit is split.
  */
 export class Outbox {
   readonly #maxFrameBytes: number;
@@ -22,12 +22,12 @@ export class Outbox {
     this.#maxFrameBytes = maxFrameBytes;
   }
 
-  /** An upper bound of what `take` will give, in bytes. */
+  /** An upper bound of the size of `take()`, in bytes. */
   get bytes(): number {
     return this.#bytes;
   }
 
-  /** @returns false when the message alone exceeds a frame: it is not taken */
+  /** @returns false if the message is dropped because it exceeds the frame limit */
   message(message: Message): boolean {
     const bytes = packedBytesMax(message);
     if (bytes > this.#maxFrameBytes) return false;
@@ -42,7 +42,7 @@ export class Outbox {
     return true;
   }
 
-  /** @returns false when the piece alone exceeds a frame: it is not taken */
+  /** @returns false if the piece is dropped because it exceeds the frame limit */
   piece(piece: Uint8Array): boolean {
     const bytes = pieceOverheadBytes + piece.length;
     if (bytes + 1 > this.#maxFrameBytes) return false;
@@ -57,7 +57,7 @@ export class Outbox {
     return true;
   }
 
-  /** The frames of this turn; afterwards the box is empty. */
+  /** Returns the frames and empties the outbox. */
   take(): Uint8Array[] {
     const frames = this.#runs.map((run) => ('messages' in run ? encodeMessages(run.messages) : bytesFrame(run.pieces)));
     this.clear();

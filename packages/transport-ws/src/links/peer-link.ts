@@ -10,18 +10,18 @@ import type { WsTransportLimits } from '../options.js';
 import { Outbox } from './outbox.js';
 import { clearTimeout, setTimeout } from '@coterie/system';
 
-/** What a link needs of its transport. */
+/** What a link needs from its transport. */
 export interface LinkHost {
   readonly limits: WsTransportLimits;
   readonly random: Random;
   readonly logger: Logger;
   readonly keepalive: Keepalive;
   readonly faults: LinkFaults;
-  /** How loudly a link that is down is logged: somebody above may tell it better. */
+  /** The log level for a failed dial. It is `debug` if the handler reports link faults itself. */
   readonly downLevel: 'debug' | 'warn';
   dial(peer: TransportPeer, signal: AbortSignal): Promise<OpenSocket>;
   unreachable(id: number, reason: UnreachableReason): void;
-  /** A peer was reached that could not be reached before. */
+  /** Called when a previously unreachable peer is reached. */
   reached(): void;
 }
 
@@ -29,11 +29,11 @@ export interface LinkHost {
 export type LinkState = 'connecting' | 'connected' | 'waiting' | 'closed';
 
 /**
- * The connection on which we send to one peer.
+ * The outgoing connection to one peer.
  *
- * Each side dials the connection that it sends on, so a pair has two. Nothing has to be agreed: two simultaneous dials
- * are the normal case and not a conflict, each side has its own backoff and its own signs of life, and a follower whose
- * leader died learns it from its own dial being refused. The price is a second socket a pair.
+ * Each side dials the connection that it sends on, so a pair has two. This needs no negotiation: simultaneous dials do
+ * not conflict, each side has its own backoff and keepalive, and a follower detects a dead leader when its own dial is
+ * refused. The cost is a second socket per pair.
  */
 export class PeerLink {
   readonly peer: TransportPeer;
@@ -43,16 +43,16 @@ export class PeerLink {
   readonly #cancelDial = new AbortController();
   #state: LinkState = 'waiting';
   #connection: Connection | undefined;
-  /** Frames of turns that ended while the dial was under way. */
+  /** Frames that were flushed during the dial. */
   #waiting: Uint8Array[] = [];
   #waitingBytes = 0;
   #flushing = false;
   #overflowed = false;
-  /** Whether the present connection has lived long enough to trust the next dial. */
+  /** Whether the current connection has survived a keepalive tick. */
   #stable = false;
   #timer: NodeJS.Timeout | undefined;
   #lastFailure: string | undefined;
-  /** The last connection did not live for a beat: the present one has yet to show that it does. */
+  /** The previous connection broke before its first tick, and the current one has not reached a tick yet. */
   #dropped = false;
 
   constructor(peer: TransportPeer, host: LinkHost) {
@@ -66,7 +66,7 @@ export class PeerLink {
     return this.#state;
   }
 
-  /** Bytes handed in and not yet taken by the operating system. */
+  /** Queued bytes that the operating system has not accepted yet. */
   get backlogBytes(): number {
     return this.#outbox.bytes + this.#waitingBytes + (this.#connection?.backlogBytes ?? 0);
   }
@@ -87,7 +87,7 @@ export class PeerLink {
     this.#flushLater();
   }
 
-  /** Sends what is gathered, then ends. */
+  /** Flushes the outbox, then closes. */
   close(reason: string): void {
     if (this.#state === 'closed') return;
     this.#flush();
@@ -99,8 +99,8 @@ export class PeerLink {
   }
 
   /**
-   * There is reason to believe that the peer can be reached: our next dial is due now. Not where our last connection
-   * broke as soon as it was made: the next one may do so too, and two ends that wake each other would know no wait.
+   * Skips the backoff, because the peer is probably reachable. Not after a connection that broke immediately: the next
+   * one may too, and two ends that trigger each other would redial in a tight loop.
    */
   redialNow(): void {
     if (this.#state !== 'waiting' || this.#dropped) return;
@@ -108,7 +108,7 @@ export class PeerLink {
     this.open();
   }
 
-  /** One beat of the heart later the peer has proven to keep a connection, not merely to accept it. */
+  /** A connection that is still open at a keepalive tick counts as stable. */
   tick(): void {
     if (this.#state !== 'connected') return;
     if (this.#stable) this.#backoff.reset();
@@ -118,7 +118,7 @@ export class PeerLink {
     this.#host.faults.dialled(this.peer.id, undefined);
   }
 
-  /** Between two dials nothing is kept: it would be stale, and raft has been told that the peer is out of reach. */
+  /** Nothing is buffered between dials: it would be stale, and Raft already knows that the peer is unreachable. */
   get #buffering(): boolean {
     return this.#state === 'connected' || this.#state === 'connecting';
   }
@@ -128,8 +128,7 @@ export class PeerLink {
   }
 
   /**
-   * At the end of this callback: the driver sends once a turn, but commands forwarded one by one meet here and share a
-   * frame.
+   * Flushes on the next tick. The driver sends once per iteration, but this also batches commands forwarded one by one.
    */
   #flushLater(): void {
     if (this.#flushing || !this.#buffering) return;
@@ -148,7 +147,7 @@ export class PeerLink {
       this.#waiting.push(...frames);
     }
     if (!this.#overflowed) return;
-    // Told here and not inside the caller's send, and once a turn.
+    // Reported once per flush, and never from inside the caller's `send`.
     this.#overflowed = false;
     this.#host.unreachable(this.peer.id, 'overflow');
   }
@@ -188,7 +187,7 @@ export class PeerLink {
   #failed(error: DialError): void {
     if (this.#state === 'closed') return;
     this.#forget();
-    // A peer that stays away is one line in the log, not one a second.
+    // Log a peer that stays down once, not at every dial.
     const level = this.#lastFailure === error.message ? 'debug' : this.#host.downLevel;
     const { id, name, address } = this.peer;
     this.#host.logger[level]({ peer: name, address, error: error.message }, 'cannot connect');
@@ -205,11 +204,11 @@ export class PeerLink {
     if (this.#state === 'closed') return;
     this.#forget();
     const { id, name } = this.peer;
-    // The rest is told as a fault of the link, once.
+    // The other cases are reported once, as a link fault.
     const level = this.#stable && code !== closeCodes.replaced ? 'warn' : 'debug';
     this.#host.logger[level]({ peer: name, why }, 'connection lost');
     if (code === closeCodes.replaced) {
-      // The far end takes one connection a name, and we have made no other.
+      // The listener keeps one connection per name, and this process has made no other.
       const detail = "another process with this peer's name has replaced it there";
       this.#host.faults.seen(id, { reason: 'name-taken', detail }, true);
     } else if (!this.#stable) {
@@ -219,8 +218,8 @@ export class PeerLink {
         detail: `the connection breaks as soon as it is made (${why})`,
       });
     }
-    // At once after a connection that was good: whether the process behind it lives decides how fast a new leader is
-    // sought.
+    // Redial immediately after a stable connection: a refusal shows that the process died, which speeds up the
+    // election.
     if (this.#stable) this.open();
     else this.#wait();
     this.#host.unreachable(this.peer.id, 'lost');

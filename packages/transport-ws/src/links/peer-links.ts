@@ -5,7 +5,7 @@ import { closeCodes, type CloseCode } from '../wire/hello.js';
 import { isBytesFrame, readBytesFrame } from '../wire/bytes-frame.js';
 import { PeerLink, type LinkHost, type LinkState } from './peer-link.js';
 
-/** What the links tell. Neither may throw. */
+/** Adds the receive callbacks. Neither may throw. */
 export interface LinksHost extends LinkHost {
   onMessages(from: number, messages: readonly Message[]): void;
   onBytes(from: number, bytes: Uint8Array): void;
@@ -30,7 +30,7 @@ const twoOfOneName: LinkFault = {
   detail: 'two processes with this name connect to this peer, and keep replacing each other',
 };
 
-/** The raft lane: for each listed peer the connection we send on and the one it sends on. */
+/** The Raft lane: one outgoing and one incoming connection per listed peer. */
 export class PeerLinks {
   readonly #host: LinksHost;
   readonly #outgoing = new Map<number, PeerLink>();
@@ -67,19 +67,17 @@ export class PeerLinks {
     return this.#outgoing.get(id);
   }
 
-  /**
-   * A peer has dialled. Its older connection is replaced: from here a peer that came back looks like one that has two.
-   */
+  /** Accepts an incoming connection. It replaces the peer's previous one, which may be left from before a restart. */
   accept(peer: TransportPeer, socket: OpenSocket): void {
     const connection: Connection = new Connection(socket, {
       message: (frame) => {
-        // What a replaced connection still holds is older than what the new one brings.
+        // Data still buffered on a replaced connection is older than the new connection's.
         if (this.#incoming.get(peer.id) === connection) this.#receive(peer, frame);
       },
       closed: (why, code) => {
         this.#host.keepalive.remove(connection);
         this.#open.delete(connection);
-        // Who has answered to being replaced was alive: a process that came back does not, its old connection is dead.
+        // Only a live process echoes the close code. The old connection of a restarted peer is dead.
         if (code === closeCodes.replaced) this.#host.faults.seen(peer.id, twoOfOneName, true);
         if (this.#incoming.get(peer.id) !== connection) return;
         this.#incoming.delete(peer.id);
@@ -95,12 +93,12 @@ export class PeerLinks {
     this.redialNow();
   }
 
-  /** One way is open again: where it was our own wire that was cut, all are. */
+  /** One link has recovered. If the outage was local, the others have too. */
   redialNow(): void {
     for (const link of this.#outgoing.values()) link.redialNow();
   }
 
-  /** @param notListening this end is not listening, so that nobody can be blamed for not calling */
+  /** @param notListening if the local server is not listening, a missing incoming connection is not the peer's fault */
   tick(notListening: boolean): void {
     for (const [id, link] of this.#outgoing) {
       link.tick();
@@ -122,7 +120,7 @@ export class PeerLinks {
     });
   }
 
-  /** Ends every connection politely; what has not ended when the caller's patience has is the caller's to destroy. */
+  /** Closes every connection gracefully. The caller destroys those that outlast its grace period. */
   close(): void {
     for (const link of this.#outgoing.values()) link.close('closing');
     this.#outgoing.clear();
@@ -139,14 +137,14 @@ export class PeerLinks {
         if (messages.length > 0) this.#host.onMessages(peer.id, messages);
       }
     } catch (error) {
-      // Only decoding throws here. Nothing of a frame is delivered before all of it has been checked.
+      // Only decoding throws here. A frame is validated completely before any of it is delivered.
       this.#host.logger.warn({ peer: peer.name, error: String(error) }, 'connection closed for a malformed frame');
       this.#dismiss(peer.id, closeCodes.malformed, 'malformed frame');
       this.#host.faults.heard(peer.id, undefined);
     }
   }
 
-  /** Hears no more from this connection, as of now and not only when the other side has agreed to close it. */
+  /** Stops reading from the connection immediately, without waiting for the close handshake. */
   #dismiss(id: number, code: CloseCode, reason: string): void {
     const connection = this.#incoming.get(id);
     this.#incoming.delete(id);

@@ -3,20 +3,20 @@ import { sharedPortHint } from '../connection/dial-fault.js';
 import { closeCodes, newestProtocolVersion, type CloseCode, type Hello, type HelloContext } from '../wire/hello.js';
 import { quoted } from '../wire/quoted.js';
 
-/** What a refused hello says about a listed peer. */
+/** The fault that a refused hello reveals about a listed peer. */
 export interface CallerFault {
-  /** Left out: it bears no name that is listed here. */
+  /** Absent if the hello names no listed peer. */
   readonly peer?: TransportPeer;
   readonly fault: LinkFault;
 }
 
 /**
- * What the hello that was refused tells us of the peer it names: it has the other side's cluster and its view of the
- * list, which no refusal that we get ourselves may reveal. For this side's eyes only.
+ * Diagnoses a refused hello. It contains the sender's cluster id and its view of the peer list, which a refusal of our
+ * own dial must not reveal. The result is never sent to the remote end.
  *
- * Nobody has proven who he is: it is shown, and decides nothing.
+ * The sender is unauthenticated, so the result is only reported and never affects a decision.
  *
- * @param reachedAt the address that the caller used, as it says itself
+ * @param reachedAt the address that the sender claims to have dialled
  */
 export function callerFault(
   hello: Hello,
@@ -27,7 +27,7 @@ export function callerFault(
   const { self, clusterId } = judge;
   const sought = hello.from.name === self.name ? judge.peerNamed(hello.to.name) : undefined;
   if (sought !== undefined && code === closeCodes.misdirected)
-    // Our own dial has come back to us, or somebody of our name made the same mistake.
+    // Our own dial reached this peer, or a process with our name made the same mistake.
     return { peer: sought, fault: { reason: 'misdirected', detail: 'that address leads back to this peer itself' } };
   const listed = judge.peerNamed(hello.from.name);
   const peer = listed === undefined ? {} : { peer: listed };

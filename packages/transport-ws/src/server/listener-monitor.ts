@@ -5,17 +5,17 @@ import type { PeerServer } from './server.js';
 
 export interface ListenerMonitorHost {
   readonly server: PeerServer;
-  /** What is shown to whoever dials, on a port of our own. */
+  /** The listener's credentials, if it has a dedicated TLS port. */
   readonly serving: Credentials | undefined;
   readonly dialling: Credentials;
   readonly tickMs: number;
   readonly refreshMs: number;
-  /** Something else is to be shown to whoever dials from now on. */
+  /** Called when the listener's certificate has changed. */
   renewed(): void;
   tell(fault: LinkFault | undefined): void;
 }
 
-/** Looks after this end itself: whether it listens, and whether its certificates are valid and the latest. */
+/** Reloads the local certificates, and reports when the server is not listening or a certificate needs renewal. */
 export class ListenerMonitor {
   readonly #host: ListenerMonitorHost;
   #refreshInMs: number;
@@ -26,7 +26,7 @@ export class ListenerMonitor {
     this.#refreshInMs = host.refreshMs;
   }
 
-  /** Called on every beat of the heart. */
+  /** Called on every keepalive tick. */
   tick(): void {
     const { serving, dialling, tickMs, refreshMs } = this.#host;
     this.#refreshInMs -= tickMs;
@@ -43,7 +43,7 @@ export class ListenerMonitor {
 
   #fault(): LinkFault | undefined {
     const { server, serving, dialling } = this.#host;
-    // An application may attach us before its server listens, and forget that.
+    // An application may attach the transport to its server and never call `listen`.
     if (!server.listening)
       return { reason: 'not-listening', detail: 'the HTTP server that this peer is attached to is not listening' };
     const now = wallNow();

@@ -9,27 +9,27 @@ interface Pending {
   readonly timer: NodeJS.Timeout;
 }
 
-/** Whoever speaks makes no room before this, in ms: a busy process takes a while to listen to all. */
+/** A socket that has sent data is not evicted for this long, in ms: a busy process needs time to read every hello. */
 const helloGraceMs = 1_000;
 
 /**
- * Those who have connected and not yet said who they are: few, and not for long.
+ * Limits the number and lifetime of connections that have not authenticated yet.
  *
- * A port that anybody can reach must not let strangers pile up sockets, whether they speak slowly or not at all. One
- * address has a part of the room at the most. Where that is taken, whoever has said nothing there makes room, and then
- * whoever waits longest: a peer needs milliseconds, so it gets in while others keep thousands of sockets coming. But
- * those who speak have a while for it: where very many come at once, as after an outage, some have to get through.
+ * Unauthenticated clients must not be able to pile up slow or silent sockets. Each address has a quota. At the limit, a
+ * silent socket is evicted first, then the oldest one. A peer needs only milliseconds, so it gets through a flood of
+ * connections. Sockets that have sent data get a grace period, so that some succeed when many clients reconnect at once
+ * after an outage.
  */
 export class PendingConnections {
   readonly #max: number;
   readonly #maxOfAddress: number;
   readonly #timeoutMs: number;
   readonly #waiting = new Map<string, Pending>();
-  /** Who waits, by address. */
+  /** The keys of the pending sockets, by remote address. */
   readonly #ofAddress = new Map<string, Set<string>>();
   readonly #refused: (address: string, why: string) => void;
 
-  /** @param refused told of whoever is hung up on */
+  /** @param refused called for each socket that is refused, is evicted or times out */
   constructor(max: number, maxOfAddress: number, timeoutMs: number, refused: (address: string, why: string) => void) {
     this.#refused = refused;
     this.#max = max;
@@ -42,15 +42,15 @@ export class PendingConnections {
   }
 
   /**
-   * A socket and the TLS socket above it are one visitor.
-   * @returns false when there is no room, and no address that has more of it than this one
+   * Adds a socket. A TCP socket and the TLS socket on top of it count as one.
+   * @returns false if a limit is reached and no other socket can be evicted
    */
   enter(socket: Socket): boolean {
     const { remoteAddress: address = '' } = socket;
     const key = socketKey(socket);
     const before = this.#waiting.get(key)?.socket;
     if (before === socket || (before !== undefined && socket instanceof TLSSocket)) return true;
-    // A caller that is here again from the same port has given the old connection up.
+    // A new connection from the same port means that the client has abandoned the old one.
     if (before !== undefined) this.#forget(key, before);
     const sameAddress = this.#ofAddress.get(address) ?? new Set();
     if (!this.#hasCapacity(sameAddress)) {
@@ -68,13 +68,13 @@ export class PendingConnections {
     return true;
   }
 
-  /** The socket has said who it is. */
+  /** Removes a socket that has authenticated. */
   leave(socket: Socket): void {
     const key = socketKey(socket);
     this.#forget(key, this.#waiting.get(key)?.socket);
   }
 
-  /** Makes it, if it may. @param sameAddress who waits of the same address */
+  /** Evicts a socket if necessary and possible. `sameAddress` has the pending sockets of the new socket's address. */
   #hasCapacity(sameAddress: ReadonlySet<string>): boolean {
     if (sameAddress.size >= this.#maxOfAddress) return this.#evictOne(sameAddress);
     if (this.#waiting.size < this.#max) return true;
@@ -82,7 +82,7 @@ export class PendingConnections {
     return largest.size > sameAddress.size && this.#evictOne(largest);
   }
 
-  /** One of these, if there is one that has said nothing or has had its time. */
+  /** Evicts one of these sockets, if one is silent or has used up its grace period. */
   #evictOne(sameAddress: ReadonlySet<string>): boolean {
     const key = this.#firstSilent(sameAddress) ?? [...sameAddress][0]!;
     const { socket, sinceMs } = this.#waiting.get(key)!;

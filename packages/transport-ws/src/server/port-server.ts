@@ -4,13 +4,13 @@ import { createServer as createTcpServer, type Server as TcpServer, type Socket 
 import type { SecureContextOptions } from 'node:tls';
 import type { TlsListenOptions } from '../options.js';
 
-/** The first byte of a TLS record of a handshake (RFC 8446 §5.1); no HTTP request begins with it. */
+/** The first byte of a TLS handshake record (RFC 8446 §5.1). No HTTP request starts with it. */
 const tlsHandshake = 22;
 
-/** What a port of our own is made of. */
+/** Options of a dedicated port. */
 export interface PortServerOptions {
   readonly tls: TlsListenOptions | undefined;
-  /** With `tls`: takes connections without it as well. */
+  /** With `tls`: also accepts plaintext connections. */
   readonly plainToo: boolean;
   readonly handshakeTimeout: number;
   readonly http: ServerOptions;
@@ -18,9 +18,9 @@ export interface PortServerOptions {
 
 /** HTTP, HTTPS, or both on one port. */
 export class PortServer {
-  /** What listens. */
+  /** The listening socket. */
   readonly tcp: TcpServer;
-  /** Whose requests and upgrades are heard. */
+  /** The servers that emit requests and upgrades. */
   readonly servers: readonly (HttpServer | HttpsServer)[];
   readonly #tls: HttpsServer | undefined;
 
@@ -32,7 +32,10 @@ export class PortServer {
     this.tcp = secure !== undefined && plain !== undefined ? sorting(secure, plain) : this.servers[0]!;
   }
 
-  /** Connections made from now on get this certificate. @throws where it cannot be used */
+  /**
+   * Uses this certificate for new connections.
+   * @throws if it is unusable
+   */
   renew(credentials: SecureContextOptions): void {
     this.#tls?.setSecureContext(credentials);
   }
@@ -46,10 +49,10 @@ export class PortServer {
   }
 }
 
-/** Hands each connection to the one of two servers that understands its first byte. */
+/** Routes each connection to the HTTPS or the HTTP server, by its first byte. */
 function sorting(secure: HttpsServer, plain: HttpServer): TcpServer {
   return createTcpServer((socket: Socket) => {
-    // An 'error' nobody hears would end the process.
+    // An unhandled 'error' would end the process.
     socket.on('error', () => socket.destroy());
     socket.once('data', (first: Buffer) => {
       socket.pause();

@@ -30,36 +30,33 @@ export interface ServerHost {
   readonly sockets: Sockets;
   readonly judge: HelloContext;
   readonly rules: HandshakeRules;
-  /** Undefined: there are peers and nobody else. */
+  /** Undefined if remote clients are not served. */
   readonly clients: Pick<ClientPorts, 'judge'> | undefined;
-  /** Of a port of its own. */
+  /** The TLS options of a dedicated port. */
   readonly tls: TlsListenOptions | undefined;
-  /** A peer's connection after its hello and our welcome. */
+  /** Receives a peer's connection after the handshake. */
   accepted(socket: OpenSocket, admitted: Admitted): void;
-  /** The same of a process without a replica. */
+  /** Receives a remote client's connection after the handshake. */
   acceptedClient(socket: OpenSocket, name: string): void;
   /**
-   * Somebody was refused who bears the name of a listed peer.
-   * @param proven whether it is that peer, as far as anybody has to prove it here
-   * @returns whether it will be told above
+   * Reports a refused connection that used the name of a listed peer.
+   * @param proven whether it passed the configured authentication as that peer
+   * @returns whether the fault is reported to the transport's handler
    */
   refused(peer: TransportPeer, fault: LinkFault, proven: boolean): boolean;
 }
 
-/** WebSocket framing may need this much more than the hello itself, its handshake not counted. */
+/** An allowance for WebSocket framing around the hello. It does not include the HTTP upgrade. */
 const helloSlackBytes = 1 << 10;
 
-/**
- * Takes connections on a port of its own or on a path of the application's server, and lets in those whose hello is in
- * order.
- */
+/** Listens on a dedicated port or on a path of the application's server, and accepts connections with a valid hello. */
 export class PeerServer {
   readonly #host: ServerHost;
   readonly #pending: PendingConnections;
   readonly #upgrades: WebSocketServer;
   #server: TcpServer | undefined;
   #port: PortServer | undefined;
-  /** What was agreed with whoever has asked for an upgrade. */
+  /** The negotiated protocol of each upgrade request. */
   readonly #offers = new WeakMap<IncomingMessage, readonly [Offer, Offer]>();
   #detach: (() => void) | undefined;
   readonly #warnings: WarningLimiter;
@@ -110,8 +107,8 @@ export class PeerServer {
         reject(new CoterieError('ERR_LISTEN', { message, cause }));
       };
       server.once('error', refused);
-      // Without `exclusive`, workers of node:cluster would get one port for all of them without a word, and each
-      // connection would reach any of them (https://nodejs.org/api/net.html#serverlistenoptions-callback).
+      // Without `exclusive`, node:cluster workers would silently share the port, and a connection could reach any of
+      // them (https://nodejs.org/api/net.html#serverlistenoptions-callback).
       server.listen({ port, host, exclusive: true }, () => {
         server.off('error', refused);
         resolve();
@@ -119,7 +116,7 @@ export class PeerServer {
     });
   }
 
-  /** Where peers can dial, once it listens. */
+  /** The URL that peers can dial, once the server is listening. */
   get address(): string | undefined {
     const bound = this.#server?.address();
     if (bound === undefined || bound === null || typeof bound === 'string') return undefined;
@@ -141,7 +138,7 @@ export class PeerServer {
     if (this.#detach === undefined) this.#server?.unref();
   }
 
-  /** Takes nobody in any more. An application's own server stays as it is. */
+  /** Stops accepting connections. An application's server stays open. */
   async close(): Promise<void> {
     this.#upgrades.close();
     if (this.#detach !== undefined) {
@@ -151,7 +148,7 @@ export class PeerServer {
     await this.#port?.close();
   }
 
-  /** As {@link PortServer.renew}. */
+  /** See {@link PortServer.renew}. */
   renew(credentials: SecureContextOptions): void {
     this.#port?.renew(credentials);
   }
@@ -174,7 +171,7 @@ export class PeerServer {
         else refuseUpgrade(socket, 404, 'nothing to upgrade to here');
       });
       server.on('tlsClientError', (error: Error, socket: TLSSocket) => {
-        // Where a certificate is not trusted, Node hangs up and tells the error of that.
+        // For an untrusted certificate, Node closes the socket and `error` describes only the close.
         const { authorizationError } = socket;
         const reason = authorizationError ?? (error as NodeJS.ErrnoException).code ?? error.message;
         const remote = addressBeneath(socket);
@@ -185,14 +182,14 @@ export class PeerServer {
     port.tcp.maxConnections = maxConnections;
     port.tcp.on('connection', (socket: Socket) => {
       sockets.track(socket);
-      // From its first moment on, and through the handshake of TLS.
+      // The limits apply from the TCP connect on, so they cover the TLS handshake.
       if (!this.#pending.enter(socket)) socket.destroy();
     });
     port.tcp.on('drop', ({ remoteAddress: remote = '' }: DropArgument = {}) => {
       const reason = `there are ${maxConnections} connections already`;
       this.#warnings.warn(reason, remote, { remote, reason }, 'connection refused');
     });
-    // For the life of the server: an 'error' nobody hears would end the process.
+    // This listener is never removed: an unhandled 'error' would end the process.
     port.tcp.on('error', (error: Error) => options.logger.error({ error: error.message }, 'server error'));
     return port;
   }
@@ -220,12 +217,12 @@ export class PeerServer {
   }
 
   #refusal(request: IncomingMessage): string | undefined {
-    // Any page in a browser on this machine can open sockets to loopback; only a browser sends Origin, and none of ours
-    // runs in one.
+    // Any page in a local browser can open sockets to loopback. Only browsers send Origin, and Coterie does not run in
+    // one.
     const { origin } = request.headers;
     const { origins, insecure, lenient, proves } = this.#host.options;
     if (origin !== undefined && !origins.includes(origin)) return 'browsers are not served';
-    // An application's server may be bound to the world although nobody here proves who he is.
+    // An application's server may listen on a public interface although no authentication is configured.
     if (insecure || lenient || isLoopback(request.socket.remoteAddress ?? '')) return undefined;
     if (!proves) return 'only loopback is served';
     return 'encrypted' in request.socket ? undefined : 'only loopback is served without TLS';
@@ -235,7 +232,7 @@ export class PeerServer {
     let received = 0;
     const count = (chunk: Buffer): void => {
       received += chunk.length;
-      // maxPayload is that of raft frames; before the hello nobody is owed so much memory.
+      // maxPayload is sized for Raft frames. An unauthenticated client must not make us buffer that much.
       if (received > maxHelloBytes + helloSlackBytes) ws.terminate();
     };
     socket.on('data', count);
@@ -255,14 +252,14 @@ export class PeerServer {
           accept(handshake);
           this.#host.accepted({ ws, socket }, verdict);
         } else {
-          // The lobby's timer is still running: it destroys a connection that ignores the close.
+          // The hello timeout is still running: it destroys a connection that ignores the close.
           ws.close(verdict.code, verdict.reason);
         }
       });
     });
   }
 
-  /** The key of a client's secret may have to be made first. */
+  /** Asynchronous because the key of the client's secret may have to be derived first. */
   async #awaitClient(
     hello: Hello,
     ws: WebSocket,
@@ -321,8 +318,8 @@ export class PeerServer {
 }
 
 /**
- * Whence a TLS connection came that is closed by now. It has forgotten; the one beneath it was asked when it was new,
- * and remembers (Node keeps it in `_parent`, and has no other name for it).
+ * The remote address of a TLS socket that may be closed. The underlying TCP socket cached it when it connected, and
+ * Node exposes that socket only as `_parent`.
  */
 function addressBeneath(socket: TLSSocket): string | undefined {
   return socket.remoteAddress ?? (socket as { _parent?: Partial<Socket> | null })._parent?.remoteAddress;

@@ -11,14 +11,14 @@ export function upgradePath(request: IncomingMessage): string {
 }
 
 /**
- * Takes the upgrades on one path away from everybody else on an application's server.
+ * Claims the upgrades on one path of an application's server.
  *
- * A listener alone cannot: `upgrade` goes to all listeners, and a `ws` server beside us would answer on the same socket
- * (it throws when it notices). So the server's own `emit` is wrapped for this one event and path. The listener is still
- * needed: without any, Node treats an upgrade as a plain request (https://nodejs.org/api/http.html#event-upgrade); it
- * refuses what nobody else listens for.
+ * A listener is not enough: `upgrade` goes to all listeners, and another `ws` server would answer on the same socket
+ * and throw. So the server's `emit` is wrapped for this event and path. A listener is still needed, because without one
+ * Node treats an upgrade as a plain request (https://nodejs.org/api/http.html#event-upgrade). It refuses upgrades if
+ * the application has no listener.
  *
- * @returns what gives everything back
+ * @returns a function that restores the server
  */
 export function attachUpgradeGate(server: HttpServer | HttpsServer, path: string, onUpgrade: OnUpgrade): () => void {
   let attached = true;
@@ -29,7 +29,7 @@ export function attachUpgradeGate(server: HttpServer | HttpsServer, path: string
 
   const refuseAlone: OnUpgrade = (_request, socket) => {
     const listeners = target.listeners('upgrade');
-    // With several gates on one server and nobody else, the first gate answers for all.
+    // With several gates on one server and no other listener, the first gate answers.
     if (listeners[0] === refuseAlone && listeners.every((listener) => gateListeners.has(listener))) {
       refuseUpgrade(socket, 404, 'nothing to upgrade to here');
     }
@@ -52,12 +52,12 @@ export function attachUpgradeGate(server: HttpServer | HttpsServer, path: string
   return () => {
     attached = false;
     target.off('upgrade', refuseAlone);
-    // Whoever wrapped `emit` after us still calls ours, which now only passes on.
+    // A later wrapper of `emit` still calls ours, which now only forwards.
     if (target.emit !== (emit as HttpServer['emit'])) return;
     if (ownBefore) target.emit = emitBefore;
     else delete (target as { emit?: unknown }).emit;
   };
 }
 
-/** Listeners that are gates: they do not count as the application's. */
+/** The gates' own listeners, which do not count as the application's. */
 const gateListeners = new WeakSet<object>();

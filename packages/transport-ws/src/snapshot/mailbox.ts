@@ -1,11 +1,11 @@
 import { clearTimeout, setTimeout } from '@coterie/system';
 
-/** Why nothing more will come. */
+/** The mailbox was closed or timed out. */
 export class MailboxClosed extends Error {
   override readonly name = 'MailboxClosed';
 }
 
-/** Messages that come as events and are taken one by one, by one taker who does not wait for ever. */
+/** A message queue for one consumer, with a receive timeout. */
 export class Mailbox<T> {
   readonly #stallMs: number;
   readonly #items: T[] = [];
@@ -28,14 +28,14 @@ export class Mailbox<T> {
     else taker.resolve(item);
   }
 
-  /** What is in the box is forgotten: whoever closes it has no more use for it. */
+  /** Discards the queued messages, and rejects a pending `take`. */
   close(why: string): void {
     this.#closed ??= new MailboxClosed(why);
     this.#items.length = 0;
     this.#endWait()?.reject(this.#closed);
   }
 
-  /** @throws MailboxClosed when it is closed or nothing comes within the longest silence allowed */
+  /** @throws MailboxClosed if it is closed, or nothing arrives within `stallMs` */
   take(): Promise<T> {
     if (this.#closed !== undefined) return Promise.reject(this.#closed);
     if (this.#items.length > 0) return Promise.resolve(this.#items.shift() as T);

@@ -3,7 +3,7 @@ import type { OpenSocket } from '../connection/connection.js';
 import { SnapshotReceiver, type SnapshotReceiverHost } from './snapshot-receiver.js';
 import { sendSnapshot, type SnapshotSenderHost } from './snapshot-sender.js';
 
-/** Snapshots on their way: to each peer at most one, from each peer at most one, each on a connection of its own. */
+/** The active snapshot transfers: at most one to and one from each peer, each on its own connection. */
 export class SnapshotLane {
   readonly #host: SnapshotSenderHost & SnapshotReceiverHost;
   readonly #sending = new Map<number, AbortController>();
@@ -36,29 +36,26 @@ export class SnapshotLane {
     }
   }
 
-  /**
-   * A new transfer of a peer replaces its older one: the older connection is what a broken one looks like from here.
-   */
+  /** A new transfer replaces the peer's previous one, whose connection may have broken unnoticed. */
   receive(peer: TransportPeer, socket: OpenSocket): void {
     const older = this.#receiving.get(peer.id);
     older?.stop('replaced by a newer transfer');
     const receiver = new SnapshotReceiver(this.#host, peer, socket, older?.freed ?? Promise.resolve());
     this.#receiving.set(peer.id, receiver);
     void this.#track(receiver.finished).then(() => {
-      // One that never had its turn stays, to tell the next whose sink may still be in use.
+      // A receiver that never started stays, so that the next one waits for the sink that may still be in use.
       if (receiver.entered && this.#receiving.get(peer.id) === receiver) this.#receiving.delete(peer.id);
     });
   }
 
-  /** Ends what goes to and comes from a peer that is no longer listed. */
+  /** Aborts the transfers to and from a peer that is no longer listed. */
   drop(id: number): void {
     this.#sending.get(id)?.abort();
     this.#receiving.get(id)?.stop('no longer listed');
   }
 
   /**
-   * Ends everything. Resolves when no sink and no source is in use any more; the caller bounds the wait for a stuck
-   * disk.
+   * Aborts all transfers, and resolves when no sink or source is in use. The caller bounds the wait for a stuck disk.
    */
   async close(): Promise<void> {
     this.#closed = true;

@@ -15,10 +15,10 @@ export interface SnapshotReceiverHost {
   onSnapshot(peer: TransportPeer, meta: SnapshotMeta, signal: AbortSignal): Promise<SnapshotSink>;
 }
 
-/** How often a receiver whose disk works says so, as a part of the silence allowed. */
+/** The number of `busy` messages per stall timeout while the disk is working. */
 const busyPerStall = 4;
 
-/** Takes one snapshot from one connection to its end: committed, or the sink aborted. */
+/** Receives one snapshot from one connection, and commits or aborts its sink. */
 export class SnapshotReceiver {
   readonly #host: SnapshotReceiverHost;
   readonly #peer: TransportPeer;
@@ -28,10 +28,10 @@ export class SnapshotReceiver {
   readonly #before: Promise<void>;
   #queuedBytes = 0;
   #entered = false;
-  /** Resolves, never rejects, when the sink has been left alone. */
+  /** Resolves when the sink is no longer in use. Never rejects. */
   readonly finished: Promise<void>;
 
-  /** @param before what must be over first: an older transfer of the same peer, whose sink may hold the same files */
+  /** @param before the end of the peer's previous transfer, whose sink may hold the same files */
   constructor(host: SnapshotReceiverHost, peer: TransportPeer, socket: OpenSocket, before: Promise<void>) {
     this.#host = host;
     this.#peer = peer;
@@ -48,15 +48,12 @@ export class SnapshotReceiver {
     this.finished = this.#run();
   }
 
-  /** Whether it has had its turn. */
+  /** Whether it has started, after waiting for the previous transfer. */
   get entered(): boolean {
     return this.#entered;
   }
 
-  /**
-   * When a newer transfer of the same peer may ask for its sink. One that never had its turn passes on what it waited
-   * for.
-   */
+  /** Resolves when the peer's next transfer may open its sink. A receiver that never started passes on `before`. */
   get freed(): Promise<void> {
     return this.#entered ? this.finished : this.#before;
   }
@@ -77,7 +74,7 @@ export class SnapshotReceiver {
       const note = decodeSenderMessage(frame, snapshotWindowBytes);
       if (note.type === 'chunk') this.#queuedBytes += note.data.length;
       if (this.#queuedBytes > snapshotWindowBytes) malformed('more bytes on the way than the window allows');
-      // Besides its chunks a sender has one note to say at a time.
+      // Apart from chunks, a sender has at most one message in flight.
       if (this.#inbox.length > maxChunksInFlight) malformed('too many chunks on the way');
       this.#inbox.put(note);
     } catch (error) {
@@ -88,7 +85,7 @@ export class SnapshotReceiver {
 
   async #run(): Promise<void> {
     try {
-      // A predecessor stuck on its disk must not pile up those who have given up waiting for it.
+      // If the previous transfer is stuck on its disk, abandoned receivers must not pile up behind it.
       await Promise.race([this.#before, whenAborted(this.#gone.signal)]);
       if (this.#gone.signal.aborted) throw new Error('the sender is gone');
       this.#entered = true;
@@ -98,7 +95,7 @@ export class SnapshotReceiver {
     } catch (error) {
       const reason = error instanceof Error ? error.message : String(error);
       this.#host.options.logger.warn({ peer: this.#peer.name, error: reason }, 'snapshot not taken');
-      // The cause stays here: it may name files of this machine.
+      // The cause is not sent, because it may contain local paths.
       this.#tell({ type: 'refused', reason: 'the receiver could not take it' });
       this.#connection.close(closeCodes.done, 'refused');
     }
@@ -115,7 +112,7 @@ export class SnapshotReceiver {
     } finally {
       if (!complete) await sink.abort().catch((error: unknown) => this.#abortFailed(error));
     }
-    // From here the sink is the receiver's affair: a commit is not taken back because the sender has gone.
+    // A commit runs to its end even if the sender disconnects.
     await this.#busyWhile(() => sink.commit());
   }
 
@@ -139,7 +136,7 @@ export class SnapshotReceiver {
     if (written !== size) malformed(`ended after ${written} of ${size} bytes`);
   }
 
-  /** While a slow disk works, a word now and then keeps the sender from giving up. */
+  /** Sends `busy` periodically, so that the sender does not time out on a slow disk. */
   async #busyWhile<T>(work: () => Promise<T>): Promise<T> {
     const everyMs = Math.ceil(this.#host.options.limits.snapshotStallMs / busyPerStall);
     const timer = setInterval(() => this.#tell({ type: 'busy' }), everyMs).unref();

@@ -22,19 +22,19 @@ interface Transfer {
   readonly signal: AbortSignal;
 }
 
-/** The receiver's no, or a source that cannot be read: trying again would not help. */
+/** A failure that a retry cannot fix, such as a refusal or an unreadable source. */
 class PermanentError extends Error {}
 
-/** Notes that a receiver may have on the way to us: one a chunk on the way, and what it says while its disk works. */
+/** The limit on unread receiver messages: one acknowledgement per chunk in flight, plus `busy` messages. */
 const maxQueuedMessages = 2 * maxChunksInFlight;
 
 /**
- * Sends one snapshot on a connection of its own, so that no heartbeat waits behind it.
+ * Sends one snapshot on its own connection, so that heartbeats never wait behind it.
  *
- * What is on the way is bounded by the receiver's window, counted in bytes that its sink has written. When a connection
- * breaks after some progress, a new one goes on where the new sink stands.
+ * The receiver's window limits the bytes that its sink has not written yet. If a connection breaks after some progress,
+ * a new one resumes at the new sink's offset.
  *
- * @returns whether the receiver has committed it
+ * @returns whether the receiver committed the snapshot
  */
 export async function sendSnapshot(host: SnapshotSenderHost, transfer: Transfer): Promise<boolean> {
   const { limits, logger, random } = host.options;
@@ -140,10 +140,7 @@ class TransferAttempt {
     this.#chunksInFlight--;
   }
 
-  /**
-   * An abort waits for the read under way: the caller closes the source next, and a closed file's descriptor may be
-   * another's.
-   */
+  /** An abort waits for a pending read: the caller closes the source next, and its file descriptor could be reused. */
   async #read(offset: number, length: number): Promise<Uint8Array> {
     let chunk: Uint8Array;
     try {

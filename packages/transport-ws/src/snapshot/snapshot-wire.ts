@@ -3,13 +3,13 @@ import type { ConfState, SnapshotMeta } from '@coterie/raft';
 import { packer } from '../wire/packing.js';
 import { malformed, StrictReader } from '../wire/strict-reader.js';
 
-/** What the sender of a snapshot says. */
+/** The messages of a snapshot's sender. */
 export type SenderMessage =
   | { readonly type: 'begin'; readonly meta: SnapshotMeta; readonly size: number }
   | { readonly type: 'chunk'; readonly data: Uint8Array }
   | { readonly type: 'end' };
 
-/** What its receiver says. `busy` only breaks the silence while the disk works. */
+/** The receiver's messages. `busy` only prevents a timeout while the disk is working. */
 export type ReceiverMessage =
   | { readonly type: 'go'; readonly offset: number; readonly windowBytes: number }
   | { readonly type: 'written'; readonly through: number }
@@ -17,14 +17,14 @@ export type ReceiverMessage =
   | { readonly type: 'done' }
   | { readonly type: 'refused'; readonly reason: string };
 
-/** Chunks that may be on the way at once, however small a source gives them; more break the transfer. */
+/** The maximum unacknowledged chunks, whatever their size. Exceeding it fails the transfer. */
 export const maxChunksInFlight = 1024;
 
-/** Longest note that is not a chunk: the configuration of a large cluster fits many times. */
+/** The maximum size of a message other than a chunk. It is far above a large cluster's configuration. */
 const maxMessageBytes = 64 << 10;
 const maxReasonLength = 200;
 
-// First byte of a chunk; MessagePack never uses it, so it cannot begin another note.
+// The first byte of a chunk. MessagePack never uses it, so no other message starts with it.
 const chunkMark = 0xc1;
 const chunkHeadBytes = 5;
 
@@ -96,7 +96,7 @@ function decodeChunk(frame: Buffer, maxChunkBytes: number): SenderMessage {
   const length = frame.length - chunkHeadBytes;
   if (length < 1 || length > maxChunkBytes) malformed(`a chunk of ${length} bytes`);
   const data = new Uint8Array(frame.buffer, frame.byteOffset + chunkHeadBytes, length);
-  // TCP's own 16-bit sum lets about one error in 65,536 pass (Stone and Partridge, SIGCOMM 2000); a snapshot is many
+  // TCP's 16-bit checksum misses about one error in 65,536 (Stone and Partridge, SIGCOMM 2000), and a snapshot has many
   // packets.
   if (crc32(data) !== frame.readUInt32BE(1)) malformed('a chunk whose checksum does not match');
   return { type: 'chunk', data };

@@ -2,14 +2,14 @@ import { Buffer } from 'node:buffer';
 import { malformed } from './strict-reader.js';
 
 /**
- * First byte of a frame of opaque bytes. MessagePack never uses 0xc1, so it cannot begin a frame of messages, and those
- * go out exactly as `encodeMessages` makes them.
+ * The first byte of a frame of opaque bytes. MessagePack never uses 0xc1, so frames from `encodeMessages` need no
+ * marker.
  */
 const bytesMark = 0xc1;
 
 const lengthBytes = 4;
 
-/** Pieces in one frame; a turn that sends more uses more frames. */
+/** The maximum pieces per frame. A larger batch uses several frames. */
 export const maxPiecesPerFrame = 65_536;
 
 /** Bytes that `bytesFrame` adds to each piece, and to all of them. */
@@ -19,7 +19,7 @@ export function isBytesFrame(frame: Uint8Array): boolean {
   return frame[0] === bytesMark;
 }
 
-/** One frame of several pieces of opaque bytes, each with its length before it. */
+/** Encodes pieces of opaque bytes as one frame, each with a length prefix. */
 export function bytesFrame(pieces: readonly Uint8Array[]): Uint8Array {
   let size = 1;
   for (const piece of pieces) size += lengthBytes + piece.length;

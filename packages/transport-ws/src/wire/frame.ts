@@ -8,10 +8,10 @@ const formatVersion = 1;
 
 /** Default of `limits.maxBytes` in {@link decodeMessages}: 64 MiB. */
 const defaultMaxFrameBytes = 64 << 20;
-/** Messages in one frame. A turn sends a peer a handful; this bounds what a frame of tiny ones costs to decode. */
+/** The maximum messages per frame. Batches are normally small; this bounds the cost of decoding many tiny messages. */
 const maxMessagesPerFrame = 65_536;
 
-// The numbers on the wire are the positions here: new kinds go to the end, none is ever moved.
+// A kind's wire number is its position here. Append new kinds, and never reorder.
 const kinds = [
   'append',
   'appendResponse',

@@ -2,14 +2,12 @@ import type { LinkFault, TransportPeer } from '@coterie/raft';
 import { packer } from './packing.js';
 import { malformed, StrictReader } from './strict-reader.js';
 
-/** Spoken with who knows no other. */
+/** The protocol for ends that do not negotiate a version. */
 export const protocolVersion = 1;
-/**
- * Spoken where both ends name it in the upgrade: the same messages, and a hello and a welcome that may prove something.
- */
+/** Used if both ends offer it in the upgrade. It adds proofs to the hello and the welcome. */
 export const newestProtocolVersion = 2;
 
-/** Longest first message of a connection; read before anybody has said who he is. */
+/** The maximum size of a connection's first message, which is read before authentication. */
 export const maxHelloBytes = 4 << 10;
 /** Longest name or cluster id, in bytes of UTF-8, so that a hello always fits. */
 export const maxNameBytes = 512;
@@ -17,24 +15,24 @@ export const maxIncarnationBytes = 256;
 
 const magic = 'coterie';
 
-/** What a connection is for: raft messages and bytes, one snapshot, or the calls of a process without a replica. */
+/** A connection's purpose: Raft messages and bytes, one snapshot, or a remote client's calls. */
 export type Lane = 'raft' | 'snapshot' | 'client';
 const lanes = ['raft', 'snapshot', 'client'] as const satisfies readonly Lane[];
 
-/** The first message of a connection, from the one who dialled. */
+/** The dialler's first message. */
 export interface Hello {
   readonly version: number;
   readonly lane: Lane;
   readonly clusterId: string;
   readonly from: { readonly id: number; readonly name: string };
-  /** Whom the sender believes to have reached: a reused address must not deliver one member's messages to another. */
+  /** The intended recipient: a reused address must not deliver one member's messages to another. */
   readonly to: { readonly id: number; readonly name: string };
   readonly incarnation: Uint8Array;
-  /** Of the cluster's secret, see `ClusterSecret`. Empty: none is known, or protocol 1 is spoken. */
+  /** The proof of the cluster secret, see `ClusterSecret`. Empty without a secret, and in protocol 1. */
   readonly proof: Uint8Array;
 }
 
-/** The answer to a hello that is in order. One that is not is answered by a close with one of {@link closeCodes}. */
+/** The response to a valid hello. An invalid one gets a close frame with one of {@link closeCodes}. */
 export interface Welcome {
   readonly version: number;
   readonly from: { readonly id: number; readonly name: string };
@@ -42,7 +40,7 @@ export interface Welcome {
   readonly proof: Uint8Array;
 }
 
-/** Why we close a connection: codes of RFC 6455 §7.4, the private ones from 4000 on. */
+/** WebSocket close codes (RFC 6455 §7.4). Those from 4000 on are private. */
 export const closeCodes = {
   closing: 1001,
   malformed: 4000,
@@ -104,21 +102,21 @@ export function decodeWelcome(bytes: Uint8Array): Welcome {
   return welcome;
 }
 
-/** What the receiver of a hello knows. */
+/** The local identity and peer list that a hello is checked against. */
 export interface HelloContext {
   readonly self: { readonly id: number; readonly name: string };
   readonly clusterId: string;
   peer(id: number): TransportPeer | undefined;
-  /** As `peer`, never this end itself. */
+  /** Finds a listed peer by name, excluding the local one. */
   peerNamed(name: string): TransportPeer | undefined;
   admit(peer: TransportPeer, incarnation: Uint8Array): boolean;
 }
 
-/** What the receiver of a hello or a welcome has found out about its sender beside what that says. */
+/** The result of the handshake's authentication. */
 export interface Authentication {
-  /** The protocol that was agreed on. */
+  /** The negotiated protocol version. */
   readonly version: number;
-  /** Why nothing that it says counts, for want of a proof or a certificate. */
+  /** Why the sender is not authenticated as this peer, or `undefined` if it is. */
   whyNot(peer: TransportPeer): string | undefined;
 }
 
@@ -126,10 +124,7 @@ export type Verdict =
   | { readonly ok: true; readonly peer: TransportPeer; readonly lane: Lane }
   | { readonly ok: false; readonly code: CloseCode; readonly reason: string };
 
-/**
- * Whether we talk to the sender of this hello. Reasons go over the wire: they name nothing that the sender did not say
- * itself.
- */
+/** Decides whether to accept a hello. Refusal reasons are sent to the dialler, so they reveal no local names. */
 export function checkHello(hello: Hello, judge: HelloContext, authentication: Authentication): Verdict {
   const no = (code: CloseCode, reason: string): Verdict => ({ ok: false, code, reason });
   if (hello.version !== authentication.version)
@@ -145,7 +140,7 @@ export function checkHello(hello: Hello, judge: HelloContext, authentication: Au
   return { ok: true, peer, lane: hello.lane };
 }
 
-/** Whether the one who answered is the one we dialled. @returns why not */
+/** Checks that the listener is the peer that was dialled. Returns the fault if not. */
 export function checkWelcome(
   welcome: Welcome,
   peer: TransportPeer,
@@ -154,7 +149,7 @@ export function checkWelcome(
 ): LinkFault | undefined {
   if (welcome.version !== authentication.version)
     return { reason: 'other-version', detail: `protocol ${welcome.version} is spoken there` };
-  // A client dials addresses, and takes whichever member answers.
+  // A client dials an address, and accepts whichever member answers.
   if (peer.id !== 0 && (welcome.from.id !== peer.id || welcome.from.name !== peer.name))
     return { reason: 'misdirected', detail: 'somebody else lives there' };
   const authFailure = authentication.whyNot(peer);

@@ -1,4 +1,4 @@
-/** A name that somebody else has sent, for a log or an error: whole if it looks like a name, else escaped and cut. */
+/** Quotes a remote name for a log or an error. Anything but a plain name is escaped and truncated. */
 export function quoted(name: string): string {
   if (/^[\w.:-]{1,128}$/.test(name)) return `'${name}'`;
   const shown = JSON.stringify(name.slice(0, 100));

@@ -8,7 +8,7 @@ export function malformed(what: string, cause?: unknown): never {
   });
 }
 
-/** Whatever fits a shorter form has to come in it: one value, one spelling. */
+/** Requires the shortest form, so that each value has one encoding. */
 function atLeast(least: number, value: number): number {
   return value < least ? malformed(`${value} is not in its shortest form`) : value;
 }
@@ -16,14 +16,12 @@ function atLeast(least: number, value: number): number {
 const utf8 = new TextDecoder('utf-8', { fatal: true });
 
 /**
- * Reads the part of MessagePack that our frames use, and refuses the rest: arrays, non-negative safe integers,
- * booleans, nil, bin, str, each in its shortest form.
+ * Reads the subset of MessagePack that the frames use, and rejects the rest. The subset is arrays, non-negative safe
+ * integers, booleans, nil, bin and str, each in its shortest form.
  *
- * What msgpackr packs is read here and not by msgpackr, because these bytes come from others: a general decoder builds
- * whatever the bytes ask for (dates, regular expressions, errors, and the classes that the application registered for
- * the whole process with
- * `addExtension`) before anybody can look at it. Here nothing is allocated that the frame's own length does not pay
- * for.
+ * msgpackr is not used for reading, because the input is untrusted. A general decoder builds whatever the bytes ask for
+ * before it can be validated: dates, regular expressions, errors, and classes that the application registered with
+ * `addExtension`. Here, allocation is bounded by the frame's length.
  */
 export class StrictReader {
   readonly #bytes: Buffer;
@@ -45,7 +43,7 @@ export class StrictReader {
     return length;
   }
 
-  /** An array of exactly so many elements. */
+  /** Reads the header of an array that must have exactly this length. */
   tuple(length: number): void {
     const found = this.array();
     if (found !== length) malformed(`expected ${length} elements, got ${found}`);
@@ -68,17 +66,14 @@ export class StrictReader {
     return token === 0xc3;
   }
 
-  /** Whether a nil stands here; it is taken if so. */
+  /** Consumes the next value if it is nil, and returns whether it was. */
   nil(): boolean {
     if (this.#bytes[this.#at] !== 0xc0) return false;
     this.#at++;
     return true;
   }
 
-  /**
-   * A view of the frame, not a copy. A plain Uint8Array: `slice` of a Buffer would be a view again and surprise whoever
-   * wants a copy.
-   */
+  /** Returns a view of the frame. It is a plain Uint8Array, so that `slice` copies; a Buffer's `slice` does not. */
   bin(): Uint8Array {
     const token = this.#token();
     let length: number;
@@ -114,7 +109,7 @@ export class StrictReader {
     return token;
   }
 
-  /** Moves over `length` bytes and returns where they begin. */
+  /** Skips `length` bytes and returns their offset. */
   #take(length: number): number {
     const from = this.#at;
     if (length > this.#bytes.length - from) malformed('it ends too early');
