@@ -38,3 +38,8 @@ export function parsePeerAddress(address: string, insecure = false, argument = '
     refuse('is beyond loopback without authentication: set insecure to allow it');
   return url;
 }
+
+/** A URL's host, without the brackets of an IPv6 address. */
+export function hostOf({ hostname }: URL): string {
+  return hostname.replace(/^\[|\]$/g, '');
+}

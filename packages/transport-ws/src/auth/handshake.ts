@@ -1,6 +1,7 @@
 import type { Socket } from 'node:net';
 import { checkServerIdentity, TLSSocket } from 'node:tls';
 import type { TransportPeer } from '@coterie/raft';
+import { hostOf } from '../address.js';
 import { channelOf, type ClusterSecret, type Prover, type Transcript } from './cluster-secret.js';
 import {
   encodeHello,
@@ -134,6 +135,6 @@ function withoutProof(hello: Hello): Uint8Array {
 /** Whether the remote certificate is valid for the peer's host or name. */
 function isNamed(socket: TLSSocket, { name, address }: TransportPeer): boolean {
   const certificate = socket.getPeerCertificate();
-  const hosts = address === '' ? [] : [new URL(address).hostname.replace(/^\[|\]$/g, '')];
+  const hosts = address === '' ? [] : [hostOf(new URL(address))];
   return [...hosts, name].some((each) => checkServerIdentity(each, certificate) === undefined);
 }

@@ -43,11 +43,10 @@ export class SocketPort implements ClientPort {
   constructor(socket: OpenSocket, options: PortOptions) {
     this.#socket = socket.socket;
     this.#options = options;
-    this.#connection = new Connection(socket, {
+    this.#connection = new Connection(socket, options.keepalive, {
       message: (data) => this.#receive(data),
       closed: (why) => this.#closed(why),
     });
-    options.keepalive.add(this.#connection);
   }
 
   /** Undefined while it is open. */
@@ -119,7 +118,6 @@ export class SocketPort implements ClientPort {
 
   #closed(why: string): void {
     this.#why = why;
-    this.#options.keepalive.remove(this.#connection);
     this.#outbox = [];
     for (const listener of this.#listeners.close) listener(undefined);
   }

@@ -1,6 +1,7 @@
 import type { Socket } from 'node:net';
 import type { RawData, WebSocket } from 'ws';
 import type { CloseCode } from '../wire/hello.js';
+import type { Keepalive } from './keepalive.js';
 import { ReadThrottle } from './read-throttle.js';
 
 /** A WebSocket after the handshake, and its underlying socket. */
@@ -32,6 +33,7 @@ export interface ConnectionEvents {
 export class Connection {
   readonly #ws: WebSocket;
   readonly #socket: Socket;
+  readonly #keepalive: Keepalive;
   readonly #events: ConnectionEvents;
   readonly #throttle: ReadThrottle;
   #fault: string | undefined;
@@ -39,11 +41,13 @@ export class Connection {
   #missed = 0;
   #bytesRead: number;
 
-  constructor({ ws, socket }: OpenSocket, events: ConnectionEvents) {
+  constructor({ ws, socket }: OpenSocket, keepalive: Keepalive, events: ConnectionEvents) {
     this.#ws = ws;
     this.#socket = socket;
     this.#bytesRead = socket.bytesRead;
     this.#events = events;
+    this.#keepalive = keepalive;
+    keepalive.add(this);
     this.#throttle = new ReadThrottle(ws);
     ws.on('message', (data: RawData, isBinary: boolean) => this.#message(data, isBinary));
     ws.on('error', (error) => (this.#fault ??= error.message));
@@ -108,6 +112,7 @@ export class Connection {
   #end(code: number, reason: Buffer): void {
     if (this.#ended) return;
     this.#ended = true;
+    this.#keepalive.remove(this);
     const said = reason.length > 0 ? `${code} ${reason.toString()}` : String(code);
     this.#events.closed(this.#fault ?? said, code);
   }

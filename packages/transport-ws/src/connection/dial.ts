@@ -4,6 +4,7 @@ import { checkServerIdentity, connect as connectTls, type ConnectionOptions as T
 import type { LinkFault, TransportPeer, UnreachableReason } from '@coterie/raft';
 import type { ClientOptions, RawData } from 'ws';
 import { ws as library } from '#libraries';
+import { hostOf } from '../address.js';
 import { explainDialError, faultOfClose, faultOfError, faultOfSilence, faultOfStatus } from './dial-fault.js';
 import { Handshake, legacyWrongSecret, type HandshakeRules } from '../auth/handshake.js';
 import { decodeWelcome, checkWelcome, type Hello, type HelloContext, type Lane, type Welcome } from '../wire/hello.js';
@@ -193,10 +194,6 @@ function socketFailure(given: Error, peer: TransportPeer, host: DialHost, before
     faultOfError(error, peer),
     code,
   );
-}
-
-function hostOf({ hostname }: URL): string {
-  return hostname.replace(/^\[|\]$/g, '');
 }
 
 function openSocket({ tls, sockets }: DialHost, peer: TransportPeer): Socket {

@@ -1,9 +1,12 @@
-import type { Connection } from './connection.js';
 import { clearInterval, setInterval } from '@coterie/system';
+
+interface Pingable {
+  tick(missesMax: number): void;
+}
 
 /** One timer that pings all connections of a transport. */
 export class Keepalive {
-  readonly #connections = new Set<Connection>();
+  readonly #connections = new Set<Pingable>();
   readonly #timer: NodeJS.Timeout;
 
   constructor(intervalMs: number, missesMax: number, onTick: () => void) {
@@ -15,11 +18,11 @@ export class Keepalive {
     this.#timer.unref();
   }
 
-  add(connection: Connection): void {
+  add(connection: Pingable): void {
     this.#connections.add(connection);
   }
 
-  remove(connection: Connection): void {
+  remove(connection: Pingable): void {
     this.#connections.delete(connection);
   }
 

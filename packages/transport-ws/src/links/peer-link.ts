@@ -162,9 +162,9 @@ export class PeerLink {
   }
 
   #connected(socket: OpenSocket): void {
-    const connection: Connection = new Connection(socket, {
+    const connection: Connection = new Connection(socket, this.#host.keepalive, {
       message: () => connection.terminate('the listener spoke on a connection that is not its own'),
-      closed: (why, code) => this.#lost(connection, why, code),
+      closed: (why, code) => this.#lost(why, code),
     });
     if (this.#state === 'closed') {
       connection.terminate('given up');
@@ -176,7 +176,6 @@ export class PeerLink {
     const wasDown = this.#lastFailure !== undefined;
     this.#lastFailure = undefined;
     if (!this.#dropped) this.#host.faults.dialled(this.peer.id, undefined);
-    this.#host.keepalive.add(connection);
     this.#host.logger.info({ peer: this.peer.name, address: this.peer.address }, 'connected');
     for (const frame of this.#waiting) connection.send(frame);
     this.#waiting = [];
@@ -198,8 +197,7 @@ export class PeerLink {
     this.#host.unreachable(this.peer.id, error.reason);
   }
 
-  #lost(connection: Connection, why: string, code: number): void {
-    this.#host.keepalive.remove(connection);
+  #lost(why: string, code: number): void {
     this.#connection = undefined;
     if (this.#state === 'closed') return;
     this.#forget();

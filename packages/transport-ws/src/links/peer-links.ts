@@ -69,13 +69,12 @@ export class PeerLinks {
 
   /** Accepts an incoming connection. It replaces the peer's previous one, which may be left from before a restart. */
   accept(peer: TransportPeer, socket: OpenSocket): void {
-    const connection: Connection = new Connection(socket, {
+    const connection: Connection = new Connection(socket, this.#host.keepalive, {
       message: (frame) => {
         // Data still buffered on a replaced connection is older than the new connection's.
         if (this.#incoming.get(peer.id) === connection) this.#receive(peer, frame);
       },
       closed: (why, code) => {
-        this.#host.keepalive.remove(connection);
         this.#open.delete(connection);
         // Only a live process echoes the close code. The old connection of a restarted peer is dead.
         if (code === closeCodes.replaced) this.#host.faults.seen(peer.id, twoOfOneName, true);
@@ -89,7 +88,6 @@ export class PeerLinks {
     this.#incoming.set(peer.id, connection);
     this.#host.faults.heard(peer.id, socket.socket.remoteAddress ?? 'somewhere');
     this.#open.add(connection);
-    this.#host.keepalive.add(connection);
     this.redialNow();
   }
 

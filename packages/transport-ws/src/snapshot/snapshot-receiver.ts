@@ -37,14 +37,10 @@ export class SnapshotReceiver {
     this.#peer = peer;
     this.#before = before;
     this.#inbox = new Mailbox(host.options.limits.snapshotStallMs);
-    this.#connection = new Connection(socket, {
+    this.#connection = new Connection(socket, host.keepalive, {
       message: (frame) => this.#message(frame),
-      closed: (why) => {
-        host.keepalive.remove(this.#connection);
-        this.#cancel(why);
-      },
+      closed: (why) => this.#cancel(why),
     });
-    host.keepalive.add(this.#connection);
     this.finished = this.#run();
   }
 

@@ -91,7 +91,7 @@ class TransferAttempt {
   }
 
   #connect(socket: OpenSocket): Connection {
-    const connection: Connection = new Connection(socket, {
+    return new Connection(socket, this.#host.keepalive, {
       message: (frame) => {
         try {
           this.#inbox.put(decodeReceiverMessage(frame));
@@ -100,13 +100,8 @@ class TransferAttempt {
           this.#inbox.close(String(error));
         }
       },
-      closed: (why) => {
-        this.#host.keepalive.remove(connection);
-        this.#inbox.close(why);
-      },
+      closed: (why) => this.#inbox.close(why),
     });
-    this.#host.keepalive.add(connection);
-    return connection;
   }
 
   async #send(connection: Connection): Promise<void> {
