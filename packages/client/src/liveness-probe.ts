@@ -2,28 +2,28 @@ import type { KvClock } from '@coterie/kv';
 import type { ResponseTimeout } from './response-timeout.js';
 import type { MemberLink } from './ports.js';
 
-/** How often a connection is looked at, in ms. */
+/** The interval between checks of a connection, in ms. */
 export const tickMs = 50;
-/** Looks in a row at which nothing was heard, before a sign of life is asked for. */
+/** Consecutive silent ticks before the member is probed. */
 const quietTicks = 2;
-/** So many round trips it has in any case: on a long way, or while it is slow. */
+/** The minimum response time allowed, in round trips, for a distant or slow member. */
 const roundTrips = 2;
 
 /**
- * Finds out within some 250 ms that a member hangs, while calls wait for it: its connection stays open then.
+ * Detects within about 250 ms that a member hangs while calls are pending. Its connection stays open in that case.
  *
- * A call may take long for a good reason, so the member is asked for something that it can always answer. Looks are
- * counted, not milliseconds: after a stall of this process's own event loop one late look is one look, and what came
- * meanwhile is read before the next.
+ * A call may be slow for a good reason, so the probe is a request that a member can always answer. It counts ticks
+ * instead of milliseconds: after a stall of the local event loop, a late tick counts once, and pending data is read
+ * before the next.
  */
 export class LivenessProbe {
   readonly #clock: KvClock;
   readonly #link: MemberLink;
-  /** The least time that the member has to answer. */
+  /** The minimum response time allowed. */
   readonly #responseTimeout: ResponseTimeout;
-  /** Since when an answer is awaited: at first that with the news, which are asked for on every new connection. */
+  /** When the pending probe was sent. The first one is the request for news on a new connection. */
   #askedMs: number | undefined;
-  /** The slowest round trip of late; undefined before the first. */
+  /** The slowest recent round trip. Undefined before the first. */
   #roundTripMs: number | undefined;
   #bytesRead = 0;
   #quiet = 0;
@@ -35,17 +35,17 @@ export class LivenessProbe {
     this.#askedMs = clock.now();
   }
 
-  /** Whether nothing was heard for longer than it takes a member that is well. */
+  /** Whether the member has been silent for longer than a healthy one would be. */
   get silent(): boolean {
     if (this.#roundTripMs === undefined) return false;
     const answerMs = Math.max(this.#responseTimeout.ms, roundTrips * this.#roundTripMs);
     return this.#quiet >= quietTicks + Math.ceil(answerMs / tickMs);
   }
 
-  /** To be called every {@link tickMs}. @param awaited whether a call waits for the member */
+  /** Call every {@link tickMs}. `awaited` is whether a call is pending. */
   tick(awaited: boolean): void {
     const { bytesRead = 0 } = this.#link;
-    // Any byte is a sign of life: a large answer takes its time on a slow way.
+    // Any byte counts, because a large answer takes time on a slow link.
     this.#quiet = awaited && bytesRead === this.#bytesRead ? this.#quiet + 1 : 0;
     this.#bytesRead = bytesRead;
     if (this.#quiet < quietTicks || this.#askedMs !== undefined) return;
@@ -54,7 +54,7 @@ export class LivenessProbe {
     this.#link.engine.status(null, {}).then(answered, answered);
   }
 
-  /** The member has answered what it can answer at once. */
+  /** Records the response to a probe. */
   answered(): void {
     this.#quiet = 0;
     if (this.#askedMs === undefined) return;

@@ -8,31 +8,29 @@ import { ResponseTimeout } from './response-timeout.js';
 import type { ClientPorts, MemberLink } from './ports.js';
 import { tickMs, LivenessProbe } from './liveness-probe.js';
 
-/** How the pool behaves over time, in ms. */
+/** The pool's addresses and timeouts, in ms. */
 export interface PoolOptions {
   readonly urls: readonly string[];
   readonly requestTimeoutMs: number;
-  /** Without any use for so long, the connection is closed until the next call. */
+  /** An idle connection is closed after this time, until the next call. */
   readonly idleTimeoutMs: number;
-  /** After so long a silence the ports end a connection by themselves. Default 1,000. */
+  /** The ports close a connection that is silent for this long. Default 1,000. */
   readonly keepAliveMs?: number;
 }
 
-/** A member that knows no leader for so long is left, if another one knows one. */
+/** After this long without a leader, the client switches to a member that has one. */
 const leaderlessMs = 500;
-/** What is under way on a connection that is left has so long to end; answers that are awaited there have longer. */
+/** The grace period of a replaced connection. It is longer while answers are pending there. */
 const graceMs = 1_000;
-/** So long, and half as long again by chance, no other member is looked for because the present one is silent. */
+/** The minimum time between two attempts to replace a silent member. Up to 50 % of jitter is added. */
 const switchCooldownMs = 1_000;
-/** Another member passes writes on to the leader for so long: a process that ends soon needs no second connection. */
+/** The delay before switching to the leader. A short-lived process lets a follower forward its writes instead. */
 const leaderSwitchDelayMs = 200;
 
-/** What a connection is needed for: an answer that is under way, or changes that may never come. */
+/** What a connection is needed for: a pending call, or a watch that may stay silent. */
 export type Use = 'call' | 'watch';
 
-/**
- * Keeps one connection to the cluster: to its leader, where that can be reached, otherwise to any member that has one.
- */
+/** Keeps one connection to the cluster: to the leader if it is reachable, otherwise to a member that has a leader. */
 export class MemberPool {
   readonly history: ClusterHistory;
   readonly #ports: ClientPorts;
@@ -74,12 +72,12 @@ export class MemberPool {
     });
   }
 
-  /** Undefined while there is none. */
+  /** The current connection, if any. */
   get current(): MemberLink | undefined {
     return this.#link;
   }
 
-  /** What the member at the other end said last. */
+  /** The connected member's latest status report. */
   get news(): MemberNews | undefined {
     return this.#news;
   }
@@ -88,12 +86,12 @@ export class MemberPool {
     return this.#ending.signal.aborted;
   }
 
-  /** Told of each new connection, and of the loss of one. */
+  /** Calls the listener with each new connection, and with `undefined` when it is lost. */
   listen(listener: (link: MemberLink | undefined) => void): void {
     this.#listeners.add(listener);
   }
 
-  /** Told when the member at the other end has learnt of another leader. */
+  /** Calls the listener when the connected member reports a new leader. */
   onLeader(listener: () => void): void {
     this.#leaderListeners.add(listener);
   }
@@ -103,7 +101,7 @@ export class MemberPool {
     this.#holding = holding;
   }
 
-  /** Something needs the connection until `leave`. */
+  /** Marks the connection as in use until `leave`. */
   enter(use: Use): void {
     if (use === 'call') this.#calls++;
     else this.#watches++;
@@ -115,14 +113,14 @@ export class MemberPool {
     this.#usedMs = this.#ports.clock.now();
   }
 
-  /** An answer is awaited on this connection. @returns to be called when it has come, or nobody waits any more */
+  /** Registers a pending answer. Call the returned function when it arrives or the caller gives up. */
   awaiting(link: MemberLink): () => void {
     return this.#awaited.begin(link);
   }
 
   /**
-   * A connection to a member, now or when there is one.
-   * @throws CoterieError ERR_NO_LEADER with what keeps each member away, ERR_UNAUTHENTICATED, ERR_ABORTED, ERR_CLOSED
+   * Returns the current connection, or waits for one.
+   * @throws CoterieError ERR_NO_LEADER with each member's failure, ERR_UNAUTHENTICATED, ERR_ABORTED, ERR_CLOSED
    */
   async link(what: string, control: CallControl): Promise<MemberLink> {
     this.#usedMs = this.#ports.clock.now();
@@ -146,7 +144,7 @@ export class MemberPool {
     }
   }
 
-  /** The member at the other end serves no more. */
+  /** Drops the connection to a member that no longer serves clients. */
   distrust(link: MemberLink): void {
     if (this.#link !== link) return;
     this.#finder.failed(link.url);
@@ -169,7 +167,7 @@ export class MemberPool {
 
   // ----------------------------------------------------------------------------------------------------------- seeking
 
-  /** Dials until there is a connection, or until nobody needs one. */
+  /** Dials until there is a connection, or all members have refused the client. */
   #seek(): void {
     if (this.#seeking || this.closed) return;
     this.#seeking = true;
@@ -230,7 +228,7 @@ export class MemberPool {
 
   async #leave(link: MemberLink): Promise<void> {
     await this.#pause(graceMs);
-    // What is awaited there may never come without a leader.
+    // Without a leader, the pending answers may never arrive.
     if (this.#leaderless.has(link)) link.close();
     else this.#awaited.leave(link);
   }
@@ -273,7 +271,7 @@ export class MemberPool {
         else if (news.leader !== undefined && news.leader !== link.member) void this.#moveSoon(link, news.leader);
       }
     } catch {
-      // The connection is lost, which is told by its end.
+      // The connection is lost, which `link.closed` reports.
     } finally {
       stream.close();
     }
@@ -284,7 +282,7 @@ export class MemberPool {
     if (this.#link === from && this.#news?.leader === leader) this.#moveTo(leader);
   }
 
-  /** Follows the leader, if it can be reached from here. */
+  /** Switches to the leader, if it is reachable. */
   #moveTo(leader: string): void {
     const url = this.#finder.addressOf(leader, this.#news);
     if (url === undefined || !this.#finder.isWorthTrying(url)) return;
@@ -319,8 +317,8 @@ export class MemberPool {
   }
 
   /**
-   * Takes another member if that one answers before this one does. It may only be slow, so its breaker stays as it is;
-   * and when all of them are slow, changing is no use, so it is done once in a while at most.
+   * Switches to another member if that one answers first. The silent member may only be slow, so its circuit breaker is
+   * unchanged. Switching does not help when all members are slow, hence the cooldown.
    */
   async #switchFromSilent(silent: MemberLink, probe: LivenessProbe): Promise<void> {
     this.#cooldownUntilMs = this.#ports.clock.now() + switchCooldownMs * (1 + this.#ports.random() / 2);
@@ -336,7 +334,7 @@ export class MemberPool {
     );
     this.#responseTimeout.lost();
     this.#use(found);
-    // Reads that wait there begin anew at once; writes are numbered, so those that it may still pass on are done once.
+    // Pending reads are retried immediately. Writes have sequence numbers, so a duplicate is applied only once.
     silent.close();
   }
 

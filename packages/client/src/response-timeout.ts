@@ -1,18 +1,17 @@
 import type { KvClock } from '@coterie/kv';
 
-/** What a member that is well takes at the most to answer, in ms, as long as nothing else is known. */
+/** The initial timeout, in ms. */
 const firstMs = 150;
-/** Each time that a member was left for its silence, the next one has so many times as long. */
+/** The factor by which the timeout grows at each switch away from a silent member. */
 const growth = 8;
-/** After so many times the longest patience they are forgotten: the call that went along would have shown by then. */
+/** The timeout resets after this multiple of its maximum. A slow call would have recurred by then. */
 const memory = 2;
 
 /**
- * How long members may be silent before another one is taken.
+ * How long a member may be silent before the client switches to another.
  *
- * A member that is busy with a large answer is as silent as one that hangs, and the call that keeps it busy goes with
- * the client to the next one, which is then silent too. So the next has longer, up to the time after which a connection
- * without a sign of life is given up anyway.
+ * A member that is busy with a large answer looks like one that hangs, and the retried call makes the next member
+ * silent too. So the timeout grows with each switch, up to the connection's keepalive timeout.
  */
 export class ResponseTimeout {
   readonly #clock: KvClock;
@@ -30,7 +29,7 @@ export class ResponseTimeout {
     return Math.max(firstMs, Math.min(this.#longestMs, firstMs * growth ** this.#lost));
   }
 
-  /** A member was left for its silence. */
+  /** Records a switch away from a silent member. */
   lost(): void {
     this.#lost++;
     this.#lostAtMs = this.#clock.now();

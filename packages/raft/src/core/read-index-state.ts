@@ -2,31 +2,30 @@ import type { Index, NodeId } from './messages.js';
 import type { Random } from './ready.js';
 
 /**
- * A new life of a process starts its contexts at a random multiple of this, so that answers to an earlier one do not
- * match.
+ * After a restart, contexts begin at a random multiple of this, so that responses to the earlier process do not match.
  */
 const contextSpan = 2 ** 32;
 const contextLives = 2 ** 20;
 
-/** Somebody who waits for a read index: ourselves (`to` 0) with a token, or a member with its context. */
+/** A pending read: a local one (`to` is 0) with its token, or a member's with its context. */
 interface Waiter {
   readonly to: NodeId;
   readonly token: number;
 }
 
 /**
- * Reads without the log (thesis §6.4), batched in rounds.
+ * ReadIndex reads (thesis §6.4), batched in rounds.
  *
- * A leader proves with one round of heartbeats that it still leads, for all reads that came before the round began. The
- * context of a round is a *position* that the leader makes, and that only grows: an answer to an earlier round can
- * never confirm a later read (the bug of etcd #20418 came from the reader's own token as context). A read never joins a
- * round that is already sent. Nothing is answered before an entry of the leader's own term is committed, because only
- * then is its commit index current (etcd #7331).
+ * One round of heartbeats confirms leadership for all reads that arrived before it began. A round's context is an
+ * increasing position chosen by the leader, so a response to an earlier round never confirms a later read (etcd #20418
+ * came from using the reader's token as the context). A read never joins a round that was already sent. No read is
+ * answered before an entry of the leader's term is committed, because only then is its commit index current (etcd
+ * #7331).
  */
 export class ReadIndexState {
   /** Reads for the next round. */
   waiting: Waiter[] = [];
-  /** Reads of the round in flight, and what its commit index was when it began. */
+  /** The reads of the round in flight, and the commit index when it began. */
   inRound: Waiter[] = [];
   roundIndex: Index = 0;
   roundPosition = 0;

@@ -4,12 +4,12 @@ import type { Applier } from './applier.js';
 import { electionTicks, stateMachineStallTicks, type NodeOptions } from './options.js';
 
 /**
- * Sees that a state machine stands still while the log works: a disk that hangs below the state alone. A leader on such
- * a disk commits, applies nothing and takes no write, and its heartbeats keep everybody else from serving.
+ * Detects a stalled state machine while the log still works, as when only the store's disk hangs. Such a leader commits
+ * but cannot apply or accept writes, and its heartbeats prevent an election.
  *
- * Only a wait in which nothing at all moves counts, in ticks: a slow disk, a long apply and a blocked event loop do
- * not. What has stood still is unfit until it has applied what was committed by then and waits for nothing more: a disk
- * that moves once a minute must not lead in between.
+ * Only ticks without any progress count, so a slow disk, a long apply or a blocked event loop is not a stall. A stalled
+ * member stays unfit until it has applied what was committed by then and has no pending wait: a disk that responds once
+ * a minute must not lead in between.
  */
 export class ApplyStallDetector {
   readonly #core: RaftCore;
@@ -19,7 +19,7 @@ export class ApplyStallDetector {
   #progress: number | undefined;
   #stalledTicks = 0;
   #unfitUntil: number | undefined;
-  /** The term that is given up, whether its hand-over was begun, and for how many ticks one may still succeed. */
+  /** The term being resigned, whether its transfer has started, and the ticks left for a transfer to succeed. */
   #resignation = { term: 0, transferStarted: false, ticks: 0 };
   readonly #transferTicks: number;
 
@@ -31,7 +31,7 @@ export class ApplyStallDetector {
     this.#transferTicks = electionTicks(options);
   }
 
-  /** A tick, before the core's: an unfit member must not campaign in it. */
+  /** Call before the core's tick, so that an unfit member does not campaign in it. */
   tick(): void {
     const progress = this.#machine.diskWait === undefined ? this.#applier.loading : this.#machine.diskWait();
     this.#stalledTicks = progress !== undefined && progress === this.#progress ? this.#stalledTicks + 1 : 0;
@@ -43,14 +43,14 @@ export class ApplyStallDetector {
   }
 
   /**
-   * Hands over, once a term, so that nobody has to wait out an election timeout; where that does not succeed, because
-   * the successor is unfit as well or gone, whoever can may campaign. Hand-overs that others ask for count as well, and
-   * do not put it off: a program may ask for one after the other.
+   * Transfers leadership once per term, which avoids an election timeout. If that fails because the successor is unfit
+   * or down, the leader steps down. Transfers requested by the application do not extend the deadline, because it may
+   * request them repeatedly.
    */
   #resign(): void {
     const core = this.#core;
     const { voters, votersOutgoing } = core.conf;
-    // Nobody else could lead: the only voter goes on, and serves what it can.
+    // The only voter stays leader, and serves what it can.
     if (![...voters, ...votersOutgoing].some((id) => id !== core.id)) return;
     const { term } = core;
     if (this.#resignation.term !== term)

@@ -4,8 +4,8 @@ import type { ProgressStatus } from '../core/ready.js';
 import type { Observer } from '../ports/observer.js';
 
 /**
- * Tells what has changed inside the core since it last looked: commit index, transfer, flow to each member. It compares
- * a few numbers and makes an event only for a difference.
+ * Emits observer events for changes in the core: the commit index, leadership transfers, and each member's progress
+ * state.
  */
 export class CoreEvents {
   readonly #core: RaftCore;

@@ -1,7 +1,7 @@
 const firstMs = 50;
 const longestMs = 2_000;
 
-/** Pauses between tries of something that has to be done in the end: each twice as long as the one before. */
+/** Exponential backoff for an operation that is retried until it succeeds. */
 export class Backoff {
   #nextMs = firstMs;
 
@@ -11,7 +11,7 @@ export class Backoff {
     return ms;
   }
 
-  /** It went well: the next trouble is a new one. */
+  /** Call after a success. */
   reset(): void {
     this.#nextMs = firstMs;
   }

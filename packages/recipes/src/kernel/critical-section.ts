@@ -3,19 +3,19 @@ import { CoterieError } from '@coterie/errors';
 import type { Hold } from './hold.js';
 
 /**
- * What runs inside a lock: the function that was given to `run`, and all that it calls, also after an `await`.
+ * The code that runs under a lock: the function passed to `run` and everything it calls, also after an `await`.
  *
- * Whoever asks for the same lock from inside would wait for itself. It is told so, or goes in where the lock is
- * reentrant; then one at a time, since `Promise.all` of two inner calls would put both inside together.
+ * Acquiring the same lock from inside would deadlock. That throws, unless the lock is reentrant. Reentrant holders are
+ * serialized, because `Promise.all` of two inner calls would otherwise run both at once.
  */
 export class CriticalSection {
   readonly lock: string;
   readonly store: object;
   readonly holding: Hold;
   #open = true;
-  /** The end of the last one that went in from here. */
+  /** Resolves when the last reentrant holder has ended. */
   #last: Promise<unknown> = Promise.resolve();
-  /** Ends the stay of a handle that nobody has given back. */
+  /** Ends the hold of an unreleased handle. */
   #dismiss: (() => void) | undefined;
 
   private constructor(store: object, lock: string, holding: Hold) {
@@ -24,7 +24,7 @@ export class CriticalSection {
     this.holding = holding;
   }
 
-  /** Runs a function inside. @returns when it has ended, and all that went in from it */
+  /** Runs a function in a new section. Resolves when it and all its reentrant holders have ended. */
   static async run<R>(
     { store, lock, holding }: Pick<CriticalSection, 'store' | 'lock' | 'holding'>,
     fn: () => R | PromiseLike<R>,
@@ -47,12 +47,12 @@ export class CriticalSection {
     return CriticalSection.#all(store, lock).next().value;
   }
 
-  /** How often the caller is in a lock that several hold. */
+  /** How many times the caller holds a shared lock. */
   static count(store: object, lock: string): number {
     return [...CriticalSection.#all(store, lock)].length;
   }
 
-  /** From the innermost one on. */
+  /** The caller's sections of a lock, innermost first. */
   static *#all(store: object, lock: string): Generator<CriticalSection, undefined> {
     for (let frame = current.getStore(); frame !== undefined; frame = frame.outer) {
       const { section } = frame;
@@ -63,16 +63,15 @@ export class CriticalSection {
     return undefined;
   }
 
-  /** A handle that was taken from here is not given back yet. Whoever asks now may be the one that has it. */
+  /** Whether a handle acquired in this section is still held. A new request may come from its holder. */
   get hasHandle(): boolean {
     return this.#dismiss !== undefined;
   }
 
   /**
-   * Goes in once all that went in before it from here have ended, and stays until the function is called that this
-   * resolves to.
+   * Waits for the earlier reentrant holders, then resolves with the release function.
    *
-   * @param isHandle somebody may forget it: it ends with the section
+   * @param isHandle the caller may forget to release it, so it ends with the section
    */
   stay(isHandle: boolean): Promise<() => void> {
     return new Promise((inside) => {
@@ -109,7 +108,7 @@ function firstOpen(innermost: Frame | undefined): Frame | undefined {
   return frame;
 }
 
-/** The error of whoever would wait for itself, or may. */
+/** The error for an acquisition that would, or might, wait for its own caller. */
 export function deadlock(
   name: string,
   why = 'is already held by the caller: pass the held lock down, or make it reentrant',

@@ -1,6 +1,6 @@
 /**
- * A signal that is made when somebody asks for it. Most holders never do, and to make one and its reason takes longer
- * than all else that a release does here.
+ * An AbortSignal that is created on first use. Most holders never read it, and creating it and its reason costs more
+ * than the rest of a release.
  */
 export class LazySignal {
   #controller: AbortController | undefined;
@@ -14,7 +14,7 @@ export class LazySignal {
     return this.#controller.signal;
   }
 
-  /** The first reason stays. */
+  /** Only the first reason counts. */
   abort(reason: () => unknown): void {
     if (this.#reason !== undefined) return;
     this.#reason = reason;

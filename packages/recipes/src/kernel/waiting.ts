@@ -2,7 +2,7 @@ import { CoterieError, invalidWrite } from '@coterie/errors';
 import { type CallOptions, onceAborted } from '@coterie/kv';
 import { startTimer, type RecipeClock } from './system-clock.js';
 
-/** A wait that its caller may end. */
+/** The caller's limits on a wait. */
 export interface WaitLimits {
   readonly signal: AbortSignal | undefined;
   /** undefined: no limit. */
@@ -12,7 +12,7 @@ export interface WaitLimits {
 /** @throws CoterieError ERR_INVALID_ARGUMENT, or ERR_ABORTED for a signal that has fired */
 export function waitLimits(opts: CallOptions = {}): WaitLimits {
   const { signal, timeoutMs } = opts;
-  // By shape: test runners and workers have AbortSignals of their own.
+  // Checked by shape, because test runners and workers have their own AbortSignal classes.
   if (signal !== undefined && typeof signal?.addEventListener !== 'function')
     throw invalidWrite('signal', 'must be an AbortSignal');
   if (timeoutMs !== undefined && !(typeof timeoutMs === 'number' && timeoutMs >= 0)) {
@@ -27,10 +27,10 @@ function aborted(signal: AbortSignal): CoterieError<'ERR_ABORTED'> {
 }
 
 /**
- * Waits for something that goes on without this caller, as long as the caller has patience. Nothing is left behind:
- * neither a timer nor a listener on the signal.
+ * Waits for `work` until the signal fires or the timeout passes. The work itself is not cancelled. No timer or listener
+ * is left behind.
  *
- * @param wholeMs of a call of which this is one step: what its error tells
+ * @param wholeMs the timeout of the whole call, for the error message
  * @throws CoterieError ERR_ABORTED, ERR_TIMEOUT; and what `work` rejects with
  */
 export async function within<T>(
@@ -54,12 +54,12 @@ export async function within<T>(
   }
 }
 
-/** The error of a wait that took too long. */
+/** The error for a timeout. */
 export function timedOut(timeoutMs: number): CoterieError<'ERR_TIMEOUT'> {
   return new CoterieError('ERR_TIMEOUT', { message: `the wait timed out after ${Math.ceil(timeoutMs)} ms` });
 }
 
-/** Waits. @returns at once when the signal fires */
+/** Sleeps, and resolves early when the signal fires. */
 export function sleep(ms: number, clock: RecipeClock, signal: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
     const done = () => {

@@ -3,13 +3,13 @@ import type { Call } from '../kernel/call.js';
 import type { Sessions } from '../kernel/sessions.js';
 import { startTimer, type RecipeClock } from '../kernel/system-clock.js';
 
-/** Steps in which the time passes that a call waits for a sign of the cluster. */
+/** The wait for the cluster's first response is counted in this many steps. */
 const silentSteps = 10;
 
-/** How long one call waits for the cluster, and then for its turn. */
+/** The timeout of one acquisition: first for the cluster to respond, then for the lock. */
 export class AcquireTimeout {
   readonly timeoutMs: number;
-  /** What the time went by with. */
+  /** Why it expired: the cluster did not respond, or the lock stayed held. */
   over: 'silent' | 'busy' | undefined;
   readonly #abort = new AbortController();
   readonly #clock: RecipeClock;
@@ -17,7 +17,7 @@ export class AcquireTimeout {
   readonly #startMs: number;
   #timer: unknown;
 
-  /** A call without a time of its own waits for an answer as long as a session lives. */
+  /** A call without a timeout waits one session TTL for a response. */
   constructor(call: Call, { clock, ttlMs }: Sessions) {
     const { signal, timeoutMs = Infinity } = call.rest();
     this.timeoutMs = timeoutMs;
@@ -26,7 +26,7 @@ export class AcquireTimeout {
     this.#unlisten =
       signal === undefined ? () => undefined : onceAborted(signal, () => this.#abort.abort(signal.reason));
     let steps = 0;
-    // Counted and not measured: a process that was stopped has not listened in the meantime.
+    // Counted instead of measured, because a suspended process could not receive a response.
     const step = () => ++steps < silentSteps || this.#end('silent');
     this.#timer = startTimer(clock, step, (timeoutMs === Infinity ? ttlMs : timeoutMs) / silentSteps);
   }
@@ -35,7 +35,7 @@ export class AcquireTimeout {
     return this.#abort.signal;
   }
 
-  /** The cluster is there: what is left of the time is for those before. */
+  /** The cluster has responded. The remaining time is for waiting on the lock. */
   answered(): void {
     this.#clock.clearInterval(this.#timer);
     this.#timer = undefined;

@@ -1,17 +1,17 @@
 import { CoterieError } from '@coterie/errors';
 import type { Call } from '../kernel/call.js';
 
-/** Callers of this process that may wait for one lock. */
+/** The maximum number of local waiters per lock. */
 const waitersMax = 10_000;
 
-/** Lets callers of this process through one at a time, in the order in which they came. */
+/** A FIFO mutex for the callers in this process. */
 export class LocalMutex {
   readonly #onFree: () => void;
   #last: Promise<unknown> = Promise.resolve();
-  /** Inside, or waiting. */
+  /** The holder and the waiters. */
   #count = 0;
 
-  /** @param onFree nobody is there any more */
+  /** @param onFree called when there is no holder and no waiter left */
   constructor(onFree: () => void) {
     this.#onFree = onFree;
   }

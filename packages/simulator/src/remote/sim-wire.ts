@@ -74,7 +74,7 @@ class WireDirection {
 }
 
 /**
- * One end of a connection: a port for data, which is cloned, and signs of life as the heart of a socket asks for them.
+ * One end of a connection: a port for data, which is cloned, and keepalive pings.
  */
 export class WireEnd implements EnginePort {
   readonly #owner: WireProcess;

@@ -99,7 +99,7 @@ async function badUpgrade(port: number, random: SeededRandom): Promise<string> {
       socket.destroy();
     });
     socket.on('close', () => resolve(answer));
-    // Half of a request, and no more: the server's patience is another test's.
+    // Half of a request, and no more: another test covers the server's timeout.
     socket.end(request);
   });
 }
