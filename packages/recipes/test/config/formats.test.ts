@@ -50,6 +50,7 @@ describe('types', () => {
   test.each(['env', 'properties'] as const)('%s values are text unless a comment declares JSON', async (format) => {
     const items = await itemsOf('a=NO\n# @type json\nb=1e3\nc=1e3\nd=true\ne=\n', format);
     expect(items).toEqual({ a: 'NO', b: 1000, c: '1e3', d: 'true', e: '' });
+    expect(await itemsOf('# @type json\n# a=1\n# @type json\n\nb=2\n# @type json\n# c=3', format)).toEqual({ b: 2 });
   });
 
   test('YAML aliases and merge keys are expanded', async () => {
@@ -95,6 +96,11 @@ describe('ambiguous and invalid files', () => {
     ['env', Buffer.from('a=1\nb=hunter2é', 'latin1'), 2, 'not valid UTF-8'],
     ['env', Buffer.from('a=1\nb=2', 'utf16le').toString(), 1, 'wrong encoding'],
     ['env', ' \n', 1, 'empty'],
+    ['env', '# a=hunter2\n\n', 1, 'no items'],
+    ['properties', '! a=hunter2\n# b=2\n', 1, 'no items'],
+    ['yaml', '---\n# a: hunter2\n', 1, 'no items'],
+    ['env', '# @type json\n# a=hunter2\nb=1e3', 3, '@type json'],
+    ['properties', '# @type json\n! a=hunter2\nb=1e3', 3, '@type json'],
     ['properties', 'a=1\nb=\\uhunter2', 2, 'backslash'],
     ['properties', 'a=1\nb=C:\\hunter2', 2, 'backslash'],
     ['properties', 'a=1\n[section]', 2, 'no sections'],

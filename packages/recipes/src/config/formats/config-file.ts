@@ -20,6 +20,10 @@ export type ConfigFormat = 'json' | 'yaml' | 'env' | 'properties';
 
 const syntaxes: Readonly<Record<ConfigFormat, Syntax>> = { json, yaml, env, properties };
 
+const noItemsComment = 'No items.';
+/** A line which shows that a file has no items on purpose. */
+const noItems = /^[- \t]*(?:\{|# No items\.)/m;
+
 /** The content of a configuration file. */
 export interface ParsedConfig {
   /** One item for each top-level key. */
@@ -40,9 +44,12 @@ export async function parseConfig(source: string | Uint8Array, format: ConfigFor
     if (warnings.length < limits.warnings) warnings.push({ line, message });
   };
   const text = decodeFile(source, format === 'properties', warn);
-  // An empty file usually comes from a failed command, and importing it would delete every item.
+  // A file without items usually comes from a failed command or a template, and importing it would delete every item.
   if (text.trim() === '') throw badLine(1, 'the file is empty');
-  return { items: Object.fromEntries(await syntax.parse(text, warn)), warnings };
+  const entries = await syntax.parse(text, warn);
+  if (entries.size === 0 && !noItems.test(text))
+    throw badLine(1, `the file has no items: to import none, write {} or the comment "# ${noItemsComment}"`);
+  return { items: Object.fromEntries(entries), warnings };
 }
 
 /**
@@ -60,7 +67,7 @@ export async function formatConfig(
   const secrets = new Set(release.secrets);
   const plain = Object.entries(release.items).filter(([key, value]) => value !== undefined && !secrets.has(key));
   const comments = [...secrets].map((key) => `The secret ${quoteKey(key)} is not exported.`);
-  if (plain.length === 0) comments.push('No items.');
+  if (plain.length === 0) comments.push(noItemsComment);
   return syntax.print(new Map(plain.map(([key, value]) => [key, jsonValueOf(key, value)])), comments);
 }
 

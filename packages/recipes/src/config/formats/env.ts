@@ -1,7 +1,7 @@
 import { invalid } from '@coterie/errors';
 import { badLine, commentLines, escapeInvisible, Members, quoteKey, type Syntax, type Warn } from './document.js';
 import { parseJsonValue } from './json.js';
-import { isTypeComment, jsonText, typeComment } from './type-comment.js';
+import { jsonText, typeComment, TypeComments } from './type-comment.js';
 
 /**
  * `.env` in the dialect of the `dotenv` package, without variable expansion. `dotenv` skips lines that it cannot
@@ -12,12 +12,13 @@ export const env: Syntax = {
     const { default: dotenv } = await import('dotenv');
     const members = new Members();
     const lines = text.split('\n');
-    let typed = false;
+    const types = new TypeComments();
     for (let at = 0; at < lines.length; at++) {
       const line = at + 1;
       const content = lines[at]!.trimStart();
-      if (content === '' || content.startsWith('#')) {
-        typed ||= isTypeComment(content);
+      if (content === '') continue;
+      if (content.startsWith('#')) {
+        types.comment(content);
         continue;
       }
       const [assignment, key] = /^(?:export\s+)?([\w.-]+)\s*=/.exec(content) ?? [];
@@ -29,8 +30,7 @@ export const env: Syntax = {
       at += raw.split('\n').length - 1;
       warnOfDialects(key, raw, line, warn);
       const value = dotenv.parse(`value=${raw}`)['value']!;
-      members.add(key, typed ? await parseJsonValue(value, line) : value, line);
-      typed = false;
+      members.add(key, types.isJson(line) ? await parseJsonValue(value, line) : value, line);
     }
     return members.entries;
   },

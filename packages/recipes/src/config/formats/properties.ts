@@ -1,20 +1,19 @@
 import type { PropertiesNode, PropertyNode } from 'properties-file/parser';
 import { badLine, commentLines, Members, quoteKey, type Syntax, type Warn } from './document.js';
 import { parseJsonValue } from './json.js';
-import { isTypeComment, jsonText, typeComment } from './type-comment.js';
+import { jsonText, typeComment, TypeComments } from './type-comment.js';
 
 /** Java properties, as read by `java.util.Properties.load`. Dotted keys stay flat. */
 export const properties: Syntax = {
   async parse(text, warn) {
     const members = new Members();
-    let typed = false;
+    const types = new TypeComments();
     for (const node of await nodesOf(text)) {
-      if (node.type === 'comment') typed ||= isTypeComment(node.rawLine);
+      if (node.type === 'comment') types.comment(node.rawLine);
       if (node.type !== 'property') continue;
       checkProperty(node, warn);
       const { key, value, startingLineNumber: line } = node;
-      members.add(key, typed ? await parseJsonValue(value, line) : value, line);
-      typed = false;
+      members.add(key, types.isJson(line) ? await parseJsonValue(value, line) : value, line);
     }
     return members.entries;
   },

@@ -1,4 +1,4 @@
-import { escapeInvisible } from './document.js';
+import { badLine, escapeInvisible } from './document.js';
 
 /**
  * Declares that the value on the next line is JSON. `.env` and properties files have only strings, so without it an
@@ -6,9 +6,27 @@ import { escapeInvisible } from './document.js';
  */
 export const typeComment = '# @type json';
 
-/** Whether a line is the {@link typeComment}. */
-export function isTypeComment(line: string): boolean {
-  return /^#\s*@type\s+json$/.test(line.trim());
+/** Finds the values of a file that a {@link typeComment} applies to. */
+export class TypeComments {
+  #state: 'none' | 'declared' | 'separated' = 'none';
+
+  comment(text: string): void {
+    if (/^#\s*@type\s+json$/.test(text.trim())) this.#state = 'declared';
+    else if (this.#state === 'declared') this.#state = 'separated';
+  }
+
+  /** Whether the value on this line is JSON. @throws CoterieError ERR_INVALID_ARGUMENT */
+  isJson(line: number): boolean {
+    // The comment in between may be the declared item, commented out.
+    if (this.#state === 'separated')
+      throw badLine(
+        line,
+        `"${typeComment}" is followed by another comment: put it directly above its item, or remove it`,
+      );
+    const declared = this.#state === 'declared';
+    this.#state = 'none';
+    return declared;
+  }
 }
 
 /** A value as one line of printable JSON. */
