@@ -206,6 +206,16 @@ test('without a quorum, the last release is served as stale', async () => {
   expect((await request(path)).body).toMatchObject({ version: 1, stale: true });
 });
 
+test('a release is served as stale while a newer one cannot be decrypted', async () => {
+  const { world, open, request } = await serve();
+  const events = eventsOf(await open(`${path}/stream`));
+  const { kv, clock } = world.process('rotator');
+  const rotator = createConfig(kv, { clock, cipher: { keys: { ...cipher.keys, next: Buffer.alloc(32, 2) } } });
+  await rotator.namespace('pay/prod').rotate({ keyId: 'next', author: 'ann' });
+  expect((await request(path)).body).toMatchObject({ version: 1, stale: true });
+  await until(() => expect(events()).toMatchObject([{ stale: false }, { version: 1, stale: true }]));
+});
+
 test.each(['handler', 'gateway'] as const)('closing the %s ends polls and streams and frees all', async (what) => {
   const scene = await serve();
   const poll = scene.request(`${path}?version=1&wait=1m`);

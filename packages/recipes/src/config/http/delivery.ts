@@ -42,8 +42,9 @@ export function streamEvents(delivery: Delivery): void {
     blockedMs = 0;
     const assignment = view.resolve(query.target);
     const { release } = assignment;
-    if (release === undefined || (release === sent?.release && view.stale === sent.stale)) return;
-    sent = { release, stale: view.stale };
+    const stale = isStale(view, assignment);
+    if (release === undefined || (release === sent?.release && stale === sent.stale)) return;
+    sent = { release, stale };
     // The document is one line, so no value can start a field or an event.
     const chunks = [`id: ${release.version}\ndata: `, ...documentOf(delivery, assignment, release), '\n'];
     for (const chunk of chunks) response.write(chunk);
@@ -70,11 +71,16 @@ function onEachChange({ exchange, view }: Delivery, fn: () => void): void {
   check();
 }
 
+/** As `stale` of a client: there is no quorum, or a newer release cannot be used. */
+const isStale = (view: ConfigView, { problem }: Assignment): boolean => view.stale || problem !== undefined;
+
 /** All responses share the encoded items of a release, so many slow readers do not hold many copies. */
 const encodedItems = { plain: new WeakMap<Release, Buffer>(), withSecrets: new WeakMap<Release, Buffer>() };
 
 /** One line of JSON, in chunks. */
-function documentOf({ view, query, withSecrets }: Delivery, { gray, reason }: Assignment, release: Release): Buffer[] {
+function documentOf({ view, query, withSecrets }: Delivery, assignment: Assignment, release: Release): Buffer[] {
+  const { gray, reason } = assignment;
+  const stale = isStale(view, assignment);
   const { version, hash, secrets } = release;
   const cache = withSecrets ? encodedItems.withSecrets : encodedItems.plain;
   let items = cache.get(release);
@@ -84,6 +90,6 @@ function documentOf({ view, query, withSecrets }: Delivery, { gray, reason }: As
     items = Buffer.from(JSON.stringify(Object.fromEntries(keys.map((key) => [key, release.items[key]]))));
     cache.set(release, items);
   }
-  const head = JSON.stringify({ namespace: query.namespace, version, hash, gray, reason, stale: view.stale, secrets });
+  const head = JSON.stringify({ namespace: query.namespace, version, hash, gray, reason, stale, secrets });
   return [Buffer.from(`${head.slice(0, -1)},"items":`), items, Buffer.from('}\n')];
 }
