@@ -85,7 +85,7 @@ type Edit = Item | { readonly clear: string } | null;
 /** What a draft starts from. */
 export interface DraftOrigin {
   readonly baseVersion: number;
-  /** Undefined if there is none, or if retention removed the base of a saved draft. */
+  /** Undefined if there is none. The main release stands in if retention removed the base of a saved draft. */
   readonly base: StoredRelease | undefined;
   /** The release that `base` replaced, if `base` is a rollback. */
   readonly rolledBack?: StoredRelease | undefined;
@@ -100,7 +100,9 @@ const unsealed: Item = { secret: { id: '', keyId: '', iv: '', data: '' } };
 
 /** Reads the base of a new draft, or of a saved one. */
 export async function originOf(snapshot: Snapshot, saved?: DraftRecord): Promise<DraftOrigin> {
-  const base = await (saved === undefined ? snapshot.current() : snapshot.release(saved.baseVersion));
+  const savedBase = await snapshot.release(saved?.baseVersion);
+  // Without any base, the draft would not know which keys are secrets.
+  const base = saved?.baseVersion === 0 ? undefined : (savedBase ?? (await snapshot.current()));
   const rolledBack =
     base?.info.restores === undefined ? undefined : await snapshot.intactRelease(base.info.baseVersion);
   return { baseVersion: saved?.baseVersion ?? base?.info.version ?? 0, base, rolledBack, saved };
@@ -193,17 +195,14 @@ export class NamespaceDraft<C> implements Draft<C> {
       if (stored === undefined && (await snapshot.drafts()).length >= configLimits.drafts)
         throw tooLarge(`'${context.name}'`, configLimits.drafts, 'saved drafts');
       const base = origin.base?.content ?? noContent;
-      const sealed = await this.#seal(edits, base, snapshot);
+      const main = (await snapshot.intactRelease(snapshot.head.current?.version))?.content ?? noContent;
+      const sealed = await this.#seal(this.#rebased(edits, origin, main), base, snapshot);
       const { baseVersion } = origin;
-      const saved = {
-        name,
-        sequence: snapshot.head.sequence + 1,
-        baseVersion,
-        editor,
-        at,
-        edits: Object.fromEntries(sealed),
-      };
-      const ops = [context.kv.op.put(context.keys.draft(name), encodeLimited('the draft', saved))];
+      const about = { name, sequence: snapshot.head.sequence + 1, baseVersion, editor, at };
+      const saved = { ...about, edits: Object.fromEntries(sealed) };
+      const ops = [
+        context.kv.op.put(context.keys.draft(name), encodeLimited('the draft', about, { edits: saved.edits })),
+      ];
       const changes = diffOf(base, withEdits(base, sealed));
       return { audit: { action: 'draft.save' as const, draft: name, editor }, changes, ops, saved };
     });
@@ -248,7 +247,7 @@ export class NamespaceDraft<C> implements Draft<C> {
       const draft = origin.saved?.name;
       if (draft !== undefined) await this.#checkSaved(snapshot, draft, origin, edits);
       const base = (await snapshot.current())?.content ?? noContent;
-      const content = withEdits(base, await this.#seal(edits, base, snapshot));
+      const content = withEdits(base, await this.#seal(this.#rebased(edits, origin, base), base, snapshot));
       const fields = gray === undefined ? stamp : { ...stamp, gray, overrides: [...edits.keys()].sort() };
       const release = await nextRelease(context, snapshot, fields, content);
       const action = gray === undefined ? 'publish' : 'gray.start';
@@ -281,6 +280,16 @@ export class NamespaceDraft<C> implements Draft<C> {
     const theirs = withEdits(base?.content ?? noContent, Object.entries(stored.edits));
     const problem = `'${stored.editor}' saved another version of the draft '${name}'`;
     throw conflict(problem, snapshot, diffOf(this.#preview(edits), theirs));
+  }
+
+  /** The edits for a newer base. A key that became a secret after the draft started stays one. */
+  #rebased(edits: ReadonlyMap<string, Edit>, origin: DraftOrigin, base: Content): Map<string, Edit> {
+    const rebased = new Map(edits);
+    for (const [key, edit] of edits) {
+      const becameSecret = base.get(key)?.secret !== undefined && origin.base?.content.get(key)?.secret === undefined;
+      if (becameSecret && edit !== null && 'value' in edit) rebased.set(key, this.#secretEditOf(key, edit.value));
+    }
+    return rebased;
   }
 
   async #seal(edits: ReadonlyMap<string, Edit>, base: Content, { head }: Snapshot): Promise<Map<string, Item | null>> {

@@ -13,7 +13,7 @@ export const configLimits = Object.freeze({
   items: 10_000,
   /** Levels of arrays and objects in one value. */
   depth: 32,
-  /** Bytes of one release or saved draft as it is stored (JSON). */
+  /** Bytes of the items of one release or saved draft as they are stored (JSON). */
   releaseBytes: 512 * 1_024,
   /** Running gray releases in one namespace. */
   grays: 16,

@@ -136,6 +136,29 @@ describe('secrets', () => {
     expect(await dump()).not.toContain('second one');
   });
 
+  it('stay secret if a draft that predates them is saved, or published on top', async () => {
+    const { editor, dump } = scene({ cipher });
+    const draft = (await editor.draft()).set('password', password);
+    await setPassword(editor, 'earlier');
+    await draft.save({ name: 'early', author: 'ann' });
+    expect(await dump()).not.toContain(password);
+    const { secrets, items } = await draft.publish({ author: 'bob', expect: 1 });
+    expect([secrets, items.password]).toEqual([['password'], password]);
+    expect(await dump()).not.toContain(password);
+  });
+
+  it('stay secret in a saved draft whose base is no longer stored', async () => {
+    const { editor, dump } = scene({ cipher, keep: 1 });
+    await setPassword(editor, 'earlier');
+    await (await editor.draft()).set('a', 1).save({ name: 'old', author: 'ann' });
+    await publish(editor, { b: 2 });
+    const draft = await editor.drafts.open('old');
+    await draft.set('password', password).save({ author: 'ann' });
+    expect(await dump()).not.toContain(password);
+    expect(draft.items).toEqual({ a: 1, b: 2 });
+    expect((await failure(draft.publish({ author: 'bob' }))).code).toBe('ERR_CONFLICT');
+  });
+
   it('are hidden from the messages of a schema', async () => {
     const { a, configOf } = scene({ cipher });
     const quoting = { error: (issue: { input: unknown }) => `bad ${JSON.stringify(issue.input)}` };

@@ -116,6 +116,13 @@ describe('rollback', () => {
     expect((await failure(editor.rollback({ to: 2, author: 'bob', expect: 3 }))).code).toBe('ERR_CONFLICT');
   });
 
+  it('restores a release at the size limit, whatever the length of the reason', async () => {
+    const { editor } = scene();
+    const { hash } = await publish(editor, { a: 'x'.repeat(512 * 1_024 - 250) });
+    await publish(editor, { a: 1 });
+    expect(await editor.rollback({ to: 1, author: 'bob', reason: 'r'.repeat(4_096) })).toMatchObject({ hash });
+  });
+
   it('resets new drafts, and warns before a rolled-back change returns', async () => {
     const { editor, logs } = scene();
     await publish(editor, { timeout: 1 });
@@ -262,7 +269,7 @@ describe('namespaces', () => {
       editor.gray.start({ name: `${n}${author}`.slice(0, 256), draft: await editor.draft(), rules, author });
     for (let n = 0; n < configLimits.grays; n++) await start(n);
     expect((await failure(start(99))).code).toBe('ERR_TOO_LARGE');
-    const draft = (await editor.draft()).set('big', 'x'.repeat(configLimits.releaseBytes - 90_000));
+    const draft = (await editor.draft()).set('big', 'x'.repeat(configLimits.releaseBytes - 62_000));
     for (let n = 0; n < 10; n++) draft.set(`${n}${'\0'.repeat(configLimits.keyBytes - 1)}`, n);
     expect((await draft.publish({ author, comment })).version).toBe(17);
   });

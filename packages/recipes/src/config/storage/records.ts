@@ -97,10 +97,16 @@ export function damaged(key: string, problem: string): CoterieError<'ERR_CORRUPT
 /** The stored text of a record. */
 export const encodeRecord = (record: object): string => JSON.stringify({ format, ...record });
 
-/** As `encodeRecord`, for records that hold items. @throws CoterieError ERR_TOO_LARGE */
-export function encodeLimited(what: string, record: object): string {
-  const text = encodeRecord(record);
-  if (Buffer.byteLength(text) > configLimits.releaseBytes) throw tooLarge(what, configLimits.releaseBytes, 'bytes');
+/**
+ * As `encodeRecord`, for records that hold items. Only `body` counts towards the limit, so that a release which fitted
+ * once can be restored by any author, with any comment.
+ *
+ * @throws CoterieError ERR_TOO_LARGE
+ */
+export function encodeLimited(what: string, about: object, body: object): string {
+  const text = encodeRecord({ ...about, ...body });
+  const bytes = Buffer.byteLength(text) - Buffer.byteLength(encodeRecord(about));
+  if (bytes > configLimits.releaseBytes) throw tooLarge(what, configLimits.releaseBytes, 'bytes');
   return text;
 }
 
@@ -142,7 +148,9 @@ export function decodeHead(key: string, text: string): Head {
 export function encodeRelease(fields: Omit<ReleaseInfo, 'hash'>, content: Content): StoredRelease {
   if (content.size > configLimits.items) throw tooLarge('the release', configLimits.items, 'items');
   const info = deepFreeze({ ...fields, hash: hashOf(content) });
-  return { info, content, text: encodeLimited('the release', { ...info, items: Object.fromEntries(content) }) };
+  const { overrides, ...about } = info;
+  const text = encodeLimited('the release', about, { overrides, items: Object.fromEntries(content) });
+  return { info, content, text };
 }
 
 /** @throws CoterieError ERR_CORRUPT */
