@@ -47,7 +47,8 @@ export class InstanceReporter {
   readonly #kv: Kv;
   readonly #describe: () => ConfigInstance;
   readonly #stop = new AbortController();
-  #wake = new AbortController();
+  /** A plain callback, because it runs for each client before its listeners, and aborting a signal is slow. */
+  #wake: (() => void) | undefined;
   #entry: { readonly session: Session; readonly key: string } | undefined;
   #written: string | undefined;
 
@@ -60,12 +61,12 @@ export class InstanceReporter {
 
   /** The description may have changed. */
   update(): void {
-    this.#wake.abort();
+    this.#wake?.();
   }
 
   close(): void {
     this.#stop.abort();
-    this.#wake.abort();
+    this.update();
     if (this.#entry === undefined) return;
     const { session, key } = this.#entry;
     this.#entry = undefined;
@@ -82,11 +83,11 @@ export class InstanceReporter {
     (timer as { unref?: () => void } | undefined)?.unref?.();
     onceAborted(signal, () => clock.clearInterval(timer));
     while (!signal.aborted) {
-      const wake = (this.#wake = new AbortController()).signal;
+      const woken = new Promise<void>((resolve) => (this.#wake = resolve));
       try {
         await this.#report().finally(attempted);
         backoff.reset();
-        if (!wake.aborted) await new Promise<void>((resolve) => onceAborted(wake, resolve));
+        await woken;
         await sleep(reportDelayMs, clock, signal);
       } catch (error) {
         if (isForbidden(error)) {
