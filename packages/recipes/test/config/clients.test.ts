@@ -227,6 +227,25 @@ describe('the last-good file', () => {
     expect(logs.join()).toContain('ignoring the last-good file');
   });
 
+  it.each(['running', 'stopped'])(
+    'forgets a gray without a main release that ends while the client is %s',
+    async (state) => {
+      const { world, editor, follower } = scene();
+      const directory = await temporaryDirectory();
+      const fallbackFile = join(directory, 'app.json');
+      const draft = (await editor.draft()).set('bad', true);
+      const gray = await editor.gray.start({ name: 'first', draft, rules: [{ percent: 100 }], author: 'ann' });
+      const first = await follower.client({ fallbackFile });
+      if (state === 'stopped') await first.close();
+      await gray.abandon();
+      await world.settle();
+      await first.close();
+      expect(await readdir(directory)).toEqual(state === 'stopped' ? ['app.json'] : []);
+      await using client = await follower.client({ fallbackFile });
+      expect([client.get('bad'), client.stale, await readdir(directory)]).toEqual([undefined, false, []]);
+    },
+  );
+
   it('does not stop the client if it cannot be written', async () => {
     const { editor, follower, logs } = scene();
     await publish(editor, { n: 1 });

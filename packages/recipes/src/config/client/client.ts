@@ -134,6 +134,7 @@ export class FeedClient<C> implements ConfigClient<C> {
     if (this.#accepted !== undefined) return;
     this.#fromFile = true;
     this.#switchTo(accepted);
+    this.#update();
   }
 
   /** Lists this client in `instances()`. @returns when the first attempt has ended */
@@ -166,10 +167,11 @@ export class FeedClient<C> implements ConfigClient<C> {
     [this.#gray, this.#reason, this.#problem, this.#sequence] = [gray, reason, problem, state.sequence];
     this.#reporter?.update();
     // Without a usable replacement the client keeps what it has. Only the end of a gray can leave it with no release.
-    if (accepted === undefined && (problem !== undefined || this.#fromFile)) return;
+    const leftGray = this.release?.gray !== undefined && state.sequence > 0;
+    if (accepted === undefined && (problem !== undefined || !leftGray)) return;
     if (problem !== undefined && this.#fromFile) return;
     this.#fromFile = false;
-    if (accepted !== undefined) this.#settings.file?.save(accepted.stored);
+    this.#settings.file?.save(accepted?.stored);
     if (accepted?.stored.text !== this.#accepted?.stored.text) this.#switchTo(accepted);
   }
 

@@ -15,8 +15,9 @@ let temporaryFiles = 0;
 export class LastGoodFile {
   readonly #context: Context;
   readonly #path: string;
-  #wanted: StoredRelease | undefined;
-  #written: StoredRelease | undefined;
+  /** `null` until the first `save()`. */
+  #wanted: StoredRelease | undefined | null = null;
+  #written: StoredRelease | undefined | null = null;
   #writing: Promise<void> = Promise.resolve();
 
   constructor(context: Context, path: string) {
@@ -46,15 +47,19 @@ export class LastGoodFile {
     }
   }
 
-  /** Writes in the background. Releases that arrive during a write are reduced to the newest. */
-  save(release: StoredRelease): void {
+  /**
+   * Writes in the background. Releases that arrive during a write are reduced to the newest.
+   *
+   * @param release undefined deletes the file
+   */
+  save(release: StoredRelease | undefined): void {
     if (release === this.#wanted) return;
     this.#wanted = release;
     this.#writing = this.#writing.then(async () => {
-      const wanted = this.#wanted!;
+      const wanted = this.#wanted;
       if (wanted === this.#written) return;
       this.#written = wanted;
-      await this.#write(wanted).catch((error: unknown) =>
+      await (wanted ? this.#write(wanted) : rm(this.#path, { force: true })).catch((error: unknown) =>
         report(this.#context.logger, `cannot write the last-good file '${this.#path}'`, error),
       );
     });
