@@ -1,4 +1,5 @@
 import { createConfig } from 'coterie';
+import { once } from 'node:events';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -88,6 +89,24 @@ test('a gray is started, widened, promoted and abandoned while watch follows it'
   expect(await json('gray instances d')).toMatchObject([{ instanceId: 'pay-1', version: 2, reason: client.reason }]);
   watching.child.kill('SIGINT');
   expect((await watching.ended).code).toBe(130);
+});
+
+test('set reads standard input the same with any line endings', async () => {
+  await json('set f text - --author ann', 'one\r\ntwo\r\n\r\n');
+  expect((await namespaceOf('f').current())?.items).toEqual({ text: 'one\ntwo' });
+});
+
+test('watch reports a damaged main release, and rollback repairs it', async () => {
+  const namespace = namespaceOf('g');
+  for (const n of [1, 2]) await (await namespace.draft()).set('n', n).publish({ author: 'ann' });
+  expect((await config('rollback g 1 --author ann --expect 9')).err).toContain('ERR_CONFLICT');
+  await cluster.peer.delete('~config/g/release/000000000002');
+  const watching = start(cluster.env, ['config', 'watch', 'g']);
+  expect(String(await once(watching.child.stderr, 'data'))).toContain('was deleted');
+  expect(await json('rollback g 1 --author ann')).toMatchObject([{ published: true, version: 3 }]);
+  await watching.saw('{"n":1}');
+  watching.child.kill('SIGINT');
+  await watching.ended;
 });
 
 test('stored text cannot control the terminal', async () => {

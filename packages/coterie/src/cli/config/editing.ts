@@ -1,5 +1,12 @@
 import { CoterieError, invalid } from '@coterie/errors';
-import { configFileLimits, parseConfig, type ConfigChange, type ConfigItems, type Draft } from '@coterie/recipes';
+import {
+  configFileLimits,
+  parseConfig,
+  type ConfigChange,
+  type ConfigItems,
+  type ConfigNamespace,
+  type Draft,
+} from '@coterie/recipes';
 import type { Call, Command } from '../command.js';
 import { exitCodes, printError } from '../errors.js';
 import { readInputFile, readStandardInput } from '../input.js';
@@ -17,7 +24,7 @@ export const set: Command = async (call) => {
   const { type } = call.options;
   const change = changeOf(call.options);
   if (type !== undefined && type !== 'text' && type !== 'json') throw invalid('--type', 'must be text or json');
-  const text = operand === '-' ? documentText('standard input', await readStandardInput(inputLimit)) : operand;
+  const text = operand === '-' ? await readValue() : operand;
   const draft = await (await namespaceOf(call)).draft();
   refuseSecrets(draft, [key]);
   const oldType = typeOf((Object.hasOwn(draft.items, key) ? draft.items[key] : undefined) ?? '');
@@ -27,6 +34,12 @@ export const set: Command = async (call) => {
   if (value === undefined) throw invalid('VALUE', 'must be JSON without duplicate keys or numbers that need rounding');
   return publish(call, draft.set(key, value), change);
 };
+
+/** Standard input with `\n` line endings, and without the final ones that `echo` and editors add. */
+async function readValue(): Promise<string> {
+  const text = documentText('standard input', await readStandardInput(inputLimit));
+  return text.replaceAll('\r\n', '\n').replace(/(?<!\n)\n+$/, '');
+}
 
 /** @returns undefined if the text is not exactly one unambiguous JSON value */
 async function jsonValueOf(text: string): Promise<unknown> {
@@ -58,12 +71,23 @@ export const rollback: Command = async (call) => {
   const namespace = await namespaceOf(call);
   if ((await namespace.release(to)) === undefined)
     return notFound(`the namespace '${namespace.name}' has no release ${to}`);
-  const from = expect ?? (await namespace.current())?.version ?? 0;
-  const changes = await namespace.diff(from, to);
-  if (call.options['dry-run'] === true) return printResult(call, changes, from, false);
-  const { version } = await namespace.rollback({ to, author, reason: comment, expect: from });
+  const from = await intactVersion(namespace);
+  if (from !== undefined) await checkExpected(call, expect ?? from, from);
+  const changes = await namespace.diff(from ?? 0, to);
+  if (call.options['dry-run'] === true) return printResult(call, changes, from ?? 0, false);
+  const { version } = await namespace.rollback({ to, author, reason: comment, expect: expect ?? from });
   return printResult(call, changes, version, true);
 };
+
+/** The version of the main release; undefined if that release is damaged, which a rollback repairs. */
+async function intactVersion(namespace: ConfigNamespace): Promise<number | undefined> {
+  try {
+    return (await namespace.current())?.version ?? 0;
+  } catch (error) {
+    if (error instanceof CoterieError && error.code === 'ERR_CORRUPT') return undefined;
+    throw error;
+  }
+}
 
 /** Reads and parses a file, and prints its warnings. */
 export async function readItems({ options }: Call, path: string): Promise<ConfigItems> {
@@ -92,16 +116,19 @@ function refuseSecrets(draft: Draft, keys: readonly string[]): void {
     throw invalid(`'${secret}'`, 'is a secret, which only an application with the cipher key can set');
 }
 
+/** @throws CoterieError ERR_CONFLICT with the changed keys, unless `--expect` names the main release */
+async function checkExpected(call: Call, expect: number, version: number): Promise<void> {
+  if (expect === version) return;
+  const namespace = await namespaceOf(call);
+  const stored = expect === 0 || (await namespace.release(expect)) !== undefined;
+  const diff = stored ? await namespace.diff(expect, version) : [];
+  const keys = diff.map(({ key, type }) => `; '${key}' ${type}`).join('');
+  throw new CoterieError('ERR_CONFLICT', { message: `the main release is ${version}, not ${expect}${keys}` });
+}
+
 async function publish(call: Call, draft: Draft, change: Change): Promise<number> {
   const { baseVersion } = draft;
-  const { expect = baseVersion } = change;
-  if (expect !== baseVersion) {
-    const namespace = await namespaceOf(call);
-    const stored = expect === 0 || (await namespace.release(expect)) !== undefined;
-    const diff = stored ? await namespace.diff(expect, baseVersion) : [];
-    const keys = diff.map(({ key, type }) => `; '${key}' ${type}`).join('');
-    throw new CoterieError('ERR_CONFLICT', { message: `the main release is ${baseVersion}, not ${expect}${keys}` });
-  }
+  await checkExpected(call, change.expect ?? baseVersion, baseVersion);
   const changes = draft.diff();
   for (const { message } of draft.warnings()) printError(`warning: ${message}`);
   if (call.options['dry-run'] === true || changes.length === 0) return printResult(call, changes, baseVersion, false);

@@ -121,12 +121,13 @@ export const watch: Command = async (call) => {
   view.subscribe(() => wake());
   signal.addEventListener('abort', () => wake());
   let shown: Release | undefined;
-  let stale = false;
+  let lastWarning: string | undefined;
   while (!signal.aborted && !view.closed) {
     const changed = new Promise<void>((resolve) => (wake = resolve));
-    if (view.stale && !stale) printError('warning: no contact with a quorum; retrying');
-    stale = view.stale;
-    const { release } = view.resolve(target);
+    const { release, problem } = view.resolve(target);
+    const warning = view.stale ? 'no contact with a quorum; retrying' : problem?.message;
+    if (warning !== undefined && warning !== lastWarning) printError(`warning: ${warning}`);
+    lastWarning = warning;
     if (release !== undefined && release !== shown) {
       const { version, at, author, items } = (shown = release);
       await printRow(out, [version, timeOf(at), author, JSON.stringify(items)], release);
