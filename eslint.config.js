@@ -2,6 +2,7 @@ import js from '@eslint/js';
 import tseslint from 'typescript-eslint';
 import { deterministic, deterministicEdge, throughPorts } from './scripts/lint/determinism.mjs';
 import { packageBorders } from './scripts/lint/package-borders.mjs';
+import { peerLayers } from './scripts/lint/peer-layers.mjs';
 
 /** Files of code that is a test or serves one; they import what users may import. */
 const tests = ['{packages,examples,benchmarks}/**/test/**/*.ts', 'scripts/test/**/*.ts'];
@@ -88,6 +89,11 @@ export default tseslint.config(
     files: ['{packages,examples,benchmarks}/**/*.ts'],
     plugins: { coterie: { rules: { 'package-borders': packageBorders } } },
     rules: { 'coterie/package-borders': 'error' },
+  },
+  {
+    files: ['packages/peer/src/**/*.ts'],
+    plugins: { peer: { rules: { layers: peerLayers } } },
+    rules: { 'peer/layers': 'error' },
   },
   { files: ['packages/*/src/**/*.ts'], ignores: ['packages/coterie/src/cli/**'], rules: { 'no-console': 'error' } },
   { files: ['packages/*/src/**/*.ts'], ignores: portImplementations, rules: throughPorts },
