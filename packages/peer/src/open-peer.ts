@@ -40,21 +40,21 @@ export async function openPeer(options: PeerOptions): Promise<Peer> {
   });
 }
 
-/** What stands behind a peer, without its handle: for handles in other threads, and for tests of the boundary. */
+/** An open peer without its handle, for handles in other threads and for tests of the engine boundary. */
 export interface OpenEngine {
   readonly engine: PeerEngine;
   readonly limits: ReturnType<typeof resolvePeerLimits>['kv'];
-  /** The application's, or one that says nothing; never throws. */
+  /** The application's logger, or a silent one. Never throws. */
   readonly logger: Logger;
   keepAlive(on: boolean): void;
 }
 
-/** As {@link openPeer}, up to the engine. */
+/** Like {@link openPeer}, but returns the engine instead of a handle. */
 export async function openPeerEngine(options: PeerOptions): Promise<OpenEngine> {
   checkPeerOptions(options);
   const { name, cluster } = options;
   const peers = cluster.peers ?? { [name]: '' };
-  // A peer alone has nobody to promise anything: with the option on it would wait out promises that nobody was given.
+  // A single peer grants no leader leases. With the option on, it would still wait for them to expire.
   const leaseReads = Object.keys(peers).length > 1 && options.leaseReads === true;
   const limits = resolvePeerLimits(options.limits, { ...options, leaseReads });
   const ownClock = new SystemClock();
@@ -96,7 +96,7 @@ export async function openPeerEngine(options: PeerOptions): Promise<OpenEngine> 
   return { engine, limits: limits.kv, logger, keepAlive };
 }
 
-/** Whether a transport keeps the process alive and can be told not to, as ours does. */
+/** Whether a transport has `ref` and `unref`, as `WsTransport` does. */
 function holdsProcess(transport: Transport | undefined): transport is Transport & Pick<SystemClock, 'ref' | 'unref'> {
   const { ref, unref } = (transport ?? {}) as Partial<Pick<SystemClock, 'ref' | 'unref'>>;
   return typeof ref === 'function' && typeof unref === 'function';

@@ -132,31 +132,31 @@ export interface StopReason {
 }
 
 /**
- * All that a peer asks of its engine. Data only, and nothing answers synchronously: the engine may live in another
- * thread.
+ * The calls that a peer's handle makes on its engine. Only plain data crosses this boundary and every call is
+ * asynchronous, so the engine can run in another thread.
  */
 export interface Engine extends KvEngine {
   /**
-   * Resolves when a leader is known and what was committed when asked is applied here.
+   * Resolves once a leader is known and everything committed before the call is applied locally.
    * @throws ERR_NO_LEADER, ERR_ABORTED, …
    */
   ready(request: null, control: CallControl): Promise<PeerStatus>;
   members(request: null, control: CallControl): Promise<readonly MemberInfo[]>;
   /**
-   * `to` is a name; left out: the voter that is furthest. Resolves when another one leads; rejects with ERR_NO_LEADER,
-   * ERR_INVALID_ARGUMENT, ERR_TIMEOUT.
+   * Transfers leadership to the member named `to`, by default the most up-to-date voter. Resolves once another member
+   * leads. Rejects with ERR_NO_LEADER, ERR_INVALID_ARGUMENT or ERR_TIMEOUT.
    */
   transferLeadership(request: { readonly to?: string }, control: CallControl): Promise<null>;
-  /** The bytes of a backup of the moment in which this peer is as fresh as was asked. */
+  /** Streams a backup, taken once this peer meets the requested consistency. */
   backup(request: BackupRequest): EngineStream<BackupChunk>;
-  /** What was in force when asked, or later. */
+  /** A linearizable read of the quotas. */
   quotas(request: null, control: CallControl): Promise<readonly QuotaInfo[]>;
   diagnostics(request: null, control: CallControl): Promise<PeerDiagnostics>;
-  /** Present status first, then the latest after each change. */
+  /** Streams the current status, then the latest one after each change. */
   statuses(request: null): EngineStream<PeerStatus>;
   /** Settles with the reason when the engine has stopped serving. Never rejects. */
   stopped(request: null, control: CallControl): Promise<StopReason>;
-  /** Hands leadership over, then stops. Resolves within closeTimeoutMs, always. Idempotent. */
+  /** Transfers leadership, then stops. Always resolves within `closeTimeoutMs`. Idempotent. */
   close(request: null, control: CallControl): Promise<null>;
 }
 

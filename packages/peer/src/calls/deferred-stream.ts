@@ -1,6 +1,6 @@
 import type { EngineStream } from '@coterie/kv';
 
-/** A stream that is opened later; closing it before gives the opening up. */
+/** A stream that opens asynchronously. Closing it early aborts the opening. */
 export function deferredStream<T>(open: (signal: AbortSignal) => Promise<EngineStream<T>>): EngineStream<T> {
   const abort = new AbortController();
   let stream: EngineStream<T> | undefined;
@@ -9,7 +9,7 @@ export function deferredStream<T>(open: (signal: AbortSignal) => Promise<EngineS
     if (abort.signal.aborted) opened.close();
     return opened;
   });
-  // Whoever reads sees the fault; a stream that nobody reads must not reject into the process.
+  // A reader receives the error. Without a reader, it must not become an unhandled rejection.
   opening.catch(() => undefined);
   const first = async (): Promise<readonly T[] | undefined> => {
     if (abort.signal.aborted) return undefined;
@@ -21,7 +21,7 @@ export function deferredStream<T>(open: (signal: AbortSignal) => Promise<EngineS
     }
   };
   return {
-    // One that is open answers itself, and ends when it is closed.
+    // Once open, the inner stream handles reads and its own closing.
     next: () => stream?.next() ?? first(),
     close: () => {
       abort.abort();

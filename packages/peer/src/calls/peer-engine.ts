@@ -30,8 +30,8 @@ import { ReadGate, type Freshness } from './read-gate.js';
 const voterPollMs = 20;
 
 /**
- * The calls of one peer on top of its {@link PeerLifecycle}: they wait for the first replica, and are refused while there is
- * a reason not to serve.
+ * The calls of one peer on top of its {@link PeerLifecycle}: they wait for the first replica, and are refused while
+ * there is a reason not to serve.
  */
 export class PeerEngine implements Engine {
   readonly #parts: PeerParts;

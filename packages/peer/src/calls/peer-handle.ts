@@ -14,20 +14,20 @@ import type { Engine, PeerDiagnostics, PeerStatus } from '../api/engine.js';
 import type { Members, Peer, PeerClosed, Quotas } from '../api/peer.js';
 import { quotaCalls } from './quota-calls.js';
 
-/** What a handle needs besides the engine. */
+/** The dependencies of a {@link PeerHandle}. */
 export interface HandleParts {
   readonly name: string;
   readonly engine: Engine;
   readonly limits: Partial<KvLimits>;
   readonly closeTimeoutMs: number;
-  /** The status before the engine has said one. */
+  /** The status to report until the engine publishes one. */
   readonly initial: PeerStatus;
   readonly onHandlerError: (error: unknown) => void;
-  /** Holds the process, or lets it go. */
+  /** Sets whether the peer keeps the process alive. */
   keepAlive(on: boolean): void;
 }
 
-/** What an application holds: everything it does goes over the engine's boundary. */
+/** The `Peer` that an application holds. All its calls cross the engine boundary. */
 export class PeerHandle extends KvHandle implements Peer {
   readonly name: string;
   readonly closed: Promise<PeerClosed>;
@@ -65,7 +65,7 @@ export class PeerHandle extends KvHandle implements Peer {
   }
 
   async ready(opts?: CallOptions): Promise<void> {
-    // Unlike a read or a write it waits for others, so it has no time limit of its own.
+    // This waits for other peers, so it has no default timeout.
     this.#status = await this.#parts.engine.ready(null, { timeoutMs: 0, ...callControl(opts) });
   }
 
@@ -117,7 +117,7 @@ export class PeerHandle extends KvHandle implements Peer {
         this.#status = next.at(-1)!;
       }
     } catch {
-      // The engine is gone; what it said last stands.
+      // The engine has stopped. Its last status remains.
     }
   }
 }

@@ -27,7 +27,7 @@ function prefixOf({ prefix }: { readonly prefix?: string | undefined }): string 
   return prefix === undefined ? '' : textToKey(prefix, 'prefix');
 }
 
-/** A misspelt prefix must not be a quota of everything. */
+/** Refuses unknown properties: a misspelled `prefix` must not set the store-wide quota. */
 function plain(given: unknown, names: readonly string[]): Readonly<Record<string, unknown>> {
   if (typeof given !== 'object' || given === null) throw invalidWrite('quota', 'must be an object');
   for (const name of Object.keys(given))

@@ -4,16 +4,16 @@ import type { Deadlines } from '@coterie/session';
 import type { PeerLifecycle } from '../lifecycle/peer-lifecycle.js';
 import type { Replica } from '../replica/replica.js';
 
-/** How fresh a read must be. */
+/** The consistency that a read requires. */
 export interface Freshness {
   readonly consistency: Consistency;
   readonly minRevision?: number;
 }
 
-/** How often it is looked whether a state that was just opened has caught up with its log. */
+/** The polling interval while a restarted replica replays its log. */
 const pollMs = 5;
 
-/** Lets a read through when the replica is as fresh as was asked. */
+/** Delays a read until the replica meets the requested consistency. */
 export class ReadGate {
   readonly #lifecycle: Pick<PeerLifecycle, 'stage' | 'shownRevision'>;
   readonly #deadlines: Deadlines;
@@ -33,10 +33,10 @@ export class ReadGate {
   async pass(what: string, replica: Replica, wanted: Freshness, control: CallControl): Promise<void> {
     const { consistency } = wanted;
     if (consistency !== 'serializable') {
-      // Without a standing lease it is served as its stronger sister.
+      // Without a valid leader lease, a lease read falls back to a read index.
       await this.confirm(what, replica, control, consistency === 'lease' ? 'lease' : 'index');
     } else if (!replica.before.isIn(replica.node.appliedIndex)) {
-      await this.#remember(what, replica, control);
+      await this.#awaitRestartBarrier(what, replica, control);
     }
     const minRevision = Math.max(wanted.minRevision ?? 0, this.#lifecycle.shownRevision);
     if (replica.machine.revision >= minRevision) return;
@@ -44,8 +44,8 @@ export class ReadGate {
     await replica.machine.waitForRevision(minRevision, { ...control, timeoutMs });
   }
 
-  /** After a start: what a client has read before must not be gone. */
-  async #remember(what: string, replica: Replica, control: CallControl): Promise<void> {
+  /** After a restart, waits until the replica has everything that a client may have read before. */
+  async #awaitRestartBarrier(what: string, replica: Replica, control: CallControl): Promise<void> {
     const { before, node } = replica;
     if (!before.certain) {
       await this.confirm(what, replica, control);
@@ -56,14 +56,14 @@ export class ReadGate {
     await this.#deadlines.until(what, control, this.#requestTimeoutMs, pollMs, caughtUp);
   }
 
-  /** Waits for the leader's word on the commit index, and for the own replica to reach it. */
+  /** Gets a read index from the leader, and waits until the local replica has applied it. */
   confirm(what: string, replica: Replica, control: CallControl, policy: ReadPolicy = 'index'): Promise<undefined> {
     return this.#deadlines.run<undefined>(what, control, this.#requestTimeoutMs, (resolve, reject) => {
       const waiter: ReadWaiter = {
         cancelled: false,
         settle: (error) => {
           if (error === undefined) resolve(undefined);
-          // Why the peer has stopped says more than a read that was given up.
+          // The reason why the peer stopped is more useful than the read's own error.
           else reject(this.#lifecycle.stage.refusal ?? error);
         },
       };

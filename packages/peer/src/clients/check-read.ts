@@ -33,7 +33,7 @@ const freshness = {
   minRevision: optional(whole),
 };
 
-/** What each call of a remote client has to look like: it has been let in, and may still be of another build. */
+/** The required shape of each request. An authenticated client may still run another build. */
 const requests = {
   get: shape({ ...freshness, key }),
   range: shape({ ...freshness, range, limit: whole, reverse: flag, keysOnly: flag, countOnly: flag }),

@@ -40,19 +40,19 @@ const everything: KeyRange = { start: '' };
 
 type Write = Extract<Command, { kind: 'write' }>;
 
-/** What one member does for one remote client: each call is checked, and then it is a call like those of the peer. */
+/** Serves one remote client's connection: validates and authorizes each request, then passes it to the engine. */
 export class ClientHandler implements MemberEngine {
   readonly #engine: PeerEngine;
   readonly #rights: Rights | undefined;
   #subscriber: SessionSubscriber | undefined;
-  /** Resolves when the first follower is there, or will not be. */
+  /** Resolves when the first session subscription has succeeded or failed. */
   #subscribing: Promise<unknown> | undefined;
-  /** One message may come before it: the opening of a session, which a client sends along. */
+  /** One message may wait for the subscription: the session's opening, which a client sends with it. */
   #early = false;
-  /** Commands that have to wait for a look at leases hold back those behind them. */
+  /** Set while commands wait for a read of lease keys. Later commands queue behind them. */
   #before: Promise<unknown> | undefined;
 
-  /** @param rights left out: all that clients can do */
+  /** @param rights default: full client access */
   constructor(engine: PeerEngine, rights?: Rights) {
     this.#engine = engine;
     this.#rights = rights;
@@ -80,7 +80,7 @@ export class ClientHandler implements MemberEngine {
     this.#authorizeRead([request.range]);
     return deferredStream(async (signal) => {
       const replica = await this.#engine.fresh('an iterate', { consistency: 'linearizable' }, { signal });
-      // Said with each page, so that the client can go on through another member.
+      // Each page carries the revision, so that the client can resume on another member.
       const revision = request.revision ?? replica.machine.revision;
       const stream = this.#engine.iterate({ ...request, revision });
       return {
@@ -100,7 +100,7 @@ export class ClientHandler implements MemberEngine {
     return deferredStream(async (signal) => {
       const { machine } = await this.#engine.fresh('a watch', { consistency: 'serializable' }, { signal });
       if (machine.revision < minRevision) {
-        // What the client has seen elsewhere is not new to it, and here as soon as all that is committed is.
+        // The client has seen a later revision on another member. A linearizable read catches up with it.
         await this.#engine.fresh('a watch', { consistency: 'linearizable' }, { signal });
         const { revision } = machine;
         const message = `the cluster is at revision ${revision} but was at ${minRevision}: it restarted without its data`;
@@ -130,7 +130,7 @@ export class ClientHandler implements MemberEngine {
   session({ nonce }: { readonly nonce?: string }): EngineStream<SessionNews> {
     checkRead('session', { nonce });
     const follow = async (signal: AbortSignal): Promise<SessionSubscriber> => {
-      // All that the client was ever told of its session has to be in this replica.
+      // The replica must have applied everything that the client has learned about its session.
       const consistency = nonce === undefined ? 'serializable' : 'linearizable';
       const replica = await this.#engine.fresh('a session', { consistency }, { signal });
       this.#subscriber?.close();
@@ -145,7 +145,7 @@ export class ClientHandler implements MemberEngine {
   }
 
   submit(request: { readonly commands: readonly Uint8Array[] }): void {
-    // Where nobody follows a session yet there is nobody to tell, and the client sends again.
+    // Without a subscriber the error cannot be delivered. The client then resends.
     void this.#submit(request).catch((error: unknown) => this.#subscriber?.end(asError(error)));
   }
 
@@ -161,7 +161,7 @@ export class ClientHandler implements MemberEngine {
     if (replica === undefined || subscriber === undefined) return;
     const decoded = commands.map(decodeCommand);
     if (decoded.some((command) => this.#needsLeaseKeys(command))) {
-      // Which keys a lease has is known to whoever has applied all of the log.
+      // A lease's keys are only known once all committed entries are applied.
       const fresh = this.#engine.fresh('a look at leases', { consistency: 'linearizable' }, {});
       const before = (this.#before = fresh.finally(() => (this.#before = undefined)));
       await before;
@@ -190,8 +190,8 @@ export class ClientHandler implements MemberEngine {
 
   news(_: null): EngineStream<MemberNews> {
     const stream = this.#engine.statuses(null);
-    let said = '';
-    let saidUid: number | undefined;
+    let sent = '';
+    let sentUid: number | undefined;
     return {
       next: async () => {
         for (;;) {
@@ -199,10 +199,10 @@ export class ClientHandler implements MemberEngine {
           if (latest === undefined) return undefined;
           const { news, text } = newsOf(latest);
           const { history } = this.#engine;
-          // A status changes with every heartbeat; what a client does with it does not.
-          if (text === said && history?.uid === saidUid) continue;
-          said = text;
-          saidUid = history?.uid;
+          // The status changes with every heartbeat, but the fields that a client uses rarely do.
+          if (text === sent && history?.uid === sentUid) continue;
+          sent = text;
+          sentUid = history?.uid;
           return [{ ...news, history }];
         }
       },
@@ -212,7 +212,7 @@ export class ClientHandler implements MemberEngine {
 
   status(_: null): Promise<Readonly<Record<string, unknown>>> {
     const { quotas, ...rest } = this.#engine.status;
-    // They name prefixes, and say how much is there.
+    // Quotas reveal prefixes and their sizes.
     const seen = quotas.filter(({ prefix }) => this.#rights?.sees(prefix) !== false);
     return Promise.resolve({ ...rest, quotas: seen });
   }
@@ -228,7 +228,7 @@ export class ClientHandler implements MemberEngine {
     this.#rights?.check(ranges.map((range) => ({ role: 'read', range })));
   }
 
-  /** @returns the command that goes to the log: this one, or one that does nothing in its place */
+  /** @returns the command to propose: this one if it is authorized, otherwise a no-op */
   #admit(command: Command, bytes: Uint8Array, replica: Replica, subscriber: SessionSubscriber): Uint8Array {
     if (command.kind === 'openSession') {
       subscriber.claim(command.nonce);
@@ -248,7 +248,7 @@ export class ClientHandler implements MemberEngine {
       const { session, sequence, ackedBelow } = command;
       const refusal = toPlainError(withOutcome(error, 'not-applied'));
       subscriber.tell({ kind: 'forbidden', session, sequence, error: refusal });
-      // Its sequence has to be taken, or everything behind it would wait for ever.
+      // The sequence number must be consumed, or later commands would wait forever.
       return encodeSkip(session, sequence, ackedBelow);
     }
   }
@@ -262,13 +262,13 @@ export class ClientHandler implements MemberEngine {
     return false;
   }
 
-  /** A command as the log gets it. Sent again it may be another; the log takes it once. */
+  /** Rewrites a command for the log. A resend may be rewritten differently, but only one version is applied. */
   #asLogged({ session, sequence, ackedBelow, request }: Write, bytes: Uint8Array, { machine }: Replica): Uint8Array {
     const rights = this.#rights;
     const encoded = (changed: WriteRequest): Uint8Array => encodeWrite(session, sequence, ackedBelow, changed);
     if (request.kind === 'grantLease' && request.id === 0) {
       if (rights === undefined) return encoded(withLeaseId(request, this.#engine.random));
-      // A lease of a client with a name gets an id that tells so.
+      // The id of a named client's lease encodes its owner.
       const id = rights.leases.draw(this.#engine.random, (drawn) => machine.lease(drawn) !== undefined);
       return encoded({ ...request, id });
     }
@@ -277,7 +277,7 @@ export class ClientHandler implements MemberEngine {
       return encoded({ ...request, leases });
     }
     if (request.kind === 'revokeLease' && machine.featureLevel >= featureLevels.reach) {
-      // Somebody may tie a key to it after the look at its keys, so apply looks again.
+      // A key may be attached after this check, so apply checks again.
       const within = rights?.reach;
       if (within !== undefined) return encoded({ ...request, within });
     }
@@ -285,7 +285,7 @@ export class ClientHandler implements MemberEngine {
   }
 
   #authorizeWrite({ request }: Write, { machine }: Replica): void {
-    // With a level that nobody knows, one client would stop every member for good.
+    // By setting an unsupported feature level, one client could stop every member permanently.
     if (isSetting(request))
       throw new CoterieError('ERR_PERMISSION', { message: `'${request.kind}' is for peers`, outcome: 'not-applied' });
     checkRequest(request);
@@ -293,7 +293,7 @@ export class ClientHandler implements MemberEngine {
     if (rights === undefined) return;
     rights.check(needsOf(request));
     if (request.kind === 'grantLease') rights.checkNewLease(request.id);
-    // A transaction may tie many keys to one lease, which is looked at once.
+    // A transaction may attach many keys to one lease. Its keys are read once.
     const looked = new Map<number, readonly string[] | undefined>();
     const keysOf = (id: number, generation?: number): readonly string[] | undefined => {
       if (!looked.has(id)) looked.set(id, keysIn(machine, id, generation));
@@ -303,13 +303,13 @@ export class ClientHandler implements MemberEngine {
   }
 }
 
-/** Undefined where there is no such lease (any more), though its id may have been given again. */
+/** Undefined if the lease does not exist, including when its id now belongs to a later generation. */
 function keysIn(machine: Replica['machine'], id: number, generation = 0): readonly string[] | undefined {
   const found = machine.lease(id);
   return generation === 0 || found?.generation === generation ? found?.keys : undefined;
 }
 
-/** Put together once for all clients: a status is told to each of them. */
+/** Caches the result per status, because every client receives the same one. */
 const newsOfStatus = new WeakMap<PeerStatus, { readonly news: MemberNews; readonly text: string }>();
 
 function newsOf(status: PeerStatus): { readonly news: MemberNews; readonly text: string } {

@@ -2,15 +2,15 @@ import type { Random } from '@coterie/raft';
 import { shareOf } from '../options/client-accounts.js';
 
 /**
- * Ids of leases that clients with a name get: whose one is stands in the id. So a member knows it without a look at the
- * lease or its keys, which may change until the request is applied, and an id that somebody reads is of no use to him.
+ * The lease ids of named clients encode their owner. A member can therefore check ownership without reading the lease
+ * or its keys, which may change before the request is applied. Knowing another client's id grants nothing.
  *
- * Stores pick ids far below.
+ * Ids that a store assigns are far below this range.
  */
 const idsFrom = 2 ** 52;
 const idsOfClient = 2 ** 28;
 
-/** The leases of one client. */
+/** The range of lease ids that one named client owns. */
 export class ClientLeases {
   readonly #from: number;
 
@@ -22,9 +22,9 @@ export class ClientLeases {
     return id >= this.#from && id < this.#from + idsOfClient;
   }
 
-  /** @param taken whether there is a lease with this id */
+  /** @param taken whether a lease with this id exists */
   draw(random: Random, taken: (id: number) => boolean): number {
-    // A client has some thousands at the most, so the first one is free nearly always; the log refuses one that is not.
+    // A client has at most a few thousand leases, so collisions are rare. Apply refuses an id that is in use.
     const draw = (): number => this.#from + random.nextInt(idsOfClient);
     const id = draw();
     return taken(id) ? draw() : id;

@@ -6,7 +6,7 @@ import type { ClientAccount } from '../options/client-accounts.js';
 import { ClientHandler } from './client-handler.js';
 import { Rights } from './rights.js';
 
-/** Serves the remote clients of one peer. */
+/** Accepts the remote clients of one peer, and gives each connection a {@link ClientHandler}. */
 export class ClientServer implements ClientService {
   readonly #accounts: ReadonlyMap<string, ClientAccount>;
   readonly #logger: Logger;
@@ -17,7 +17,7 @@ export class ClientServer implements ClientService {
     this.#logger = logger;
   }
 
-  /** From now on somebody answers. */
+  /** Starts serving. Connections that arrive earlier are closed. */
   open(engine: PeerEngine): void {
     this.#engine = engine;
   }

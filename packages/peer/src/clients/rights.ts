@@ -13,7 +13,7 @@ import {
 import { roles, type Access, type ClientRole, type RightsOptions } from '../options/client-accounts.js';
 import { ClientLeases } from './client-leases.js';
 
-/** Keys that a request touches, and the role that it takes. */
+/** A key range that a request accesses, and the role that this requires. */
 export interface Need {
   readonly role: ClientRole;
   readonly range: KeyRange;
@@ -22,30 +22,30 @@ export interface Need {
 /** What a request does with a lease. */
 export interface LeaseUse {
   readonly id: number;
-  /** Of the one that is meant: an id may be given again. Left out or 0: whichever has the id. */
+  /** Identifies the lease if its id is reused. Omitted or 0: any generation. */
   readonly generation?: number;
-  /** Tie a key to it; see how long it lives and what it has; keep it alive; end it, and with it all its keys. */
+  /** Attach a key; read its TTL and keys; renew it; revoke it and delete its keys. */
   readonly use: 'tie' | 'see' | 'keep' | 'end';
 }
 
-/** No lease has it: stores count theirs from far above. */
+/** No lease has this generation: stores count from a much higher number. */
 const goneGeneration = 1;
-/** Keys of a lease that are looked at for each one that is tied to it. */
-const looksMax = 100;
+/** The most lease keys or prefixes that one check examines. */
+const probesMax = 100;
 
-/** Roles that a refusal names. */
+/** The most grants that an error message lists. */
 const grantsNamed = 20;
 
-/** Undefined: there is no such lease. */
+/** Returns undefined if the lease does not exist. */
 type KeysOfLease = (id: number, generation?: number) => readonly string[] | undefined;
 
 const everything: KeyRange = { start: '' };
 
-/** What one client may do. */
+/** The permissions of one named client. */
 export class Rights {
   readonly #client: string;
   readonly #grants: readonly { readonly role: ClientRole; readonly text: string }[];
-  /** Where it has a role or a higher one. */
+  /** The ranges in which the client has at least each role. */
   readonly #ranges: Readonly<Record<ClientRole, readonly KeyRange[]>>;
   readonly #allow: RightsOptions['allow'];
   readonly leases: ClientLeases;
@@ -65,33 +65,33 @@ export class Rights {
     }));
   }
 
-  /** @throws CoterieError ERR_PERMISSION that names the client, the key and what it may do */
+  /** @throws CoterieError ERR_PERMISSION that names the client, the key and the client's grants */
   check(needs: Iterable<Need>): void {
     for (const need of needs) if (!this.#allows(need)) throw this.#refusal(need.role, rangeText(need.range));
   }
 
-  /** Where it may write; undefined for everywhere, and where only its hook can tell. */
+  /** The writable ranges. Undefined if all keys are writable, or if an `allow` function decides. */
   get reach(): readonly KeyRange[] | undefined {
     const everywhere = this.#allow !== undefined || this.#allows({ role: 'write', range: everything });
     return everywhere ? undefined : this.#ranges.write;
   }
 
-  /** Whether it may learn that this key exists: it may read or write it. */
+  /** Whether the client may learn that this key exists, which requires read or write access. */
   reaches(key: string): boolean {
     const range = keyAlone(key);
     return this.#allows({ role: 'read', range }) || this.#allows({ role: 'write', range });
   }
 
-  /** Whether it may read all keys with this prefix. */
+  /** Whether the client may read all keys with this prefix. */
   sees(prefix: string): boolean {
     return this.#allows({ role: 'read', range: rangeOf(prefix) });
   }
 
   /**
-   * Whether it may use a lease: its own in every way, but it ends one only as long as it may write all that it has. One
-   * of somebody else as far as it may do the same with the keys.
+   * Authorizes the use of a lease. A client may use its own leases freely, but revokes one only if it may write all its
+   * keys. For another owner's lease, it needs the matching access to the lease's keys.
    *
-   * @throws CoterieError ERR_PERMISSION that does not name the keys: they may be secret
+   * @throws CoterieError ERR_PERMISSION, without the keys, which may be secret
    */
   checkLease(asked: LeaseUse, keysOf: KeysOfLease): void {
     if (this.#mayUse(asked, keysOf)) return;
@@ -103,10 +103,10 @@ export class Rights {
   }
 
   /**
-   * Those of a renewal that it may keep alive. The others stand there as leases that are gone: one refusal must not
-   * cost a client all the leases that it renews with it.
+   * Filters a batch of renewals. Forbidden leases are replaced by ones that do not exist, so that one refusal does not
+   * fail the whole batch.
    *
-   * @throws CoterieError ERR_PERMISSION when none is left
+   * @throws CoterieError ERR_PERMISSION if all are forbidden
    */
   renewable(leases: readonly LeaseHandle[], keysOf: KeysOfLease): readonly LeaseHandle[] {
     const may = leases.map((lease) => this.#mayUse({ ...lease, use: 'keep' }, keysOf));
@@ -119,17 +119,18 @@ export class Rights {
     if (own && use !== 'end') return true;
     const role = use === 'see' ? 'read' : 'write';
     const keys = keysOf(id, generation);
-    // The log says so, and to everybody the same.
+    // Apply reports a missing lease in the same way to every client.
     if (keys === undefined) return true;
     const allows = (key: string): boolean => this.#allows({ role, range: keyAlone(key) });
-    // Whoever may take one of its keys away does no harm by tying another one to it.
-    const may = use === 'tie' ? keys.slice(0, looksMax).some(allows) : keys.length > 0 && keys.every(allows);
+    // A client that may delete one of the lease's keys gains nothing by attaching another.
+    const may = use === 'tie' ? keys.slice(0, probesMax).some(allows) : keys.length > 0 && keys.every(allows);
     return may || (own && keys.length === 0) || this.#allows({ role, range: everything });
   }
 
   /**
-   * Whether it may have leases: who may write nothing has no use for them.
-   * @param id of its own choice; 0: none
+   * Authorizes a new lease. That requires write access to at least one key.
+   *
+   * @param id the id that the client chose, or 0
    * @throws CoterieError ERR_PERMISSION
    */
   checkNewLease(id: number): void {
@@ -139,23 +140,23 @@ export class Rights {
     if (!may) throw this.#refusal('write', subject);
   }
 
-  /** A hook is asked about a key at the beginning of each prefix that it asks about itself. */
+  /** An `allow` function is probed with the first key of each prefix that it tests. */
   get #mayWriteSomething(): boolean {
     if (this.#allow === undefined) return this.#grants.some(({ role }) => role !== 'read');
     const asked = new Set(['']);
     for (const key of asked) {
       const holds = (prefix: string): boolean => {
-        if (asked.size < looksMax) asked.add(prefix);
+        if (asked.size < probesMax) asked.add(prefix);
         return key.startsWith(prefix);
       };
-      if (this.#says({ role: 'write', within: holds, touches: holds })) return true;
+      if (this.#askHook({ role: 'write', within: holds, touches: holds })) return true;
     }
     return false;
   }
 
   #allows({ role, range }: Need): boolean {
     if (this.#allow !== undefined)
-      return this.#says({
+      return this.#askHook({
         role,
         within: (prefix) => covers(rangeOf(prefix), range),
         touches: (prefix) => overlap(rangeOf(prefix), range),
@@ -163,10 +164,10 @@ export class Rights {
     return this.#ranges[role].some((granted) => covers(granted, range));
   }
 
-  /** What the hook answers. */
-  #says(access: Omit<Access, 'client'>): boolean {
+  /** Calls the `allow` function. */
+  #askHook(access: Omit<Access, 'client'>): boolean {
     try {
-      // A promise, say, is no yes.
+      // Only `true` grants access. A promise, for example, does not.
       const answer: unknown = this.#allow?.({ client: this.#client, ...access });
       return answer === true;
     } catch {
@@ -174,7 +175,7 @@ export class Rights {
     }
   }
 
-  /** @param subject what the request named, and nothing else */
+  /** @param subject only what the request itself named */
   #refusal(role: ClientRole, subject: string): CoterieError {
     const what = { read: 'read', write: 'write', admin: 'administrate' }[role];
     const named = this.#grants.slice(0, grantsNamed).map(({ text }) => text);
@@ -186,22 +187,22 @@ export class Rights {
   }
 }
 
-/** Whether the answer has a value that was there before, or shows why a condition did not hold. */
-function tellsValues(request: WriteRequest | Operation): boolean {
+/** Whether the result reveals a previous value, or why a condition failed. */
+function revealsValues(request: WriteRequest | Operation): boolean {
   return request.kind === 'add' || ('prev' in request && request.prev) || 'ifRevision' in request;
 }
 
-/** What a write touches, except through leases. */
+/** The keys that a write accesses, except through leases. */
 export function* needsOf(request: WriteRequest | Operation): Iterable<Need> {
   switch (request.kind) {
     case 'put':
     case 'add':
       yield { role: 'write', range: keyAlone(request.key) };
-      if (tellsValues(request)) yield { role: 'read', range: keyAlone(request.key) };
+      if (revealsValues(request)) yield { role: 'read', range: keyAlone(request.key) };
       return;
     case 'delete':
       yield { role: 'write', range: request.range };
-      if (tellsValues(request)) yield { role: 'read', range: request.range };
+      if (revealsValues(request)) yield { role: 'read', range: request.range };
       return;
     case 'get':
       yield { role: 'read', range: keyAlone(request.key) };
@@ -223,7 +224,7 @@ export function* needsOf(request: WriteRequest | Operation): Iterable<Need> {
   }
 }
 
-/** What a write does with leases that exist, but for renewals (see `renewable`). */
+/** The existing leases that a write uses. Renewals are handled by `renewable`. */
 export function* leasesOf(request: WriteRequest | Operation): Iterable<LeaseUse> {
   switch (request.kind) {
     case 'put':
@@ -247,7 +248,7 @@ function rangeOf(prefix: string): KeyRange {
 }
 
 function covers(granted: KeyRange, asked: KeyRange): boolean {
-  // Nothing is in a range that ends before it begins.
+  // An empty range needs no access.
   if (asked.end !== undefined && asked.end <= asked.start) return true;
   if (!inRange(asked.start, granted)) return false;
   return granted.end === undefined || (asked.end !== undefined && asked.end <= granted.end);
@@ -267,6 +268,6 @@ function rangeText(range: KeyRange): string {
 
 function shown(key: string): string {
   const text = Buffer.from(key, 'latin1').toString('utf8').slice(0, 100);
-  // On one line, and nothing that a terminal would obey.
+  // Escapes control characters, so that the text is one line and safe for a terminal.
   return text.replace(/\p{Cc}/gu, (each) => `\\x${each.charCodeAt(0).toString(16).padStart(2, '0')}`);
 }

@@ -9,10 +9,10 @@ export interface Founder {
 }
 
 /**
- * Who a data directory is. It changes only forward: a fresh incarnation, then a promise, then a membership.
+ * The identity of a data directory. It only advances: a new incarnation, then a promise to bootstrap, then membership.
  *
- * `uid` is the cluster's random number; two clusters of one name are told apart by it. The incarnation is drawn when
- * the directory is made, and is durable before the first word to others: a wiped disk is somebody new.
+ * `uid` is a random number that distinguishes clusters with the same id. The incarnation is drawn when the directory is
+ * created and is durable before the first message is sent, so a wiped disk has a new identity.
  */
 export interface Identity {
   readonly format: 1;
@@ -23,11 +23,11 @@ export interface Identity {
   readonly uid?: number;
   /** Present once it is a member. */
   readonly memberId?: number;
-  /** Present on members: who founded the cluster, so that a founder that was away can still take its place. */
+  /** Present on members. It lets a founder that was down during the bootstrap take its place later. */
   readonly founders?: readonly Founder[];
   /**
-   * Which log counts; left out: the first. A recovery by force writes a new one beside the old and makes it count with
-   * this number, so that log and cluster change in one atomic step.
+   * The number of the active log, by default the first. A forced recovery writes a new log beside the old one and
+   * activates it here, so that the log and the cluster change atomically.
    */
   readonly log?: number;
 }
@@ -44,7 +44,7 @@ export function parseIdentity(found: Readonly<Record<string, unknown>>, dir: str
   throw new CoterieError('ERR_CORRUPT', { message: `the identity file in ${dir} names no member` });
 }
 
-/** A directory that is nobody yet, under an incarnation that no other directory has. */
+/** The identity of an empty directory, with a random incarnation. */
 export function freshIdentity(clusterId: string, name: string, random: Random): Identity {
   const word = (): string =>
     random

@@ -4,12 +4,12 @@ import type { LogToResume } from '@coterie/wal';
 import type { Identity } from './identity.js';
 import type { MemberLog, PeerStorage } from './storage.js';
 
-/** The term of an entry of a log as it was loaded; undefined where the log does not reach. */
+/** The term of an entry in a loaded log. Undefined if the index is outside the log. */
 export function termAt({ start, entries }: LoadedLog, index: number): number | undefined {
   return index === start.index ? start.term : entries[index - start.index - 1]?.term;
 }
 
-/** A log that was loaded as a whole. */
+/** Adapts a fully loaded log. */
 export function wholeLog(loaded: LoadedLog): LogToResume {
   return {
     start: loaded.start,
@@ -19,7 +19,7 @@ export function wholeLog(loaded: LoadedLog): LogToResume {
   };
 }
 
-/** @throws CoterieError ERR_CORRUPT for a member's directory whose log is gone, and with it what it voted */
+/** @throws CoterieError ERR_CORRUPT if a member's log is missing, and with it the member's vote */
 export function requireLog(storage: Pick<PeerStorage, 'hasLog'>, identity: Identity): void {
   if (storage.hasLog(identity)) return;
   throw new CoterieError('ERR_CORRUPT', { message: 'the data directory belongs to a member, but its log is missing' });

@@ -62,7 +62,7 @@ export class PortStorage implements PeerStorage {
   }
 
   openLog(identity: Identity): MemberLog {
-    // A member without its log has lost what it voted: it must not begin an empty one.
+    // A member whose log is missing has lost its vote. It must not start an empty log.
     const create = identity.memberId === undefined || !this.#isMember(identity);
     return this.#dir.openLog(logName(identity), logMetadata(identity), create);
   }
@@ -87,7 +87,7 @@ export class PortStorage implements PeerStorage {
     return this.#dir.release();
   }
 
-  /** Whether the directory says already that it is this member: the log was made before it said so. */
+  /** Whether the stored identity already names this member. Its log is created before the identity is saved. */
   #isMember(identity: Identity): boolean {
     const found = this.#dir.identity();
     if (found === undefined) return false;

@@ -4,65 +4,63 @@ import type { Store } from '@coterie/store';
 import type { LogToResume } from '@coterie/wal';
 import type { Identity } from './identity.js';
 
-/** The log of a member with what its driver wants to know of it. */
+/** A member's write-ahead log. */
 export interface MemberLog extends LogStorage {
-  /** Bytes given and not yet durable. */
+  /** Bytes that are appended but not durable yet. */
   readonly backlogBytes: number;
-  /** There is no room for what comes after the segment in use. True well before the log itself needs it. */
+  /** Whether the disk has no space for the next segment. This is set well before that segment is needed. */
   readonly outOfSpace: boolean;
   /**
-   * As `load`, with only the end of the log in memory: what the state machine has applied stays on the disk. Left out:
-   * all of it is loaded.
+   * Like `load`, but keeps only the log's tail in memory. Applied entries stay on disk. Without this method, the whole
+   * log is loaded.
    */
   loadEnd?(pause: () => Promise<void>): Promise<LogToResume>;
-  /** Gives up at once, for a disk that does not answer: what is not known to be durable fails. */
+  /** Gives up on an unresponsive disk. Appends that are not known to be durable fail. */
   abandon(): void;
 }
 
-/**
- * Everything durable of one peer: on a real disk, in memory, or on a simulated disk.
- */
+/** All durable state of one peer: on a real disk, in memory, or on a simulated disk. */
 export interface PeerStorage {
-  /** The directory, for people; left out where there is none to look into. */
+  /** The directory's path, for messages. Omitted if there is none. */
   readonly path?: string;
-  /** Waits, for a few seconds at the most, while this process is closing what has the directory open. */
+  /** Waits up to a few seconds while a previous owner in this process closes the directory. */
   untilLeft(): Promise<void>;
   /**
-   * Looks without writing: who this directory is, undefined for an empty one.
+   * Reads the identity without writing. Undefined for an empty directory.
    * @throws CoterieError ERR_CORRUPT, ERR_DATA_DIR_IN_USE
    */
   inspect(): Identity | undefined;
-  /** Makes and locks the directory. @throws CoterieError ERR_DATA_DIR_IN_USE, ERR_STORAGE */
+  /** Creates and locks the directory. @throws CoterieError ERR_DATA_DIR_IN_USE, ERR_STORAGE */
   open(): Promise<void>;
   /** Durable when it returns. */
   saveIdentity(identity: Identity): void;
   /** Removes log and store: leftovers of a directory that never became a member. */
   erase(): Promise<void>;
-  /** Opens the log, making it if it is not there. @throws CoterieError ERR_CORRUPT, ERR_STORAGE */
+  /** Opens the log, creating it if necessary. @throws CoterieError ERR_CORRUPT, ERR_STORAGE */
   openLog(identity: Identity): MemberLog;
-  /** Whether the log that this identity names was ever made. */
+  /** Whether the log that this identity names exists. */
   hasLog(identity: Identity): boolean;
-  /** Empties the log that this identity names: the leftover of a recovery that did not come to its end. */
+  /** Empties the log that this identity names, which an interrupted recovery has left behind. */
   eraseLog(identity: Identity): void;
-  /** @param minAppliedIndex where the log begins: a store behind it cannot be brought up */
+  /** @param minAppliedIndex the start of the log. An older store cannot catch up from it. */
   openStore(minAppliedIndex: number): Promise<Store>;
-  /** Whether the store was found damaged or different, and is to be built anew before anything is read from it. */
+  /** The damage marker, if the store is damaged or has diverged. It must then be rebuilt before any read. */
   condemned(): Condemned | undefined;
-  /** Notes that the store must never be used again. Durable when it returns. @throws CoterieError ERR_STORAGE */
+  /** Durably marks the store as unusable. @throws CoterieError ERR_STORAGE */
   condemnStore(why: Condemned): void;
-  /** Removes the store, closed before. @throws CoterieError ERR_STORAGE */
+  /** Removes the store, which must be closed. @throws CoterieError ERR_STORAGE */
   discardStore(): Promise<void>;
-  /** The store is sound again: takes the note back. @throws CoterieError ERR_STORAGE */
+  /** Clears the damage marker. @throws CoterieError ERR_STORAGE */
   storeRebuilt(): void;
-  /** Notes log time, for a start after a kill. Never throws. */
+  /** Records log time, for a restart after a crash. Never throws. */
   noteTime(note: TimeNote): void;
-  /** The last note, if it is there. */
+  /** The last recorded log time, if any. */
   notedTime(): TimeNote | undefined;
-  /** The directory will be let go of: whoever opens it next in this process waits for that. */
+  /** Announces the release of the directory. The next owner in this process then waits for it. */
   leaving(): void;
   /**
-   * Lets go of the directory. Not before the last write to it has ended, however long that takes: the next owner must
-   * be the only one. Idempotent.
+   * Unlocks the directory once the last write has ended, however long that takes, so that the next owner is the only
+   * writer. Idempotent.
    */
   release(): Promise<void>;
 }

@@ -11,14 +11,14 @@ import { HashComparison } from './hash-comparison.js';
 import { ScrubScheduler } from './scrub-scheduler.js';
 import { SnapshotSender } from './snapshot-sender.js';
 
-/** What watches over the state of one member. */
+/** Options of the integrity checks. */
 export interface IntegrityOptions {
   readonly scrub: ScrubOptions;
-  /** At multiples of which index state hashes are kept and compared; default 1,024. */
+  /** State hashes are kept and compared at multiples of this index. Default 1,024. */
   readonly hashEvery?: number;
 }
 
-/** What the watch stands on. */
+/** The dependencies of an {@link IntegrityMonitor}. */
 export interface IntegrityHost {
   readonly replica: Replica;
   readonly identity: Identity;
@@ -28,24 +28,20 @@ export interface IntegrityHost {
   readonly transferMs: number;
   readonly logger: Logger;
 
-  /** A majority holds another state: this member must serve no longer. */
+  /** This member's state differs from the majority's, so it must stop serving. */
   differs(error: CoterieError): void;
-  /** `doubt` has changed. */
+  /** `divergence` has changed. */
   changed(): void;
 }
 
-/**
- * Hashes are told again so often although nothing is new, in ticks: a message may be lost, or somebody has come back.
- */
+/** Unchanged hashes are resent at this interval, because a message may be lost or a member may have restarted. */
 const resendTicks = 10;
-/**
- * Ticks for which a difference without a majority must stand before writes stop: the third report may be on its way.
- */
+/** A difference without a majority stops writes only after this many ticks, because a report may still be in flight. */
 const splitTicks = 3;
 
 /**
- * What a running member does for the integrity of its state and of the others': it compares hashes with them, reads its
- * disk through, and gives a snapshot to who must rebuild.
+ * The integrity checks of a running member. It compares state hashes with the other members, scrubs its disk, and sends
+ * snapshots to members that rebuild.
  */
 export class IntegrityMonitor {
   readonly #host: IntegrityHost;
@@ -74,7 +70,7 @@ export class IntegrityMonitor {
     this.#scrub = new ScrubScheduler({ clock, scrub: () => machine.scrub(), busy }, options.scrub);
   }
 
-  /** Members differ and nobody knows who is right: this is why nothing is written. */
+  /** Set while the members' states differ and no majority agrees. Writes are refused with this error. */
   get divergence(): CoterieError | undefined {
     return this.#divergence;
   }
@@ -103,7 +99,7 @@ export class IntegrityMonitor {
   }
 
   #onHashes({ memberId, incarnation, format, hashes }: ControlMessageOf<'hashes'>): void {
-    // What another build hashes in another way says nothing about ours.
+    // Hashes in another format are not comparable.
     if (format !== hashFormat) return;
     const known = this.#host.directory.members.find(({ id }) => id === memberId);
     if (known?.incarnation === incarnation) this.#hashes.report(memberId, hashes);

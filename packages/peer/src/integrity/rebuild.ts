@@ -16,7 +16,7 @@ import { replacement } from '../membership/replacement.js';
 import { senderOf, type ControlMessage, type ControlMessageOf, type Sender } from '../network/control-message.js';
 import type { LinkDirectory } from '../network/link-directory.js';
 
-/** What a rebuild stands on. */
+/** The dependencies of a {@link Rebuild}. */
 export interface RebuildHost {
   readonly storage: PeerStorage;
   readonly identity: Identity;
@@ -26,7 +26,7 @@ export interface RebuildHost {
   readonly electionTimeoutMs: number;
   readonly supportedLevel: number;
   send(link: NodeId, message: ControlMessage): void;
-  /** The members were asked once more. */
+  /** A snapshot was requested again. */
   asked(attempts: number): void;
   /** The others have a configuration without this member. */
   removed(): void;
@@ -35,28 +35,28 @@ export interface RebuildHost {
 /** The snapshot that was received, or the reason why this member's id was replaced meanwhile. */
 type Outcome = SnapshotMeta | CoterieError;
 
-/** How often it is looked whether to ask again, and the longest rest between two questions. */
+/** The polling interval, and the longest backoff between two requests. */
 const pollMs = 100;
 const backoffMsMax = 30_000;
-/** Questions without a snapshot that came through, a quarter of an hour of them: then a person is needed. */
+/** The peer fails after this many unsuccessful requests, which take about 15 minutes. */
 export const rebuildAttemptsMax = 40;
-/** How often a state is read again before it is thrown away. What is damaged ends each reading where it is found. */
+/** How many times a store is verified before it is discarded. Each pass ends at the first damage. */
 const readingsMax = 3;
-/** A snapshot of which nothing comes for so long is given up. */
+/** A snapshot transfer is abandoned after this long without data. */
 const idleMsMax = 10_000;
 
 /**
- * Builds the state of a member anew from a snapshot of another one, after its own was found damaged or different.
+ * Rebuilds a damaged or diverged state from another member's snapshot.
  *
- * Only the applied state is thrown away. Term, vote and log stay as they are, because others count on them: a member
- * that forgot its vote could give it twice, and one that forgot an entry that it acknowledged could let a leader be
- * elected that lacks it (Raft §5.2, §5.4). So the snapshot must reach to where the log begins. Where it reaches beyond
- * the log's end, or stands for another term than the log has there, it replaces the log, as a snapshot that a leader
- * sends does: everything in it is committed, so nothing that was acknowledged is lost with what it covers.
+ * Only the applied state is discarded. Term, vote and log are kept, because other members rely on them. A member that
+ * lost its vote could vote twice, and one that lost an acknowledged entry could help elect a leader without it (Raft
+ * §5.2, §5.4). The snapshot must therefore reach the start of the log. If it extends beyond the log's end, or its term
+ * differs from the log's at that index, it replaces the log, like a leader's snapshot. It holds only committed entries,
+ * so no acknowledged write is lost.
  *
- * Meanwhile this member takes no part: no vote, no acknowledgement, no answer. It is as if it were down, which is what
- * makes every step of this safe to repeat. The order is that of a snapshot from a leader: data durable, then the mark
- * in the log, then current; the note that condemned the old state goes last, and a start that finds it begins again.
+ * During a rebuild the member neither votes nor acknowledges entries. It appears to be down, so every step is safe to
+ * repeat. The order is that of a leader's snapshot: make the data durable, write the mark in the log, then activate the
+ * data. The damage marker is cleared last, and a start that finds it rebuilds again.
  */
 export class Rebuild {
   readonly #host: RebuildHost;
@@ -75,8 +75,8 @@ export class Rebuild {
   }
 
   /**
-   * @throws CoterieError ERR_CORRUPT when the log is damaged or nobody sends a snapshot, ERR_STORAGE, ERR_CLOSED
    * @returns undefined once the state is sound, or the reason why this peer must rejoin under a new id
+   * @throws CoterieError ERR_CORRUPT if the log is damaged or no member sends a snapshot; ERR_STORAGE, ERR_CLOSED
    */
   async run(): Promise<CoterieError | undefined> {
     const { storage, identity, clock } = this.#host;
@@ -90,7 +90,7 @@ export class Rebuild {
           storage.storeRebuilt();
           return undefined;
         }
-        // A later start may find what is received from here on, whole, and must not take it for what it was.
+        // A later start may find an intact received store, and must not mistake it for the original one.
         storage.condemnStore({ ...condemned, differs: true });
       }
       await storage.discardStore();
@@ -109,14 +109,13 @@ export class Rebuild {
   }
 
   /**
-   * Whether it was the read that was wrong and not what is stored (memory, a cable): then nothing is thrown away.
-   * Several members that such a read has struck at once would otherwise all be without a state, with nobody to get it
-   * from.
+   * Whether the fault was in the read (memory, a cable) and not in the stored data. The store is then kept. Otherwise a
+   * transient fault on several members at once could leave no member with a state to copy.
    */
   async #isSoundAfterAll(loaded: LoadedLog): Promise<boolean> {
     for (let reading = 1; reading <= readingsMax; reading++) {
       if (await this.#isSound(loaded)) return true;
-      // Too few readings to throw anything away for: a later start begins again.
+      // Too few passes to justify discarding the store. The next start verifies it again.
       if (this.#ended !== undefined) throw this.#ended;
     }
     return false;
@@ -137,15 +136,15 @@ export class Rebuild {
     }
   }
 
-  /** Gives up; `run` rejects with this. Idempotent. */
+  /** Aborts the rebuild: `run` rejects with `error`. Idempotent. */
   close(error: Error): void {
     this.#ended ??= error;
     this.#settle?.reject(this.#ended);
-    // A disk that does not answer must not hold the close of the peer.
+    // An unresponsive disk must not block closing the peer.
     this.#log?.abandon();
   }
 
-  /** A member sends a snapshot: one that was asked for, or one that its raft thinks we need. */
+  /** Receives a snapshot, either a requested one or one that the leader's Raft node sends. */
   async receive(meta: SnapshotMeta): Promise<SnapshotSink> {
     const store = this.#store;
     if (store === undefined || this.#settle === undefined || this.#ended !== undefined)
@@ -156,7 +155,7 @@ export class Rebuild {
       async (sink) => {
         await sink.commit();
         this.#settle?.resolve(meta);
-        // One is enough: what comes now must not touch the store that is about to become current.
+        // A further snapshot must not touch the store that is about to be activated.
         this.#settle = undefined;
       },
     );
@@ -196,7 +195,7 @@ export class Rebuild {
     const { memberId } = this.#host.identity;
     for (const link of directory.others) {
       this.#host.send(link.id, { ...this.#me(), type: 'rebuild', memberId: memberId!, minIndex: this.#minIndex });
-      // Whoever was removed meanwhile waits for nothing.
+      // A member that was removed meanwhile would otherwise wait in vain.
       this.#host.send(link.id, { ...this.#me(), type: 'who' });
     }
   }
@@ -205,14 +204,14 @@ export class Rebuild {
     return senderOf(this.#host.identity, this.#host.directory.names);
   }
 
-  /** Its disk is there, so nobody may take it for a lost one; of the cluster it knows nothing just now. */
+  /** Reports that the disk is intact, so that it is not counted as lost. The configuration is unknown at this stage. */
   #iam(): ControlMessage {
     const { identity, url } = this.#host;
     const known = { memberId: identity.memberId!, founders: identity.founders ?? [], appliedIndex: 0 };
     return { ...this.#me(), type: 'iam', url, ...known };
   }
 
-  /** As `MembershipManager` has it: only who has applied all that we knew to be committed can say that we are gone. */
+  /** Detects removal. As in `MembershipManager`, the sender must have applied all that is committed here. */
   #compare({ uid, members, appliedIndex = 0 }: ControlMessageOf<'iam'>): void {
     const { identity, supportedLevel } = this.#host;
     if (uid !== identity.uid || members === undefined || members.length === 0) return;
@@ -225,8 +224,8 @@ export class Rebuild {
 }
 
 /**
- * The condemned state stood on entries of this log. When the log ends before them it has lost what it acknowledged, and
- * then it is the log that is damaged: a new disk, and a new member, are needed.
+ * A log that ends before the discarded store's checkpoint has lost acknowledged entries. The log itself is then
+ * damaged, and the peer needs a new disk and a new member id.
  *
  * @throws CoterieError ERR_CORRUPT
  */
@@ -237,7 +236,7 @@ function checkLog({ start, entries }: LoadedLog, checkpoint: number): void {
   throw new CoterieError('ERR_CORRUPT', { message });
 }
 
-/** The term only moves forward, and a vote goes only with its term: both are promises. */
+/** Writes the snapshot's mark to the log. The term never decreases, and a vote is only valid with its term. */
 function mark(log: MemberLog, { hardState, start }: LoadedLog, meta: SnapshotMeta): Promise<void> {
   invariant(meta.index > start.index, 'a snapshot replaces a log only where it covers its start', { start, meta });
   const { term, vote } = hardState.term >= meta.term ? hardState : { term: meta.term, vote: 0 };

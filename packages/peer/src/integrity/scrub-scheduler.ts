@@ -2,20 +2,20 @@ import type { ScrubStep } from '@coterie/mvcc';
 import type { Clock } from '@coterie/raft';
 import type { ScrubOptions } from '../options/peer-limits.js';
 
-/** The history is read in what the keys leave of a period. */
+/** The share of a period spent on keys. The rest is spent on the history. */
 const keysShare = 0.75;
 
-/** What the pace needs of its member. */
+/** The dependencies of a {@link ScrubScheduler}. */
 export interface ScrubHost {
   readonly clock: Clock;
   scrub(): Promise<ScrubStep | undefined>;
-  /** Its disk or its store does not keep up: nothing is read meanwhile. */
+  /** Whether the disk or the store is overloaded. Scrubbing then pauses. */
   busy(): boolean;
 }
 
 /**
- * Paces a scrub: after a part of the period that part of the work is done. So a small store costs a read now and then,
- * and a big one is read evenly; one slice at a time, and none while the member is busy.
+ * Spreads a scrub evenly over its period. A small store needs an occasional read, and a large one is read at a steady
+ * rate. One slice is read at a time, and none while the member is busy.
  */
 export class ScrubScheduler {
   readonly #host: ScrubHost;
@@ -25,7 +25,7 @@ export class ScrubScheduler {
   #share = 0;
   #running = false;
   #closed = false;
-  /** Rounds that have ended. */
+  /** Completed rounds. */
   rounds = 0;
 
   constructor(host: ScrubHost, options: ScrubOptions) {
@@ -34,7 +34,7 @@ export class ScrubScheduler {
     this.#partBeganMs = host.clock.now();
   }
 
-  /** Called about once a second: does what is due of one second. */
+  /** Does the work that is due. Called about once a second. */
   tick(): void {
     if (this.#running || this.#options.periodMs === 0 || !this.#due()) return;
     this.#running = true;
@@ -60,7 +60,7 @@ export class ScrubScheduler {
         this.#take(step);
       }
     } catch {
-      // Damage has stopped the member already; what else a read throws may pass, and the slice is read again.
+      // Damage has already stopped the member. Other errors may be transient, so the slice is read again.
     }
   }
 

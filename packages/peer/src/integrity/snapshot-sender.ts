@@ -3,24 +3,24 @@ import type { Clock, NodeId, Transport } from '@coterie/raft';
 import type { ControlMessageOf } from '../network/control-message.js';
 import type { Member } from '../network/member-record.js';
 
-/** What the leader's side of a rebuild needs of its member. */
+/** The dependencies of a {@link SnapshotSender}. */
 export interface SenderHost {
   readonly machine: Pick<MvccStateMachine, 'openSnapshot' | 'checkpointSoon' | 'checkpointIndex'>;
   readonly transport: Pick<Transport, 'sendSnapshot'>;
   readonly clock: Clock;
   readonly transferMs: number;
-  /** It leads, or knows nobody who does, and nothing speaks against its own state. */
+  /** Whether this member leads or knows no leader, and no divergence is detected. */
   maySend(): boolean;
   members(): readonly Member[];
 }
 
 /**
- * The giving side of a rebuild: it sends its last checkpoint to a member that has lost its state.
+ * The sending side of a rebuild: sends the last checkpoint to a member that has lost its state.
  *
- * Beside raft, because for raft that member needs nothing: its log is where it was. Where there is a leader only that
- * one gives: its checkpoint reaches far enough, or soon will. Where there is none the vote of the one that asks may be
- * what a leader lacks (of three members one has lost its disk, one rebuilds), and everybody may give: every checkpoint
- * holds committed entries only. One at a time: a second one asks again.
+ * This bypasses Raft, which sees an intact log and nothing to send. If there is a leader, only the leader sends,
+ * because its checkpoint is recent enough or soon will be. Without a leader any member may send, because the
+ * requester's vote may be needed to elect one (of three members, one is wiped and one rebuilds). That is safe because a
+ * checkpoint holds only committed entries. One transfer runs at a time, and other requesters retry.
  */
 export class SnapshotSender {
   readonly #host: SenderHost;
@@ -39,7 +39,7 @@ export class SnapshotSender {
     void this.#send(memberId, minIndex, this.#transfer.abort.signal).finally(() => (this.#transfer = undefined));
   }
 
-  /** Ends a transfer that takes too long: what was received is kept there, and the next one goes on with it. */
+  /** Aborts a transfer that takes too long. The receiver keeps its data, and the next transfer resumes. */
   sweep(): void {
     if (this.#transfer === undefined) return;
     if (this.#host.clock.now() - this.#transfer.startedMs > this.#host.transferMs) this.#transfer.abort.abort();
@@ -49,12 +49,12 @@ export class SnapshotSender {
     this.#transfer?.abort.abort();
   }
 
-  /** Every failure is one thing: nothing came, and the member asks again. */
+  /** Errors are ignored: the requester receives nothing and asks again. */
   async #send(to: NodeId, minIndex: number, signal: AbortSignal): Promise<void> {
     const { machine, transport } = this.#host;
     try {
-      // Checkpoints of members do not stand at equal places: the log there may begin behind ours, and must not be cut.
-      // And a young member has none at all, which is nothing to send either. The next question finds a new one.
+      // The requester's log may start after this checkpoint, and a new member has no checkpoint yet. Start one for the
+      // next request.
       if (machine.checkpointIndex < Math.max(1, minIndex)) {
         machine.checkpointSoon();
         return;
@@ -66,7 +66,7 @@ export class SnapshotSender {
         await source.close();
       }
     } catch {
-      // A store that cannot be read has told its own member.
+      // An unreadable store has already reported the fault to this member.
     }
   }
 }

@@ -5,10 +5,10 @@ import { Joiner } from '../membership/joiner.js';
 import type { ControlMessage } from '../network/control-message.js';
 import type { StageHost } from './stage-host.js';
 
-/** How often enrolment asks round. */
+/** The interval at which a joining peer polls the others. */
 const joinPollMs = 200;
 
-/** A directory that is no member yet finds its cluster, or founds one with the others. */
+/** The stage in which a peer that is not a member yet joins its cluster, or bootstraps it with the others. */
 export class Joining {
   readonly name = 'joining';
   readonly replica = undefined;
@@ -18,8 +18,8 @@ export class Joining {
   readonly #stop: () => void;
 
   /**
-   * @param after why a directory that was a member's begins anew
-   * @param enrolled this directory is a member from here on
+   * @param after why a former member rejoins
+   * @param joined called when this peer becomes a member
    */
   constructor(
     host: StageHost,

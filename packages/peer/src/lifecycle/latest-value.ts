@@ -1,9 +1,6 @@
 import type { EngineStream } from '@coterie/kv';
 
-/**
- * A value that changes and whose observers want the present one, not every one: a slow reader gets the latest, and
- * nothing queues.
- */
+/** An observable value. A slow reader gets only the latest value, so nothing is queued. */
 export class LatestValue<T> {
   #value: T;
   #version = 0;
@@ -30,7 +27,7 @@ export class LatestValue<T> {
     this.#wake();
   }
 
-  /** The present value first. */
+  /** Yields the current value first. */
   stream(): EngineStream<T> {
     let seen = -1;
     let ended = false;

@@ -6,7 +6,7 @@ import { drawUid, freshIdentity, type Identity } from '../data-dir/identity.js';
 import { requireLog } from '../data-dir/member-log.js';
 import type { MemberLog } from '../data-dir/storage.js';
 import { createFirstLog } from '../membership/first-log.js';
-import { checkIdentity, settledIdentity } from '../membership/identity-check.js';
+import { checkIdentity, startingIdentity } from '../membership/identity-check.js';
 import { ClusterView } from '../network/cluster-view.js';
 import { LinkDirectory } from '../network/link-directory.js';
 import { MemberTransport } from '../network/member-transport.js';
@@ -23,11 +23,11 @@ import { Running, type RunningHost } from './running.js';
 import type { Stage, Stopped } from './stage.js';
 import { statusOf } from './status.js';
 
-/** What a peer goes through from its start to its end: which {@link Stage} follows which, and why. */
+/** A peer's state machine from start to stop: decides which {@link Stage} comes next. */
 export class PeerLifecycle {
   readonly view: ClusterView;
   readonly status: LatestValue<PeerStatus>;
-  /** Calls that came before there was a replica. */
+  /** Calls that wait for a replica. */
   readonly pendingCalls: PendingCalls<Replica>;
   readonly stopped: Promise<StopReason>;
   readonly #settleStopped: (stopped: StopReason) => void;
@@ -37,9 +37,9 @@ export class PeerLifecycle {
   readonly #host: RunningHost;
   readonly #rebuilds: RebuildBudget;
   #stage: Stage = { name: 'starting', replica: undefined, refusal: undefined };
-  /** The way from the present stage to the next one. Never rejects. */
+  /** The pending transition to the next stage. Never rejects. */
   #transition: Promise<void> = Promise.resolve();
-  /** Of the replica that was given up last: it may still be closing, in a stage that has none. */
+  /** The log of the last abandoned replica, which may still be closing in a stage without a replica. */
   #previousLog: MemberLog | undefined;
   #shownRevision = 0;
   #rejoined = false;
@@ -82,22 +82,20 @@ export class PeerLifecycle {
   }
 
   /**
-   * The state up to here has been shown and is being built anew: what takes its place begins at the last entry that
-   * this member surely knew to be committed, and must not be read before it has come as far.
+   * The highest revision that an abandoned replica has served. Its successor starts from an earlier state, and must not
+   * serve reads until it has reached this revision.
    */
   get shownRevision(): number {
     return this.#shownRevision;
   }
 
-  /**
-   * It gave up its id in this life: until the new one votes, another member that does so too would leave no majority.
-   */
+  /** Whether this peer gave up its id since it opened. Until it votes again, a second reset could cost the quorum. */
   get rejoined(): boolean {
     return this.#rejoined;
   }
 
   /**
-   * Waits while this peer gives up its id, and resolves at once where it does not.
+   * Waits until a pending identity reset has finished.
    * @throws CoterieError ERR_TIMEOUT, ERR_ABORTED, ERR_CLOSED
    */
   async untilReset(control: CallControl): Promise<void> {
@@ -115,8 +113,8 @@ export class PeerLifecycle {
   // ------------------------------------------------------------------------------------------------------------- start
 
   /**
-   * Opens the data and listens; does not wait for others. Nothing is written before the directory's owner and the
-   * address were looked at.
+   * Opens the data and listens, without waiting for other peers. Nothing is written until the directory's owner is
+   * checked and the address is bound.
    *
    * @throws CoterieError ERR_DATA_DIR_IN_USE, ERR_DATA_DIR_MISMATCH, ERR_CORRUPT, ERR_STORAGE, ERR_LISTEN
    */
@@ -128,7 +126,7 @@ export class PeerLifecycle {
     await this.#listen();
     try {
       await storage.open();
-      const identity = settledIdentity(found, clusterId, directory, ports.random);
+      const identity = startingIdentity(found, clusterId, directory, ports.random);
       if (identity !== found) storage.saveIdentity(identity);
       if (identity.memberId !== undefined) {
         requireLog(storage, identity);
@@ -155,7 +153,7 @@ export class PeerLifecycle {
     });
   }
 
-  // ------------------------------------------------------------------------------------------------------------- ways
+  // ------------------------------------------------------------------------------------------------------- transitions
 
   #enter<Next extends Stage>(next: Next): Next {
     const past = this.#stage;
@@ -164,7 +162,7 @@ export class PeerLifecycle {
     return next;
   }
 
-  /** @param after why a directory that was a member's begins anew */
+  /** @param after why a former member rejoins */
   #startJoining(identity: Identity, after?: CoterieError): void {
     const joined = (next: Identity): void => {
       this.#transition = this.#becomeMember(next);
@@ -183,8 +181,8 @@ export class PeerLifecycle {
     const { storage } = this.#parts;
     try {
       await createFirstLog(storage, identity);
-      // Only now, when the log is there: a crash before this line begins the enrolment again, one after it finds a
-      // whole member.
+      // The identity is saved after the log exists. A crash before this line repeats the join, and a crash after it
+      // finds a complete member.
       storage.saveIdentity(identity);
       if (this.#stage.name !== 'stopped') await this.#open(identity);
     } catch (error) {
@@ -192,7 +190,7 @@ export class PeerLifecycle {
     }
   }
 
-  /** Runs as the member of this directory, or builds its state anew where that is damaged. */
+  /** Starts the member, or rebuilds its state if that is damaged. */
   async #open(identity: Identity): Promise<void> {
     const { directory } = this.view;
     directory.begin(identity.founders ?? []);
@@ -215,10 +213,10 @@ export class PeerLifecycle {
     }
   }
 
-  /** Nothing is served from here on, until the state has been built anew. */
+  /** Refuses all calls until the state is rebuilt. */
   #rebuild(identity: Identity, reason: CoterieError, replica: Replica | undefined): void {
     const rebuilding = this.#enter(new Rebuilding(this.#host, identity, reason));
-    // What a state that differs has shown is no measure of anything.
+    // The revision of a diverged state means nothing.
     if (replica?.machine.damage !== undefined) this.#hasShown(replica);
     replica?.halt(rebuilding.refusal);
     this.#previousLog = replica?.log;
@@ -234,14 +232,14 @@ export class PeerLifecycle {
     this.publish();
   }
 
-  /** A disk that lacks what it promised is a wiped one under an old name: it must never vote under its id again. */
+  /** A rolled-back disk is treated as wiped: it must never vote under its old id again. */
   #resetIdentity(replica: Replica | undefined, reason: CoterieError): void {
     const { storage, clusterId, name, ports, logger } = this.#parts;
     // The new identity must be durable before this peer sends another message.
     const fresh = freshIdentity(clusterId, name, ports.random);
     storage.saveIdentity(fresh);
     logger.error({ error: reason.message }, 'this peer gives up its id and joins as a new member');
-    // Of an old state, but of this cluster: what takes its place must not be read before it has come as far.
+    // The state is old but belongs to this cluster, so later reads must not go back behind it.
     if (replica !== undefined) this.#hasShown(replica);
     this.#rejoined = true;
     this.#previousLog = replica?.log;
@@ -276,7 +274,7 @@ export class PeerLifecycle {
     this.#stop('failed', shown);
   }
 
-  /** No other stage follows. */
+  /** Enters the final stage. */
   #end(state: Stopped['state'], error: CoterieError): Stopped {
     const stopped: Stopped = { name: 'stopped', state, replica: this.#stage.replica, refusal: error };
     this.#enter(stopped);
@@ -284,7 +282,7 @@ export class PeerLifecycle {
     return stopped;
   }
 
-  /** Leaves the quorum for good; the data directory stays this process's until `close`. */
+  /** Leaves the quorum permanently. The data directory stays locked until `close`. */
   #stop(state: 'removed' | 'failed', error: CoterieError): void {
     const { replica } = this.#end(state, error);
     replica?.halt(error);
@@ -294,7 +292,7 @@ export class PeerLifecycle {
     void replica?.machine.close().catch(() => undefined);
   }
 
-  /** Hands leadership over, then stops. Resolves within `closeTimeoutMs`, always. Idempotent. */
+  /** Transfers leadership, then stops. Always resolves within `closeTimeoutMs`. Idempotent. */
   close(): Promise<null> {
     return (this.#closing ??= this.#close());
   }
@@ -312,7 +310,7 @@ export class PeerLifecycle {
     await deadlines.within(this.#transition, limitMs / 4);
     const ending = Promise.allSettled([replica?.close(closed), this.#transition]);
     await deadlines.within(Promise.allSettled([ending, transport]), (limitMs * 3) / 8);
-    // Nothing more where everything ended; a disk that does not answer is given up.
+    // Gives up on an unresponsive disk. This has no effect on a log that has closed.
     replica?.log.abandon();
     this.#previousLog?.abandon();
     const released = ending.then(() => storage.release());

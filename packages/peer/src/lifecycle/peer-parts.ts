@@ -6,7 +6,7 @@ import type { PeerStorage } from '../data-dir/storage.js';
 import type { IntegrityOptions } from '../integrity/integrity-monitor.js';
 import type { SystemPorts } from '../replica/replica.js';
 
-/** Everything a `PeerEngine` stands on. */
+/** The configuration and dependencies of a `PeerEngine`. */
 export interface PeerParts {
   readonly name: string;
   readonly clusterId: string;
@@ -16,29 +16,29 @@ export interface PeerParts {
   readonly peers: Readonly<Record<string, string>>;
   readonly ports: SystemPorts;
   readonly storage: PeerStorage;
-  /** Between links. Left out: a peer that has no others. */
+  /** Carries messages between links. Omitted for a solo peer. */
   readonly transport?: Transport;
   readonly options: NodeOptions;
   /** Limits of the core that differ from its defaults. */
   readonly core?: Partial<CoreConfig>;
   readonly limits: Partial<MvccLimits>;
   readonly history: HistoryLimits;
-  /** Default: {@link defaultScrubOptions}, and hashes every 1,024 entries. */
+  /** Default: a scrub once a day, and hashes every 1,024 entries. */
   readonly integrity?: IntegrityOptions;
-  /** The highest feature level that this build takes part in. */
+  /** The highest feature level that this build supports. */
   readonly featureLevel: number;
   /** The level that the cluster does not rise above while this member is in it. Default: `featureLevel`. */
   readonly featureLevelMax?: number;
   readonly requestTimeoutMs: number;
-  /** Whether writes that set no time wait for room for as long as others get some. Default false. */
+  /** Whether a queued write without its own timeout keeps waiting while earlier writes complete. Default false. */
   readonly patient?: boolean;
   readonly closeTimeoutMs: number;
   readonly logger: Logger;
-  /** Told what the raft node tells, for tests and observation. Must not throw. */
+  /** Receives the Raft node's events, for tests and monitoring. Must not throw. */
   readonly observer?: Observer;
 }
 
-/** The highest feature level that a member takes part in: what its build knows, or less where that is held. */
+/** The highest feature level that a member accepts: its build's, capped by `featureLevelMax`. */
 export function supportedLevel({ featureLevel, featureLevelMax }: PeerParts): number {
   return Math.min(featureLevel, featureLevelMax ?? featureLevel);
 }

@@ -6,7 +6,7 @@ interface Waiter<T> {
   reject(error: Error): void;
 }
 
-/** Calls that came before what they need was there. Each waits for as long as its own deadline and signal let it. */
+/** Calls that wait for a value, each until its own deadline or signal. */
 export class PendingCalls<T> {
   readonly #deadlines: Deadlines;
   readonly #waiters = new Set<Waiter<T>>();

@@ -6,27 +6,27 @@ import type { PeerStorage } from '../data-dir/storage.js';
 import { tryTransfer } from '../replica/leadership-transfer.js';
 import type { Replica } from '../replica/replica.js';
 
-/** What is needed of the peer. */
-interface Leaving {
+/** The parts of the peer that {@link prepareToStop} uses. */
+interface StopParts {
   readonly storage: Pick<PeerStorage, 'leaving'>;
   readonly ports: { readonly clock: Clock };
   readonly options: { readonly electionTimeoutMs: number };
 }
 
-/** How often it is looked whether what was said is applied. */
+/** The polling interval while the end of the session is being applied. */
 const pollMs = 5;
 
 /**
- * What a member does for the others before it stops: it tells the log that it goes, and a leader lets another one lead.
- * Where nobody leads, or too few are left, that is not waited for longer than an election timeout. And whoever opens
- * its directory next waits for it.
+ * The first steps of a graceful close: announces the release of the data directory, ends this peer's session in the
+ * log, and transfers leadership. Without a leader or a quorum, the session's end is awaited for at most an election
+ * timeout.
  *
- * @param replica left out where none serves
- * @param timeoutMs for all of it
+ * @param replica undefined if the peer is not serving
+ * @param timeoutMs the limit for all steps together
  */
 export async function prepareToStop(
   replica: Replica | undefined,
-  parts: Leaving,
+  parts: StopParts,
   deadlines: Deadlines,
   timeoutMs: number,
 ): Promise<void> {
@@ -45,8 +45,8 @@ export async function prepareToStop(
   // A new leader may still be raising the feature level to one at which its session can be ended.
   const mayRise = (): boolean => node.isLeader && machine.featureLevel < featureLevels.endings && proposer.open > 0;
   if (mayRise()) await waitFor(() => !mayRise());
-  let said = (): boolean => false;
-  void closeSession(replica).then((isSaid) => (said = isSaid));
-  await waitFor(() => said());
+  let ended = (): boolean => false;
+  void closeSession(replica).then((isEnded) => (ended = isEnded));
+  await waitFor(() => ended());
   if (node.isLeader) await tryTransfer(node, parts, deadlines, timeoutMs - (clock.now() - begunMs));
 }

@@ -8,9 +8,7 @@ import type { Replica } from '../replica/replica.js';
 import { supportedLevel } from './peer-parts.js';
 import type { StageHost } from './stage-host.js';
 
-/**
- * A state that is damaged again and again has a cause that no rebuild mends: so many in so long, then the peer fails.
- */
+/** Repeated damage has a cause that a rebuild cannot fix. The peer fails beyond this many rebuilds per period. */
 const rebuildsMax = 8;
 const withinMs = 3_600_000;
 
@@ -33,7 +31,7 @@ export class RebuildBudget {
   }
 }
 
-/** A member whose state is damaged, or unlike a majority's, serves nothing and builds it anew. */
+/** The stage in which a member with a damaged or diverged state refuses calls and rebuilds that state. */
 export class Rebuilding {
   readonly name = 'rebuilding';
   readonly replica = undefined;
@@ -57,11 +55,11 @@ export class Rebuilding {
   }
 
   /**
-   * Condemns the store, durably, and builds it anew.
+   * Durably marks the store as damaged, then rebuilds it.
    *
-   * @param replica the one that holds the state, halted; undefined where it was never opened
-   * @returns why the peer must begin anew instead; undefined: the state is sound
-   * @throws CoterieError ERR_CORRUPT, ERR_STORAGE, ERR_CLOSED; a later start goes on where it ended
+   * @param replica the halted replica, or undefined if it never opened
+   * @returns undefined once the state is sound, or the reason why the peer must rejoin under a new id
+   * @throws CoterieError ERR_CORRUPT, ERR_STORAGE, ERR_CLOSED; the next start resumes the rebuild
    */
   async run(replica: Replica | undefined, budget: RebuildBudget): Promise<CoterieError | undefined> {
     const { parts, view, transport } = this.#host;

@@ -15,18 +15,18 @@ import { Replica } from '../replica/replica.js';
 import { supportedLevel } from './peer-parts.js';
 import type { StageHost } from './stage-host.js';
 
-/** How often the integrity of the state is looked after. */
+/** The tick interval of the integrity checks. */
 const integrityMs = 1000;
 
-/** What may come after a member's run, besides a stop. */
+/** The additional transitions out of the running stage. */
 export interface RunningHost extends StageHost {
-  /** Its state is damaged, or unlike that of a majority. */
+  /** The member's state is damaged, or differs from the majority's. */
   damaged(member: Running, error: CoterieError): void;
-  /** Its disk lacks what it has promised, or is of an id that its name had before. */
+  /** The member's disk has lost acknowledged data, or belongs to a previous id of its name. */
   rolledBack(member: Running, error: CoterieError): void;
 }
 
-/** What a member consists of once its data is open. */
+/** The parts of a running member. */
 interface Member {
   readonly replica: Replica;
   readonly membership: MembershipManager;
@@ -34,7 +34,7 @@ interface Member {
   readonly timers: readonly unknown[];
 }
 
-/** A member that takes part: its replica, and what members say to each other beside raft. */
+/** The stage in which a member serves. It connects the replica to membership and the integrity checks. */
 export class Running {
   readonly name = 'running';
   readonly refusal = undefined;
@@ -56,7 +56,7 @@ export class Running {
     return this.#member?.membership.levels;
   }
 
-  /** Why nothing is written, although reads are served. */
+  /** Why writes are refused while reads are served. */
   get divergence(): CoterieError | undefined {
     return this.#member?.integrity.divergence;
   }
@@ -66,9 +66,9 @@ export class Running {
   }
 
   /**
-   * Opens the data and takes part from then on.
-   * @returns the replica; undefined where the peer was stopped meanwhile
-   * @throws what {@link Replica.open} throws
+   * Opens the replica and starts participating.
+   * @returns the replica, or undefined if the peer was stopped meanwhile
+   * @throws the errors of {@link Replica.open}
    */
   async open(): Promise<Replica | undefined> {
     const host = this.#host;
@@ -96,7 +96,7 @@ export class Running {
     return replica;
   }
 
-  /** @throws CoterieError ERR_CORRUPT for a record of a member that cannot be read */
+  /** @throws CoterieError ERR_CORRUPT for an unreadable member record */
   #begin(replica: Replica): void {
     const host = this.#host;
     const { parts, view } = host;
@@ -136,7 +136,7 @@ export class Running {
     const { view, parts } = host;
     if (event.type === 'failed') {
       const damage = this.replica?.machine.damage;
-      // Known to be rebuilding before anybody hears of it.
+      // The stage changes before the observer is notified.
       if (damage === undefined) host.failed(this, event.error);
       else host.damaged(this, damage);
     }
@@ -166,10 +166,10 @@ export class Running {
     const moved =
       status.commitIndex !== node.commitIndex ||
       status.appliedIndex !== node.appliedIndex ||
-      // Neither of them moves while a snapshot comes.
+      // Neither index moves while a snapshot is received.
       status.catchingUp?.entries !== catchingUp(node).catchingUp?.entries;
-    const looksOther = view.changed(node.status());
-    if (moved || looksOther || status.noSpace?.message !== whyNoSpace(replica)?.message) this.#host.changed();
+    const viewChanged = view.changed(node.status());
+    if (moved || viewChanged || status.noSpace?.message !== whyNoSpace(replica)?.message) this.#host.changed();
   }
 
   #membershipOf({ node, log, identity, machine }: Replica, maintenance: Maintenance): MembershipManager {

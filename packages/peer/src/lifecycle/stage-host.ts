@@ -4,26 +4,29 @@ import type { ClusterView } from '../network/cluster-view.js';
 import type { MemberTransport } from '../network/member-transport.js';
 import type { PeerParts } from './peer-parts.js';
 
-/** What the stages of a peer's life have in common, and how one of them says what comes next. */
+/**
+ * What all stages share, and the callbacks with which a stage ends. A stage passes itself as `stage`, so that late
+ * calls from a previous stage are ignored.
+ */
 export interface StageHost {
   readonly parts: PeerParts;
   readonly view: ClusterView;
   readonly transport: MemberTransport;
-  /** As it was told last. */
+  /** The last published status. */
   status(): PeerStatus;
-  /** Whether this stage is still the present one. */
+  /** Whether this is the current stage. */
   isCurrent(stage: object): boolean;
   /**
-   * Runs the work of a stage while that lasts. Nothing of ours may throw out of a timer or a received message into the
-   * application: it stops this peer.
+   * Runs `work` if the stage is current. An exception stops this peer, so that no timer or message handler throws into
+   * the application.
    */
   runIfCurrent(stage: object, work: () => void): void;
-  /** Something that the status shows may have changed. */
+  /** Publishes the status, which may have changed. */
   changed(): void;
-  /** Why calls that wait for this peer to become a member need not wait. */
+  /** Rejects the calls that wait for this peer to become a member. */
   refuse(error: CoterieError): void;
-  /** The others have a configuration without this member. As all that ends a stage, heard only while that lasts. */
+  /** The other members have a configuration without this one. */
   removed(stage: object): void;
-  /** Nothing but a person can help. */
+  /** Stops the peer after an error that needs an operator. */
   failed(stage: object, error: unknown): void;
 }

@@ -4,54 +4,54 @@ import type { Rebuilding } from './rebuilding.js';
 import type { Replica } from '../replica/replica.js';
 import type { Running } from './running.js';
 
-/** A stage that hears nobody, and that holds nothing which has to end. */
+/** A stage that receives no messages and needs no cleanup. */
 interface Inactive {
   readonly onControl?: undefined;
   readonly onSnapshot?: undefined;
   readonly leave?: undefined;
 }
 
-/** Its directory and its address are being looked at. */
+/** The data directory is being checked and the address bound. */
 export interface Starting extends Inactive {
   readonly name: 'starting';
   readonly replica: undefined;
   readonly refusal: undefined;
 }
 
-/** Its disk lacks what it promised: the member that it was is being closed, to enrol as a new one. */
+/** The disk was rolled back. The old member is closing, and the peer will then join under a new id. */
 export interface Resetting extends Inactive {
   readonly name: 'resetting';
   readonly replica: undefined;
   readonly refusal: CoterieError;
 }
 
-/** It takes part no more. The data directory stays this process's until the close has ended. */
+/** The peer no longer participates. The data directory stays locked until the close has finished. */
 export interface Stopped extends Inactive {
   readonly name: 'stopped';
   /** Undefined while an orderly close is under way. */
   readonly state: 'closed' | 'removed' | 'failed' | undefined;
-  /** What it served last, for its status. */
+  /** The last replica, kept for the status. */
   readonly replica: Replica | undefined;
   readonly refusal: CoterieError;
 }
 
 /**
- * What a peer is doing, with what is there for that alone:
+ * The stages of a peer, and their transitions:
  *
  * ```text
  * from         to
  * starting     running
- *              enrolling      this directory is no member yet
- *              rebuilding     its state was noted as damaged
- * enrolling    running
- * running      rebuilding     its state is damaged, or unlike a majority's
- *              renouncing     its disk lacks what it promised
+ *              joining        the directory is not a member yet
+ *              rebuilding     the store has a damage marker
+ * joining      running
+ * running      rebuilding     the state is damaged, or differs from the majority's
+ *              resetting      the disk was rolled back
  * rebuilding   running
- *              renouncing     this disk is of an id that its name had before
- * renouncing   enrolling
+ *              resetting      the disk belongs to a previous id of this name
+ * resetting    joining
  * any          stopped
  * ```
  *
- * Calls are refused with `refusing` where there is one. Where there is none and no `replica` either, they wait.
+ * A stage with a `refusal` rejects calls with it. In a stage with neither a `refusal` nor a `replica`, calls wait.
  */
 export type Stage = Starting | Joining | Running | Rebuilding | Resetting | Stopped;

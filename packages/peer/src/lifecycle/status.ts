@@ -6,7 +6,7 @@ import { catchingUp } from '../replica/catching-up.js';
 import type { Replica } from '../replica/replica.js';
 import type { Stage } from './stage.js';
 
-/** What a peer tells of its inside. */
+/** The result of `diagnostics()`. */
 export function diagnosticsOf({ machine, log, proposer }: Replica, scrubRounds: number): PeerDiagnostics {
   return {
     stateHash: machine.stateHash(),
@@ -19,7 +19,7 @@ export function diagnosticsOf({ machine, log, proposer }: Replica, scrubRounds: 
   };
 }
 
-/** A quota as applications see it. Prefixes are set as texts, so they are texts. */
+/** Converts a quota to its public form. Prefixes are always set as text. */
 function quotaInfo({ prefix, bytes, used, counting }: QuotaUse): QuotaInfo {
   return { prefix: Buffer.from(prefix, 'latin1').toString('utf8'), bytes, used, counting };
 }
@@ -28,10 +28,10 @@ export function quotaInfos(replica: Replica): readonly QuotaInfo[] {
   return replica.machine.quotas().map(quotaInfo);
 }
 
-/** Puts the status of a peer together. */
+/** Builds the result of `status()`. */
 export function statusOf(name: string, stage: Stage, view: ClusterView): PeerStatus {
   const known = view.problems.list();
-  const troubles = known.length === 0 ? {} : { problems: known };
+  const problems = known.length === 0 ? {} : { problems: known };
   const { replica } = stage;
   if (replica === undefined) {
     return {
@@ -43,7 +43,7 @@ export function statusOf(name: string, stage: Stage, view: ClusterView): PeerSta
       appliedIndex: 0,
       revision: 0,
       members: [],
-      ...troubles,
+      ...problems,
       ...(stage.name === 'rebuilding' ? { rebuild: stage.status } : {}),
       featureLevel: 0,
       quotas: [],
@@ -82,7 +82,7 @@ export function statusOf(name: string, stage: Stage, view: ClusterView): PeerSta
     ...catchingUp(node),
     ...(noSpace === undefined ? {} : { noSpace: toPlainError(noSpace) }),
     ...(divergence === undefined ? {} : { doubt: toPlainError(divergence) }),
-    ...troubles,
+    ...problems,
     members: members.map((member): MemberInfo => {
       const progress = core.progress.find((p) => p.id === member.id);
       const self = member.id === core.id;

@@ -4,13 +4,12 @@ import { freshIdentity, type Identity } from '../data-dir/identity.js';
 import type { LinkDirectory } from '../network/link-directory.js';
 
 /**
- * Who a peer is as it starts: as its directory says, or somebody new.
+ * The identity with which a peer starts: the stored one, or a new one for an empty directory.
  *
- * A restored directory may have been made without a list of peers: the first list that it is opened with is its own
- * from then on. None of the others has founded anything, so no incarnation stands for them, and they join as new
- * members.
+ * A directory that was restored without a peer list adopts the first list that it is opened with. The other peers get
+ * no incarnation in it, so they join as new members.
  */
-export function settledIdentity(
+export function startingIdentity(
   found: Identity | undefined,
   clusterId: string,
   { links, self }: LinkDirectory,
@@ -27,7 +26,7 @@ export function settledIdentity(
 }
 
 /**
- * A directory of somebody else is refused before anything is written to it.
+ * Refuses a directory of another cluster, name or peer list, before anything is written to it.
  *
  * @throws CoterieError ERR_DATA_DIR_MISMATCH
  */

@@ -5,40 +5,36 @@ import { senderOf, type ControlMessage, type ControlMessageOf, type Sender } fro
 import type { LinkDirectory } from '../network/link-directory.js';
 import type { ProblemReport } from '../network/peer-problems.js';
 
-/** What an enrolment needs. `persist` is durable when it returns. */
+/** The dependencies of a {@link Joiner}. `persist` is durable when it returns. */
 export interface JoinerHost {
   readonly directory: LinkDirectory;
   readonly random: Random;
   now(): number;
   persist(identity: Identity): void;
   send(link: NodeId, message: ControlMessage): void;
-  /**
-   * This directory is a member from here on: the log may be made (with the founding entries, if it founded) and raft
-   * may start.
-   */
+  /** This peer is now a member: its log can be created and its Raft node started. */
   joined(identity: Identity): void;
-  /** Something only a person can mend. Said again for as long as it is so. */
+  /** Reports a problem that needs an operator. Called repeatedly while the problem lasts. */
   problem(error: CoterieError, report: ProblemReport): void;
-  /** The highest feature level that this build takes part in. */
+  /** The highest feature level that this build supports. */
   readonly supportedLevel: number;
 }
 
 type Answer = ControlMessageOf<'iam'>;
 
-/** A word of a peer is believed for so long. */
+/** A peer's answer expires after this long. */
 const freshMs = 3000;
-/** No refusal of ours is longer; it is shown to people. */
+/** A received refusal is cut to this length before it is shown. */
 const refusalMax = 500;
 
 /**
- * How an empty data directory becomes a member of a static list (the first name founds, others are bound by promises).
+ * Makes an empty data directory a member, by bootstrapping the cluster or by joining it.
  *
- * Why there is never a second cluster: only the first name of the sorted list may found, and only once *every* listed
- * peer has durably promised this very cluster; a peer holds one promise at a time and, once a member, gives none. So if
- * a founder has founded, some of its peers either still hold its promise (and tell who the founders are) or are members
- * (and say so), and whoever is empty joins them. If a founder lost its disk before any other peer became a member,
- * nothing was ever committed (it is a minority alone), and a new promise to its new incarnation takes the old one's
- * place everywhere, or nowhere: one member that refuses stops it.
+ * A second cluster cannot arise. Only the first name of the sorted list may bootstrap, and only after every listed peer
+ * has durably promised to join this cluster's uid. A peer holds one promise at a time, and a member gives none. After a
+ * bootstrap, each peer therefore holds that promise or is a member, and an empty peer joins the members. If the first
+ * peer loses its disk before any other became a member, nothing was committed, because it alone is a minority. Promises
+ * to its new incarnation then replace the old ones everywhere or have no effect: a single member blocks them.
  */
 export class Joiner {
   readonly #host: JoinerHost;
@@ -57,7 +53,7 @@ export class Joiner {
     return this.#identity;
   }
 
-  /** Asks round and takes the next step that the answers allow. Called every few hundred ms until enrolled. */
+  /** Polls the other peers and takes the next step that their answers allow. Called until this peer is a member. */
   tick(): void {
     if (this.#done) return;
     const { directory } = this.#host;
@@ -69,7 +65,7 @@ export class Joiner {
 
   onControl(link: NodeId, message: ControlMessage): void {
     if (this.#done || !this.#sameList(message)) return;
-    // Only answers count: a question of a member says less than its answer does, and must not take the answer's place.
+    // Only answers are recorded. A `who` has fewer fields and must not replace one.
     if (message.type === 'iam') this.#heard.set(message.name, { message, atMs: this.#host.now() });
     if (message.type === 'who') this.#host.send(link, { ...this.#me(), type: 'iam', url: this.#url });
     else if ('to' in message && message.to !== this.#identity.incarnation) return;
@@ -89,7 +85,7 @@ export class Joiner {
     if (directory.isSameList(names)) return true;
     const text = `cluster.peers differs: here it lists ${directory.names.join(', ')}; on '${name}' it lists ${names.join(', ')}. Give every peer the same list`;
     const error = new CoterieError('ERR_INVALID_ARGUMENT', { message: text, argument: 'cluster.peers' });
-    // With a member that has our list, only the other one has to be mended.
+    // If a member has this peer's list, the fault is the sender's alone.
     if (this.#freshMember() === undefined) this.#host.problem(error, { name, reason: 'other-list' });
     return false;
   }
@@ -99,7 +95,7 @@ export class Joiner {
     return heard !== undefined && this.#host.now() - heard.atMs <= freshMs ? heard.message : undefined;
   }
 
-  /** The member that has applied most: one that is behind may name members that are long replaced. */
+  /** The most up-to-date member. One that lags may list members that were replaced long ago. */
   #freshMember(): Answer | undefined {
     let furthest: Answer | undefined;
     for (const { name } of this.#host.directory.others) {
@@ -110,15 +106,15 @@ export class Joiner {
     return furthest;
   }
 
-  // ---------------------------------------------------------------------------------------------------------- founding
+  // --------------------------------------------------------------------------------------------------------- bootstrap
 
-  /** The first name only. */
+  /** Runs only on the first name of the list. */
   #bootstrap(): void {
     const { directory, random } = this.#host;
     const answers = directory.others.map((link) => this.#fresh(link.name));
     if (answers.some((answer) => answer === undefined)) return;
     if (this.#identity.uid === undefined) {
-      // Drawn once and durable before it is spoken: a second founding attempt of this directory is of the same cluster.
+      // The uid is durable before it is sent, so a retry after a restart bootstraps the same cluster.
       this.#persist({ ...this.#identity, uid: drawUid(random) });
     }
     const uid = this.#identity.uid!;
@@ -135,7 +131,7 @@ export class Joiner {
     this.#finish({ ...this.#identity, memberId: directory.self.id, founders });
   }
 
-  /** Bound from here on: the answer goes out only when the promise is on disk. */
+  /** The answer is sent only after the promise is durable. */
   #onPromise(link: NodeId, uid: number): void {
     if (link !== 1 || this.#host.directory.self.id === 1) return;
     if (this.#identity.uid !== uid) this.#persist({ ...this.#identity, uid });
@@ -160,8 +156,7 @@ export class Joiner {
     const founders = member.founders ?? [];
     const { name, incarnation, uid } = this.#identity;
     const place = founders.findIndex((f) => f.name === name && f.incarnation === incarnation);
-    // Only into the cluster of the present promise: a late word of a founder whose disk is gone must not undo a newer
-    // promise.
+    // The uid must match the current promise: a late message from a wiped founder must not undo a newer one.
     if (place >= 0 && uid === member.uid) {
       this.#finish({ ...this.#identity, memberId: place + 1, founders });
       return;
@@ -178,14 +173,14 @@ export class Joiner {
   }
 
   /**
-   * When every listed peer has answered and the members that still have their disks are no majority, no leader can come
-   * by itself. Nothing is bootstrapped then: what the lost majority had acknowledged may be in the disks that remain.
+   * Reports a lost quorum: every listed peer has answered, and the members with intact disks are a minority. No new
+   * cluster is bootstrapped, because the remaining disks may hold acknowledged writes.
    */
   #checkQuorum(member: Answer): void {
     const voters = (member.members ?? []).filter((m) => m.voter);
     const answers = this.#host.directory.others.map((link) => this.#fresh(link.name));
     if (voters.length === 0 || answers.some((answer) => answer === undefined)) return;
-    // Whoever leads has a quorum, whatever the one that was asked knows of it.
+    // A leader implies a quorum, even if the member that was asked does not know it yet.
     if (answers.some((answer) => answer?.leader !== undefined)) return;
     const intact = (name: string, incarnation: string): boolean =>
       answers.some((a) => a?.name === name && a.incarnation === incarnation && a.state === 'member');
@@ -212,7 +207,7 @@ export class Joiner {
     this.#host.joined(identity);
   }
 
-  /** What keeps this peer itself from becoming a member. */
+  /** Reports why this peer cannot become a member. */
   #problem(message: string, reason: ProblemReport['reason']): void {
     const error = new CoterieError('ERR_NO_LEADER', { message, retryable: true });
     this.#host.problem(error, { name: this.#identity.name, reason });

@@ -2,19 +2,19 @@ import type { Entry, Index, LogStorage, RaftNode } from '@coterie/raft';
 import { crc32c } from '@coterie/wal';
 import type { LogSample } from '../network/control-message.js';
 
-/** What tells two entries of one index and term apart stands at their front: the stamp and the session. */
+/** Two entries with the same index and term differ in their first bytes, which hold the timestamp and the session. */
 const sampledBytes = 512;
-/** Reads that wait for the disk. Beyond it a question counts as lost on its way, and is asked again. */
+/** The most pending disk reads. Further requests are dropped, and their senders retry. */
 const openReadsMax = 64;
 
-/** Samples of the own log, from memory or from the disk, to be compared with those of other members. */
+/** Samples the local log, from memory or disk, for comparison with other members' logs. */
 export class LogSamples {
   readonly #node: Pick<RaftNode, 'entryAt' | 'termAt'>;
   readonly #log: Pick<LogStorage, 'read'>;
   readonly #during: (work: () => void) => void;
   #openReads = 0;
 
-  /** @param during does work unless the member has stopped */
+  /** @param during runs work unless the member has stopped */
   constructor(
     node: Pick<RaftNode, 'entryAt' | 'termAt'>,
     log: Pick<LogStorage, 'read'>,
@@ -25,7 +25,7 @@ export class LogSamples {
     this.#during = during;
   }
 
-  /** What the memory knows: of an entry that is not in it, the term at most. */
+  /** Samples an entry without I/O. For an entry that is not in memory, at most the term is known. */
   inMemory(index: Index): LogSample | undefined {
     const entry = this.#node.entryAt(index);
     if (entry !== undefined) return sampleOf(entry);
@@ -40,7 +40,7 @@ export class LogSamples {
     return inLog && node.entryAt(index) === undefined;
   }
 
-  /** Of an entry that is on the disk alone. Where it is damaged, or released meanwhile, only its term is known. */
+  /** Samples an entry from disk. If it is damaged or already released, only its term is known. */
   read(index: Index, done: (sample: LogSample) => void): void {
     if (this.#openReads >= openReadsMax) return;
     this.#openReads++;
@@ -52,7 +52,7 @@ export class LogSamples {
   }
 }
 
-/** Whether nothing that is known of two entries of one index tells them apart. */
+/** Whether two samples of one index can be of the same entry. */
 export function isSame([, term, digest]: LogSample, [, otherTerm, otherDigest]: LogSample): boolean {
   return term === otherTerm && (digest === otherDigest || digest === 0 || otherDigest === 0);
 }

@@ -10,26 +10,24 @@ import type { RollbackDetector } from './rollback-detector.js';
 export interface MembershipHost extends ChangeHost, FeatureLevelHost {
   readonly url: string;
   send(link: NodeId, message: ControlMessage): void;
-  /** This member's id is no longer in the cluster that others know. */
+  /** This member's id is no longer in the cluster's configuration. */
   removed(): void;
-  /** Its name has had another id since this disk was written: it must begin anew. */
+  /** This member's name has a newer id, so the peer must rejoin. */
   replaced(error: CoterieError): void;
-  /** A peer does not fit, which only a person can mend. Said again for as long as it is so. */
+  /** Reports a problem that needs an operator. Called repeatedly while the problem lasts. */
   problem(error: CoterieError, report: ProblemReport): void;
-  /** Compares the disks of members. Left out in tests of the rest. */
+  /** Without it, rolled-back disks are not detected. */
   readonly rollback?: RollbackDetector;
 }
 
 type Answer = ControlMessageOf<'iam'>;
 
-/** A member without a leader asks the others so seldom, in heartbeats. */
+/** The interval at which a member polls the others, in heartbeats. */
 const askEveryTicks = 10;
 
 /**
- * A member's side of enrolment: it tells the newcomers who it is, and the leader lets them in.
- *
- * A wiped disk joins as a new learner and, once it has caught up, one joint change makes it a voter and removes the id
- * that its name had before: the quorum never counts a member that has forgotten what it voted.
+ * The membership protocol of a running member. It answers other peers' control messages, reports misconfigured peers,
+ * and detects its own removal. On the leader it also accepts joins, promotes learners and raises the feature level.
  */
 export class MembershipManager {
   readonly levels: FeatureLevelTracker;
@@ -37,9 +35,9 @@ export class MembershipManager {
   #ticks = 0;
   #leaderTicks = 0;
 
-  /** It has had a leader since it was opened, so it was a member then. */
+  /** Whether a leader was known since the peer opened, which proves that it was a member then. */
   #hadLeader = false;
-  /** Our id is not in this answer, which waits until the disks are compared. */
+  /** An answer that does not list this member. It is acted on after the rollback check. */
   #removalEvidence: Answer | undefined;
 
   constructor(host: MembershipHost) {
@@ -64,10 +62,10 @@ export class MembershipManager {
   }
 
   /**
-   * On every heartbeat. A leader swaps learners that have caught up for the member their name had before.
+   * Called on every heartbeat.
    *
-   * One that has applied its own removal goes on nevertheless: the others may not know yet that it is committed, and
-   * may need its vote and its log to get there (etcd #10563). It ends when one of them says that it has applied it too.
+   * A member that has applied its own removal keeps running. The others may not know yet that the removal is committed,
+   * and may need its vote and its log (etcd #10563). It stops once another member has applied the removal too.
    */
   tick(): void {
     const status = this.#host.status();
@@ -76,7 +74,7 @@ export class MembershipManager {
     this.#stopIfRemoved();
     if (status.role === 'leader') {
       promoteLearner(this.#host, status);
-      // A new leader asks on every heartbeat at first: some of its links may not be up yet.
+      // A new leader polls on every heartbeat at first, because some of its links may not be up yet.
       const ticks = this.#leaderTicks++;
       if (ticks < askEveryTicks || ticks % askEveryTicks === 0) this.levels.raise();
     } else if (status.leader === 0 && this.#ticks++ % askEveryTicks === 0) this.#askAll();
@@ -132,7 +130,7 @@ export class MembershipManager {
     this.#host.send(link, { ...this.#me(), type: 'who' });
   }
 
-  /** Without a leader nobody lets a wiped disk in again, and the survivors may wait for its vote in vain. */
+  /** Without a leader, a wiped peer cannot be admitted, and the survivors may wait for its vote in vain. */
   #reportWiped({ name, incarnation }: ControlMessage): void {
     const former = this.#host.directory.members.filter((member) => member.name === name);
     if (this.#host.status().leader !== 0 || former.length === 0) return;
@@ -143,7 +141,7 @@ export class MembershipManager {
     this.#host.problem(new CoterieError('ERR_NO_LEADER', { message }), { name, reason: 'wiped' });
   }
 
-  /** A member can only be started with the founders' list; an empty directory with any, and it is never let in. */
+  /** A member always has the founders' list. An empty directory can start with another, and is never admitted. */
   #compareLists({ name, names }: ControlMessage): void {
     const { directory } = this.#host;
     if (directory.isSameList(names)) return;
@@ -153,7 +151,7 @@ export class MembershipManager {
     this.#host.problem(error, { name, reason: 'other-list' });
   }
 
-  /** Two clusters of one id and one list: one was recovered by force, or founded while the other was away. */
+  /** Two clusters share an id and a list: one was force-recovered, or bootstrapped while the other was down. */
   #reportOtherCluster(message: ControlMessage): void {
     const { clusterId, name, uid } = this.#host.identity;
     this.#host.problem(
@@ -167,7 +165,7 @@ export class MembershipManager {
     );
   }
 
-  /** A member of our cluster that has applied all that we have, and in whose configuration our id does not stand. */
+  /** Looks for evidence of removal: a member that has applied at least as much and does not list this one. */
   #onAnswer(message: Answer): void {
     const status = this.#host.status();
     if (message.state !== 'member' || message.uid === undefined || message.members === undefined) return;
@@ -176,15 +174,16 @@ export class MembershipManager {
       return;
     }
     if (message.memberId !== undefined) this.levels.record(message.memberId, message.supports);
-    // Our id is the index of the entry that added us: whoever has not applied that far cannot know us yet.
+    // A member's id is the index of the entry that added it. A sender that has applied less cannot know it yet.
     if ((message.appliedIndex ?? 0) < Math.max(status.id, status.applied) || message.members.length === 0) return;
     if (!message.members.some((m) => m.id === status.id)) this.#removalEvidence = message;
   }
 
   /**
-   * Not before the disks are compared: where the others have another history, nothing of ours may be given up.
+   * Waits for the rollback check, because no data may be discarded if the others have a different history.
    *
-   * Whoever was a member while it ran was replaced by another process of its name, and makes room for that.
+   * A peer that was a member while it ran has been replaced by another process with its name. It stops and does not
+   * rejoin.
    */
   #stopIfRemoved(): void {
     const { rollback, identity, supportedLevel } = this.#host;

@@ -4,13 +4,13 @@ import type { Identity } from '../data-dir/identity.js';
 import type { ReportedMember } from '../network/control-message.js';
 
 /**
- * Why a member whose id is no longer in the cluster begins anew; undefined: it was removed, and its name with it.
+ * Why a member that is missing from the configuration must rejoin. Undefined if it was removed and must stop.
  *
- * A name that is listed under a later id has had another disk since, so this one is from before: a copy was put back.
- * An earlier id says nothing of the kind. Ids are indexes of entries and only grow, so such a list is of another
- * history, and what is stored here may be all that is left of this one.
+ * If its name is listed under a later id, the name has had another disk since, and this one is a restored copy. An
+ * earlier id proves no such thing. Ids are log indexes and only grow, so that list is from another history, and this
+ * disk may be the last copy of its own.
  *
- * @param members of a configuration that has applied all that this member knows as committed
+ * @param members from a member that has applied everything that this one knows to be committed
  */
 export function replacement(
   { name, memberId = 0 }: Identity,

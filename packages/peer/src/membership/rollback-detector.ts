@@ -9,7 +9,7 @@ import type { MemberTransport } from '../network/member-transport.js';
 import type { PeerProblems } from '../network/peer-problems.js';
 import { isSame, type LogSamples } from './log-samples.js';
 
-/** What the comparison of disks needs of its member. */
+/** The dependencies of a {@link RollbackDetector}. */
 export interface RollbackHost {
   readonly directory: LinkDirectory;
   readonly identity: Identity;
@@ -18,49 +18,49 @@ export interface RollbackHost {
   readonly node: Pick<RaftNode, 'status' | 'durable' | 'termAt'>;
   readonly samples: LogSamples;
   readonly random: Random;
-  /** The level up to which this member takes part: below the one that knows of this, it is silent. */
+  /** The highest level that this member accepts. Below `detectionLevel`, detection is off. */
   readonly supportedLevel: number;
   readonly electionTimeoutMs: number;
   now(): number;
-  /** The disk of this member lacks what it has promised: it must not take part under this id any more. */
+  /** This member's disk has lost acknowledged data, so it must give up its id. */
   rolledBack(error: CoterieError): void;
-  /** The cluster goes on without what is committed here. */
+  /** The cluster has continued without entries that are committed here. */
   diverged(error: CoterieError): void;
 }
 
 type Standing = ControlMessageOf<'standing'>;
 
-/** From this feature level on members speak of their disks. */
+/** The first feature level with `standing` messages. */
 const detectionLevel: number = featureLevels.endings;
-/** Who has not answered is asked again, and what is no news is told again, every so many heartbeats. */
+/** Unanswered requests and unchanged announcements are repeated at this interval, in heartbeats. */
 const againTicks = 10;
-/** Who cannot be reached may be starting too, and is waited for this part of an election timeout. */
+/** An unreachable peer may be starting too. It is awaited for this fraction of an election timeout. */
 const absentAfter = 0.25;
-/** Election timeouts without a leader after which a member says that the committed entries it lacks are missed. */
+/** Missing committed entries are reported after this many election timeouts without a leader. */
 const missedAfter = 5;
 
 /**
- * Finds disks that went back in time: a machine restored from a snapshot, a copied volume.
+ * Detects rolled-back disks, such as a machine restored from a snapshot or a copied volume.
  *
- * A member that starts is deaf to raft until the others have said what they know of its disk, or cannot be reached, or
- * an election timeout is over: it gives no vote and no acknowledgement that it may have given otherwise before. If it
- * has less than it had promised, it is a wiped disk under an old name.
+ * A starting member ignores Raft messages until each other member has reported what it knows of this disk or is
+ * unreachable, or until an election timeout has passed. It thus sends no vote or acknowledgement that could contradict
+ * an earlier one. If its disk holds less than it acknowledged, it is treated as wiped.
  *
- * What was told to processes that were started again since is not known any more. Then the {@link VoteFloor} keeps what
- * anybody present knows as committed. What only absent members have is found when they come back: committed entries are
- * equal everywhere, so a member for which they are not is told from the rest and stops.
+ * Members that have restarted since no longer know what was acknowledged to them. `VoteFloor` then protects every entry
+ * that a reachable member knows to be committed. Entries that only absent members have are checked when those return.
+ * Committed entries are identical everywhere, so a member whose entries differ stops.
  */
 export class RollbackDetector {
   readonly #host: RollbackHost;
-  /** Links of those that know of this; the others are spoken to as ever. */
+  /** The links whose members support `standing` messages. */
   readonly #capable = new Set<NodeId>();
   readonly #answered = new Set<NodeId>();
   readonly #begunMs: number;
-  /** Of this process's questions. */
+  /** Matches answers to this process's requests. */
   readonly #nonce: number;
   #ticks = 0;
   #announced = '';
-  /** Who knows of the newest committed entry. */
+  /** The name of the member that reported the newest committed entry. */
   #commitSource = '';
   #ledMs: number;
 
@@ -71,7 +71,7 @@ export class RollbackDetector {
     if (host.supportedLevel < detectionLevel) host.transport.held = false;
   }
 
-  /** Others may still tell what this disk has held, or that what is committed here is not what is committed there. */
+  /** Whether the startup check is still waiting for answers. */
   get comparing(): boolean {
     return this.#host.transport.held;
   }
@@ -89,7 +89,7 @@ export class RollbackDetector {
     else if (again) this.#reportMissingEntries(status);
   }
 
-  /** A word of a peer, whose name and link were compared. */
+  /** Handles a control message whose sender the transport has verified. */
   onControl(link: NodeId, message: ControlMessage): void {
     const { identity, supportedLevel } = this.#host;
     if (supportedLevel < detectionLevel || message.type === 'hashes' || message.type === 'rebuild') return;
@@ -102,7 +102,7 @@ export class RollbackDetector {
     else this.#capable.delete(link);
     if (message.type !== 'iam' || this.#answered.has(link)) return;
     if (this.#capable.has(link)) this.#send(link, this.#host.node.status(), { asks: this.#nonce });
-    // It knows nothing of us, or does not say.
+    // The sender knows nothing about this disk, or cannot report it.
     else this.#hasAnswered(link);
   }
 
@@ -111,7 +111,7 @@ export class RollbackDetector {
     this.#releaseIfDone();
   }
 
-  /** Hears raft again, if nobody is left who could tell something. */
+  /** Resumes Raft traffic once no further answer is expected. */
   #releaseIfDone(): void {
     const { transport, directory, problems, electionTimeoutMs } = this.#host;
     if (!transport.held) return;
@@ -121,7 +121,7 @@ export class RollbackDetector {
     if (known || elapsedMs >= electionTimeoutMs) transport.held = false;
   }
 
-  /** A leader's own disk counts for its quorums like any other, and nobody acknowledges anything of it. */
+  /** The leader's disk counts toward quorums too, but it sends no acknowledgements, so it announces its position. */
   #announce(status: CoreStatus, again: boolean): void {
     const { term, index } = this.#host.node.durable;
     const news = `${term} ${index} ${status.commit}`;
@@ -167,7 +167,7 @@ export class RollbackDetector {
       this.#compare(link, message, samples.inMemory(index));
       return;
     }
-    // Who asks waits for an election timeout at most: what is known of its disk must not wait for ours.
+    // The requester waits at most an election timeout, so this part of the answer must not wait for a disk read.
     if (message.asks !== 0) this.#send(link, status, { about: message.memberId });
     samples.read(index, (own) => this.#compare(link, message, own));
   }
@@ -185,16 +185,16 @@ export class RollbackDetector {
 
   #learn({ name, memberId, term, leads, durable, commit }: Standing): void {
     const { acks, floor, held } = this.#host.transport;
-    // A follower's log may be cut in the very term in which it says how long it is; a leader's is not.
+    // A follower's log can be truncated within a term. A leader's cannot.
     acks.note(memberId, durable[0], leads ? durable[1] : 0);
     if (held) floor.reached(term);
     if (floor.committed({ term: commit[0], index: commit[1] })) this.#commitSource = name;
   }
 
-  /** What is committed is equal everywhere, for ever, and in the log of every later leader (Raft §5.4). */
+  /** Committed entries are identical on all members, and are in every later leader's log (Raft §5.4). */
   #difference(message: Standing, status: CoreStatus, own: LogSample | undefined): string | undefined {
     const { name, term, leads, lastIndex, committed, answers } = message;
-    // Only an answer to this process, while it is deaf: nothing can have been committed here since the other one spoke.
+    // Only for an answer received while Raft traffic is held: nothing was committed here since it was sent.
     const fresh = answers === this.#nonce && this.#host.transport.held;
     if (fresh && leads && term >= status.term && status.commit > lastIndex)
       return `'${name}' leads with a log up to entry ${lastIndex}, and up to ${status.commit} is committed here`;
@@ -211,7 +211,7 @@ export class RollbackDetector {
     else this.#host.problems.report({ name, reason: 'rolled-back' }, error);
   }
 
-  /** Nobody here may lead: who has the committed entries is away. */
+  /** Reports that no reachable member can be elected, because the members with the committed entries are down. */
   #reportMissingEntries({ lastIndex }: CoreStatus): void {
     const { node, transport, directory, problems, electionTimeoutMs } = this.#host;
     if (this.#host.now() - this.#ledMs < missedAfter * electionTimeoutMs) return;
@@ -229,10 +229,10 @@ export class RollbackDetector {
 }
 
 interface StandingFields {
-  /** Which question it asks, or answers; 0: none. */
+  /** The nonce of the request that this message makes or answers. 0: none. */
   readonly asks?: number;
   readonly answers?: number;
-  /** Whose disk is recalled. */
+  /** The member whose acknowledged state is reported. */
   readonly about?: NodeId | undefined;
   /** The entry to compare. Default: the last one that is committed here. */
   readonly committed?: LogSample | undefined;

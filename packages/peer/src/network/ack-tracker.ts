@@ -1,7 +1,7 @@
 import type { CoreStatus, Message, NodeId } from '@coterie/raft';
 
 /**
- * What a member's disk is known to have held: in `term` its log reached `index`, and its vote was `vote` (0: unknown).
+ * What a member's disk is known to have held: in `term`, its log reached `index` and it voted for `vote` (0: unknown).
  */
 export interface AckedState {
   readonly term: number;
@@ -9,31 +9,30 @@ export interface AckedState {
   readonly vote: NodeId;
 }
 
-/** Members that are remembered: far more than a cluster has. */
+/** The most members that are tracked. This is far above any cluster's size. */
 const membersMax = 64;
 
 /**
- * What this process has seen of other members' disks. Only what was durable when it was said counts, so that a member
- * that was killed, or lost its power, never has less:
+ * Tracks what other members have acknowledged to this process. Only durable state counts, so a member never has less
+ * after a crash or a power loss:
  *
- * - An acknowledgement in a leader's own term. It leaves after the sync, and whoever gave it never cuts its log below
- *   that entry in the same term: it matches the log of the only leader there is. What came late or from an earlier term
- *   never gets into a leader's `match` (see `step` of the core).
- * - A vote. It leaves after the sync, and stands for its whole term.
- * - What a member says itself of the part of its log that is synced.
+ * - An acknowledgement in the leader's own term. It is sent after the sync. The entry matches the only leader's log, so
+ *   it is not truncated in that term. Late or stale responses never reach `match` (see the core's `step`).
+ * - A vote. It is sent after the sync, and is valid for its whole term.
+ * - A member's own report of the synced part of its log.
  *
- * In a later term a newer leader may lawfully have cut the log, so nothing is concluded from its length then.
+ * A leader of a later term may legitimately truncate the log, so its length then proves nothing.
  */
 export class AckTracker {
   readonly #seen = new Map<NodeId, AckedState>();
 
-  /** A leader knows what the others hold. Called on every heartbeat, and before anybody is told. */
+  /** Records the leader's match indexes. Called on every heartbeat, and before a report is sent. */
   observeProgress({ role, term, id, progress }: CoreStatus): void {
     if (role !== 'leader') return;
     for (const { id: member, match } of progress) if (member !== id && match > 0) this.note(member, term, match);
   }
 
-  /** Votes for this member are not in any status. */
+  /** Records the votes for this member, which no status contains. */
   observeVotes(messages: readonly Message[]): void {
     for (const message of messages)
       if (message.type === 'voteResponse' && !message.reject) this.note(message.from, message.term, 0, message.to);
@@ -42,7 +41,7 @@ export class AckTracker {
   note(member: NodeId, term: number, index: number, vote: NodeId = 0): void {
     const known = this.#seen.get(member);
     if (known !== undefined && term < known.term) return;
-    // Ids are never given twice: the oldest is of a member that was replaced long ago.
+    // Ids are never reused, so the oldest belongs to a member that was replaced long ago.
     if (known === undefined && this.#seen.size >= membersMax) this.#seen.delete(this.#seen.keys().next().value!);
     const same = known?.term === term ? known : { index: 0, vote: 0 };
     this.#seen.set(member, { term, index: Math.max(index, same.index), vote: vote === 0 ? same.vote : vote });
@@ -53,7 +52,7 @@ export class AckTracker {
   }
 }
 
-/** Whether a member that stands here has lost what its disk once held. */
+/** Whether a member in this state has lost something that it acknowledged. */
 export function isRolledBack(
   { term, vote, lastIndex }: Pick<CoreStatus, 'term' | 'vote' | 'lastIndex'>,
   known: AckedState,

@@ -5,7 +5,7 @@ import { MemberHealth } from './member-health.js';
 import type { Member } from './member-record.js';
 import { PeerProblems } from './peer-problems.js';
 
-/** The word of a peer holds for this long, and for so many heartbeats: members ask each other every tenth. */
+/** A reported problem lasts at least this long, and this many heartbeats. Members poll each other every tenth one. */
 const reportTtlMsMin = 3000;
 const reportTtlHeartbeats = 25;
 
@@ -16,7 +16,7 @@ interface ViewParts {
   readonly ports: { readonly clock: Clock };
 }
 
-/** What the other peers look like from here: who they are, who answers, and what keeps the rest away. */
+/** The local view of the other peers: their addresses, health and problems. */
 export class ClusterView {
   readonly directory: LinkDirectory;
   readonly problems: PeerProblems;
@@ -35,10 +35,10 @@ export class ClusterView {
     this.health = new MemberHealth(options.electionTimeoutMs);
   }
 
-  /** Whether a member answers, as far as can be told from here. */
+  /** Whether a member is responsive, as far as this peer can tell. */
   healthy({ id, name }: Member, leading: boolean): boolean {
     if (leading) return this.health.answers(id, this.#now());
-    // A link is that of a name: the disk that was there before under the same name answers nobody any more.
+    // A link belongs to a name, so it says nothing about that name's previous ids.
     return this.problems.reached(name) && this.directory.memberOfName(name) === id;
   }
 
@@ -46,7 +46,7 @@ export class ClusterView {
     this.health.update(core, this.#now());
   }
 
-  /** Called on every heartbeat. @returns whether anything looks different from the last time */
+  /** Called on every heartbeat. @returns whether the view changed since the last call */
   changed(core: CoreStatus | undefined): boolean {
     this.problems.tick();
     if (core !== undefined) this.update(core);

@@ -1,6 +1,6 @@
 import type { Founder, Identity } from '../data-dir/identity.js';
 
-/** How far a peer is: nobody yet, bound to a cluster to come, or a member. */
+/** A peer's progress toward membership. `promised` means that it has agreed to a bootstrap. */
 export type JoinState = 'empty' | 'promised' | 'member';
 
 export interface Sender {
@@ -10,7 +10,7 @@ export interface Sender {
   readonly uid?: number;
   /** The sender's static list, sorted: a different list is refused. */
   readonly names: readonly string[];
-  /** The highest feature level that the sender's build knows; one that does not say knows the first. */
+  /** The highest feature level that the sender supports. Default 1. */
   readonly supports?: number;
 }
 
@@ -23,10 +23,10 @@ export interface ReportedMember {
 }
 
 /**
- * What peers say to each other before, and beside, raft. `to` is the incarnation that is meant: a word that comes late
- * must not bind a later one of the same name.
+ * The messages that peers exchange outside Raft. `to` is the recipient's incarnation, so that a late message cannot
+ * bind a later incarnation of the same name.
  *
- * Rare and small, hence JSON.
+ * They are rare and small, so they are encoded as JSON.
  */
 export type ControlMessage = Sender &
   (
@@ -38,7 +38,7 @@ export type ControlMessage = Sender &
         readonly members?: readonly ReportedMember[];
         readonly appliedIndex?: number;
         readonly leader?: string;
-        /** The level in force, as far as a member has applied. */
+        /** The active feature level, as applied on the sender. */
         readonly featureLevel?: number;
         readonly url: string;
       }
@@ -46,9 +46,9 @@ export type ControlMessage = Sender &
     | { readonly type: 'join'; readonly url: string }
     | { readonly type: 'joined'; readonly to: string; readonly memberId: number; readonly founders: readonly Founder[] }
     | { readonly type: 'refused'; readonly to: string; readonly reason: string }
-    /** To a leader: the sender has lost its state, and its log goes on from this index. */
+    /** Requests a snapshot. The sender has lost its state, and its log starts at `minIndex`. */
     | { readonly type: 'rebuild'; readonly memberId: number; readonly minIndex: number }
-    /** The sender's state hashes, made in a certain way. */
+    /** The sender's state hashes, in the given format. */
     | {
         readonly type: 'hashes';
         readonly memberId: number;
@@ -56,8 +56,8 @@ export type ControlMessage = Sender &
         readonly hashes: readonly HashTriple[];
       }
     /**
-     * Where the sender stands, and what it knows of the receiver's disk. Only for those that know the third feature
-     * level.
+     * The sender's log position, and what it knows of the receiver's disk. Sent only to members that support feature
+     * level 3.
      */
     | {
         readonly type: 'standing';
@@ -65,36 +65,36 @@ export type ControlMessage = Sender &
         readonly term: number;
         readonly lastIndex: number;
         readonly leads: boolean;
-        /** Not 0: it wants to know what the receiver knows of it, and gets this number back. */
+        /** A nonce that requests an answer, or 0. */
         readonly asks: number;
-        /** Which question this answers; 0: none. Frames may come late, to a process that was started again. */
+        /** The nonce that this message answers, or 0. A late frame may reach a restarted process. */
         readonly answers: number;
-        /** Term and last index that the sender's disk holds for certain. */
+        /** The term and last index that are durable on the sender. */
         readonly durable: readonly [term: number, index: number];
         /** Term and index of the last entry that it knows as committed. */
         readonly commit: readonly [term: number, index: number];
         /** An entry that both know as committed. */
         readonly committed?: LogSample;
-        /** The receiver's disk has held this; zeros where nothing is known. */
+        /** What the receiver has acknowledged. Unknown values are 0. */
         readonly recalls?: readonly [memberId: number, term: number, index: number, vote: number];
       }
   );
 
 export type ControlMessageOf<Type extends ControlMessage['type']> = ControlMessage & { readonly type: Type };
 
-/** An entry of a log, to be compared with another log's. `digest` 0: only its place and term are known. */
+/** A log entry's fingerprint, for comparison with another log. A `digest` of 0 means that only the term is known. */
 export type LogSample = readonly [index: number, term: number, digest: number];
 
-/** A state hash on its way: the index, the chain up to it, and the sum over the records there. */
+/** An encoded state hash: the index, the hash chain up to it, and the checksum of the records at that index. */
 export type HashTriple = readonly [index: number, chain: number, content: number];
 
-/** The way in which this build makes state hashes: only equal ones are compared. */
+/** The version of this build's hash function. Only hashes of the same version are compared. */
 export const hashFormat = 1;
 
-/** A member keeps no more hashes. */
+/** The most hashes that a member keeps. */
 const hashesMax = 16;
 
-/** A control message is never larger; longer bytes are dropped unread. */
+/** Larger control messages are dropped unread. */
 const controlBytesMax = 64 * 1024;
 
 /** The fields that identify the sender of a control message. */
@@ -111,7 +111,7 @@ const types = new Set(['who', 'iam', 'promise', 'join', 'joined', 'refused', 're
 const addressed = new Set(['promise', 'joined', 'refused']);
 const states = new Set(['empty', 'promised', 'member']);
 
-/** Whatever the bytes: a message of the right shape, or undefined. */
+/** Returns undefined for any bytes that are not a well-formed message. */
 export function decodeControl(bytes: Uint8Array): ControlMessage | undefined {
   if (bytes.length > controlBytesMax) return undefined;
   let value: unknown;

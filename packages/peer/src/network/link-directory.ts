@@ -3,13 +3,11 @@ import type { Founder } from '../data-dir/identity.js';
 import { decodeMember, type Member } from './member-record.js';
 
 /**
- * Who belongs to the cluster, and over which link: the one place that knows the list of `cluster.peers` and the
- * replicated records of the members.
+ * The address book: combines `cluster.peers` with the replicated member records.
  *
- * A transport knows links: one for each name of the list, numbered in sorted order, the same on every peer, and known
- * before anybody has a member id. Raft knows members, whose ids are never reused; the link of a member is that of its
- * name. So a wiped disk speaks over the link of its name under a new id, and what was meant for the old id finds
- * nobody.
+ * A transport addresses links. There is one per listed name, numbered in sorted order, so all peers agree on them
+ * before any has a member id. Raft addresses members, whose ids are never reused. A member uses the link of its name. A
+ * wiped peer thus keeps its link under a new id, and messages for the old id are dropped.
  */
 export class LinkDirectory {
   readonly links: readonly TransportPeer[];
@@ -18,7 +16,7 @@ export class LinkDirectory {
   readonly #byLink: ReadonlyMap<NodeId, TransportPeer>;
   #names = new Map<NodeId, string>();
   #members: readonly Member[] = [];
-  /** Senders that no applied configuration has named yet: how a new member answers the leader that fills its log. */
+  /** Senders that are in no applied configuration yet. A new member needs them to answer the leader. */
   readonly #heard = new Map<NodeId, string>();
 
   constructor(name: string, peers: Readonly<Record<string, string>>) {
@@ -50,12 +48,12 @@ export class LinkDirectory {
     return names.length === this.links.length && this.links.every(({ name }, i) => names[i] === name);
   }
 
-  /** As the applied configuration has them; none before one is applied here. */
+  /** The members of the applied configuration. Empty until one is applied. */
   get members(): readonly Member[] {
     return this.#members;
   }
 
-  /** Before a configuration is applied, the founders' ids are known: their places in the list. */
+  /** Registers the founders before a configuration is applied. Their ids are their positions in the list. */
   begin(founders: readonly Founder[]): void {
     this.#know(founders.map(({ name }, i) => [i + 1, name]));
   }
@@ -86,23 +84,19 @@ export class LinkDirectory {
     return newest;
   }
 
-  /** The member that was heard over the link of this name before any configuration named it. */
+  /** The member that used this name's link before any configuration listed it. */
   heardFrom(name: string): NodeId | undefined {
     for (const [id, each] of this.#heard) if (each === name) return id;
     return undefined;
   }
 
-  /**
-   * Whether a message that claims to be from a member may come over this link; a member not yet known is remembered by
-   * its link.
-   */
+  /** Whether a message from `member` may arrive over this link. An unknown member is bound to the link. */
   admits(link: NodeId, member: NodeId): boolean {
     const name = this.nameOfLink(link);
     if (name === undefined) return false;
     const known = this.nameOfMember(member);
     if (known !== undefined) return known === name;
-    // Bounded: a peer with a configuration knows its members, and one without hears only from the few that fill its
-    // log.
+    // A peer with a configuration knows its members. One without hears only from the few that fill its log.
     if (this.#heard.size >= 64) return false;
     this.#heard.set(member, name);
     return true;

@@ -1,10 +1,10 @@
 import type { CoreStatus, NodeId } from '@coterie/raft';
 
 /**
- * Which members answer their leader.
+ * Tracks which members respond to the leader.
  *
- * The core forgets all answers each time it looks for its quorum, so that a member that is well would look dead for a
- * moment in every election timeout. Here an answer counts for half a timeout longer.
+ * The core resets `recentActive` at every quorum check, so a healthy member would look dead once per election timeout.
+ * Here a response counts for half a timeout longer.
  */
 export class MemberHealth {
   readonly #keepMs: number;
@@ -14,7 +14,7 @@ export class MemberHealth {
     this.#keepMs = electionTimeoutMs / 2;
   }
 
-  /** Called on every heartbeat, and whenever somebody wants to know. */
+  /** Called on every heartbeat, and before the status is built. */
   update({ role, progress }: Pick<CoreStatus, 'role' | 'progress'>, nowMs: number): void {
     const members = new Set(role === 'leader' ? progress.map(({ id }) => id) : []);
     for (const id of this.#activeAtMs.keys()) if (!members.has(id)) this.#activeAtMs.delete(id);
@@ -25,7 +25,7 @@ export class MemberHealth {
     return nowMs - (this.#activeAtMs.get(member) ?? -Infinity) <= this.#keepMs;
   }
 
-  /** Those who answer, to tell whether that has changed. */
+  /** The responsive members, sorted for change detection. */
   all(nowMs: number): readonly NodeId[] {
     return [...this.#activeAtMs.keys()].filter((id) => this.answers(id, nowMs)).sort((a, b) => a - b);
   }

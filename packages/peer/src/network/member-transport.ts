@@ -15,14 +15,14 @@ import type { LinkDirectory } from './link-directory.js';
 import type { PeerProblems } from './peer-problems.js';
 import { VoteFloor } from './vote-floor.js';
 
-/** What arrives for a member or for its enrolment. */
+/** Receives a peer's incoming traffic. Control messages are decoded, and their sender matches their link. */
 export interface MemberHandler {
   onMessages(messages: readonly Message[]): void;
   onForwarded(bytes: Uint8Array): void;
   onControl(link: NodeId, message: ControlMessage): void;
   onSnapshot(from: NodeId, meta: SnapshotMeta): Promise<SnapshotSink>;
   onUnreachable(member: NodeId, reason?: UnreachableReason): void;
-  /** The transport has told how a link stands. */
+  /** A link's state has changed. */
   onProblems(): void;
 }
 
@@ -32,21 +32,18 @@ const controlKind = 2;
 const forwardedHeadBytes = 9;
 
 /**
- * A transport of members over a transport of links.
+ * Routes messages by member id over a transport that addresses links.
  *
- * Two things are checked of every message that raft is given: it came over the link of its sender's name, and it is of
- * our cluster. The cluster's random number travels as the group of a message, so that a leftover of another cluster of
- * the same name, at the same address, is heard by nobody.
+ * Raft receives a message only if it arrived over the link of its sender's name and belongs to this cluster. The
+ * cluster's uid is sent as the message's group, so a leftover of another cluster with the same id and address is
+ * ignored.
  */
 export class MemberTransport implements Transport {
-  /** What is known of the others' disks, for as long as this process lives. */
+  /** What other members have acknowledged. It outlives replicas, but not the process. */
   readonly acks = new AckTracker();
-  /** What others have told, for as long as this process lives: who may be elected. */
+  /** Restricts elections by what other members have reported. It has the same lifetime. */
   readonly floor = new VoteFloor();
-  /**
-   * Nothing of raft comes in: this member was started again, and does not know yet whether its disk has all that it
-   * promised. See {@link RollbackDetector}.
-   */
+  /** Incoming Raft messages are dropped while `RollbackDetector` checks this member's disk after a restart. */
   held = false;
   readonly #links: Transport;
   readonly #directory: LinkDirectory;
@@ -56,7 +53,7 @@ export class MemberTransport implements Transport {
   #uid: number | undefined;
   #memberId: NodeId | undefined;
 
-  /** @param problems told how the links stand */
+  /** @param problems receives the links' states */
   constructor(links: Transport, directory: LinkDirectory, clusterId: string, problems?: PeerProblems) {
     this.#links = links;
     this.#directory = directory;
@@ -64,12 +61,12 @@ export class MemberTransport implements Transport {
     this.#problems = problems;
   }
 
-  /** A member of an earlier life comes back. */
+  /** Holds Raft traffic for a restarted member. */
   hold(): void {
     this.held = this.#directory.others.length > 0;
   }
 
-  /** Only what is of this cluster and for this member is let through from now on. */
+  /** From now on, accepts only Raft messages for this cluster and member. */
   enter(uid: number, memberId: NodeId): void {
     this.#uid = uid;
     this.#memberId = memberId;
@@ -93,7 +90,7 @@ export class MemberTransport implements Transport {
     return this.#links.start(linkHandler);
   }
 
-  /** The node's own call: this transport listens before there is a node. */
+  /** The Raft node calls this, but the transport is already listening. */
   start(): Promise<void> {
     return Promise.resolve();
   }
@@ -105,10 +102,10 @@ export class MemberTransport implements Transport {
   send(to: NodeId, messages: readonly Message[]): void {
     const link = this.#directory.linkOfMember(to);
     if (link === undefined) return;
-    const said = messages.every((message) => this.floor.maySend(message))
+    const allowed = messages.every((message) => this.floor.maySend(message))
       ? messages
       : messages.filter((message) => this.floor.maySend(message));
-    if (said.length > 0) this.#links.send(link, said);
+    if (allowed.length > 0) this.#links.send(link, allowed);
   }
 
   sendBytes(to: NodeId, bytes: Uint8Array): void {
@@ -152,7 +149,7 @@ export class MemberTransport implements Transport {
       message.to === this.#memberId &&
       this.floor.mayReceive(message) &&
       this.#directory.admits(link, message.from);
-    // Nearly always all of a frame is ours: then it is handed on as it is.
+    // The whole frame is nearly always accepted, and is then passed on without a copy.
     const ours = messages.every(mine) ? messages : messages.filter(mine);
     this.acks.observeVotes(ours);
     this.#handler.onMessages(ours);

@@ -1,6 +1,6 @@
 import type { Transport } from '@coterie/raft';
 
-/** Of a peer that has nobody to talk to. */
+/** The transport of a solo peer. */
 export const noTransport: Transport = {
   start: () => Promise.resolve(),
   send: () => undefined,

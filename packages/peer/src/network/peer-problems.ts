@@ -4,7 +4,7 @@ import type { LinkFault, NodeId, TransportPeer, UnreachableReason } from '@coter
 import type { PeerProblem, ProblemReason } from '../api/engine.js';
 import { problemText, type ProblemContext } from './problem-text.js';
 
-/** What cannot be right with a peer, as it says itself; with this one, as the others say. */
+/** A problem that the membership protocol has found with a peer, possibly the local one. */
 export interface ProblemReport {
   readonly name: string;
   readonly reason: ProblemReason;
@@ -13,7 +13,7 @@ export interface ProblemReport {
 interface Problem {
   readonly reason: ProblemReason;
   readonly detail: string;
-  /** Made when somebody asks: it may name what is known only later, such as the members. */
+  /** Built on demand, because it may use facts that are known only later, such as the members. */
   readonly message: () => string;
 }
 
@@ -22,28 +22,28 @@ interface PeerRecord {
   reached: boolean;
   link: Problem | undefined;
   report: (Problem & { readonly untilMs: number }) | undefined;
-  /** What was last told, to tell a change. */
+  /** The last reported detail, for change detection. */
   shown: string | undefined;
-  /** Texts that were logged and are not worth it again, until the peer has been in order for a while. */
+  /** Details that were already logged. They are cleared once the peer has been healthy for a while. */
   readonly logged: Set<string>;
-  /** Infinity while it is not. */
+  /** Infinity while the peer has a problem. */
   healthySinceMs: number;
 }
 
-/** A peer whose problem is back this soon has the old one. */
+/** A problem that returns within this time is not logged as new. */
 const quietMs = 10_000;
-/** Whoever changes his mind more often is told of quietly. */
+/** Beyond this many different problems of one peer, further ones are logged at debug level. */
 const loggedMax = 8;
 
-/** What the peers know of each other's troubles: one standing for each peer of the static list, never more. */
+/** Tracks the current problem of each listed peer. */
 export class PeerProblems {
   readonly #context: ProblemContext;
   readonly #logger: Logger;
   readonly #now: () => number;
-  /** How long the word of a peer counts when it does not come again. */
+  /** How long a report lasts unless it is repeated. */
   readonly #reportTtlMs: number;
   readonly #records: ReadonlyMap<NodeId, PeerRecord>;
-  /** Whether the transport tells how its links stand; else it is concluded from what comes and what does not. */
+  /** Whether the transport reports link states. Otherwise they are inferred from traffic. */
   #linksReported = false;
   #version = 0;
 
@@ -72,13 +72,13 @@ export class PeerProblems {
     });
   }
 
-  /** Whether a peer has been heard of, and nothing has been heard against it since. */
+  /** Whether a peer was reached, and its link has not failed since. */
   reached(name: string): boolean {
     const id = this.#context.directory.linkNamed(name)?.id;
     return id !== undefined && this.#records.get(id)?.reached === true;
   }
 
-  /** How each of the others stands, a clause for each. */
+  /** Describes each peer's state, for an error message. */
   describe(): string {
     const { self } = this.#context.directory;
     const clauses = [...this.#records.values()].flatMap((record) => {
@@ -89,12 +89,12 @@ export class PeerProblems {
       return [`'${peer.name}' (${peer === self ? 'this peer' : peer.address}): ${state}`];
     });
     if (clauses.length === 0) return 'There are no other peers';
-    // Whoever founds the cluster, or holds its majority, may miss somebody whom we do not.
+    // The peer that bootstraps, or the majority, may be missing a peer that this one can reach.
     const elsewhere = this.list().length === 0 ? '. This peer sees no problem: check the status of the others' : '';
     return clauses.join('; ') + elsewhere;
   }
 
-  /** As the transport tells it. */
+  /** Records a link state that the transport reported. */
   link(id: NodeId, fault: LinkFault | undefined): void {
     this.#linksReported = true;
     this.#change(id, (record) => {
@@ -104,7 +104,7 @@ export class PeerProblems {
     });
   }
 
-  /** Something came from this peer: for transports that do not tell of their links. */
+  /** Records traffic from a peer, for transports that do not report link states. */
   heard(id: NodeId): void {
     if (this.#linksReported || this.#records.get(id)?.reached === true) return;
     this.#change(id, (record) => {
@@ -122,7 +122,7 @@ export class PeerProblems {
     });
   }
 
-  /** What a peer says of itself does not fit. */
+  /** Records a problem that the membership protocol has found. */
   report({ name, reason }: ProblemReport, { message }: CoterieError): void {
     const id = this.#context.directory.linkNamed(name)?.id;
     if (id === undefined) return;
@@ -130,7 +130,7 @@ export class PeerProblems {
     this.#change(id, (record) => (record.report = { reason, detail: message, message: () => message, untilMs }));
   }
 
-  /** Looks whether something has passed by itself. */
+  /** Expires reports. */
   tick(): void {
     for (const [id, { report }] of this.#records)
       if (report !== undefined && report.untilMs <= this.#now())
@@ -152,7 +152,7 @@ export class PeerProblems {
     else this.#log(record, problem);
   }
 
-  /** Once, and again when the reason changes. */
+  /** Warns once per distinct problem. */
   #log(record: PeerRecord, { reason, detail, message }: Problem): void {
     const { peer, logged } = record;
     if (this.#now() - record.healthySinceMs > quietMs) logged.clear();
@@ -169,6 +169,6 @@ function detailOf({ reason, detail, callsFrom = '' }: LinkFault): string {
 }
 
 function worst({ link, report }: PeerRecord, nowMs: number): Problem | undefined {
-  // A peer that talks to us and does not fit says more than its link.
+  // A protocol-level report is more specific than the link's state.
   return report !== undefined && report.untilMs > nowMs ? report : link;
 }

@@ -3,16 +3,16 @@ import { isLoopback } from '@coterie/transport-ws';
 import { peersMax } from '../options/peer-options.js';
 import type { LinkDirectory } from './link-directory.js';
 
-/** What the cure of a fault may have to name. */
+/** The facts that a remedy may mention. */
 export interface ProblemContext {
   readonly directory: LinkDirectory;
-  /** The address that this peer tells the others. */
+  /** The address that this peer advertises. */
   readonly url: string;
-  /** Where the cluster's own record has a peer, if it has one. */
+  /** The address in a peer's member record, if it has one. */
   recordedUrl(name: string): string | undefined;
 }
 
-/** What is wrong with the link to a peer and what to do about it, in one sentence that begins in its middle. */
+/** Describes a link's fault and its remedy, as a clause that follows the peer's name. */
 export function problemText(peer: TransportPeer, fault: LinkFault, context: ProblemContext): string {
   if (fault.reason === 'other-list') return otherList(peer, fault, context);
   const remedy = remedies[fault.reason](peer, context, fault);
@@ -26,7 +26,7 @@ const remedies: Readonly<Record<Exclude<LinkFaultReason, 'other-list'>, Remedy>>
     if (callsFrom !== undefined)
       return 'correct its address in cluster.peers, or call listen() on the server that it is attached to';
     const start = `start '${peer.name}', or correct its address in cluster.peers`;
-    // The default host is the first trap of every container.
+    // The default host is a common mistake in containers.
     return onThisMachine(peer) ? start : `${start}; it listens only on 127.0.0.1 unless its listen.host is set`;
   },
   unresolved: ({ name }) => `correct the host of '${name}' in cluster.peers, or make that host name resolvable`,
@@ -57,8 +57,8 @@ const remedies: Readonly<Record<Exclude<LinkFaultReason, 'other-list'>, Remedy>>
 };
 
 /**
- * The list of a peer that numbers the others in another way never comes over: its numbering gives the places of two
- * names away, and with them how it begins.
+ * A peer with a different numbering is refused before it sends its list. The handshake still reveals the positions of
+ * two names in that list.
  */
 function otherList(peer: TransportPeer, { detail, ids }: LinkFault, { directory }: ProblemContext): string {
   const here = directory.names.join(', ');
@@ -70,12 +70,12 @@ function otherList(peer: TransportPeer, { detail, ids }: LinkFault, { directory 
   return `its cluster.peers lists ${places.join(', ')} and perhaps more, but this peer's lists ${here}: list the same names everywhere`;
 }
 
-/** Faults that a wrong address may have. */
+/** Faults that a wrong address can cause. */
 const addressFaults: ReadonlySet<LinkFaultReason> = new Set<LinkFaultReason>([
   ...(['refused', 'unresolved', 'no-answer', 'http', 'foreign', 'misdirected'] as const),
 ]);
 
-/** What is known of the address that the peer really has. */
+/** Hints at the peer's actual address. */
 function addressHint(peer: TransportPeer, { reason, callsFrom }: LinkFault, context: ProblemContext): string {
   const recorded = addressFaults.has(reason) ? context.recordedUrl(peer.name) : undefined;
   const calls = callsFrom === undefined ? '' : `, although '${peer.name}' is up and connects from ${callsFrom}`;
@@ -86,7 +86,7 @@ function addressHint(peer: TransportPeer, { reason, callsFrom }: LinkFault, cont
   return calls + moved;
 }
 
-/** An address without how it is spoken to: that changes when a cluster is secured. */
+/** The scheme is ignored, because it changes when a cluster moves to TLS. */
 function withoutScheme(address: string): string {
   return address.replace(/^wss?:/i, '');
 }

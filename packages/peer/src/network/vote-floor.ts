@@ -7,49 +7,49 @@ export interface LogPosition {
 }
 
 /**
- * Below this no vote is given or asked for, whatever the own disk remembers.
+ * Extra election rules that do not depend on this member's disk.
  *
- * Raft keeps both rules by itself as long as no disk forgets. With one that went back in time among the voters, and the
- * members that could tell restarted since, a majority may lack what is committed:
+ * Raft keeps both rules by itself while no disk loses data. But if a voter's disk was rolled back, and the members that
+ * could detect it have restarted, a majority may lack committed entries:
  *
- * - Every leader has what is committed (Raft §5.4). So a log that ends before an entry which any member knows as
- *   committed must not lead, whoever would vote for it.
- * - One vote a term (Raft §5.2). A term that somebody had reached before this member was started again may have had its
- *   vote.
+ * - Every leader has all committed entries (Raft §5.4). A log that ends before an entry that any member knows to be
+ *   committed must therefore not win an election.
+ * - A member votes once per term (Raft §5.2). It may already have voted in any term that another member reached before
+ *   this one restarted.
  *
- * Where nothing was forgotten the first refuses only whom no majority would elect, and the second costs at most the
- * election that was under way during the start.
+ * If no data was lost, the first rule refuses only candidates that no majority would elect. The second costs at most
+ * the election that was in progress during the start.
  */
 export class VoteFloor {
   #term = 0;
   #committed: LogPosition = { term: 0, index: 0 };
 
-  /** This term was there before this member said anything. */
+  /** Records a term that existed before this member sent any message. */
   reached(term: number): void {
     this.#term = Math.max(this.#term, term);
   }
 
-  /** @returns whether that is news */
+  /** @returns whether the floor rose */
   committed(entry: LogPosition): boolean {
     if (!isBefore(this.#committed, entry)) return false;
     this.#committed = entry;
     return true;
   }
 
-  /** Whether a log that ends here lacks what is committed. */
+  /** Whether a log that ends at `last` lacks committed entries. */
   isAbove(last: LogPosition): boolean {
     return isBefore(last, this.#committed);
   }
 
   /**
-   * Whether a request for a vote may be heard. A question before an election promises nothing, and the candidate has to
-   * get to a later term by it.
+   * Whether an incoming message may be delivered. A pre-vote is exempt from the term rule: it promises nothing, and the
+   * candidate needs it to reach a later term.
    */
   mayReceive(message: Message): boolean {
     return this.maySend(message) && (message.type !== 'vote' || message.term > this.#term);
   }
 
-  /** Whether a request for a vote may leave. */
+  /** Whether an outgoing message may be sent. */
   maySend(message: Message): boolean {
     if (message.type !== 'vote' && message.type !== 'preVote') return true;
     return !this.isAbove({ term: message.lastTerm, index: message.lastIndex });

@@ -33,7 +33,7 @@ export interface DataDirReport {
   readonly members: readonly SurveyedMember[];
 }
 
-/** A directory's content, taken into memory. */
+/** A directory's contents, loaded into memory. */
 export interface DataDirContents {
   readonly identity: Identity;
   readonly loaded: LoadedLog;
@@ -42,7 +42,7 @@ export interface DataDirContents {
 }
 
 /**
- * Reads a member's log and store the way a start does: what is damaged is refused, a torn tail of the log is cut.
+ * Reads a member's log and store as a start does: damage is refused, and a torn log tail is truncated.
  *
  * @param storage opened by the caller
  * @throws CoterieError ERR_CORRUPT, ERR_STORAGE

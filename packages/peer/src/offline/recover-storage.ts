@@ -7,14 +7,14 @@ import { append, withLog } from '../data-dir/member-log.js';
 import type { PeerStorage } from '../data-dir/storage.js';
 import { readDataDir, whileLocked, type DataDirContents, type DataDirReport } from './read-data-dir.js';
 
-/** What whoever recovers decides. */
+/** The operator's choices for a forced recovery. */
 export interface RecoveryChoices {
   readonly allowLearner: boolean;
-  /** How far revisions go on behind those of the survivor. */
+  /** How far to advance the revision beyond the survivor's. */
   readonly bumpRevisions?: number;
 }
 
-/** Entries are copied in batches of about this size: the log takes no more than its backlog at once. */
+/** Entries are copied in batches of about this size, because the log limits its backlog. */
 const copyBytes = 1 << 20;
 
 /** The result of a forced recovery. */
@@ -31,21 +31,21 @@ export interface RecoveryReport {
 }
 
 /**
- * Looks into a member's directory.
+ * Inspects a member's directory.
  *
- * @throws CoterieError ERR_INVALID_ARGUMENT when it is of no member; ERR_DATA_DIR_IN_USE, ERR_CORRUPT, ERR_STORAGE
+ * @throws CoterieError ERR_INVALID_ARGUMENT if it has no member; ERR_DATA_DIR_IN_USE, ERR_CORRUPT, ERR_STORAGE
  */
 export async function inspectStorage(storage: PeerStorage): Promise<DataDirReport> {
   return (await whileLocked(storage, (identity) => readDataDir(storage, identity))).report;
 }
 
 /**
- * Makes the member of this directory a cluster of its own.
+ * Turns this directory's member into a single-member cluster.
  *
- * The new log is written whole and synced beside the old one; then one atomic replacement of the identity makes the
- * new log and the new uid count. A crash before it leaves the old member, one after it the new one.
+ * The new log is written and synced beside the old one. One atomic replacement of the identity then activates the new
+ * log and uid. A crash leaves either the old member or the new one.
  *
- * @throws CoterieError as {@link inspectStorage}; ERR_REMOVED when the cluster had removed this member;
+ * @throws CoterieError as {@link inspectStorage}; ERR_REMOVED if the cluster had removed this member;
  *   ERR_INVALID_ARGUMENT for a learner without `allowLearner`
  */
 export async function recoverStorage(
@@ -56,9 +56,9 @@ export async function recoverStorage(
   return whileLocked(storage, async (identity) => {
     const found = await readDataDir(storage, identity);
     refuseUnlessMember(found, allowLearner);
-    // Those who are lost may have given out revisions that the survivor never saw, as tokens of locks among others.
+    // The lost members may have issued revisions that the survivor never saw, for example as fencing tokens.
     const batch = forcedBatch(found.loaded, identity.memberId!, [encodeRaiseRevision(bumpRevisions)]);
-    // A new uid: members of the old cluster speak of another one, so none of their votes and entries is ever taken.
+    // With a new uid, no vote or entry from a member of the old cluster is accepted.
     const next = { ...identity, uid: anotherUid(identity.uid!, random), log: (identity.log ?? 1) + 1 };
     await writeLog(storage, next, found, batch);
     storage.saveIdentity(next);
@@ -97,8 +97,8 @@ async function writeLog(
   await withLog(storage, identity, async (log) => {
     let seq = 0;
     if (loaded.start.index > 0) {
-      // The mark says where the log begins. Its configuration counts only without a checkpoint, and there is one: the
-      // log behind a start is released by checkpoints alone.
+      // The mark sets the start of the log. Its configuration is used only without a checkpoint, and one exists,
+      // because only a checkpoint releases entries.
       const snapshot = { ...loaded.start, conf: loaded.conf ?? cluster.conf, size: 0 };
       await append(log, { seq: seq++, snapshot, entries: [], mustSync: false });
     }

@@ -56,7 +56,7 @@ export async function restoreBackup(from: ByteSource, options: RestoreOptions): 
   return restoreBackupAt(from, diskPorts(dataDir, undefined), systemRandom, options);
 }
 
-/** As {@link restoreBackup}, on given disks. */
+/** Like {@link restoreBackup}, on the given ports. */
 export async function restoreBackupAt(
   from: ByteSource | AsyncIterable<Uint8Array>,
   ports: DataDirPorts,
@@ -67,7 +67,7 @@ export async function restoreBackupAt(
   checkCluster(name, cluster);
   const control = callControl({ signal, timeoutMs });
   const fresh = freshIdentity(cluster.id, name, random);
-  // Another uid than any before: members of the old cluster speak of another one, and are told so.
+  // With a new uid, members of the old cluster are recognized and refused.
   const uid = drawUid(random);
   return restoreDirectory({
     dir: new DataDir(ports),
@@ -80,7 +80,7 @@ export async function restoreBackupAt(
   });
 }
 
-/** A member's id is the index of the entry that added it: here, of the one that the restored log begins behind. */
+/** A member's id is the index of the entry that added it. Here that is the entry before the restored log's first. */
 function owner(
   fresh: Identity,
   uid: number,
@@ -108,7 +108,7 @@ function owner(
   };
 }
 
-/** As the options of the peer that will run on it. */
+/** Applies the checks of `openPeer`. */
 function checkCluster(name: string, cluster: RestoreOptions['cluster']): void {
   const given = (cluster as RestoreOptions['cluster'] | undefined) ?? { id: '' };
   if (given.peers === undefined) {

@@ -38,14 +38,14 @@ export interface ClientAccount extends RightsOptions {
 }
 
 const fields = ['secret', 'roles', 'allow'];
-/** All prefixes of a client stand in one command when it ends a lease. */
+/** A lease revocation carries all of a client's prefixes in one command. */
 const prefixBytesMax = 100_000;
 const shares = 2 ** 24;
 const example = "{ billing: { secret: '…', roles: { 'billing/': 'write' } } }";
 
 /**
- * @param certificates whether a client may be known by one
- * @throws CoterieError ERR_INVALID_ARGUMENT that names the option; never shows a secret
+ * @param certificates whether a client can authenticate with a certificate
+ * @throws CoterieError ERR_INVALID_ARGUMENT that names the option, and never contains a secret
  */
 export function checkClients(clients: unknown, clusterSecret: unknown, certificates: boolean): void {
   if (clients === undefined) return;
@@ -105,7 +105,7 @@ function checkRoles(argument: string, account: Readonly<Record<string, unknown>>
       throw invalid(`${argument}.roles['${prefix}']`, `must be ${roles.join(', ')}, not ${shown(role)}`);
 }
 
-/** The part of all ids that a client has, the same on every member: two clients must not have one. */
+/** The index of a client's range of lease ids. It is the same on every member, and must be unique per client. */
 export function shareOf(client: string): number {
   return createHash('sha256').update(client).digest().readUInt32BE(0) % shares;
 }

@@ -1,10 +1,10 @@
 import type { Logger } from '@coterie/kv';
 import type { PeerOptions } from './peer-options.js';
 
-/** What has been warned of in this process without a logger. */
+/** The process warnings that were already emitted. */
 const warned = new Set<string>();
 
-/** What an option that is set does not do, by its name. */
+/** The options that are set but have no effect, each with the reason. */
 function ignoredOptions({ autopilot, cluster, listen, transport }: PeerOptions): Readonly<Record<string, string>> {
   const alone = 'has no effect with cluster.solo: a solo peer does not use the network';
   return {
@@ -14,7 +14,7 @@ function ignoredOptions({ autopilot, cluster, listen, transport }: PeerOptions):
   };
 }
 
-/** Warns of options that are taken and do nothing, or less than somebody may count on. */
+/** Warns of options that have no effect, or that weaken authentication. */
 export function warnOfIgnoredOptions(options: PeerOptions, logger: Logger): void {
   if (options.cluster.lenient === true)
     logger.warn({ option: 'cluster.lenient' }, 'unauthenticated peers are accepted until cluster.lenient is removed');
@@ -23,8 +23,8 @@ export function warnOfIgnoredOptions(options: PeerOptions, logger: Logger): void
 }
 
 /**
- * Without a logger it is a warning of the process, once: a peer that is not asked to log says nothing of its work, but
- * this is a mistake in the program, and Node has a place for those that can be silenced (`--no-warnings`).
+ * Without a logger, emits a process warning once. A peer is otherwise silent, but this is a programming mistake, and
+ * `--no-warnings` suppresses it.
  */
 export function warnOfIgnored(option: string, text: string, logger: Logger | undefined): void {
   if (logger !== undefined) {

@@ -3,32 +3,32 @@ import { defaultKvLimits, resolveKvLimits, type KvLimits } from '@coterie/kv';
 import { historyLimitsOf, type HistoryLimits } from '@coterie/mvcc';
 import { completeNodeOptions, type CoreConfig, type NodeOptions } from '@coterie/raft';
 
-/** How a scrub spreads its work. */
+/** The pace of the background scrub. */
 export interface ScrubOptions {
-  /** A round over everything takes about so long; default one day. 0: no scrub. */
+  /** The target duration of a full round. Default one day. 0 disables scrubbing. */
   readonly periodMs: number;
-  /** Never more than this, also when the period is too short for what is stored; default 8 MiB. */
+  /** The maximum read rate, even if a round then exceeds its period. Default 8 MiB. */
   readonly bytesPerSecond: number;
 }
 
 /**
- * One day: a process that is restarted once a week still ends whole rounds, since a round begins anew with its process;
- * and 100 GiB a day are 1.2 MiB/s, which a disk does not notice.
+ * A round restarts with the process, so one day lets a process that restarts weekly complete its rounds. At 100 GiB per
+ * day the rate is 1.2 MiB/s, which is negligible for a disk.
  */
 export const defaultScrubOptions: ScrubOptions = { periodMs: 86_400_000, bytesPerSecond: 8 * 1024 * 1024 };
 
-/** All limits of one peer, complete. */
+/** The resolved limits of one peer. */
 export interface PeerLimits {
   readonly node: NodeOptions;
   readonly kv: Partial<KvLimits>;
   readonly history: HistoryLimits;
   readonly checkpointBytes?: number;
-  /** What follows from it. */
+  /** The core's limits that derive from `checkpointBytes`. */
   readonly core?: Partial<CoreConfig>;
   readonly scrub: ScrubOptions;
 }
 
-/** What of the peer's own options its raft node takes. */
+/** The peer options that are passed to the Raft node. */
 const choiceNames = ['electionTimeoutMs', 'heartbeatMs', 'leaseReads', 'leaseDriftPercent', 'leaderPriority'] as const;
 type NodeChoices = { readonly [K in (typeof choiceNames)[number]]?: NodeOptions[K] | undefined };
 
@@ -42,10 +42,9 @@ const ownNames = [
 ] as const;
 
 /**
- * Sorts `limits` of the peer's options to the parts that keep them. `docs/limits.md` has each.
+ * Distributes the `limits` option to the components that enforce them. See `docs/limits.md`.
  *
- * @throws CoterieError ERR_INVALID_ARGUMENT for an unknown name: a limit that is misspelt must not be a limit
- *   that is off
+ * @throws CoterieError ERR_INVALID_ARGUMENT for an unknown name, so that a misspelled limit is not silently ignored
  */
 export function resolvePeerLimits(
   given: Readonly<Record<string, number | undefined>> | undefined,
@@ -67,18 +66,18 @@ export function resolvePeerLimits(
       ...Object.fromEntries(choiceNames.map((name) => [name, choices[name]])),
       ...chosen(nodeNames),
     }),
-    // Refused here, before anything is opened, if one lies above what the cluster allows.
+    // A limit above the cluster's maximum is refused here, before anything is opened.
     kv: resolveKvLimits(chosen(kvNames)),
     history: historyLimitsOf(limits),
     scrub: {
       periodMs: limits['scrubPeriodMs'] ?? defaultScrubOptions.periodMs,
       bytesPerSecond: limits['scrubBytesPerSecond'] ?? defaultScrubOptions.bytesPerSecond,
     },
-    ...(limits['checkpointBytes'] === undefined ? {} : followingFrom(limits['checkpointBytes'])),
+    ...(limits['checkpointBytes'] === undefined ? {} : derivedFrom(limits['checkpointBytes'])),
   };
 }
 
-/** Entries may wait for the store as long as changes may wait for its disk: see `ApplyBrake`. */
-function followingFrom(checkpointBytes: number): Pick<PeerLimits, 'checkpointBytes' | 'core'> {
+/** Unapplied entries get the same allowance as changes that wait for a checkpoint before apply is throttled. */
+function derivedFrom(checkpointBytes: number): Pick<PeerLimits, 'checkpointBytes' | 'core'> {
   return { checkpointBytes, core: { maxUnappliedBytes: Math.min(3 * checkpointBytes, Number.MAX_SAFE_INTEGER) } };
 }

@@ -111,7 +111,7 @@ export interface PeerOptions {
   autopilot?: Readonly<Record<string, unknown>> | undefined;
 }
 
-/** Typed by the interfaces, so that an option which is added there is not refused here. */
+/** Typed by the interfaces, so that a new option cannot be missing here. */
 const known: {
   readonly options: Readonly<Record<keyof PeerOptions, true>>;
   readonly cluster: Readonly<Record<keyof ClusterOptions, true>>;
@@ -127,12 +127,12 @@ const known: {
   listen: { port: true, host: true, tls: true, origins: true, server: true, path: true },
 };
 
-/** For those who are told what is wrong: what would be right. */
+/** Examples for error messages. */
 const aloneExample = "{ id: 'orders', solo: true }";
 const peersExample = "{ a: 'ws://127.0.0.1:7001', b: 'ws://127.0.0.1:7002' }";
 const listExample = `{ id: 'orders', peers: ${peersExample} }`;
 
-/** Members of a static list; more would slow every commit and serve no safety (etcd advises 7 at the most). */
+/** The most peers in a static list. More would slow every commit for no gain in safety (etcd advises at most 7). */
 export const peersMax = 9;
 
 /**
@@ -225,7 +225,7 @@ function checkCluster(options: PeerOptions): void {
   checkPeers(options.name, cluster['peers'], options.transport !== undefined);
 }
 
-/** A server of the application, or a transport of its own, may ask for certificates as well. */
+/** An application's server or a custom transport may also request certificates. */
 function mayHaveCertificates({ listen, transport }: PeerOptions): boolean {
   return transport !== undefined || listen?.server !== undefined || listen?.tls !== undefined;
 }
@@ -258,7 +258,7 @@ function checkPeers(name: string, peers: unknown, anyScheme: boolean): void {
     throw invalid('name', `'${name}' is not in cluster.peers, which lists ${entries.map(([peer]) => peer).join(', ')}`);
 }
 
-/** What the transport would refuse, in the words of these options. */
+/** Refuses insecure addresses before the transport does, so that the error names the peer's option. */
 function checkReach({ name, cluster, listen, transport }: PeerOptions): void {
   if (transport !== undefined || cluster.insecure === true || cluster.lenient === true) return;
   const proves = cluster.secret !== undefined || asksForCertificates(listen);
@@ -272,10 +272,10 @@ function checkReach({ name, cluster, listen, transport }: PeerOptions): void {
     throw invalid('listen.host', `${host} is ${open}`);
 }
 
-/** Whether both ends of a connection show a certificate: where it is said who may have issued it. */
+/** Whether mutual TLS is on, which requires a certificate authority. */
 export function asksForCertificates(listen: ListenOptions | undefined): boolean {
   if (listen?.tls?.ca === undefined && listen?.tls?.caFile === undefined) return false;
-  // A server of the application was made to ask for them or not; its types leave that out.
+  // An application's server has its own `requestCert` setting, which its type does not declare.
   return listen.server === undefined || (listen.server as { requestCert?: boolean }).requestCert === true;
 }
 
@@ -305,7 +305,7 @@ function checkListen(options: PeerOptions): void {
   if (listen['origins'] !== undefined && !Array.isArray(listen['origins']))
     throw invalid('listen.origins', `must be a list such as ['https://app.example'], not ${shown(listen['origins'])}`);
   if (listen['server'] !== undefined) {
-    // With a path it is clear what is meant: the port has no effect.
+    // With a path, the intent is clear and the port is ignored.
     if (listen['port'] !== undefined && listen['path'] === undefined)
       throw invalid('listen', "takes either port, or server and path: the application's server already has a port");
     if (typeof listen['path'] !== 'string' || !listen['path'].startsWith('/'))
@@ -343,14 +343,14 @@ function isUrl(text: string, anyScheme: boolean): boolean {
   return anyScheme || url.protocol === 'ws:' || url.protocol === 'wss:';
 }
 
-/** What somebody probably meant who wrote an address without `ws://`. */
+/** Suggests a correction for an address without `ws://`. */
 function meant(url: string): string {
   const rest = url.replace(/^(https?|tcp):\/\//i, '');
   const corrected = `${/^https:/i.test(url) ? 'wss' : 'ws'}://${rest}`;
   return isUrl(corrected, false) && /:\d+/.test(rest) ? `; did you mean ${corrected}?` : '';
 }
 
-/** Ports often come from the environment, which knows texts only. */
+/** Ports often come from environment variables, which are strings. */
 function asNumber(port: unknown): string {
   return typeof port === 'string' && /^\d+$/.test(port) ? ': make it a number with Number()' : '';
 }

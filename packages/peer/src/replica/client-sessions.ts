@@ -3,10 +3,10 @@ import { replicatedLimits } from '@coterie/kv/commands';
 import type { EngineStream } from '@coterie/kv';
 import type { KeptOutcome, SessionListener, SessionLookup, SessionNews } from '@coterie/session';
 
-/** News that one client has not asked for yet; beyond it the client begins anew, from the state. */
+/** The most undelivered events per client. Beyond it the stream ends, and the client resubscribes. */
 const newsMax = 3 * replicatedLimits.openOperations;
 
-/** What one connection hears of its client's sessions. */
+/** The stream of session events for one client connection. */
 export class SessionSubscriber implements EngineStream<SessionNews> {
   readonly #host: ClientSessions;
   readonly #sessions = new Set<number>();
@@ -78,7 +78,7 @@ export class SessionSubscriber implements EngineStream<SessionNews> {
   }
 }
 
-/** Tells each remote client that is connected here what becomes of its own sessions. */
+/** Routes session events to the remote clients that are connected to this member. */
 export class ClientSessions implements SessionListener {
   readonly #replica: { readonly sessions: SessionLookup };
   readonly #byNonce = new Map<string, SessionSubscriber>();
@@ -89,7 +89,7 @@ export class ClientSessions implements SessionListener {
     this.#replica = replica;
   }
 
-  /** A snapshot puts another table in the place of this one. */
+  /** Not cached, because installing a snapshot replaces the table. */
   get #sessions(): SessionLookup {
     return this.#replica.sessions;
   }
@@ -104,7 +104,7 @@ export class ClientSessions implements SessionListener {
   }
 
   claimed(nonce: string, subscriber: SessionSubscriber): void {
-    // A client that has connected anew may come before its old connection is known to be dead.
+    // A client may reconnect before its old connection is known to be dead.
     this.#byNonce.set(nonce, subscriber);
     const session = this.#sessions.find(nonce);
     if (session !== undefined) this.#own(session, subscriber);
@@ -116,7 +116,7 @@ export class ClientSessions implements SessionListener {
     for (const [nonce, other] of this.#byNonce) if (other === subscriber) this.#byNonce.delete(nonce);
   }
 
-  /** Ends what every client hears: this replica is given up. */
+  /** Ends all subscriptions when the replica stops. */
   close(reason: CoterieError): void {
     for (const subscriber of [...this.#open]) subscriber.end(reason);
   }

@@ -9,11 +9,11 @@ interface Timing {
   readonly options: { readonly electionTimeoutMs: number };
 }
 
-/** How often it is looked whether another one leads. */
+/** The polling interval during a transfer. */
 const pollMs = 5;
 
 /**
- * The newest member of a name: a wiped disk's earlier id may stand beside it for a while.
+ * The newest member with this name. A wiped peer's previous id may still be listed.
  *
  * @throws CoterieError ERR_INVALID_ARGUMENT
  */
@@ -25,11 +25,11 @@ function memberNamed(members: readonly Member[], name: string): NodeId {
 }
 
 /**
- * Moves leadership to a voter that is caught up, the best prepared one unless told (thesis §3.10). A follower asks its
- * leader, and asks again after every election timeout in which nothing came of it: the wish may have been lost.
+ * Transfers leadership to a voter that has caught up (Raft thesis §3.10). A follower forwards the request to the
+ * leader, and repeats it every election timeout in case it was lost.
  *
- * @param to 0: whoever is best prepared
- * @returns what stops waiting
+ * @param to 0 selects the most up-to-date voter
+ * @returns a function that stops waiting
  */
 function startTransfer(
   node: RaftNode,
@@ -59,7 +59,7 @@ function startTransfer(
       stop();
       reject(new CoterieError('ERR_TIMEOUT', { message: 'the voter did not take over within an election timeout' }));
     } else if (asked && leader !== 0 && leader !== from) {
-      // Another one than was meant won; it is not ours to depose.
+      // Another member than the target won. It stays the leader.
       stop();
       resolve(undefined);
     } else if (!asked && clock.now() - askedMs > electionTimeoutMs) {
@@ -70,7 +70,7 @@ function startTransfer(
   return stop;
 }
 
-/** What an application asks for. @param name left out: whoever is best prepared. @throws CoterieError */
+/** Implements `transferLeadership()`. @param name default: the most up-to-date voter. @throws CoterieError */
 export async function transfer(
   node: RaftNode,
   timing: Timing & { readonly requestTimeoutMs: number },
@@ -91,10 +91,7 @@ function whyNot(leader: NodeId): string {
   return 'there is no such voter to transfer leadership to';
 }
 
-/**
- * Once, and whatever comes of it. The deadline is its own, because that takes the poll's timer away when nobody takes
- * over.
- */
+/** Makes one attempt and ignores the result. Its deadline clears the polling timer if no member takes over. */
 export async function tryTransfer(
   node: RaftNode,
   timing: Timing,

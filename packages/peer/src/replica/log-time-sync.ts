@@ -2,33 +2,33 @@ import { encodeStamp } from '@coterie/kv/commands';
 import type { MvccStateMachine } from '@coterie/mvcc';
 import type { NodeId, RaftNode } from '@coterie/raft';
 
-/** Looks after which a request that brought nothing is made again: it may have been lost. */
+/** An unanswered request is repeated after this many ticks, in case it was lost. */
 const retryTicks = 20;
 
 /**
- * Looks after which a leader has not said that it knows the time; the first stamp of one that does comes at once. A
- * member that has it from its last process leaves the others the time to ask first.
+ * Ticks to wait for the leader's timestamp. A leader that knows the time stamps at once. A member that has only the
+ * time noted by its previous process waits longer, so that the others go first.
  */
 const silentTicks = { sure: 5, noted: 10 } as const;
-/** How often a leader that was away is asked to let this member lead. */
+/** The most times that a leader with stale log time is asked to transfer leadership to this member. */
 const transfersMax = 5;
 
 /**
- * Keeps log time among the members while nobody writes, at the price of an entry for each that comes back.
+ * Keeps log time in sync on an idle cluster, at the cost of one entry per returning member.
  *
- * Has the leader stamp the log once for a member that was away. Until then it knows log time as of the newest stamp
- * that it finds, and if it led next, all that has passed since would be lost. Where one leads all the same, as its log
- * is as good as the others', a member that knows the time leads in its place for as long as it takes to stamp it.
+ * A member that was down knows log time only up to its newest timestamp. If it became the leader, the time since then
+ * would be lost, so it asks the leader for a new timestamp. If such a member is elected anyway, a member that knows the
+ * time takes over the leadership to write a timestamp.
  */
 export class LogTimeSync {
   readonly #node: RaftNode;
   readonly #machine: Pick<MvccStateMachine, 'logTimeMs'>;
   #asking = false;
-  /** Log time here when the stamp was asked for. */
+  /** The local log time when the timestamp was requested. */
   #askedMs: number | undefined;
   #ticks = 0;
   #aheadTicks = 0;
-  /** Waits until all is applied that the leader had committed. */
+  /** Set while waiting to apply everything that the leader had committed. */
   #comparing = false;
   readonly #id: NodeId;
 
@@ -38,7 +38,7 @@ export class LogTimeSync {
     this.#machine = machine;
   }
 
-  /** Called now and then while another member leads. */
+  /** Called periodically on a follower. */
   tick(): void {
     const node = this.#node;
     if (node.leader !== 0 && node.logTimeAhead) this.#lead();
@@ -57,8 +57,8 @@ export class LogTimeSync {
     const node = this.#node;
     const ticks = node.logTimeSure ? silentTicks.sure : silentTicks.noted;
     if (this.#comparing || ++this.#aheadTicks % ticks !== 0) return;
-    // Where this member was cut off, the leader's stamp is on its way, among all that was missed. Whoever took that for
-    // silence would get the lead back after every cut, and with a bad link lose it again.
+    // After a partition, the leader's timestamp may be among the missed entries. Without this read, the member would
+    // claim leadership after every partition, and lose it again on a bad link.
     this.#comparing = true;
     node.read({
       cancelled: false,
@@ -71,7 +71,7 @@ export class LogTimeSync {
     });
   }
 
-  /** What the log has up to now may be old: a stamp tells the time only if it comes behind all of that. */
+  /** Existing timestamps may be old. Only one that follows everything committed so far shows the current time. */
   #ask(): void {
     this.#asking = true;
     this.#ticks = 0;

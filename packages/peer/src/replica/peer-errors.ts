@@ -1,7 +1,7 @@
 import { CoterieError, type Outcome } from '@coterie/errors';
 import type { PeerProblems } from '../network/peer-problems.js';
 
-/** The applied state cannot be read, while the log can: it may be built anew from another member's. */
+/** The store is unreadable but the log is intact, so the state can be rebuilt from another member. */
 export class DamagedStore extends Error {
   override readonly cause: CoterieError;
 
@@ -11,7 +11,7 @@ export class DamagedStore extends Error {
   }
 }
 
-/** Whatever went wrong inside, as what a caller may see. */
+/** Converts any internal error to a `CoterieError`. */
 export function asCoterieError(error: unknown, what: string): CoterieError {
   if (error instanceof CoterieError) return error;
   if (error instanceof DamagedStore) return error.cause;
@@ -19,7 +19,7 @@ export function asCoterieError(error: unknown, what: string): CoterieError {
   return new CoterieError('ERR_STORAGE', { message: `${what}: ${text}`, cause: error });
 }
 
-/** The reason why a peer stopped, as the error of one call. */
+/** Copies an error of the peer for one call, with that call's outcome. */
 export function errorForCall(error: CoterieError, outcome: Outcome | undefined): CoterieError {
   const { code, message, retryable, ...fields } = error;
   const again = outcome === 'unknown' ? {} : { retryable };
@@ -28,10 +28,10 @@ export function errorForCall(error: CoterieError, outcome: Outcome | undefined):
 }
 
 /**
- * What a call ends with that waited while no leader was known: one cause, one code, whatever was called.
+ * The error of any call that timed out while no leader was known.
  *
- * @param outcome of a write: it was never begun
- * @param member whether this peer is one yet
+ * @param outcome set for a write, which was never proposed
+ * @param member whether this peer is a member yet
  */
 export function noLeaderError(
   problems: PeerProblems,
@@ -40,7 +40,7 @@ export function noLeaderError(
   outcome: 'not-applied' | undefined,
   member: boolean,
 ): CoterieError {
-  // The one thing about a first start that is not like any later one.
+  // Only a bootstrap needs all peers.
   const first = member ? '' : ' (a new cluster starts only when all its peers are connected)';
   const message = `no leader within ${timeoutMs} ms${first}. ${problems.describe()}`;
   const known = outcome === undefined ? {} : { outcome };

@@ -2,32 +2,32 @@ import { mayChangeKeys } from '@coterie/kv/commands';
 import { decodeEntryBatch, type Entry, type Index, type LoadedLog } from '@coterie/raft';
 
 /**
- * What the process before this one may have known to be committed, and so have shown.
+ * The log position that the previous process may have served to readers. Serializable reads wait for it.
  *
- * A commit index is written a little later than it is reported, and nobody waits for it. So where the log holds writes
- * behind its commit index, as after a kill under load, they may have been read already, or may never have been
- * committed: only a leader can tell. What is no write, such as the end of a session, does not matter: members that are
- * closed together leave some of it uncommitted.
+ * The commit index is persisted some time after it is used. After a crash under load, the log can therefore hold writes
+ * beyond the stored commit index. They may have been read already or may never have committed, and only a leader can
+ * tell. Entries that change no keys, such as a session's end, are ignored: members that close together leave some
+ * uncommitted.
  */
 export class RestartBarrier {
-  /** Whether all of it is known to be committed: it is applied without anybody's help. */
+  /** Whether the position is known to be committed, so that the member can reach it without a leader. */
   readonly certain: boolean;
   readonly #last: Index;
   #confirmed = false;
 
   constructor({ hardState, start, entries }: LoadedLog, applied: Index) {
     const committed = Math.max(hardState.commit, applied, start.index);
-    const doubtful = entries.findLast((entry) => entry.index > committed && writes(entry));
-    this.#last = doubtful?.index ?? committed;
-    this.certain = doubtful === undefined;
+    const uncertain = entries.findLast((entry) => entry.index > committed && writes(entry));
+    this.#last = uncertain?.index ?? committed;
+    this.certain = uncertain === undefined;
   }
 
-  /** Whether a state that has applied so much shows all of it. */
+  /** Whether a replica at this applied index has passed the barrier. */
   isIn(applied: Index): boolean {
     return this.#confirmed || applied >= this.#last;
   }
 
-  /** This replica has been as far as a leader. */
+  /** Lifts the barrier after the replica has caught up with a leader. */
   confirm(): void {
     this.#confirmed = true;
   }

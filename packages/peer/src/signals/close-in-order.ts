@@ -2,10 +2,10 @@ import type { Logger } from '@coterie/kv';
 import { closeThing, type Closing } from './close-thing.js';
 import { serverOf, SocketTracker } from './socket-tracker.js';
 
-/** How often a server that closes is looked at. */
+/** The polling interval for a closing server. */
 const pollMs = 20;
 
-/** Things that are to be closed one after the other, and what is known of their servers until then. */
+/** Closes resources in order, and tracks the sockets of their servers until then. */
 export class CloseInOrder {
   readonly #things: readonly { readonly thing: Closing; readonly name: string; readonly tracker?: SocketTracker }[];
   readonly #logger: Logger;
@@ -20,20 +20,19 @@ export class CloseInOrder {
     });
   }
 
-  /** Forgets the servers. */
+  /** Stops tracking the servers. */
   stop(): void {
     for (const { tracker } of this.#things) tracker?.stop();
   }
 
-  /** Waits for nothing any more: what has not been told to close is told now, and sockets end. */
+  /** Stops waiting: all remaining resources are closed at once, and their sockets destroyed. */
   hurry(): void {
     this.#late = true;
   }
 
   /**
-   * Each thing begins to close when the one before it is closed, or when that is a server which has answered all its
-   * requests and only waits for sockets that others end: those of a peer that listens on it, which comes later.
-   * Resolves when all are closed.
+   * Starts closing each resource when the previous one has closed. A server counts as closed once it has answered all
+   * requests, because its remaining sockets may belong to a peer later in the list. Resolves when all are closed.
    */
   async run(): Promise<void> {
     const open = new Set<string>();
@@ -49,7 +48,7 @@ export class CloseInOrder {
     await this.#until(Promise.all(alone));
     for (const { tracker } of this.#things) {
       if (tracker !== undefined) await this.#until(Promise.all(closing), tracker);
-      // Whoever would end them has had the time for it.
+      // The sockets' owners have had time to close them.
       tracker?.endSockets();
     }
     if (this.#late && open.size > 0)
@@ -65,7 +64,7 @@ export class CloseInOrder {
     }
   }
 
-  /** Until something is done, or a server is quiet, or it is late. */
+  /** Waits until `done` resolves, the server is idle, or `hurry` is called. */
   async #until(done: Promise<unknown>, tracker?: SocketTracker): Promise<void> {
     await new Promise<void>((resolve) => {
       const poll = (): void => {

@@ -20,13 +20,13 @@ export interface CloseOnSignalsOptions {
 
 const known: Readonly<Record<keyof CloseOnSignalsOptions, true>> = { signals: true, timeoutMs: true, logger: true };
 const defaultTimeoutMs = 10_000;
-/** The longest that a timer of Node can wait: almost 25 days. Beyond it, it fires at once. */
+/** The longest delay of a Node.js timer, almost 25 days. A longer one fires at once. */
 const timerMsMax = 2 ** 31 - 1;
-/** So much of the time is for those whose turn has come; the rest is for all that are still open. */
+/** The share of the timeout for closing in order. After it, everything still open is closed at once. */
 const inOrderShare = 0.8;
 /**
- * A signal that comes again within this is the same one: of one Ctrl-C a terminal tells the whole process group, and
- * `npm run` passes it on to its child as well.
+ * A repeated signal within this time counts as the same one. A terminal sends Ctrl-C to the whole process group, and
+ * `npm run` also forwards it to its child.
  */
 const sameSignalMs = 300;
 
@@ -89,12 +89,12 @@ export function closeOnSignals(things: readonly Closing[], opts: CloseOnSignalsO
   return { [Symbol.dispose]: remove };
 }
 
-/** Beyond what a timer can wait it never fires, and still keeps the process: somebody waits. */
+/** A delay beyond the timer's range never fires, but still keeps the process alive. */
 function after(ms: number, work: () => void): NodeJS.Timeout {
   return ms > timerMsMax ? setInterval(() => undefined, timerMsMax) : setTimeout(work, ms);
 }
 
-/** Warned of and not refused: programs that run must not end because of it. */
+/** Unknown options only cause a warning, so that existing programs keep running. */
 function warnOfUnknown(opts: unknown, logger: Logger | undefined): void {
   if (typeof opts !== 'object' || opts === null || Array.isArray(opts)) {
     const text = `closeOnSignals: opts has no effect: it must be an object such as { timeoutMs: 5000 }, not ${shown(opts)}`;
@@ -125,7 +125,7 @@ function check(things: readonly Closing[], signals: readonly NodeJS.Signals[], t
   }
   if (!Array.isArray(signals)) refuse('signals', 'must be a list of signal names');
   for (const signal of signals) {
-    // Windows knows fewer than a program for several platforms may name.
+    // Windows has fewer signals than a cross-platform program may list.
     const known = process.platform === 'win32' || Object.hasOwn(os.constants.signals, signal);
     if (!known) refuse('signals', `has '${signal}', which is not a signal`);
     if (signal === 'SIGKILL' || signal === 'SIGSTOP') refuse('signals', `has ${signal}, which no process can handle`);

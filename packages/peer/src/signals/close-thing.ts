@@ -1,7 +1,7 @@
 /** A closable resource. `close` may return a promise, or take a callback as Node's servers do. */
 export type Closing = { close(...args: never[]): unknown } | AsyncDisposable;
 
-/** A WebSocket server of `ws`: it closes no client by itself, and waits for all of them. */
+/** A `ws` server. Its `close` waits for all clients but does not close them. */
 interface WebSocketServerLike {
   readonly clients: Iterable<{ close(code: number): void; terminate(): void }>;
 }
@@ -11,16 +11,15 @@ function clientsOf(thing: object): WebSocketServerLike['clients'] {
   return clients instanceof Set && typeof handleUpgrade === 'function' ? clients : [];
 }
 
-/** Of a WebSocket (RFC 6455 §7.4.1): the server goes away. */
+/** The WebSocket close code for a server shutdown (RFC 6455 §7.4.1). */
 const goingAway = 1001;
-/** A client that has not answered by then is gone, or asleep. */
+/** A client that has not answered the close within this time is terminated. */
 const clientMs = 1000;
 
 /**
- * Closes one thing and resolves when it is closed.
+ * Closes one resource and resolves when it is closed.
  *
- * A function is handed over only to a `close` that can be meant to take one: some take a flag there (`force`), some a
- * name, and a function is as good as `true`.
+ * A callback is passed only if `close` appears to take one. Some take a `force` flag, and a function would be truthy.
  */
 export function closeThing(thing: Closing): Promise<void> {
   for (const client of clientsOf(thing)) client.close(goingAway);
@@ -55,7 +54,7 @@ function takesCallback(thing: Closing & { close(...args: never[]): unknown }): b
   return thing.close.length > 0 && thing.close.constructor.name !== 'AsyncFunction';
 }
 
-/** The application may have closed it in a handler of its own: that is what was wanted. */
+/** The application's own handler may have closed it already, which is not an error. */
 function isClosedAlready(error: Error): boolean {
   return (error as NodeJS.ErrnoException).code === 'ERR_SERVER_NOT_RUNNING';
 }

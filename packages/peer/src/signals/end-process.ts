@@ -1,14 +1,14 @@
 import os from 'node:os';
 
-/** Output that nobody takes is given up after this. */
+/** The longest wait for stdout and stderr to flush. */
 const flushMs = 1000;
-/** Handlers of others that take themselves off and send the signal again, as libraries do, have done so by then. */
+/** The time for other libraries' handlers to remove themselves and raise the signal again. */
 const othersMs = 100;
 
 /**
- * Lets the signal do its work: the process ends, and its parent sees by which signal.
+ * Raises the signal again, so that the parent process sees it as the cause of the exit.
  *
- * Where the application has handlers of its own they get the signal, and what becomes of the process is theirs to say.
+ * If the application has its own handlers, they receive the signal and decide whether the process exits.
  */
 export async function endBySignal(signal: NodeJS.Signals, removeHandlers: () => void): Promise<void> {
   await Promise.race([
@@ -17,8 +17,8 @@ export async function endBySignal(signal: NodeJS.Signals, removeHandlers: () => 
   ]);
   removeHandlers();
   process.kill(process.pid, signal);
-  // Whoever comes here lives on: by the will of another handler, or because it is process 1 of a container, for which
-  // the kernel drops every signal without a handler (pid_namespaces(7)).
+  // The process survives if another handler exists, or if it is PID 1 in a container, where the kernel drops signals
+  // without a handler (pid_namespaces(7)).
   setImmediate(() => {
     if (!exitUnlessHandled(signal)) setTimeout(() => exitUnlessHandled(signal), othersMs);
   });
@@ -26,7 +26,7 @@ export async function endBySignal(signal: NodeJS.Signals, removeHandlers: () => 
 
 function exitUnlessHandled(signal: NodeJS.Signals): boolean {
   if (process.listenerCount(signal) > 0) return false;
-  // What a shell makes of a process that a signal has ended.
+  // The exit code that a shell reports for this signal.
   process.exit(128 + os.constants.signals[signal]);
 }
 

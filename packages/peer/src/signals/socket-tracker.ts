@@ -1,6 +1,6 @@
 import type { Server, Socket } from 'node:net';
 
-/** What is common to the servers of node:http, https, http2, net and tls; the methods are those of the first two. */
+/** A server of node:http, https, http2, net or tls. Only the first two have `closeIdleConnections`. */
 type AnyServer = Server & { closeIdleConnections?(): void };
 
 function isServer(value: unknown): value is AnyServer {
@@ -9,7 +9,7 @@ function isServer(value: unknown): value is AnyServer {
   return typeof listening === 'boolean' && typeof getConnections === 'function';
 }
 
-/** The server that closing a thing closes: itself, or that of an application (Fastify, socket.io, Nest). */
+/** The server behind a resource: the resource itself, or an application's server (Fastify, socket.io, Nest). */
 export function serverOf(thing: object): AnyServer | undefined {
   if (isServer(thing)) return thing;
   const { server, httpServer, getHttpServer } = thing as Readonly<Record<string, unknown>>;
@@ -20,8 +20,8 @@ export function serverOf(thing: object): AnyServer | undefined {
 }
 
 /**
- * Knows what holds back a server that closes. Its `close` waits for every socket, also for those that a WebSocket took
- * over, which belong to others: to the peer that listens on it, to a `ws` server, or to nobody who would end them.
+ * Tracks the sockets and requests that delay a server's `close`. That waits for every socket, including WebSockets,
+ * which belong to a peer, to a `ws` server, or to no owner that would close them.
  */
 export class SocketTracker {
   readonly #server: AnyServer;
@@ -29,7 +29,7 @@ export class SocketTracker {
   readonly #sessions = new Set<{ close(): void }>();
   #requests = 0;
 
-  /** Sockets and requests count from now on. */
+  /** Only sockets and requests that arrive from now on are tracked. */
   constructor(server: AnyServer) {
     this.#server = server;
     server.on('connection', this.#onSocket);
@@ -44,23 +44,23 @@ export class SocketTracker {
   }
 
   /**
-   * Nobody new comes in, and every request is answered: what is left are sockets that others end. Of a server that does
-   * not speak HTTP it cannot be told.
+   * Whether the server has stopped listening and answered all requests. Always false for a server that does not use
+   * HTTP.
    */
   get quiet(): boolean {
     return !this.#server.listening && this.#requests === 0 && this.#server.closeIdleConnections !== undefined;
   }
 
-  /** Ends what waits for a next request, once nobody new comes in. */
+  /** Closes idle connections once the server has stopped listening. */
   endIdle(): void {
     if (this.#server.listening) return;
     this.#server.closeIdleConnections?.();
-    // Lets streams that are open go on to their end.
+    // Open streams can still finish.
     for (const session of this.#sessions) session.close();
     this.#sessions.clear();
   }
 
-  /** Ends everything that is left, after what was written to it. */
+  /** Destroys the remaining sockets after their pending writes. */
   endSockets(): void {
     for (const socket of this.#sockets) {
       if (socket.writableLength === 0) socket.destroy();
