@@ -57,6 +57,12 @@ it('names the hosts of a certificate that is not for the dialled address', async
   );
 });
 
+it('suggests wss: when a TLS port is dialled without TLS', async () => {
+  const end = await open(1, { clients, listen: { port: 0, tls: ofHost } });
+  const peer = { ...end.peer, address: end.peer.address.replace('wss:', 'ws:') };
+  await expect(dialFrom({ ...end, peer })()).rejects.toThrow('if it uses TLS, write wss: in its address');
+});
+
 it('reports every address of a host that has several', async () => {
   const end = await open(1, { clients });
   const { port } = new URL(end.peer.address);

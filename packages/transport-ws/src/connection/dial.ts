@@ -187,9 +187,11 @@ function socketFailure(given: Error, peer: TransportPeer, host: DialHost, before
     failure.certificateRejected = why !== undefined;
     return failure;
   }
+  // A TLS server hangs up on a plain request.
+  const hungUp = code === 'ECONNRESET' && new URL(peer.address).protocol === 'ws:';
   // Only a closed port counts as refused: the Raft driver concludes from it that the process has died.
   return new DialError(
-    error.message,
+    hungUp ? 'it closed the connection (if it uses TLS, write wss: in its address)' : error.message,
     code === 'ECONNREFUSED' ? 'refused' : 'unreachable',
     faultOfError(error, peer),
     code,
