@@ -1,9 +1,8 @@
 import { connect, type Client, type ClientOptions } from '@coterie/client';
 import { invalid } from '@coterie/errors';
-import { timerMsMax } from '@coterie/system';
 import { readInputFile } from './input.js';
 import type { Options } from './options.js';
-import { duration } from './quantities.js';
+import { requestTimeoutMs } from './quantities.js';
 import { environment } from './system-process.js';
 import { secretText } from './text-encoding.js';
 
@@ -25,19 +24,12 @@ export async function connectWith(options: Options): Promise<Client> {
     cluster: { id, secret: await secretOf(options), insecure: options.insecure },
     name: options.name,
     tls: tlsOf(options),
-    requestTimeoutMs: options.timeout === undefined ? undefined : timeoutMsOf(options.timeout),
+    requestTimeoutMs: requestTimeoutMs(options),
   });
 }
 
 /** An empty variable counts as unset. */
 const variable = (name: string): string | undefined => environment[name] || undefined;
-
-function timeoutMsOf(text: string): number {
-  const ms = duration('--timeout', /^\d+$/.test(text) ? `${text}ms` : text);
-  if (ms === 0) throw invalid('--timeout', 'must be at least 1ms');
-  if (ms > timerMsMax) throw invalid('--timeout', `must be at most ${timerMsMax}ms (about 24 days)`);
-  return ms;
-}
 
 function tlsOf(options: Options): ClientOptions['tls'] {
   const files = {

@@ -5,7 +5,7 @@ import { createLocks, type Lock, type Mutex } from '@coterie/recipes';
 import type { Call } from './command.js';
 import { exitCodes, printError, report } from './errors.js';
 import { runProgram } from './program.js';
-import { duration } from './quantities.js';
+import { duration, requestTimeoutMs } from './quantities.js';
 import { explainTimeout } from './quorum.js';
 import { onInterruption, pause, terminatingSignals } from './system-process.js';
 import { Watchdog } from './watchdog.js';
@@ -20,7 +20,10 @@ export async function lock({ operands: [name = ''], program, options, out, conne
   const { signal } = interruption;
   let held: Lock | undefined;
   try {
-    held = await acquire(client, mutex, waitMs, signal);
+    // Recipes have no default timeout, so without a quorum `tryAcquire` would wait forever.
+    held = await (waitMs === 0
+      ? mutex.tryAcquire({ signal, timeoutMs: requestTimeoutMs(options) })
+      : acquire(client, mutex, waitMs, signal));
   } catch (error) {
     if (signal.aborted) return interruption.exitCode;
     throw error;
@@ -56,7 +59,6 @@ async function acquire(
   waitMs: number | undefined,
   signal: AbortSignal,
 ): Promise<Lock | undefined> {
-  if (waitMs === 0) return mutex.tryAcquire({ signal });
   try {
     return await mutex.acquire({ signal, timeoutMs: waitMs });
   } catch (error) {

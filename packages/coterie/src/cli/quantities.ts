@@ -1,4 +1,5 @@
 import { invalid } from '@coterie/errors';
+import { timerMsMax } from '@coterie/system';
 import type { OptionName, Options } from './options.js';
 
 const units: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
@@ -37,4 +38,12 @@ export function duration(name: string, text: string): number {
     ? `needs a unit: ${text}s or ${text}ms`
     : `must be a duration such as 30s, not '${text}'`;
   throw invalid(name, claim);
+}
+
+/** The value of `--timeout`, or its default. @throws CoterieError ERR_INVALID_ARGUMENT */
+export function requestTimeoutMs({ timeout = '10s' }: Options): number {
+  const ms = duration('--timeout', /^\d+$/.test(timeout) ? `${timeout}ms` : timeout);
+  if (ms === 0) throw invalid('--timeout', 'must be at least 1ms');
+  if (ms > timerMsMax) throw invalid('--timeout', `must be at most ${timerMsMax}ms (about 24 days)`);
+  return ms;
 }

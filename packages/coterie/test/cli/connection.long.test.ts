@@ -66,6 +66,7 @@ test('without a quorum, reads and lock --wait fail with ERR_NO_LEADER', async ()
       ['lease', 'list'],
       ['put', 'k', 'v'],
       ['lock', 'l', '--wait', '1s'],
+      ['lock', 'l', '--wait', '0s'],
     ];
     for (const { code, err } of await Promise.all(commands.map((args) => run(env, [...args, '--timeout', '3s']))))
       expect([code, err]).toEqual([4, expect.stringMatching(/^ERR_NO_LEADER: .*majority/)]);
