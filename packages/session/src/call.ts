@@ -4,10 +4,10 @@ import { onceAborted } from '@coterie/kv';
 import type { SessionReplica } from './replica.js';
 import { withOutcome } from './write-errors.js';
 
-/** A caller who waits for the fate of a write. Settles once; what comes later is not heard. */
+/** A caller that waits for the outcome of a write. It settles once, and ignores later results. */
 export class Call {
   readonly deadline: number;
-  /** The deadline does not count while something else was settled within so many ms. */
+  /** The deadline is suspended while another write has settled within this many ms. */
   stallTimeoutMs = -Infinity;
   readonly #unlisten: (() => void) | undefined;
   readonly #resolve: (result: WriteResult) => void;
@@ -37,7 +37,7 @@ export class Call {
     this.#reject(error);
   }
 
-  /** Settles with a result as the session table keeps it, which has no entries: they are read again. */
+  /** Resolves with a result from the session table. That table stores no entries, so they are read from history. */
   resolveFromHistory(replica: Pick<SessionReplica, 'recall'>, command: Uint8Array, kept: WriteResult): void {
     const decoded = decodeCommand(command);
     if (decoded.kind !== 'write' || !returnsEntries(decoded.request)) {

@@ -2,7 +2,7 @@ import { CoterieError } from '@coterie/errors';
 import { onceAborted, type CallControl } from '@coterie/kv';
 import type { Clock } from '@coterie/raft';
 
-/** How finely deadlines are kept: a call may end this much late. One timer serves all of them. */
+/** The precision of deadlines: a call may end this much late. */
 const sweepMs = 10;
 
 interface Waiting {
@@ -13,8 +13,8 @@ interface Waiting {
 }
 
 /**
- * Deadlines and signals of calls that wait. A timer of its own for every call would cost more than most calls; this one
- * runs only while something waits.
+ * Enforces the timeouts and abort signals of waiting calls. A timer per call would cost more than most calls, so one
+ * timer serves all of them. It runs only while a call waits.
  */
 export class Deadlines {
   readonly #clock: Clock;
@@ -28,7 +28,7 @@ export class Deadlines {
   /**
    * Runs `begin` and settles as it does, or rejects with ERR_TIMEOUT or ERR_ABORTED first.
    *
-   * @param begin gets the two ways to settle; what it returns is called when the call ended before it settled
+   * @param begin may return a cleanup function, which is called if the wait ends before `begin` settles it
    */
   run<T>(
     what: string,
@@ -73,7 +73,11 @@ export class Deadlines {
     });
   }
 
-  /** Waits until this holds, and looks so often. @throws CoterieError ERR_TIMEOUT, ERR_ABORTED, as `run` */
+  /**
+   * Polls until `holds` returns true.
+   *
+   * @throws CoterieError ERR_TIMEOUT, ERR_ABORTED
+   */
   until(
     what: string,
     control: CallControl,
@@ -101,7 +105,7 @@ export class Deadlines {
     return this.race('the wait', {}, ms, () => work.catch((error: unknown) => error)).catch(() => undefined);
   }
 
-  /** Ends everything that waits. */
+  /** Rejects every waiting call that has a timeout. */
   close(error: CoterieError): void {
     for (const waiting of [...this.#waiting]) waiting.end(error);
   }

@@ -2,22 +2,22 @@ import { invariant } from '@coterie/errors';
 import { replicatedLimits } from '@coterie/kv/commands';
 import type { Call } from './call.js';
 
-/** What one call of `submit` hands over at the most, besides its first command. */
+/** The limits of one `submit` batch. The first command always fits. */
 const submitBytes = 1024 * 1024;
 const submitCommands = 1024;
 
-/** A command whose fate is not known yet. */
+/** A command whose outcome is not known yet. */
 export interface InflightCommand {
   bytes: Uint8Array;
-  /** Nobody waits any more: it stays in its place until its fate is known, so that later ones keep their order. */
+  /** Undefined once the call has ended. The command keeps its sequence, so that later ones keep their order. */
   call: Call | undefined;
-  /** It was replaced by a command that does nothing. */
+  /** Whether it was replaced by a no-op. */
   skipped: boolean;
 }
 
 /**
- * The open commands of one session: consecutive sequences from `lowest` to before `next`, of which those before
- * `unsent` have been handed out at least once.
+ * The in-flight commands of one session, with sequences from `lowest` up to but excluding `next`. Those below `unsent`
+ * have been submitted at least once.
  */
 export class InflightWindow {
   readonly #ring: (InflightCommand | undefined)[] = new Array<InflightCommand | undefined>(
@@ -63,7 +63,7 @@ export class InflightWindow {
     this.#bytes += command.bytes.length;
   }
 
-  /** The commands from a sequence on, as many as one call of `submit` hands over. */
+  /** The commands from a sequence on, as many as fit into one batch. */
   batchFrom(first: number): Uint8Array[] {
     const batch: Uint8Array[] = [];
     let bytes = 0;
@@ -75,7 +75,7 @@ export class InflightWindow {
     return batch;
   }
 
-  /** The fate of the lowest is known. */
+  /** Removes the lowest command, whose outcome is known. */
   shift(): InflightCommand {
     const command = this.at(this.#lowest);
     this.#ring[this.#lowest % this.#ring.length] = undefined;
@@ -85,19 +85,19 @@ export class InflightWindow {
     return command;
   }
 
-  /** Everything before this sequence has been handed out. */
+  /** Records that all commands below this sequence have been submitted. */
   sentBelow(sequence: number): void {
     if (sequence > this.#unsent) this.#unsent = sequence;
   }
 
-  /** Puts other bytes in the place of a command. */
+  /** Replaces the bytes of a command. */
   replace(sequence: number, bytes: Uint8Array): void {
     const command = this.at(sequence);
     this.#bytes += bytes.length - command.bytes.length;
     command.bytes = bytes;
   }
 
-  /** Takes back what was given up before it was handed out and has nothing behind it. */
+  /** Removes the commands at the end that were abandoned before they were submitted. */
   dropSkippedTail(): void {
     while (this.#next > this.#unsent && this.at(this.#next - 1).skipped) {
       this.#next--;
@@ -107,7 +107,11 @@ export class InflightWindow {
     }
   }
 
-  /** Empties the window and begins at sequence 1 again. @returns what was in it, in order */
+  /**
+   * Empties the window and restarts at sequence 1.
+   *
+   * @returns its commands, in order
+   */
   restart(): InflightCommand[] {
     const commands: InflightCommand[] = [];
     while (this.count > 0) commands.push(this.shift());

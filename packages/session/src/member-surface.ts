@@ -12,10 +12,10 @@ import {
 import type { SubmitRefusal } from '@coterie/raft';
 import type { KeptOutcome } from './replica.js';
 
-/** A member as a remote client needs to know it. */
+/** A member, as a remote client sees it. */
 export interface KnownMember {
   readonly name: string;
-  /** Where the other members find it. */
+  /** The address at which other members reach it. */
   readonly url: string;
 }
 
@@ -27,11 +27,11 @@ export interface HistoryInfo {
   readonly compactRevision: number;
 }
 
-/** How the member at the other end stands, and what it knows of the cluster. */
+/** The status of the connected member, and its view of the cluster. */
 export interface MemberNews {
-  /** Its own name. */
+  /** The member's name. */
   readonly name: string;
-  /** Why it serves nobody, while that is so. */
+  /** The peer's state, which explains why it does not serve calls. */
   readonly state: string;
   /** The leader's name, if one is known. */
   readonly leader?: string;
@@ -41,15 +41,15 @@ export interface MemberNews {
   readonly history?: HistoryInfo | null;
 }
 
-/** What becomes of a session, in the order of the log. */
+/** The events of a session, in log order. */
 export type SessionNews =
-  /** All there is to know of it at this moment, first and whenever the replica was replaced by a snapshot. */
+  /** The session's full state. It is sent first, and after each snapshot install. */
   | {
       readonly kind: 'state';
-      /** Undefined: no session has this nonce (any more). */
+      /** Undefined if no session has this nonce. */
       readonly session?: number;
       readonly last: number;
-      /** The latest outcomes, the one of `last` at the end. */
+      /** The latest outcomes, ending with that of `last`. */
       readonly outcomes: readonly KeptOutcome[];
     }
   | {
@@ -67,9 +67,9 @@ export type SessionNews =
     }
   | { readonly kind: 'gap'; readonly session: number; readonly expected: number; readonly refused: number }
   | { readonly kind: 'ended'; readonly session: number }
-  /** This command and those behind it were not taken. */
+  /** This command and the later ones were not accepted. */
   | { readonly kind: 'refused'; readonly sequence: number; readonly reason: SubmitRefusal }
-  /** The member has put a command that does nothing in the place of this one. */
+  /** The member has replaced this command with a no-op. */
   | { readonly kind: 'forbidden'; readonly session: number; readonly sequence: number; readonly error: PlainError };
 
 /** Entries of one revision. */
@@ -79,29 +79,29 @@ export interface IteratePage {
 }
 
 /**
- * What a member does for remote clients: the reads of a `KvEngine`, and a session instead of its writes, so that a
- * write which was lost with one member goes on through another.
+ * What a member serves to remote clients: the reads of a `KvEngine`, and a session for writes. The session lets a write
+ * that was lost with one member continue through another.
  */
 export interface MemberEngine extends Omit<KvEngine, 'write' | 'iterate'> {
-  /** The present state first, then the latest after each change. */
+  /** Streams the current status, then the latest one after each change. */
   news(request: null): EngineStream<MemberNews>;
-  /** Follows the session that was opened with this nonce, and those that are opened through this connection. */
+  /** Follows the session with this nonce, and those that are opened through this connection. */
   session(request: { readonly nonce?: string }): EngineStream<SessionNews>;
-  /** Hands commands of this client's sessions to whoever leads. What becomes of them is news of the session. */
+  /** Sends this client's commands to the leader. Their outcomes arrive on the `session` stream. */
   submit(request: { readonly commands: readonly Uint8Array[] }): void;
-  /** As `recall` of a `SessionReplica`. */
+  /** Reconstructs a write's result from history. See `SessionReplica.recall`. */
   recall(
     request: { readonly request: WriteRequest; readonly kept: WriteResult },
     control: CallControl,
   ): Promise<WriteResult>;
-  /** Resolves when what was compacted is gone from the disk of this member. */
+  /** Resolves when the compacted history is deleted from this member's disk. */
   deleteCompacted(request: { readonly revision: number }, control: CallControl): Promise<null>;
   iterate(request: IterateRequest): EngineStream<IteratePage>;
-  /** What `peer.status()` says there. */
+  /** The member's `peer.status()`. */
   status(request: null, control: CallControl): Promise<Readonly<Record<string, unknown>>>;
 }
 
-/** What one client may have open at a member. */
+/** The limits on one client's open calls and streams. */
 export const memberPortLimits: PortLimits = { portCalls: 16_384, portStreams: 16_384 };
 
 const { get, range, lease, leases, watch } = kvSurface;

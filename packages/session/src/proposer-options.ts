@@ -3,47 +3,32 @@ import type { Clock, Random, SubmitResult } from '@coterie/raft';
 import type { MvccLimits } from '@coterie/kv/commands';
 import type { SessionReplica } from './replica.js';
 
-/** What a proposer stands on. */
+/** Options of a `Proposer`. */
 export interface ProposerOptions {
   readonly replica: SessionReplica;
   readonly clock: Clock;
-  /**
-   * Draws the nonces of sessions: it must not repeat what another process, or an earlier run of this one, has drawn.
-   */
+  /** The source of session nonces. It must not repeat those of another process or an earlier run. */
   readonly random: Random;
   /**
-   * Names the data directory of this process: at least eight characters, the same at each start and another one in any
-   * other directory. A session that a killed process has left ends when its successor opens one. Left out: it lives on
-   * until it has been silent for its time.
+   * Identifies the data directory: at least eight characters, stable across restarts and unique to the directory. The
+   * session of a killed process then ends when its successor opens one. Without it, that session lasts until its TTL.
    */
   readonly owner?: string;
   /**
-   * Hands commands to whoever leads, in this order, best effort. The bytes must not be changed by anybody after it.
+   * Sends commands to the leader in order, best effort. Their bytes must not be modified afterwards.
    *
-   * @returns whether they were taken; if not, none of them was, they count as not submitted, and the reason is what a
-   *   call ends with that was never submitted
+   * @returns whether all were accepted; otherwise none was, and the reason explains a later timeout
    */
   readonly submit: (commands: readonly Uint8Array[]) => SubmitResult;
-  /**
-   * Whether a leader is known: a call that was never submitted ends with ERR_NO_LEADER without one. Left out: always.
-   */
+  /** Whether a leader is known. Without one, an unsent write times out with ERR_NO_LEADER. Default: always. */
   readonly leaderKnown?: () => boolean;
-  /**
-   * Why the command of this sequence was refused, where somebody on its way to the log has put one that does nothing in
-   * its place. Left out: nobody does that.
-   */
+  /** Returns the error for a command that was replaced by a no-op on its way to the log. */
   readonly errorOf?: (sequence: number, code: ErrorCode) => CoterieError | undefined;
   readonly limits?: Partial<MvccLimits>;
-  /** The deadline of calls that set none, in ms; default 10,000. */
+  /** The timeout of calls without `timeoutMs`, in ms. Default 10,000. */
   readonly requestTimeoutMs?: number;
-  /**
-   * Whether a call that sets no deadline goes on waiting while others settle, and ends only when none has for
-   * `requestTimeoutMs`. Default false.
-   */
+  /** Whether the timeout of a call without `timeoutMs` restarts whenever another write settles. Default false. */
   readonly patient?: boolean | undefined;
-  /**
-   * When nothing was settled for about this long, everything open is sent again; default 1,000 ms, half of it by
-   * chance.
-   */
+  /** Pending commands are resent if none has settled for this many ms, with 25 % jitter. Default 1,000. */
   readonly resendMs?: number;
 }

@@ -21,24 +21,23 @@ import { ResendSchedule } from './resend-schedule.js';
 import { SessionOpening } from './session-opening.js';
 import * as refused from './write-errors.js';
 
-/** How exact deadlines are, in ms, and how often a resend may be due. */
+/** The precision of deadlines and resends, in ms. */
 const sweepMs = 25;
-/** Sweeps with nothing open after which the timer slows down. */
+/** The timer slows down after this many sweeps without a write in flight. */
 const quietSweeps = 40;
-/** An idle session is heard of this often: four times in its life, so that three may be lost. */
-const touchMs = replicatedLimits.sessionTtlMs / 4;
+/** An idle session sends a keepalive four times per TTL, so three may be lost. */
+const keepaliveMs = replicatedLimits.sessionTtlMs / 4;
 
 /**
  * The client side of an exactly-once session: the writes of one process.
  *
- * They are numbered in the order of the calls and apply in that order, each once, however often they are sent: what is
- * lost on the way or with a leader is sent again from the lowest open one on. A call settles when the replica beside it
- * has applied its command, so that the caller's next local read sees it. A call that ends earlier (its deadline, its
- * signal) leaves its command in its place.
+ * Writes are numbered in call order and apply in that order, once each, however often they are sent. After a loss or a
+ * leader change, the proposer resends from the lowest pending sequence. A call settles when the local replica has
+ * applied its command, so the caller's next local read sees it. A call that times out or is aborted keeps its sequence.
  *
- * A session that ended (this process did not run for its TTL) is replaced without a trace where the log told so: a
- * command that was not settled by then can never be applied, and is issued again in a new session. Where a snapshot
- * told so, what had been submitted is ERR_SESSION_EXPIRED with outcome 'unknown'.
+ * A session expires if its process does not run for the TTL. If the log reports that, unsettled commands can never
+ * apply, so they move to a new session. If a snapshot reports it, submitted writes fail with ERR_SESSION_EXPIRED and
+ * outcome 'unknown'.
  */
 export class Proposer implements SessionListener {
   readonly #options: ProposerOptions & { readonly requestTimeoutMs: number; readonly limits: MvccLimits };
@@ -52,14 +51,14 @@ export class Proposer implements SessionListener {
   #timerMs = 0;
   #quiet = 0;
 
-  #moved = false;
-  /** When something was last settled, as far as the timer saw. */
-  #movedMs = -Infinity;
-  /** Why nothing was taken when it was last tried. */
+  #progressed = false;
+  /** The time of the last sweep that saw a write settle. */
+  #progressMs = -Infinity;
+  /** Why the last submit was refused. */
   #refused: SubmitRefusal | undefined;
-  /** There are too many sessions to open one. */
-  #crowded = false;
-  /** Called when the session has ended after `end`. */
+  /** The session table is full. */
+  #tableFull = false;
+  /** Resolves the promise of `end`. */
   #ending: (() => void) | undefined;
 
   constructor(options: ProposerOptions) {
@@ -70,12 +69,12 @@ export class Proposer implements SessionListener {
     options.replica.listen(this);
   }
 
-  /** Operations without a known fate; those that nobody waits for any more are among them. */
+  /** The number of commands in flight, including those whose call has already ended. */
   get open(): number {
     return this.#window.count;
   }
 
-  /** Why no further operation is taken, if none is: ERR_OVERLOADED. */
+  /** Returns ERR_OVERLOADED if no further write fits. */
   whyFull(): CoterieError | undefined {
     const { count, bytes } = this.#window;
     const { openOperations, openBytes } = this.#options.limits;
@@ -83,19 +82,20 @@ export class Proposer implements SessionListener {
     return full ? refused.overloadedError(count, bytes) : undefined;
   }
 
-  /** The id of the present session; 0 while there is none. */
+  /** The current session id, or 0 without a session. */
   get session(): number {
     return this.#session;
   }
 
-  /** Of the latest session, open or not yet. Who knows it has proved that the session is his. */
+  /** The nonce of the latest session, open or opening. Presenting it proves ownership of the session. */
   get nonce(): string | undefined {
     return this.#opening.latest;
   }
 
   /**
    * Issues a write that passed `checkRequest`.
-   * @throws CoterieError (as a rejection, with `outcome`) the refusals of apply; ERR_OVERLOADED, ERR_TIMEOUT,
+   *
+   * @throws CoterieError (as a rejection, with `outcome`) the errors of apply; ERR_OVERLOADED, ERR_TIMEOUT,
    *   ERR_NO_LEADER, ERR_ABORTED, ERR_CLOSED, ERR_SESSION_EXPIRED, ERR_RESULT_GONE
    */
   write(request: WriteRequest, control: CallControl = {}): Promise<WriteResult> {
@@ -127,18 +127,16 @@ export class Proposer implements SessionListener {
     });
   }
 
-  /** To be called whenever the known leader changed, also from or to none. */
+  /** Call this whenever the known leader changes, including from or to none. */
   leaderChanged(): void {
     if (this.#closed !== undefined) return;
-    this.#resends.trust();
+    this.#resends.resetBackoff();
     this.#resendSoon();
   }
 
   /**
-   * Takes no more writes, and ends the session behind the last one: the next process does not find it in its way. To be
-   * called once, where apply knows how (the feature level `endings`); `close` follows.
-   *
-   * @returns resolves when the session has ended, or with `close`
+   * Refuses new writes and closes the session after the last one, which frees its slot. Call it once, at the feature
+   * level `endings` or above, and then call `close`. Resolves when the session has ended, or on `close`.
    */
   end(): Promise<void> {
     return new Promise((resolve) => {
@@ -148,9 +146,9 @@ export class Proposer implements SessionListener {
   }
 
   /**
-   * Settles every call, stops the timer; idempotent. What was submitted may still be applied.
+   * Rejects all pending calls and stops the timer. Submitted writes may still apply. Idempotent.
    *
-   * @param reason default ERR_CLOSED; its outcome is set for each call
+   * @param reason default ERR_CLOSED; each call gets its own outcome
    */
   close(reason: CoterieError = refused.closedError()): void {
     if (this.#closed !== undefined) return;
@@ -164,9 +162,9 @@ export class Proposer implements SessionListener {
   }
 
   /**
-   * Gives up the session without asking the log, because the log was replaced.
+   * Drops the session without a log entry, because the log was replaced.
    *
-   * @param whyFail the error that an open write ends with; without one it moves to the next session
+   * @param whyFail returns the error for a pending write, or undefined to move it to the next session
    */
   abandonSession(whyFail: (request: WriteRequest, sent: boolean) => CoterieError | undefined): void {
     if (this.#closed !== undefined) return;
@@ -181,14 +179,14 @@ export class Proposer implements SessionListener {
 
   opened(nonce: string, session: number | undefined, full = false): void {
     if (this.#closed !== undefined || nonce !== this.#opening.nonce) return;
-    this.#crowded = full;
+    this.#tableFull = full;
     if (session === undefined) {
       this.#resends.notOpened(full);
       return;
     }
     if (this.#options.replica.sessions.lastSequence(session) > 0) {
-      // Nothing of ours was sent in it yet: somebody drew the same nonce, say an earlier run of this process with the
-      // same seed. Its commands would pass for ours and ours for duplicates of them.
+      // We have sent nothing in this session, so another process drew the same nonce, such as an earlier run with the
+      // same seed. Our commands would count as duplicates of its commands.
       this.#submitOpening(this.#opening.begin());
       return;
     }
@@ -199,7 +197,7 @@ export class Proposer implements SessionListener {
       readdress(window.at(sequence).bytes, session, sequence, window.lowest);
     }
     this.#resends.sessionOpened();
-    this.#moved = true;
+    this.#progressed = true;
     this.#submitFrom(window.unsent);
   }
 
@@ -207,10 +205,10 @@ export class Proposer implements SessionListener {
     const window = this.#window;
     if (session !== this.#session || this.#closed !== undefined) return;
     if (sequence < window.lowest || sequence >= window.next) return;
-    // In the order of the log nothing is ever passed over; after a snapshot `rebound` has settled what was.
+    // The log never skips a sequence. After a snapshot, `rebound` has settled the skipped ones.
     while (window.lowest < sequence) this.#settleLowest(this.#options.replica.sessions.outcome(session, window.lowest));
     this.#settleLowest(outcome);
-    this.#moved = true;
+    this.#progressed = true;
     this.#resends.settled(sequence);
   }
 
@@ -237,7 +235,7 @@ export class Proposer implements SessionListener {
       return;
     }
     if (!sessions.has(this.#session)) {
-      // A snapshot hides what happened before the end, so what was submitted may or may not have been applied.
+      // A snapshot hides what happened before the session ended, so submitted writes may have been applied.
       this.#renew((_, sent) => (sent ? refused.sessionExpiredError() : undefined));
       return;
     }
@@ -250,7 +248,7 @@ export class Proposer implements SessionListener {
 
   // ---------------------------------------------------------------------------------------------------------- settling
 
-  /** @param stripped the outcome comes from the session table, which keeps no entries */
+  /** @param stripped the outcome comes from the session table, which stores no entries */
   #settleLowest(outcome: KeptOutcome, stripped = false): void {
     const { call, bytes } = this.#window.shift();
     if (call === undefined) return;
@@ -279,7 +277,7 @@ export class Proposer implements SessionListener {
     }
   }
 
-  /** Ends a call before the fate of its command is known. */
+  /** Ends a call before the outcome of its command is known. */
   #abandon(sequence: number, error: (outcome: 'unknown' | 'not-applied') => CoterieError): void {
     const command = this.#window.at(sequence);
     const sent = sequence < this.#window.unsent;
@@ -296,14 +294,14 @@ export class Proposer implements SessionListener {
 
   #openSession(): void {
     if (this.#opening.nonce !== undefined) {
-      // The first one to wait again after all others were given up: what they left may come late, or never.
+      // All earlier calls were abandoned, and the open command sent for them may be late or lost.
       if (this.#window.count === 1) this.#resendSoon();
       return;
     }
     this.#submitOpening(this.#opening.begin());
   }
 
-  /** @returns whether it was taken */
+  /** @returns whether it was accepted */
   #submitOpening(command: Uint8Array): boolean {
     const taken = this.#submit([command]);
     if (taken) this.#resends.postpone();
@@ -311,7 +309,7 @@ export class Proposer implements SessionListener {
     return taken;
   }
 
-  /** The session is gone: open writes move to a new one, in order, unless `whyFail` ends them. */
+  /** Moves pending writes to a new session in order, unless `whyFail` returns an error for them. */
   #renew(whyFail: (command: Uint8Array, sent: boolean) => CoterieError | undefined): void {
     const window = this.#window;
     const sent = window.unsent - window.lowest;
@@ -323,7 +321,7 @@ export class Proposer implements SessionListener {
         command.call.reject(error);
         continue;
       }
-      // What was handed out may still be under way: those bytes are not ours to change.
+      // Submitted bytes may still be in transit, so they are copied before they are changed.
       const bytes = at < sent ? new Uint8Array(command.bytes) : command.bytes;
       readdress(bytes, 0, window.next, window.lowest);
       window.push({ ...command, bytes });
@@ -332,10 +330,10 @@ export class Proposer implements SessionListener {
     else if (window.count > 0) this.#openSession();
   }
 
-  /** Behind whatever is open; nothing where there is no session, and nothing that needs one. */
+  /** Sends the close command after all pending writes, unless there is neither a session nor a write. */
   #endSession(): void {
     const window = this.#window;
-    // One that has as much open as there can be is not waited for.
+    // A full window has no space for the close command, so the session is left to expire.
     if ((this.#session === 0 && window.count === 0) || this.whyFull() !== undefined) {
       this.#ending?.();
       return;
@@ -356,10 +354,10 @@ export class Proposer implements SessionListener {
 
   #resend(now: number): void {
     this.#resends.begin(now);
-    if (!this.#sendAgain()) this.#resends.takeBack();
+    if (!this.#sendAgain()) this.#resends.undoBegin();
   }
 
-  /** @returns false when nobody took it */
+  /** @returns false if the submit was refused */
   #sendAgain(): boolean {
     if (this.#session !== 0) return this.#submitFrom(this.#window.lowest);
     if (this.#opening.nonce !== undefined) return this.#submitOpening(this.#opening.again());
@@ -375,10 +373,14 @@ export class Proposer implements SessionListener {
 
   get #whyNotSubmitted(): SubmitRefusal | 'crowded' | undefined {
     if (this.#options.leaderKnown?.() === false) return 'noLeader';
-    return this.#crowded ? 'crowded' : this.#refused;
+    return this.#tableFull ? 'crowded' : this.#refused;
   }
 
-  /** Hands out everything from a sequence on, in batches, until one is not taken. @returns whether the first one was */
+  /**
+   * Submits batches from a sequence on, until one is refused.
+   *
+   * @returns whether the first was accepted
+   */
   #submitFrom(first: number): boolean {
     const window = this.#window;
     let sequence = first;
@@ -418,27 +420,27 @@ export class Proposer implements SessionListener {
       this.#sweep();
       return;
     }
-    if (this.#timerMs === touchMs) {
+    if (this.#timerMs === keepaliveMs) {
       if (this.#session !== 0) this.#submit([encodeTouch(this.#session, this.#window.lowest)]);
       return;
     }
     this.#quiet++;
-    if (this.#quiet >= quietSweeps) this.#setTimer(this.#session === 0 ? 0 : touchMs);
+    if (this.#quiet >= quietSweeps) this.#setTimer(this.#session === 0 ? 0 : keepaliveMs);
   }
 
   #sweep(): void {
     const window = this.#window;
     const now = this.#options.clock.now();
-    if (this.#moved) this.#movedMs = now;
+    if (this.#progressed) this.#progressMs = now;
     for (let sequence = window.lowest; sequence < window.next; sequence++) {
       const { call } = window.at(sequence);
-      if (call !== undefined && Math.max(call.deadline, this.#movedMs + call.stallTimeoutMs) <= now)
+      if (call !== undefined && Math.max(call.deadline, this.#progressMs + call.stallTimeoutMs) <= now)
         this.#abandon(sequence, (outcome) => refused.timeoutError(outcome, this.#whyNotSubmitted));
     }
     window.dropSkippedTail();
-    if (this.#moved) {
-      this.#moved = false;
-      this.#resends.trust();
+    if (this.#progressed) {
+      this.#progressed = false;
+      this.#resends.resetBackoff();
       this.#resends.postpone(now);
     }
     if (this.#session !== 0 && window.unsent < window.next) this.#submitFrom(window.unsent);

@@ -1,6 +1,6 @@
 import type { CommandOutcome, WriteRequest, WriteResult } from '@coterie/kv/commands';
 
-/** What is kept of one command of a session: its outcome, nothing any more, or nothing yet. */
+/** The stored outcome of a command: `'gone'` if it was evicted, `'not-seen'` if the command is not applied yet. */
 export type KeptOutcome = CommandOutcome | 'gone' | 'not-seen';
 
 /** The replicated sessions, as of the last applied entry. */
@@ -8,51 +8,44 @@ export interface SessionLookup {
   has(session: number): boolean;
   /** The live session that was opened with this nonce. */
   find(nonce: string): number | undefined;
-  /** The highest sequence that was applied; 0 before the first. */
+  /** The highest applied sequence, or 0 before the first. */
   lastSequence(session: number): number;
-  /** What became of a command. `'gone'`: it was applied, its outcome is not kept any more. */
+  /** The outcome of a command. `'gone'` means that it was applied and its outcome is no longer stored. */
   outcome(session: number, sequence: number): KeptOutcome;
 }
 
 /**
- * What apply tells about sessions, in log order, after the whole entry is applied. Must not throw and must not call
- * back into apply.
+ * Receives session events in log order, after the whole entry is applied. It must not throw or call back into apply.
  */
 export interface SessionListener {
   /**
-   * `session` undefined: refused for now; ask again. `full`: there are too many sessions; otherwise it was the second
-   * one to be opened in an entry.
+   * A session was opened, or refused for now if `session` is undefined. With `full`, the session table is full.
+   * Otherwise the entry had already opened another session.
    */
   opened(nonce: string, session: number | undefined, full?: boolean): void;
-  /**
-   * A command was applied, or refused for good; also told for a duplicate, with the outcome of the first, if that is
-   * kept.
-   */
+  /** A command was applied or finally refused. A duplicate reports the first outcome, if that is still stored. */
   settled(session: number, sequence: number, outcome: KeptOutcome): void;
   /**
-   * The command of sequence `refused` was refused because the one of sequence `expected` has not been applied: send
-   * again from there. Where they are the same, apply has put it off.
+   * Sequence `refused` was refused because `expected` is not applied yet: resend from `expected`. If both are equal,
+   * apply has postponed the command.
    */
   gap(session: number, expected: number, refused: number): void;
-  /**
-   * The session is not there (any more): no command of it that was not settled before this call was or ever will be
-   * applied.
-   */
+  /** The session does not exist. Its unsettled commands were not applied and never will be. */
   ended(session: number): void;
-  /** A snapshot replaced the state; what was applied in between was not told one by one. */
+  /** A snapshot replaced the state. The commands that it covers were not reported. */
   rebound(): void;
 }
 
-/** What a proposer needs of the replica beside it. */
+/** What a proposer needs from its local replica. */
 export interface SessionReplica {
   readonly sessions: SessionLookup;
-  /** Listeners are told in the order of these calls. */
+  /** Listeners are notified in the order in which they were added. */
   listen(listener: SessionListener): void;
   /**
-   * Puts back what a session does not keep of a result (previous values, ranges), by running the request again on the
-   * state before it.
+   * Reconstructs the parts of a result that a session does not store (previous values and ranges). It runs the request
+   * again on the state before it.
    *
-   * @throws CoterieError ERR_RESULT_GONE with outcome 'applied' when that state is compacted
+   * @throws CoterieError ERR_RESULT_GONE with outcome 'applied' if that state is compacted
    */
   recall(request: WriteRequest, kept: WriteResult): Promise<WriteResult>;
 }

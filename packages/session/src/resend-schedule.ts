@@ -1,19 +1,19 @@
 import type { Clock, Random } from '@coterie/raft';
 
-/** Two resends are at least this far apart, in ms. */
+/** The minimum time between two resends, in ms. */
 const resendGapMs = 20;
-/** A quiet proposer sends again after at the most this many times `resendMs`. */
+/** The longest backoff, as a multiple of `resendMs`. */
 const backoffMax = 8;
 
-/** What the schedule goes by. */
+/** Options of a {@link ResendSchedule}. */
 export interface ResendTimes {
   readonly clock: Clock;
   readonly random: Random;
-  /** After about so long without any news everything open is sent again. */
+  /** Pending commands are resent after about this long without progress. */
   readonly resendMs: number;
 }
 
-/** When what is open is sent again: after silence, for a gap that a member has named, or since nobody took it. */
+/** Decides when pending commands are resent: after a timeout, a reported gap or a refused submit. */
 export class ResendSchedule {
   readonly #times: ResendTimes;
   #backoff = 1;
@@ -21,31 +21,31 @@ export class ResendSchedule {
   #last = -Infinity;
   #before = -Infinity;
   #lastGap = 0;
-  /** What is sent again for a gap is sent once more then, unless the gap was filled. */
+  /** When the resend for a gap is repeated, unless the gap is filled first. */
   #gapRetryAt = Infinity;
 
   constructor(times: ResendTimes) {
     this.#times = times;
   }
 
-  /** Something has come through, or there is a new leader: what was lost before says nothing of the next try. */
-  trust(): void {
+  /** Resets the backoff after progress or a leader change. */
+  resetBackoff(): void {
     this.#backoff = 1;
   }
 
-  /** Something was sent, or settled: silence counts from here. */
+  /** Restarts the timeout after a command was sent or settled. */
   postpone(now = this.#times.clock.now()): void {
-    this.#dueAt = now + this.#times.resendMs * this.#backoff * (0.75 + this.#chance() / 2);
+    this.#dueAt = now + this.#times.resendMs * this.#backoff * (0.75 + this.#jitter() / 2);
   }
 
-  /** @returns whether it may be sent again at once; otherwise it is due as soon as it may */
+  /** @returns whether a resend is allowed now; otherwise it is scheduled for the next sweep */
   soon(now: number): boolean {
     if (now - this.#last >= resendGapMs) return true;
     this.#dueAt = Math.min(this.#dueAt, now);
     return false;
   }
 
-  /** It is being sent again. */
+  /** Records a resend. */
   begin(now: number): void {
     this.#before = this.#last;
     this.#last = now;
@@ -53,21 +53,25 @@ export class ResendSchedule {
     this.postpone(now);
   }
 
-  /** Nobody took it: that was no resend, and does not hold back the next one. */
-  takeBack(): void {
+  /** The resend was refused, so it does not delay the next one. */
+  undoBegin(): void {
     this.#last = this.#before;
   }
 
-  /** Nobody took the opening of a session: it is tried again soon, like the writes of an open one. */
+  /** The command that opens a session was refused. It is retried soon, like a write. */
   openingRefused(): void {
-    this.trust();
+    this.resetBackoff();
     this.#dueAt = this.#times.clock.now() + resendGapMs;
   }
 
-  /** No session was opened. @param full there is no room: each try is an entry for nothing */
+  /**
+   * Apply opened no session.
+   *
+   * @param full the table is full, so retries are slower: each one wastes an entry
+   */
   notOpened(full: boolean): void {
     const { clock, resendMs } = this.#times;
-    this.#dueAt = clock.now() + (full ? resendMs / 2 : resendGapMs) * (1 + this.#chance());
+    this.#dueAt = clock.now() + (full ? resendMs / 2 : resendGapMs) * (1 + this.#jitter());
   }
 
   /** The sequences of a new session begin at 1. */
@@ -76,10 +80,9 @@ export class ResendSchedule {
   }
 
   /**
-   * A member lacks what comes before.
+   * Records a gap that apply reported.
    *
-   * @returns whether to send again: one resend answers all the refusals of commands that were on their way, and the
-   *   later ones name the same gap
+   * @returns whether to resend; all commands in transit report the same gap, and one resend covers them
    */
   gap(expected: number, now: number): boolean {
     const { resendMs } = this.#times;
@@ -88,7 +91,7 @@ export class ResendSchedule {
     return true;
   }
 
-  /** A leader that has not applied this entry yet holds what it has taken for under way, and passes over it. */
+  /** A leader that has not applied the entry with the gap yet drops the resend as a duplicate, so it is repeated. */
   retryGap(now: number): void {
     this.#gapRetryAt = now + this.#times.resendMs / 8;
   }
@@ -97,7 +100,7 @@ export class ResendSchedule {
     if (sequence >= this.#lastGap) this.#gapRetryAt = Infinity;
   }
 
-  /** Whether everything open is to be sent again. To be called once a sweep: silence makes the next wait longer. */
+  /** Whether a resend is due. Call it once per sweep: each timeout doubles the backoff. */
   due(now: number): boolean {
     if (now < Math.min(this.#dueAt, this.#gapRetryAt)) return false;
     if (now >= this.#dueAt) this.#backoff = Math.min(this.#backoff * 2, backoffMax);
@@ -105,7 +108,7 @@ export class ResendSchedule {
   }
 
   /** In [0, 1), in steps of a thousandth. */
-  #chance(): number {
+  #jitter(): number {
     return this.#times.random.nextInt(1_000) / 1_000;
   }
 }

@@ -2,16 +2,20 @@ import { invariant } from '@coterie/errors';
 import type { Random } from '@coterie/raft';
 import { encodeOpenSession, nonceLength, ownerLength } from '@coterie/kv/commands';
 
-/** What the nonces of a data directory begin with. @param drawn hexadecimal digits that no other directory has */
+/**
+ * The nonce prefix of a data directory.
+ *
+ * @param drawn hexadecimal digits that are unique to the directory
+ */
 export function ownerOf(drawn: string): string {
   return Buffer.from(drawn.slice(0, 2 * ownerLength), 'hex').toString('latin1');
 }
 
 /**
- * The opening of a session, from the first try until the log has answered.
+ * Opens a session, from the first attempt until the log answers.
  *
- * The nonce is drawn anew for each session and stays the same over all tries, so that a try which only seemed lost
- * opens no second one.
+ * Each session has a new nonce. All attempts use the same one, so an attempt that was only delayed opens no second
+ * session.
  */
 export class SessionOpening {
   readonly #random: Random;
@@ -20,7 +24,7 @@ export class SessionOpening {
   #latest: string | undefined;
   #command: Uint8Array | undefined;
 
-  /** @param owner what the nonces begin with; see `ownerLength` */
+  /** @param owner the nonce prefix; see `ownerLength` */
   constructor(random: Random, owner = '') {
     this.#random = random;
     this.#owner = owner.slice(0, ownerLength);
@@ -31,7 +35,7 @@ export class SessionOpening {
     return this.#nonce;
   }
 
-  /** As `nonce`, also when the session has been opened. */
+  /** Like `nonce`, but still set after the session has opened. */
   get latest(): string | undefined {
     return this.#latest;
   }

@@ -2,7 +2,7 @@ import { CoterieError, type ErrorCode, type Outcome } from '@coterie/errors';
 import type { SubmitRefusal } from '@coterie/raft';
 import { replicatedLimits } from '@coterie/kv/commands';
 
-/** The same error with what is known of one write. */
+/** Copies an error and sets the outcome of one write. */
 export function withOutcome(error: CoterieError, outcome: Outcome): CoterieError {
   const { code, message, cause, ...fields } = error;
   return new CoterieError(code, { ...fields, message, ...(cause === undefined ? undefined : { cause }), outcome });
@@ -12,12 +12,12 @@ export function abortError(signal: AbortSignal, outcome: Outcome): CoterieError 
   return new CoterieError('ERR_ABORTED', { message: 'the call was aborted', cause: signal.reason, outcome });
 }
 
-/** The store was closed, or never opened again. */
+/** ERR_CLOSED for a closed store. */
 export function closedError(): CoterieError {
   return new CoterieError('ERR_CLOSED', { message: 'the store is closed' });
 }
 
-/** What ends a call that could not even be submitted before its deadline: the cure is not to wait longer. */
+/** The errors for a write that was never submitted before its deadline. A longer timeout would not help. */
 const refusals = {
   noLeader: ['ERR_NO_LEADER', 'no leader was found before the deadline'],
   transferring: ['ERR_NO_LEADER', 'a leadership transfer was in progress until the deadline'],
@@ -32,7 +32,7 @@ const refusals = {
   ],
 } as const satisfies Readonly<Record<SubmitRefusal | 'crowded', readonly [ErrorCode, string]>>;
 
-/** @param refused why the write was not taken when it was last tried */
+/** @param refused why the last submit was refused */
 export function timeoutError(
   outcome: 'unknown' | 'not-applied',
   refused: keyof typeof refusals | undefined,
@@ -59,7 +59,7 @@ export function resultGoneError(): CoterieError {
   });
 }
 
-/** What a write ends with whose session is gone, where nobody can tell whether it was applied. */
+/** The error for a write whose session has ended, if it is unknown whether the write was applied. */
 export function sessionExpiredError(): CoterieError {
   return new CoterieError('ERR_SESSION_EXPIRED', {
     message: 'the session expired while this process was unreachable; the write may have been applied',

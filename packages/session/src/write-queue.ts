@@ -11,36 +11,36 @@ import { type CallControl, onceAborted } from '@coterie/kv';
 import { refuseLater } from './refuse-later.js';
 import { abortError, closedError, timeoutError, withOutcome } from './write-errors.js';
 
-/** What a line leads to. */
+/** Options of a {@link WriteQueue}. */
 export interface WriteQueueOptions {
   readonly clock: Clock;
   readonly turns: TurnScheduler;
   readonly limits?: Partial<MvccLimits>;
-  /** How long a write that sets no time may wait, in ms; default 10,000. */
+  /** How long a write without `timeoutMs` may wait, in ms. Default 10,000. */
   readonly requestTimeoutMs?: number;
   /**
-   * Whether a write that sets no time goes on waiting while the line moves, and gives up only when it has stood still
-   * for `requestTimeoutMs`: how long an import takes is for the disk to say where nobody else has. Default false.
+   * Whether the timeout of a write without `timeoutMs` restarts whenever the queue advances. A bulk import then takes
+   * as long as the disk needs. Default false.
    */
   readonly patient?: boolean | undefined;
   /**
-   * Why a write cannot be taken now, if it cannot. ERR_OVERLOADED passes, so the write waits for the end of it;
-   * anything else is its answer.
+   * Returns the reason why a write cannot be accepted now. On ERR_OVERLOADED the write waits; any other error rejects
+   * it.
    */
   readonly whyRefuse: (request: WriteRequest) => CoterieError | undefined;
-  /** Takes a write that nothing speaks against. */
+  /** Accepts a write that `whyRefuse` has passed. */
   readonly take: (request: WriteRequest, control: CallControl) => Promise<WriteResult>;
-  /** Whether a leader is known: what waited in vain ends with ERR_NO_LEADER without one. Left out: always. */
+  /** Whether a leader is known. Without one, a write that times out fails with ERR_NO_LEADER. Default: always. */
   readonly leaderKnown?: () => boolean;
 }
 
-/** How exact deadlines are, in ms, and how often it is looked for room that no write of the line has made. */
-const lookMs = 10;
-/** Less than the promised 5 ms: the write under way is still to be finished. */
-const stretchMs = 4;
-/** Writes between two looks at the clock. */
+/** The precision of deadlines, in ms, and the poll interval for capacity that no queued write has freed. */
+const tickMs = 10;
+/** Below the 5 ms budget of an event-loop iteration, because the current write still has to finish. */
+const sliceMs = 4;
+/** Writes between two clock reads. */
 const stride = 32;
-/** What an operation takes besides its keys and values, about. */
+/** The approximate size of an operation without its keys and values. */
 const operationBytes = 64;
 
 interface Waiting {
@@ -49,7 +49,7 @@ interface Waiting {
   readonly sinceMs: number;
   /** 0: no limit. */
   readonly limitMs: number;
-  /** Its time begins anew whenever the line moves. */
+  /** Whether the timeout restarts when the queue advances. */
   readonly patient: boolean;
   readonly signal: AbortSignal | undefined;
   readonly resolve: (result: Promise<WriteResult>) => void;
@@ -58,11 +58,14 @@ interface Waiting {
 }
 
 /**
- * Where the writes of one process wait for room, in the order of their calls: whoever brings more than the disk takes
- * is slowed down, not refused.
+ * Queues the writes of one process in call order until there is capacity. A caller that outpaces the disk is slowed
+ * down instead of refused.
  *
- * Once one waits, all that come after it do, so that the order stays. Only renewals of leases go first: they are in no
- * order with other writes, and a lease must not end because its holder has much to write.
+ * Once a write waits, all later ones wait too, which preserves their order. Lease renewals go first: they have no order
+ * relative to other writes, and a lease must not expire because its holder writes a lot.
+ *
+ * The queue and the `Proposer` check their own deadlines instead of using `Deadlines`. Their timeouts can restart,
+ * their timers also drive admission and resends, and a closure per write would slow the write path.
  */
 export class WriteQueue {
   readonly #options: WriteQueueOptions;
@@ -72,7 +75,7 @@ export class WriteQueue {
   #bytes = 0;
   #why: CoterieError | undefined;
   #movedMs = -Infinity;
-  /** No deadline passes before this. */
+  /** No deadline is earlier than this. */
   #nextDeadline = Infinity;
   #timer: unknown;
   #scheduled = false;
@@ -84,16 +87,16 @@ export class WriteQueue {
     this.#limits = resolveLimits(options.limits);
   }
 
-  /** Writes that wait. */
+  /** The number of waiting writes. */
   get size(): number {
     return this.#renewals.size + this.#writes.size;
   }
 
   /**
-   * Hands a write on, at once or when there is room.
+   * Passes a write to `take`, at once or when there is capacity.
    *
-   * @throws CoterieError (as a rejection) ERR_OVERLOADED when there was none in its time, or when too many wait;
-   *   ERR_NO_LEADER, ERR_ABORTED, ERR_CLOSED; what `whyRefuse` and `take` say
+   * @throws CoterieError (as a rejection) ERR_OVERLOADED on a timeout or a full queue; ERR_NO_LEADER, ERR_ABORTED,
+   *   ERR_CLOSED; the errors of `whyRefuse` and `take`
    */
   write(request: WriteRequest, control: CallControl = {}): Promise<WriteResult> {
     const { turns, whyRefuse, take } = this.#options;
@@ -110,23 +113,27 @@ export class WriteQueue {
     return full === undefined ? this.#wait(request, control) : refuseLater(turns, full);
   }
 
-  /** Resolves when nothing waits any more. */
+  /** Resolves when the queue is empty. */
   async drain(): Promise<void> {
     while (this.size > 0) await new Promise<void>((resolve) => (this.#emptied = resolve));
   }
 
-  /** Ends what waits, and refuses what comes. Idempotent. @param reason default ERR_CLOSED */
+  /**
+   * Rejects waiting and future writes. Idempotent.
+   *
+   * @param reason default ERR_CLOSED
+   */
   close(reason: CoterieError = closedError()): void {
     if (this.#closed !== undefined) return;
     this.#closed = reason;
     this.#endClosed();
   }
 
-  /** Very many may wait: what is left of them ends in later turns. */
+  /** A long queue is rejected over several event-loop iterations. */
   #endClosed(): void {
-    const spent = this.#stretch();
-    for (const line of [this.#renewals, this.#writes]) {
-      for (const waiting of line) {
+    const spent = this.#slice();
+    for (const queue of [this.#renewals, this.#writes]) {
+      for (const waiting of queue) {
         if (spent()) {
           this.#options.turns.defer(() => this.#endClosed());
           return;
@@ -136,10 +143,10 @@ export class WriteQueue {
     }
   }
 
-  /** @returns what is asked before each write, and says when the event loop is to be given back */
-  #stretch(): () => boolean {
+  /** @returns a function to call before each write; it returns true when it is time to yield */
+  #slice(): () => boolean {
     const { clock } = this.#options;
-    const until = clock.now() + stretchMs;
+    const until = clock.now() + sliceMs;
     let steps = 0;
     return () => ++steps % stride === 0 && clock.now() >= until;
   }
@@ -168,7 +175,7 @@ export class WriteQueue {
       (request.kind === 'renewLeases' ? this.#renewals : this.#writes).add(waiting);
       this.#bytes += bytes;
       this.#nextDeadline = Math.min(this.#nextDeadline, this.#deadlineOf(waiting));
-      this.#timer ??= clock.setInterval(() => this.#look(), lookMs);
+      this.#timer ??= clock.setInterval(() => this.#tick(), tickMs);
     });
   }
 
@@ -178,11 +185,11 @@ export class WriteQueue {
   }
 
   #end(waiting: Waiting, error: CoterieError): void {
-    if (this.#leave(waiting)) waiting.reject(error);
+    if (this.#remove(waiting)) waiting.reject(error);
   }
 
-  /** @returns whether it still waited */
-  #leave(waiting: Waiting): boolean {
+  /** @returns whether the write was still queued */
+  #remove(waiting: Waiting): boolean {
     if (!this.#writes.delete(waiting) && !this.#renewals.delete(waiting)) return false;
     this.#bytes -= waiting.bytes;
     waiting.unlisten?.();
@@ -194,28 +201,28 @@ export class WriteQueue {
     return true;
   }
 
-  #look(): void {
+  #tick(): void {
     this.#admit();
     const now = this.#options.clock.now();
     if (now < this.#nextDeadline || this.#closed !== undefined) return;
-    const spent = this.#stretch();
+    const spent = this.#slice();
     let next = Infinity;
-    for (const line of [this.#renewals, this.#writes]) {
-      for (const waiting of line) {
+    for (const queue of [this.#renewals, this.#writes]) {
+      for (const waiting of queue) {
         const deadline = this.#deadlineOf(waiting);
         if (deadline > now) {
           next = Math.min(next, deadline);
           continue;
         }
-        // The next look ends the rest: the deadline that brought us here stands.
+        // `#nextDeadline` stays in the past, so the next tick rejects the rest.
         if (spent()) return;
-        this.#end(waiting, this.#late());
+        this.#end(waiting, this.#timeoutError());
       }
     }
     this.#nextDeadline = next;
   }
 
-  #late(): CoterieError {
+  #timeoutError(): CoterieError {
     if (this.#options.leaderKnown?.() === false) return timeoutError('not-applied', 'noLeader');
     const why = this.#why?.message ?? 'earlier writes used all of it';
     return new CoterieError('ERR_OVERLOADED', {
@@ -224,7 +231,7 @@ export class WriteQueue {
     });
   }
 
-  /** What was taken has made room, as it seems: a turn later, since very many may end in this one. */
+  /** A settled write frees capacity. Admission is deferred, because many writes may settle in one iteration. */
   readonly #onSettled = (): void => {
     if (this.#scheduled || this.size === 0) return;
     this.#scheduled = true;
@@ -234,14 +241,14 @@ export class WriteQueue {
     });
   };
 
-  /** Hands on what there is room for, and gives the event loop back when that takes long. */
+  /** Admits the writes that fit, and yields to the event loop if that takes long. */
   #admit(): void {
     if (this.#closed !== undefined) return;
     const { clock, whyRefuse, take } = this.#options;
     const now = clock.now();
-    const spent = this.#stretch();
-    for (const line of [this.#renewals, this.#writes]) {
-      for (const waiting of line) {
+    const spent = this.#slice();
+    for (const queue of [this.#renewals, this.#writes]) {
+      for (const waiting of queue) {
         if (spent()) {
           this.#onSettled();
           return;
@@ -252,14 +259,14 @@ export class WriteQueue {
           this.#why = refusal;
           return;
         }
-        this.#leave(waiting);
+        this.#remove(waiting);
         if (refusal !== undefined) {
           waiting.reject(refusal);
           continue;
         }
         this.#movedMs = now;
         const left = limitMs === 0 ? 0 : Math.max(1, waiting.sinceMs + limitMs - now);
-        // Who was patient here is so there: it has set no time.
+        // A patient write has no `timeoutMs`, so its timeout also restarts in the proposer.
         const result = take(request, patient ? { signal } : { signal, timeoutMs: left });
         waiting.resolve(result);
         result.then(this.#onSettled, this.#onSettled);
@@ -268,7 +275,7 @@ export class WriteQueue {
   }
 }
 
-/** What a request holds in memory, about. */
+/** The approximate memory use of a request. */
 function bytesOf(request: WriteRequest | Operation): number {
   if (request.kind === 'put') return operationBytes + request.key.length + request.value.length;
   if (request.kind !== 'txn') return operationBytes;

@@ -36,15 +36,15 @@ export interface SharedContext {
   readonly pacer: Pacer;
   readonly leases: LeaseKeeper;
   readonly random: () => number;
-  /** The name of the peer, where the store is one. */
+  /** The peer's name, if the store is a peer. */
   readonly member: string | undefined;
 }
 
 /**
- * A view of a store: checks and encodes what goes in, decodes what comes out.
+ * A view of a store. It validates and encodes arguments, and decodes results.
  *
- * All that can be wrong with a call is found in its synchronous part, before the engine hears of it; being asynchronous
- * functions they reject and never throw. Bytes are copied in that part too.
+ * Each call validates its arguments and copies their bytes synchronously, before it reaches the engine. The methods are
+ * async, so they reject instead of throwing.
  */
 export class KvView implements Placed {
   readonly #core: SharedContext;
@@ -70,7 +70,7 @@ export class KvView implements Placed {
     return (this.#cmp ??= viewCompares(this.#codec));
   }
 
-  /** Checks a write with its options and sends it. What fails before that says that nothing was applied. */
+  /** Validates a write and sends it. A validation error has the outcome 'not-applied'. */
   #write(make: () => WriteRequest, opts: CallOptions | undefined): Promise<WriteResult> {
     const { engine, lifecycle } = this.#core;
     let checked: WriteRequest;

@@ -1,6 +1,6 @@
 import { CoterieError } from '@coterie/errors';
 
-/** A write that failed before it was sent says so. */
+/** Marks the error of a write that was never sent with the outcome 'not-applied'. */
 export function notSent(error: unknown): unknown {
   return withOutcome(error, 'not-applied');
 }
@@ -14,13 +14,13 @@ export function beforeSending<T>(step: () => T): T {
   }
 }
 
-/** A write that was applied and whose result cannot be read (`ERR_DECODING` of a previous value). */
+/** Marks the error of an applied write whose result cannot be decoded with the outcome 'applied'. */
 export function unreadable(error: unknown): unknown {
   return withOutcome(error, 'applied');
 }
 
 function withOutcome(error: unknown, outcome: 'not-applied' | 'applied'): unknown {
-  // The error was made for this call a moment ago and nobody has seen it yet.
+  // The error was just created for this call, so modifying it is safe.
   if (error instanceof CoterieError && error.outcome === undefined) {
     Object.defineProperty(error, 'outcome', { value: outcome, enumerable: true, configurable: true, writable: true });
   }

@@ -1,10 +1,10 @@
 import type { Operation, OperationResult, WriteRequest, WriteResult } from './operation.js';
 import type { CommandOutcome } from './refusal.js';
 
-/** What an outcome costs a session at the least; keeping count is exact enough in steps of this. */
+/** The minimum size of a stored outcome, and the unit in which sizes are counted. */
 const outcomeBytes = 24;
 
-/** Whether results of this request carry entries, which a session does not keep. */
+/** Whether this request's results contain entries, which a session does not store. */
 export function returnsEntries(request: WriteRequest | Operation): boolean {
   switch (request.kind) {
     case 'put':
@@ -21,8 +21,8 @@ export function returnsEntries(request: WriteRequest | Operation): boolean {
 }
 
 /**
- * What a session keeps of an outcome: revisions, counts, branches, counters, but no entries, so that a session's
- * results stay small whatever they returned. `recall` puts the entries back.
+ * The part of an outcome that a session stores: revisions, counts, branches and counters. Entries are dropped, so that
+ * sessions stay small. They can be reconstructed from history.
  */
 export function keptForm(outcome: CommandOutcome): CommandOutcome {
   switch (outcome.kind) {
@@ -36,7 +36,7 @@ export function keptForm(outcome: CommandOutcome): CommandOutcome {
     case 'renewLeases':
       return { ...outcome, lost: [...outcome.lost] };
     default:
-      // A copy: what a session keeps is replicated state and must not be an object that a caller holds.
+      // A copy, because replicated state must not share an object with a caller.
       return { ...outcome };
   }
 }
@@ -62,7 +62,7 @@ function keptResult(result: OperationResult): OperationResult {
   }
 }
 
-/** What a kept outcome counts for in its session. The same on every member: decided from the outcome alone. */
+/** The size of a stored outcome. It depends only on the outcome, so it is the same on every member. */
 export function keptBytes(outcome: CommandOutcome): number {
   if (outcome.kind === 'renewLeases') return outcomeBytes + 8 * outcome.lost.length;
   return outcome.kind === 'txn' ? outcomeBytes + resultsBytes(outcome.results) : outcomeBytes;
@@ -74,7 +74,7 @@ function resultsBytes(results: readonly OperationResult[]): number {
   return bytes;
 }
 
-/** Whether a result changed the store, and so stands for the step from `revision - 1` to `revision`. */
+/** Whether a write changed the store, and so created its result's revision. */
 export function changedStore(result: WriteResult | OperationResult): boolean {
   switch (result.kind) {
     case 'put':

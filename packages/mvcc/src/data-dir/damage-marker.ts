@@ -1,11 +1,11 @@
-/** Why a store is to be built anew. */
+/** Why a store must be rebuilt. */
 export interface Condemned {
   readonly reason: string;
-  /** Where its last checkpoint stood, 0 when that is not known: the log must reach so far, or it is damaged too. */
+  /** The index of its last checkpoint, or 0 if unknown. A log that ends before it is damaged too. */
   readonly checkpoint: number;
   /**
-   * That its bytes are sound says nothing: a majority of the members holds another state, or what is there is one that
-   * was received, for which the log was not made ready.
+   * Whether valid checksums prove nothing: a majority has another state, or the store is a received snapshot that the
+   * log was not prepared for.
    */
   readonly differs: boolean;
 }
@@ -14,7 +14,7 @@ export function encodeCondemned({ reason, checkpoint, differs }: Condemned): Uin
   return Buffer.from(JSON.stringify([reason, checkpoint, differs]), 'utf8');
 }
 
-/** That the note is there is what counts: one that cannot be read condemns as well. */
+/** An unreadable marker still marks the store as damaged. */
 export function decodeCondemned(bytes: Uint8Array): Condemned {
   try {
     const [reason, checkpoint, differs] = JSON.parse(Buffer.from(bytes).toString('utf8')) as unknown[];
@@ -22,7 +22,7 @@ export function decodeCondemned(bytes: Uint8Array): Condemned {
       return { reason, checkpoint: checkpoint as number, differs: differs !== false };
     }
   } catch {
-    // No JSON, or no list.
+    // Not a JSON array.
   }
   return { reason: 'not known, the note of it is damaged', checkpoint: 0, differs: true };
 }

@@ -18,12 +18,13 @@ const logPattern = /^wal(-\d+)?$/;
  * A data directory over the file ports: a real disk, memory, or a simulated disk.
  *
  * ```
- * LOCK       who uses it, for people
- * lock/      that somebody does, held by the system
- * IDENTITY   who it is
- * wal/       the log, written by a thread of its own; wal-2/ … after a recovery by force
+ * LOCK       the process that uses it, for operators
+ * lock/      the lock itself, held by the operating system
+ * IDENTITY   the store or member that owns it
+ * wal/       the write-ahead log; wal-2/ … after a forced recovery
  * store/     the checkpoints
- * REBUILD    there while the store is to be built anew
+ * REBUILD    exists while the store must be rebuilt
+ * TIME       the last saved log time
  * ```
  */
 export class DataDir {
@@ -38,16 +39,15 @@ export class DataDir {
     return this.#ports.dir;
   }
 
-  /** Waits, for a few seconds at the most, while this process is closing what has the directory open. */
+  /** Waits a few seconds at most while this process is closing the directory's previous owner. */
   async untilLeft?(): Promise<void> {
     await this.#ports.lock?.untilLeft?.(this.#ports.dir);
   }
 
   /**
-   * Looks without writing: what the identity file says, undefined for an empty directory.
+   * Reads the identity without writing anything. Returns undefined for an empty directory.
    *
-   * @throws CoterieError ERR_DATA_DIR_IN_USE; ERR_CORRUPT when a log or a store stands there and nobody's name;
-   *   ERR_STORAGE when it cannot be read
+   * @throws CoterieError ERR_DATA_DIR_IN_USE; ERR_CORRUPT for a log or store without an identity; ERR_STORAGE
    */
   inspect(): Readonly<Record<string, unknown>> | undefined {
     const { dir, files, lock } = this.#ports;
@@ -60,7 +60,11 @@ export class DataDir {
     }
   }
 
-  /** As {@link inspect}, for whoever holds the lock. @throws CoterieError ERR_CORRUPT */
+  /**
+   * Like {@link inspect}, for the lock's holder.
+   *
+   * @throws CoterieError ERR_CORRUPT
+   */
   look(): Readonly<Record<string, unknown>> | undefined {
     const { dir } = this.#ports;
     const identity = this.identity();
@@ -69,30 +73,37 @@ export class DataDir {
       const message = `a restore into ${dir} was interrupted: run it again, or empty the directory`;
       throw new CoterieError('ERR_CORRUPT', { message });
     }
-    // Without an identity nothing here is ours, unless it was lost: then what stands here must not be taken for an
-    // empty directory.
+    // Data without an identity means that the identity was lost. It must not pass for an empty directory.
     if (!this.holdsData()) return undefined;
     throw new CoterieError('ERR_CORRUPT', { message: `${dir} holds a log or a store and no ${identityName}` });
   }
 
-  /** Looks at the lock without taking it. @throws CoterieError ERR_DATA_DIR_IN_USE */
+  /**
+   * Checks the lock without acquiring it.
+   *
+   * @throws CoterieError ERR_DATA_DIR_IN_USE
+   */
   checkUnlocked(): void {
     const { dir, files, lock } = this.#ports;
     if (files.exists(dir)) lock?.check(dir);
   }
 
-  /** Whether a log or a store stands here. */
+  /** Whether the directory has a log or a store. */
   holdsData(): boolean {
     return this.logs().length > 0 || this.#ports.files.exists(this.#path(storeName));
   }
 
-  /** What the identity file says; undefined without one. @throws CoterieError ERR_CORRUPT, ERR_STORAGE */
+  /**
+   * Reads the identity file, if there is one.
+   *
+   * @throws CoterieError ERR_CORRUPT, ERR_STORAGE
+   */
   identity(): Readonly<Record<string, unknown>> | undefined {
     return this.#read(identityName, decodeIdentityFile);
   }
 
   /**
-   * Makes and locks the directory; one that cannot be opened is not locked.
+   * Creates and locks the directory. It stays unlocked on failure.
    *
    * @throws CoterieError ERR_DATA_DIR_IN_USE, ERR_STORAGE
    */
@@ -105,8 +116,8 @@ export class DataDir {
       throw directoryError(dir, error);
     }
     try {
-      // A process may have died between the rename of its identity and the sync of the name: what was read of it is
-      // about to be spoken of, so it must be durable first.
+      // A process may have crashed between renaming its identity file and syncing the directory. That identity is about
+      // to be announced, so it must be durable first.
       files.syncDirectory(dir);
     } catch (error) {
       await this.release();
@@ -119,7 +130,7 @@ export class DataDir {
     writeFileAtomically(this.#ports.files, this.#path(identityName), encodeIdentityFile(identity));
   }
 
-  /** The directory is nobody's again. */
+  /** Removes the identity file. */
   removeIdentity(): void {
     const { files, dir } = this.#ports;
     const path = this.#path(identityName);
@@ -133,12 +144,20 @@ export class DataDir {
     await this.#ports.ordered.destroy(this.#path(storeName));
   }
 
-  /** Why the store is to be built anew before anything is read from it, if it is. @throws CoterieError ERR_STORAGE */
+  /**
+   * Reads the damage marker, which means that the store must be rebuilt.
+   *
+   * @throws CoterieError ERR_STORAGE
+   */
   condemned(): Condemned | undefined {
     return this.#read(condemnedName, decodeCondemned);
   }
 
-  /** Notes that the store must never be used again. Durable when it returns. @throws CoterieError ERR_STORAGE */
+  /**
+   * Durably marks the store as damaged, so that it is never used again.
+   *
+   * @throws CoterieError ERR_STORAGE
+   */
   condemnStore(why: Condemned): void {
     try {
       writeFileAtomically(this.#ports.files, this.#path(condemnedName), encodeCondemned(why));
@@ -147,20 +166,28 @@ export class DataDir {
     }
   }
 
-  /** Removes the store, closed before. @throws CoterieError ERR_STORAGE */
+  /**
+   * Removes the store, which must be closed.
+   *
+   * @throws CoterieError ERR_STORAGE
+   */
   async discardStore(): Promise<void> {
     const { ordered, files } = this.#ports;
     const store = this.#path(storeName);
     try {
       await ordered.destroy(store);
-      // Where the ordered store does not live in these files it is still there, and may be what is damaged.
+      // If the ordered store does not use these files, CURRENT remains, and it may be the damaged file.
       if (files.exists(`${store}/CURRENT`)) files.unlink(`${store}/CURRENT`);
     } catch (error) {
       throw storageError('cannot remove the store', error);
     }
   }
 
-  /** The store is sound again: takes the note back. @throws CoterieError ERR_STORAGE */
+  /**
+   * Removes the damage marker.
+   *
+   * @throws CoterieError ERR_STORAGE
+   */
   storeRebuilt(): void {
     const { files, dir } = this.#ports;
     try {
@@ -172,12 +199,12 @@ export class DataDir {
     }
   }
 
-  /** Notes log time, for a start after a kill. Never throws. */
+  /** Saves log time for a restart after a crash. Never throws. */
   noteTime?(note: TimeNote): void {
     writeTimeNote(this.#ports.files, this.#path(timeName), note);
   }
 
-  /** The last {@link noteTime}, if it is there. */
+  /** The last saved log time, if there is one. */
   notedTime?(): TimeNote | undefined {
     return readTimeNote(this.#ports.files, this.#path(timeName));
   }
@@ -196,7 +223,12 @@ export class DataDir {
     for (const file of this.#ports.files.readdir(path)) this.#ports.files.unlink(`${path}/${file}`);
   }
 
-  /** @param owner whose log it is; @param create whether a missing log is a new one. Touches no file yet */
+  /**
+   * Touches no file yet.
+   *
+   * @param owner identifies the log's owner
+   * @param create whether a missing log is created
+   */
   openLog(name: string, owner: Uint8Array, create: boolean): Wal {
     const { files, newRunner, segmentBytes } = this.#ports;
     return Wal.open({
@@ -209,7 +241,7 @@ export class DataDir {
     });
   }
 
-  /** @param minAppliedIndex where the log begins: a store behind it cannot be brought up */
+  /** @param minAppliedIndex the start of the log; a store behind it cannot be recovered */
   openStore(minAppliedIndex: number): Promise<Store> {
     const { files, background, ordered, defer, storeLimits } = this.#ports;
     return openLevelStore({
@@ -223,18 +255,22 @@ export class DataDir {
     });
   }
 
-  /** Begins a store where none is. @throws CoterieError ERR_STORAGE */
+  /**
+   * Starts building a new store.
+   *
+   * @throws CoterieError ERR_STORAGE
+   */
   buildStore(): Promise<StoreBuilder> {
     const { files, ordered } = this.#ports;
     return StoreBuilder.begin(files, ordered, this.#path(storeName));
   }
 
-  /** The directory will be let go of: whoever opens it next in this process waits for that. */
+  /** Announces the release, so that the next open in this process waits for it. */
   leaving?(): void {
     this.#lock?.leaving?.();
   }
 
-  /** Lets go of the directory. Idempotent. */
+  /** Releases the lock. Idempotent. */
   async release(): Promise<void> {
     const lock = this.#lock;
     this.#lock = undefined;

@@ -40,7 +40,7 @@ import { LocalLog, type Durability, type LocalLogLimits } from './local-log.js';
 import { localIdentity } from './local-identity.js';
 import { openReplica, type LocalReplica } from './open-replica.js';
 
-/** Everything a {@link StoreEngine} stands on. */
+/** The dependencies and options of a {@link StoreEngine}. */
 export interface StoreEngineParts {
   readonly dir: DataDir;
   readonly clock: Clock;
@@ -51,16 +51,16 @@ export interface StoreEngineParts {
   readonly log: LocalLogLimits;
   readonly history: HistoryLimits;
   readonly durability: Durability;
-  /** The level up to which this store rises by itself. Default: the newest. */
+  /** The highest feature level that this store raises itself to. Default: the newest. */
   readonly featureLevelMax?: number;
   readonly requestTimeoutMs: number;
-  /** As of a {@link WriteQueue}. */
+  /** See the option of {@link WriteQueue}. */
   readonly patient?: boolean;
   readonly closeTimeoutMs: number;
   readonly logger: Logger;
 }
 
-/** The engine of a store of one process: the same log, state machine and sessions as a peer's, without the others. */
+/** The engine of a single-process store. It uses the same log, state machine and sessions as a peer, without Raft. */
 export class StoreEngine implements LocalEngine, MaintenanceHost {
   readonly machine: MvccStateMachine;
   readonly proposer: Proposer;
@@ -72,7 +72,7 @@ export class StoreEngine implements LocalEngine, MaintenanceHost {
   readonly #stopped: Promise<LocalStop>;
   readonly #timers: readonly unknown[];
   readonly #maintenance: Maintenance;
-  /** Log time as the data directory has it noted. */
+  /** The log time that was last saved to the data directory. */
   #notedMs: number;
   #settleStopped!: (stop: LocalStop) => void;
   #error: CoterieError | undefined;
@@ -105,13 +105,13 @@ export class StoreEngine implements LocalEngine, MaintenanceHost {
     const maintenance = (this.#maintenance = new Maintenance(this, parts.history, parts.logger));
     this.#timers = maintenance.duties.map(({ everyMs, run }) => clock.setInterval(() => this.#guard(run), everyMs));
     replica.attach(failed);
-    // Nobody else has to know it.
+    // No other member has to support the level.
     const level = parts.featureLevelMax ?? newestFeatureLevel;
     if (this.machine.featureLevel < level) maintenance.raiseLevel(level, []);
   }
 
   /**
-   * Locks the directory, recovers what it holds and begins to serve.
+   * Locks the directory, recovers its state and starts serving.
    *
    * @throws CoterieError ERR_DATA_DIR_IN_USE, ERR_DATA_DIR_MISMATCH, ERR_CORRUPT, ERR_STORAGE
    */
@@ -121,9 +121,9 @@ export class StoreEngine implements LocalEngine, MaintenanceHost {
     try {
       localIdentity(dir.inspect(), dir.path);
       await dir.open();
-      // Looked at again now that nobody else can change it.
+      // The identity is read again, now that the lock keeps it from changing.
       const engine = new StoreEngine(parts, await openReplica(parts, localIdentity(dir.look(), dir.path)));
-      // What was due when the last process closed is not shown any more, however short this one's life is.
+      // Leases that were due when the last process closed must expire, even if this process is short-lived.
       engine.#maintenance.endLeases();
       await engine.#log.drain();
       return engine;
@@ -158,7 +158,7 @@ export class StoreEngine implements LocalEngine, MaintenanceHost {
     return awaitPhysicalCompaction(request, written, this.machine, this.#deadlines, control, requestTimeoutMs);
   }
 
-  /** Without a hold the raise was proposed before any request. */
+  /** Only `featureLevelMax` can keep the level too low: otherwise the raise was proposed before any request. */
   #whyLevelCapped(request: WriteRequest): CoterieError | undefined {
     const { featureLevelMax = newestFeatureLevel } = this.#parts;
     const level = levelOf(request);
@@ -219,7 +219,7 @@ export class StoreEngine implements LocalEngine, MaintenanceHost {
     return this.#stopped;
   }
 
-  /** A write is answered when it is applied here, so every read is linearizable as it stands. */
+  /** A write resolves after it is applied here, so every read is linearizable without a read index. */
   async #fresh({ minRevision }: ReadRequest, control: CallControl): Promise<void> {
     this.#check();
     throwIfAborted(control.signal);
@@ -246,7 +246,7 @@ export class StoreEngine implements LocalEngine, MaintenanceHost {
 
   // --------------------------------------------------------------------------------------------------------------- end
 
-  /** Nothing of ours may throw out of a timer into the application: it stops this store. */
+  /** An error in a timer stops this store and never reaches the application. */
   #guard(work: () => void): void {
     if (this.#error !== undefined) return;
     try {
@@ -256,7 +256,7 @@ export class StoreEngine implements LocalEngine, MaintenanceHost {
     }
   }
 
-  /** Serves no more; the directory stays this process's until `close`. */
+  /** Stops serving. The directory stays locked until `close`. */
   #fail(cause: unknown): void {
     if (this.#error !== undefined) return;
     const error = storageError('the store stopped itself', cause) as CoterieError;
@@ -286,7 +286,7 @@ export class StoreEngine implements LocalEngine, MaintenanceHost {
     this.#error ??= closed;
     dir.leaving?.();
     if (orderly) {
-      // So that the next start has nothing to replay.
+      // The final checkpoint leaves the next start nothing to replay.
       const left = this.#queue.drain().then(() => closeSession(this));
       const written = left.then(() => this.#log.drain());
       await this.#within(written, closeTimeoutMs / 4);
@@ -296,16 +296,16 @@ export class StoreEngine implements LocalEngine, MaintenanceHost {
     this.#halt(closed);
     const ending = this.machine.close().then(() => this.#replica.wal.close());
     await this.#within(ending, closeTimeoutMs / 4);
-    // Nothing more where everything ended; a disk that does not answer is given up.
+    // A no-op after a clean close. It gives up on a disk that does not respond.
     this.#replica.wal.abandon();
-    // Not before the last write to it, however long that takes: the next owner must be the only one.
+    // The lock is released only after the last write, however late: the next owner must be the only writer.
     const release = (): Promise<void> => dir.release();
     await this.#within(ending.then(release, release), closeTimeoutMs / 8);
     if (orderly) this.#settleStopped({ reason: 'closed' });
     return null;
   }
 
-  /** Waits for the end of this work, however it ends, but no longer than this. */
+  /** Waits until `work` has settled, for at most `ms`. `Deadlines` is too coarse for a short `closeTimeoutMs`. */
   #within(work: Promise<unknown>, ms: number): Promise<void> {
     const { clock } = this.#parts;
     return new Promise((resolve) => {

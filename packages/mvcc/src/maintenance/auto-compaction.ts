@@ -1,14 +1,14 @@
-/** How much history a leader keeps before it asks the cluster to let go of it. */
+/** How much history a leader keeps before it proposes a compaction. */
 export interface HistoryLimits {
   /** Default 100,000 revisions. */
   readonly revisions: number;
   /** Default five minutes of log time. */
   readonly ms: number;
-  /** Bytes of files on the leader's disk beyond which the other two do not count; default 256 MiB. */
+  /** The size of the leader's history files above which the other two limits are ignored. Default 256 MiB. */
   readonly bytes: number;
 }
 
-/** How much is kept unless told. */
+/** The default history limits. */
 export const defaultHistoryLimits: HistoryLimits = { revisions: 100_000, ms: 300_000, bytes: 256 << 20 };
 
 /** Reads the history limits from the `limits` option of a store or peer. */
@@ -22,20 +22,19 @@ export function historyLimitsOf(limits: Readonly<Record<string, number | undefin
 export interface History {
   readonly revision: number;
   readonly compactRevision: number;
-  /**
-   * The newest revision that was there at this log time, as far as is known; 0 where none is. Left out: nothing is
-   * known to be old.
-   */
+  /** The newest known revision at this log time, or 0. Without this method, no revision counts as old. */
   revisionAt?(logTimeMs: number): number;
 }
 
 /**
- * Chooses compact revisions: everything older than both bounds may go, and whatever is beyond the bytes must. It is
- * only proposed, and from what one member's files take, because the files of no two members are cut alike; the compact
- * revision itself is replicated state that moves by a log entry.
+ * Chooses the compact revision. History beyond both the age and the revision limit may be compacted, and history beyond
+ * the byte limit must be.
  *
- * @param must compaction to here is needed to stay within the bytes; 0: none is
- * @returns the revision to compact to, when it is worth an entry
+ * Members split their files differently, so the leader's files decide. The result is only a proposal: the compact
+ * revision is replicated state and changes by a log entry.
+ *
+ * @param must the revision that the byte limit requires, or 0
+ * @returns the revision to compact to, if that is worth an entry
  */
 export function compactionDue(
   { ms, revisions }: HistoryLimits,
@@ -44,9 +43,9 @@ export function compactionDue(
   must: number,
 ): number | undefined {
   const { revision, compactRevision } = history;
-  // A file at a time, so that these stay rare too.
+  // `must` advances a whole file at a time, so these compactions are rare too.
   if (must > compactRevision) return must;
-  // In steps of a tenth, so that compactions stay rare.
+  // Steps of a tenth of the limit keep compactions rare.
   const least = compactRevision + revisions / 10;
   if (revision - revisions <= least) return undefined;
   const target = Math.min(history.revisionAt?.(logTimeMs - ms) ?? 0, revision - revisions);

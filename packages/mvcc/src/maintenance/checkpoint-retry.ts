@@ -1,21 +1,21 @@
 import type { Logger } from '@coterie/kv';
 import type { MvccStateMachine } from '../machine.js';
 
-/** The longest rest between two tries, in looks: half a minute. */
-const restMax = 32;
+/** The longest backoff, in ticks: about half a minute. */
+const backoffMax = 32;
 
 /**
- * Has a checkpoint written again that found the disk full: at the next look, then after twice as many each time.
+ * Retries a checkpoint that failed on a full disk, with exponential backoff, for as long as the store is open.
  *
- * It is tried for as long as the store is open. Nothing is lost meanwhile: the log has all of it, and what memory holds
- * is bounded, since writes are refused with ERR_NO_SPACE when it is full.
+ * Nothing is lost meanwhile, because the log has every change. Memory stays bounded: once it is full, writes fail with
+ * ERR_NO_SPACE.
  */
 export class CheckpointRetry {
   readonly #machine: Pick<MvccStateMachine, 'noSpace' | 'retryCheckpoint'>;
   readonly #logger: Logger;
-  #rest = 1;
-  #looks = 0;
-  #told = false;
+  #backoff = 1;
+  #ticks = 0;
+  #logged = false;
 
   constructor(machine: Pick<MvccStateMachine, 'noSpace' | 'retryCheckpoint'>, logger: Logger) {
     this.#machine = machine;
@@ -23,23 +23,23 @@ export class CheckpointRetry {
   }
 
   /** Called about once a second. */
-  look(): void {
+  tick(): void {
     const { noSpace } = this.#machine;
     if (noSpace === undefined) {
-      if (this.#told) this.#logger.info({}, 'the disk has free space again: checkpoints resume');
-      this.#told = false;
-      this.#rest = 1;
-      this.#looks = 0;
+      if (this.#logged) this.#logger.info({}, 'the disk has free space again: checkpoints resume');
+      this.#logged = false;
+      this.#backoff = 1;
+      this.#ticks = 0;
       return;
     }
-    if (!this.#told) {
+    if (!this.#logged) {
       const message = 'the disk is full: checkpoints cannot be written and the log keeps growing; retrying';
       this.#logger.error({ error: noSpace.message }, message);
-      this.#told = true;
+      this.#logged = true;
     }
-    if (++this.#looks < this.#rest) return;
-    this.#looks = 0;
-    this.#rest = Math.min(restMax, 2 * this.#rest);
+    if (++this.#ticks < this.#backoff) return;
+    this.#ticks = 0;
+    this.#backoff = Math.min(backoffMax, 2 * this.#backoff);
     this.#machine.retryCheckpoint();
   }
 }

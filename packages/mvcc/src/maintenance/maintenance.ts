@@ -6,39 +6,39 @@ import type { Proposer } from '@coterie/session';
 import { CheckpointRetry } from './checkpoint-retry.js';
 import { compactionDue, type History, type HistoryLimits } from './auto-compaction.js';
 
-/** How often sessions and history are looked after. */
+/** How often sessions and history are checked. */
 const performMs = 1_000;
-/** How often leases whose time is over are looked for, and so how late their end is proposed. */
+/** How often expired leases are checked, which bounds how late their end is proposed. */
 const expiryMs = 50;
 
-/** What is looked at of a state machine. */
-type Looked = 'takeDueLeases' | 'expiredSessions' | 'quotaCounts' | 'historyFrom' | 'noSpace' | 'retryCheckpoint';
+/** The members of the state machine that maintenance uses. */
+type Used = 'takeDueLeases' | 'expiredSessions' | 'quotaCounts' | 'historyFrom' | 'noSpace' | 'retryCheckpoint';
 
-/** What the maintenance looks at and proposes through: a member of a cluster, or the store of one process. */
+/** What maintenance reads and proposes through: a cluster member or a single-process store. */
 export interface MaintenanceHost {
-  readonly machine: Pick<MvccStateMachine, Looked> & Partial<Pick<MvccStateMachine, 'look'>> & History;
+  readonly machine: Pick<MvccStateMachine, Used> & Partial<Pick<MvccStateMachine, 'look'>> & History;
   readonly proposer: Pick<Proposer, 'write'>;
-  /** The log time that the next entry would be stamped with; undefined where this process may not stamp. */
+  /** The timestamp of the next entry, or undefined if this process is not the leader. */
   logTimeMs(): number | undefined;
   submit(commands: readonly Uint8Array[]): SubmitResult;
-  /** Called some times a second where this process may not stamp: to keep up with who does. */
+  /** Called several times a second on a follower, to keep up with the leader's log time. */
   follow?(): void;
-  /** Called some times a second: log time outlives a process that is killed only where it is noted. */
+  /** Called several times a second to save log time, so that it survives a killed process. */
   noteTime?(): void;
 }
 
 /**
- * What whoever stamps the log does for the state: it ends sessions without contact and leases whose time is over,
- * counts for new quotas and lets old history go. All of it is only proposed; apply decides from the replicated state.
+ * The leader's periodic tasks: expiring sessions and leases, counting the usage of new quotas, and compacting history.
+ * They are only proposals. Apply decides from the replicated state.
  */
 export class Maintenance {
   readonly #host: MaintenanceHost;
   readonly #history: HistoryLimits;
   readonly #logger: Logger;
-  readonly #space: CheckpointRetry;
+  readonly #checkpointRetry: CheckpointRetry;
   #counting = false;
   #raising = false;
-  /** What whoever runs it is to call, and how often. */
+  /** The tasks that the owner must run, and their intervals. */
   readonly duties: readonly { readonly everyMs: number; readonly run: () => void }[] = [
     { everyMs: performMs, run: () => this.perform() },
     { everyMs: expiryMs, run: () => this.endLeases() },
@@ -47,11 +47,11 @@ export class Maintenance {
   constructor(host: MaintenanceHost, history: HistoryLimits, logger: Logger) {
     this.#host = host;
     this.#history = history;
-    this.#space = new CheckpointRetry(host.machine, logger);
+    this.#checkpointRetry = new CheckpointRetry(host.machine, logger);
     this.#logger = logger;
   }
 
-  /** Ends some leases each time: many that end at once do so in one entry after the other. */
+  /** Proposes one batch of expired leases. A mass expiry is spread over several entries. */
   endLeases(): void {
     this.#host.noteTime?.();
     const logTimeMs = this.#host.logTimeMs();
@@ -63,11 +63,11 @@ export class Maintenance {
     if (due.length > 0) this.#host.submit([encodeExpireLeases(due)]);
   }
 
-  /** Does nothing for the log where this process does not stamp. */
+  /** Runs the tasks of each second. Only the leader proposes anything. */
   perform(): void {
     const { machine, proposer } = this.#host;
     machine.look?.();
-    this.#space.look();
+    this.#checkpointRetry.tick();
     const logTimeMs = this.#host.logTimeMs();
     if (logTimeMs === undefined) return;
     const expired = machine.expiredSessions(logTimeMs);
@@ -76,13 +76,13 @@ export class Maintenance {
     const must = machine.historyFrom(this.#history.bytes);
     const compactTo = compactionDue(this.#history, machine, logTimeMs, must);
     if (compactTo === undefined) return;
-    // Somebody may have compacted further meanwhile; the next look sees it.
+    // A caller may have compacted further meanwhile. The next run sees that.
     proposer.write({ kind: 'compact', revision: compactTo }, {}).catch((error: unknown) => {
       this.#logger.debug({ error: String(error) }, 'automatic compaction');
     });
   }
 
-  /** Proposes a level that every member knows; apply looks whether they still are all of them. */
+  /** Proposes a level that all these members support. Apply checks that no other member has joined. */
   raiseLevel(level: number, members: readonly number[]): void {
     if (this.#raising) return;
     this.#raising = true;
@@ -94,7 +94,7 @@ export class Maintenance {
       });
   }
 
-  /** One step after the other, until nothing is left to be counted or somebody else stamps. */
+  /** Proposes count steps one by one, until all quotas are counted or leadership is lost. */
   async #count(): Promise<void> {
     if (this.#counting) return;
     this.#counting = true;

@@ -6,34 +6,33 @@ import { rawEntry } from '../apply/txn/record.js';
 
 const pageBytes = 256 * 1024;
 
-/** Whose state a stream reads, and who says how many streams may hold it. */
+/** Opens views for streams, and limits how many of them hold one. */
 export interface StreamHost {
-  /** Nothing is read any more. */
+  /** Whether reads have stopped. */
   closed(): boolean;
-  /** The state at a revision; undefined: now. */
+  /** Opens the state at a revision, by default the current one. */
   open(revision: number | undefined): Promise<StoreView>;
   /** A call of `next` has begun. */
   active(stream: EntryStream): void;
-  /** It holds a view, and nobody waits for a page of it. The host may let it go. */
+  /** The stream holds a view between pages. The host may release it. */
   idle(stream: EntryStream): void;
-  /** It has ended in whatever way. */
+  /** The stream has ended, for any reason. */
   ended(stream: EntryStream): void;
 }
 
 /**
- * All entries of a range at one revision, a page a call.
+ * Streams the entries of a range at one revision, one page per call.
  *
- * Between two calls it stands on a view, which keeps what it reads from being compacted. Whoever wanted only the first
- * entry may never call again, so the view can be taken from it: the next call opens one at the same revision, from
- * history, and goes on behind the last key.
+ * Between calls it holds a view, which protects its data from compaction. A reader may never call again, so the view
+ * can be released. The next call then opens the same revision from history and resumes after the last key.
  */
 export class EntryStream implements EngineStream<RawEntry> {
   readonly #reverse: boolean;
   readonly #host: StreamHost;
-  /** What no page has had yet. */
+  /** The part of the range that is not read yet. */
   #rest: KeyRange;
   #view: Promise<StoreView> | undefined;
-  /** Of the view that was let go. */
+  /** The revision of the released view. */
   #revision: Promise<number> | undefined;
   #pages: AsyncIterableIterator<readonly KeyedRecord[]> | undefined;
   #ended = false;
@@ -45,7 +44,7 @@ export class EntryStream implements EngineStream<RawEntry> {
     this.#reverse = reverse;
     this.#host = host;
     this.#view = host.open(revision);
-    // Whoever asks for the first page hears of a failure; one that nobody asked for is not an unhandled rejection.
+    // The first `next` reports a failure. Without such a call, it must not become an unhandled rejection.
     this.#view.catch(() => undefined);
   }
 
@@ -76,7 +75,7 @@ export class EntryStream implements EngineStream<RawEntry> {
     this.#view?.then((view) => view.close()).catch(() => undefined);
   }
 
-  /** Gives back what a stream that stands holds. */
+  /** Releases the view of an idle stream. */
   releaseView(): void {
     const view = this.#view;
     if (view === undefined) return;
@@ -92,7 +91,7 @@ export class EntryStream implements EngineStream<RawEntry> {
     return this.#view;
   }
 
-  /** The store may need the memory of a view that was open for long: its revision is in history as well. */
+  /** The store may evict a long-lived view to free memory. The stream then resumes from history. */
   async #nextPage(): Promise<readonly RawEntry[] | undefined> {
     try {
       return await this.#page();

@@ -4,20 +4,20 @@ import type { BinaryKey } from '@coterie/kv/commands';
 import type { LeaseStatus, LeaseRecord } from '../apply/lease/lease-record.js';
 import type { LeaseTable } from '../apply/lease/lease-table.js';
 
-/** Leases of one page of a list: a page is made within a turn. */
+/** Leases per page. A page is built within one event-loop iteration. */
 const pageLeases = 1_000;
 
-/** What is read of: it may be replaced by a snapshot. */
+/** The state to read. A snapshot may replace its lease table. */
 interface LeaseSource {
   readonly logTimeMs: number;
   readonly leases: LeaseTable;
 }
 
 /**
- * Leases of this replica for those who ask.
+ * Reads the leases of this replica.
  *
- * Log time moves with entries only, so what remains of a lease is counted on from the last one by the own clock: good
- * to be shown, and never decided by.
+ * Log time advances only with entries, so the remaining time is extrapolated with the local clock. It is for display,
+ * and never decides an expiry.
  */
 export class LeaseReads {
   readonly #source: LeaseSource;
@@ -30,7 +30,7 @@ export class LeaseReads {
     this.#at = { logTimeMs: source.logTimeMs, clockMs: clock.now() };
   }
 
-  /** Entries have been applied. */
+  /** Call this after an entry is applied. */
   applied(): void {
     const { logTimeMs } = this.#source;
     if (logTimeMs !== this.#at.logTimeMs) this.#at = { logTimeMs, clockMs: this.#clock.now() };

@@ -9,13 +9,13 @@ import { EntryStream, type StreamHost } from './entry-stream.js';
 import { ReadPacer } from './read-pacer.js';
 import { ViewQueue } from './view-queue.js';
 
-/** A range of this replica; what its consistency asks for has been done before. */
+/** A range read of this replica. The caller has already ensured its consistency. */
 export type LocalRange = Omit<RangeRequest, 'consistency' | 'minRevision'>;
 
 const pageBytes = 256 * 1024;
 const emptyValue = new Uint8Array(0);
 
-/** Where the state stands. */
+/** The current and the oldest readable revision. */
 export interface ReadPosition {
   readonly revision: number;
   readonly compactRevision: number;
@@ -26,9 +26,9 @@ export class Reads {
   readonly #store: Pick<Store, 'peek' | 'get' | 'view' | 'viewAt'>;
   readonly #position: ReadPosition;
   readonly #limits: MvccLimits;
-  /** Streams that read a page just now. */
+  /** Streams that are reading a page. */
   readonly #active = new Set<EntryStream>();
-  /** Streams that hold a view and wait to be asked, longest first. What neither set has is its reader's alone. */
+  /** Streams that hold a view between pages, oldest first. A stream in neither set is held only by its reader. */
   readonly #idle = new Set<EntryStream>();
   readonly #host: StreamHost;
   readonly #pacer: ReadPacer;
@@ -61,8 +61,8 @@ export class Reads {
   }
 
   /**
-   * One key. `revision` is that of the state in which the entry was read, or, when the disk had to be asked meanwhile,
-   * one at which it was current: every change after it is visible to a watch from the next revision on.
+   * Reads one key. The result's `revision` is one at which the entry was current, even if writes were applied during a
+   * disk read. A watch from the next revision sees every later change.
    */
   async get(key: BinaryKey, revision?: number): Promise<{ readonly revision: number; readonly entry?: RawEntry }> {
     this.#checkOpen();
@@ -76,7 +76,7 @@ export class Reads {
     const known = this.#store.peek(key);
     const record = known === 'on-disk' ? await this.#store.get(key) : known;
     if (record === undefined) return { revision: before };
-    // A version that was written while the disk was asked is newer than what this read began with.
+    // A version that was written during the disk read is newer than the revision at the start.
     return { revision: Math.max(before, record.modRevision), entry: rawEntry(key, record) };
   }
 
@@ -87,7 +87,7 @@ export class Reads {
     });
   }
 
-  /** Reads in a view of its own, when there is room for one. */
+  /** Runs a read in its own view, once one is available. */
   #withView<T>(revision: number | undefined, read: (view: StoreView) => Promise<T>): Promise<T> {
     return this.#queue.run(async () => {
       this.#checkOpen();
@@ -100,7 +100,7 @@ export class Reads {
     });
   }
 
-  /** @throws CoterieError ERR_CLOSED; the rest comes from the stream */
+  /** @throws CoterieError ERR_CLOSED; other errors come from the stream */
   iterate(request: IterateRequest): EngineStream<RawEntry> {
     this.#checkOpen();
     const stream = new EntryStream(request, this.#host);
@@ -108,7 +108,7 @@ export class Reads {
     return stream;
   }
 
-  /** Beyond the limit, the one that nobody has asked for the longest goes on from history if it is asked again. */
+  /** Above the limit, the longest-idle stream releases its view. It resumes from history if it is read again. */
   #markIdle(stream: EntryStream): void {
     this.#active.delete(stream);
     this.#idle.add(stream);
@@ -118,14 +118,18 @@ export class Reads {
     longest!.releaseView();
   }
 
-  /** Ends the streams, and the reads that wait for room. */
+  /** Ends the streams, and rejects the reads that wait for a view. */
   close(): void {
     this.#closed = true;
     this.#queue.close(closedError());
     for (const stream of [...this.#active, ...this.#idle]) stream.close();
   }
 
-  /** The state at a revision; undefined: now. @throws CoterieError ERR_FUTURE_REVISION, ERR_COMPACTED */
+  /**
+   * Opens the state at a revision, by default the current one.
+   *
+   * @throws CoterieError ERR_FUTURE_REVISION, ERR_COMPACTED
+   */
   async #open(revision: number | undefined): Promise<StoreView> {
     const { revision: current, compactRevision } = this.#position;
     if (revision === undefined || revision === current) return this.#store.view();
@@ -145,7 +149,7 @@ export class Reads {
     const { rangeEntries, rangeBytes } = this.#limits;
     const entries: RawEntry[] = [];
     let bytes = 0;
-    // One more, to tell whether there are more.
+    // One extra record shows whether there are more.
     const pageRecords = limit > 0 ? limit + 1 : undefined;
     for await (const page of view.scan({ range, reverse, pageBytes, pageRecords })) {
       for (const { key, record } of page) {
@@ -155,7 +159,7 @@ export class Reads {
         const entry = rawEntry(key, keysOnly ? { ...record, value: emptyValue } : record);
         bytes += entryBytes(key, entry);
         if (bytes > rangeBytes) {
-          // Whoever reads in pages gets a shorter one, but never an empty one: the next would begin at the same key.
+          // A paged read gets a shorter page, but never an empty one: the next would start at the same key.
           if (limit > 0 && entries.length > 0) return { entries, more: true };
           if (limit === 0) throw tooLarge(`more than ${rangeBytes} bytes`, rangeBytes);
         }

@@ -2,14 +2,14 @@ import type { BinaryKey, Operation, WriteRequest } from '@coterie/kv/commands';
 import type { StoreView } from '@coterie/store';
 import type { LeaseUsage, LeaseView } from '../apply/txn/execution.js';
 
-/** One that has room for everything: what is run again was applied, so nothing about its leases was refused. */
-const roomy: LeaseUsage = { generation: 0, ttlMs: 0, deadlineMs: 0, own: false, keys: 0, bytes: 0 };
+/** An empty lease passes every limit. That is correct, because the command was applied. */
+const emptyLease: LeaseUsage = { generation: 0, ttlMs: 0, deadlineMs: 0, own: false, keys: 0, bytes: 0 };
 
 /**
- * The leases of a command that is run again for its result: history does not have them, and the only thing about them
- * that a result can show is the lease that a key got of its own.
+ * Builds the leases for a command that runs again for its result. History has no leases, but a result can show only the
+ * id of the lease that a key with a TTL received.
  *
- * @param after the state right behind the command, where each such key still has it
+ * @param after the state right after the command, in which each such key still has that lease
  */
 export async function reconstructLeases(request: WriteRequest, after: StoreView): Promise<LeaseView> {
   const own = new Map<BinaryKey, number>();
@@ -19,13 +19,13 @@ export async function reconstructLeases(request: WriteRequest, after: StoreView)
   }
   return {
     count: 0,
-    usage: () => roomy,
+    usage: () => emptyLease,
     keysOf: () => [],
     nextGeneration: (key, last) => (key === undefined ? undefined : own.get(key)) ?? last + 1,
   };
 }
 
-/** Whether a request makes leases for keys of its own, and so reads of the state behind it. */
+/** Whether a request puts keys with a TTL, so that the state after it must be read. */
 export function makesLeases(request: WriteRequest): boolean {
   return keysWithTtl(request).length > 0;
 }

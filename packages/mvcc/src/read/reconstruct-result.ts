@@ -18,12 +18,12 @@ import type { ReadPosition } from './reads.js';
 const pageBytes = 256 * 1024;
 
 /**
- * The whole result of a command that was applied, from what its session keeps of it.
+ * Reconstructs the full result of an applied command from the part that its session stores.
  *
- * Execution is pure: on the state before the command, at one revision less if it made one, the same request gives the
- * same result again, with the entries that it returned. That state is read from history.
+ * Execution is pure: on the state before the command, the same request returns the same result and entries. That state
+ * is read from history.
  *
- * @throws CoterieError ERR_RESULT_GONE with outcome 'applied' when history does not reach back so far any more
+ * @throws CoterieError ERR_RESULT_GONE with outcome 'applied' if that state is compacted
  */
 export async function reconstructResult(
   store: Pick<Store, 'view' | 'viewAt'>,
@@ -31,7 +31,7 @@ export async function reconstructResult(
   request: WriteRequest,
   kept: WriteResult,
 ): Promise<WriteResult> {
-  // A setting returns no entries: what is kept of it is all there is.
+  // A setting returns no entries, so the stored result is complete.
   if (isSetting(request)) return kept;
   const revision = kept.revision - (changedStore(kept) ? 1 : 0);
   let view: StoreView;
@@ -53,7 +53,7 @@ export async function reconstructResult(
   }
 }
 
-/** What the request needs of leases; only for those of keys' own is the state behind it read. */
+/** The leases that the request needs. Only keys with a TTL need the state after the command. */
 async function leasesOf(
   store: Pick<Store, 'view' | 'viewAt'>,
   position: ReadPosition,
@@ -69,7 +69,7 @@ async function leasesOf(
   }
 }
 
-/** What the request reads, out of a view into memory. */
+/** Loads the request's read set from a view into memory. */
 async function load(
   view: StoreView,
   request: KeyRequest,

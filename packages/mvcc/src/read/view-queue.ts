@@ -1,8 +1,8 @@
 import { CoterieError } from '@coterie/errors';
 
-/** Reads that hold a view at once: far more than the disk answers at a time, far fewer than the store has views. */
+/** Concurrent reads with a view: far more than the disk serves at once, far fewer than the store's view limit. */
 const readingMax = 1024;
-/** Reads that wait for one of them to end. */
+/** Reads that may wait for a view. */
 const waitingMax = 100_000;
 
 interface Waiting {
@@ -11,16 +11,16 @@ interface Waiting {
 }
 
 /**
- * Where reads that need a view wait for one, in the order of their calls: whoever asks for very many at once is slowed
- * down, not refused. A read that has waited sees a later state, never an earlier one.
+ * Queues reads that need a view, in call order. A burst of reads is slowed down instead of refused. A read that has
+ * waited sees a later state, never an earlier one.
  */
 export class ViewQueue {
   #reading = 0;
   readonly #waiting = new Set<Waiting>();
 
-  /** @throws CoterieError ERR_OVERLOADED when too many wait; ERR_CLOSED; what `read` throws */
+  /** @throws CoterieError ERR_OVERLOADED if the queue is full; ERR_CLOSED; the errors of `read` */
   async run<T>(read: () => Promise<T>): Promise<T> {
-    // Whoever ends hands its place on, so nobody overtakes those who wait.
+    // A finished read passes its slot on, so a new read cannot overtake a waiting one.
     if (this.#reading < readingMax) this.#reading++;
     else await this.#wait();
     try {
@@ -30,7 +30,7 @@ export class ViewQueue {
     }
   }
 
-  /** Refuses those who wait. */
+  /** Rejects the waiting reads. */
   close(error: CoterieError): void {
     for (const { refuse } of this.#waiting) refuse(error);
     this.#waiting.clear();

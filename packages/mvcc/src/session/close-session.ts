@@ -6,20 +6,23 @@ import type { Proposer } from '@coterie/session';
 export interface ClosingHost {
   readonly machine: { readonly featureLevel: number; readonly nextLeaseEndMs: number; logTimeMs(): number };
   readonly proposer: Pick<Proposer, 'session' | 'open' | 'end'>;
-  /** The log time of now, where this process knows it. */
+  /** The current log time, if this process knows it. */
   logTimeMs(): number | undefined;
   submit(commands: readonly Uint8Array[]): SubmitResult;
 }
 
-/** What is no loss where no lease could outlive it, in ms: a store that is opened for a look writes nothing. */
-const lostMsMost = 100;
+/** Without leases, losing less log time than this is harmless, so a briefly opened store writes nothing. */
+const lostMsMax = 100;
 
 /**
- * Tells the log that a process goes. Its session ends behind its last write; otherwise it would stay for minutes, and
- * short runs would fill the table. And the entry has a stamp: when all members are closed, the time that has passed
- * since the last one would be forgotten otherwise, and what was to end would end so much later.
+ * Writes a closing process's last entry. It ends the session after the last write: otherwise the session would last for
+ * minutes, and short-lived processes would fill the table.
  *
- * @returns when the session has ended; without one at once, with what tells whether the stamp is there
+ * The entry also has a timestamp. If all members close, the time since the previous entry would otherwise be lost, and
+ * leases would expire that much later.
+ *
+ * @returns resolves when the session has ended, or at once without one, with a function that reports whether the
+ *   timestamp is applied
  */
 export async function closeSession(host: ClosingHost): Promise<() => boolean> {
   const { machine, proposer } = host;
@@ -30,7 +33,7 @@ export async function closeSession(host: ClosingHost): Promise<() => boolean> {
   }
   const logTimeMs = host.logTimeMs();
   const lostMs = logTimeMs === undefined ? Infinity : logTimeMs - before;
-  if (lostMs === 0 || (lostMs < lostMsMost && machine.nextLeaseEndMs === Infinity)) return () => true;
+  if (lostMs === 0 || (lostMs < lostMsMax && machine.nextLeaseEndMs === Infinity)) return () => true;
   const { ok } = host.submit([encodeStamp()]);
   return () => !ok || machine.logTimeMs() > before;
 }

@@ -9,22 +9,22 @@ import {
 } from '@coterie/kv/commands';
 import type { SessionListener } from '@coterie/session';
 
-/** What stands before the nonce: format, tag and length. */
+/** The bytes before the nonce: format, tag and length. */
 const openingHeadBytes = 3;
 
-/** Sequences of a session that a leader took one behind the other. */
+/** Consecutive sequences of one session that the leader has accepted. */
 interface Run {
   readonly first: number;
   last: number;
 }
 
 /**
- * What a leader has taken of each session, so that it passes over what is sent again.
+ * Lets a leader drop resent commands that it has already accepted.
  *
- * A session's commands apply in sequence, so it is safe to pass over one only when those before it are here as well, or
- * were applied: what is remembered is the latest unbroken run. If its first command applies, so do the others; if there
- * is a gap before it, apply refuses all of them, the run is forgotten, and they are taken when they come again. The
- * same when apply puts a command off. So as long as a run is remembered, what of it was not applied will be, in turn.
+ * A session's commands apply in sequence. Dropping one is safe only if its predecessors were accepted or applied too,
+ * so the filter remembers the latest unbroken run. If the run's first command applies, so do the others. If there is a
+ * gap before it, or apply postpones a command, the run is forgotten and its resends are accepted. So every command of a
+ * remembered run has been applied or will be.
  */
 export class DuplicateFilter implements CommandFilter, SessionListener {
   readonly #runs = new Map<number, Run>();
@@ -46,7 +46,7 @@ export class DuplicateFilter implements CommandFilter, SessionListener {
     return true;
   }
 
-  /** The id of a session is the index of its entry: the others of that entry would have to ask again. */
+  /** A session's id is the index of its entry, so a second open command in that entry would have to be resent. */
   oncePerEntry(command: Uint8Array): boolean {
     return isOpening(command);
   }
@@ -57,9 +57,9 @@ export class DuplicateFilter implements CommandFilter, SessionListener {
   }
 
   /**
-   * A command of the run that is next was taken, and comes: what apply refused is an earlier copy, of a run with a gap
-   * before it or of an earlier term. Each frame that is lost brings up to a thousand of those, in as many entries, and
-   * what was sent again for the first of them must not be taken once more for every other one.
+   * Keeps the run if it contains the expected command. Apply then refused an earlier copy, from a run after a gap or
+   * from an earlier term. One lost frame causes up to a thousand such refusals in as many entries, and the resend must
+   * not be accepted again for each of them.
    */
   gap(session: number, expected: number, refused: number): void {
     const run = this.#runs.get(session);
@@ -70,7 +70,7 @@ export class DuplicateFilter implements CommandFilter, SessionListener {
 
   opened(nonce: string, session: number | undefined): void {
     this.#openings.delete(nonce);
-    // What came for it before it was open can only have been made up.
+    // Commands for a session that arrived before it was opened cannot be genuine.
     if (session !== undefined) this.#runs.delete(session);
   }
 
@@ -91,7 +91,7 @@ export class DuplicateFilter implements CommandFilter, SessionListener {
   }
 
   #begin(session: number, sequence: number): void {
-    // No more sessions live than that; what remains of others is of no use, and to forget too much does no harm.
+    // No more sessions can be live, so some runs are stale. Forgetting too much is safe.
     if (this.#runs.size >= replicatedLimits.sessions && !this.#runs.has(session)) this.forget();
     this.#runs.set(session, { first: sequence, last: sequence });
   }
@@ -103,8 +103,8 @@ function isOpening(command: Uint8Array): boolean {
 }
 
 /**
- * Whether apply will give a command its place in its session, or say why not. Of a write it does whatever follows upon
- * the head; a skip that goes on behind it is no command, and nobody hears of it. So it is with the end of a session.
+ * Whether apply will sequence this command or report why not. It does so for a write with any body. A skip or close
+ * command with trailing bytes is unreadable, and is not reported.
  */
 function isSequenced(command: Uint8Array): boolean {
   if (command[0] !== commandFormat) return false;

@@ -30,8 +30,8 @@ import { ReadGate, type Freshness } from './read-gate.js';
 const voterPollMs = 20;
 
 /**
- * The calls of one peer on top of its {@link PeerLifecycle}: they wait for the first replica, and are refused while
- * there is a reason not to serve.
+ * Serves the calls of one peer. They wait for the first replica, and are refused while the current stage of the
+ * {@link PeerLifecycle} cannot serve.
  */
 export class PeerEngine implements Engine {
   readonly #parts: PeerParts;
@@ -52,7 +52,7 @@ export class PeerEngine implements Engine {
     return this.#parts.ports.random;
   }
 
-  /** As {@link PeerLifecycle.start}. */
+  /** See {@link PeerLifecycle.start}. */
   start(): Promise<void> {
     return this.#lifecycle.start();
   }
@@ -61,7 +61,7 @@ export class PeerEngine implements Engine {
     return this.#lifecycle.status.value;
   }
 
-  /** What this peer keeps of the cluster's state, once it is a member. */
+  /** The local replica, once this peer is a member. */
   get replica(): Replica | undefined {
     return this.#lifecycle.stage.replica;
   }
@@ -110,14 +110,14 @@ export class PeerEngine implements Engine {
 
   iterate(request: IterateRequest): EngineStream<RawEntry> {
     return deferredStream(async (signal) => {
-      // Linearizable when it begins, then pinned.
+      // Linearizable at its start, then pinned to that revision.
       const replica = await this.fresh('an iterate', { consistency: 'linearizable' }, { signal });
       return this.#failOnRebuild(replica, replica.machine.iterate(request));
     });
   }
 
   watch(request: WatchRequest): EngineStream<RawBatch> {
-    // Registered at once where there is something to register with: every change after this call will come.
+    // With a replica, the watch is registered synchronously, so it sees every change after this call.
     if (this.replica !== undefined && this.#refusal === undefined)
       return this.#failOnRebuild(this.replica, this.replica.machine.watch(request));
     return deferredStream(async (signal) => {
@@ -157,7 +157,7 @@ export class PeerEngine implements Engine {
     const whole = { ...control, timeoutMs };
     const rest = (): CallControl =>
       timeoutMs === 0 ? whole : { ...control, timeoutMs: Math.max(1, timeoutMs - (clock.now() - begun)) };
-    // It is ready when it is a member again.
+    // A peer that is resetting is ready only once it has rejoined.
     await this.#explainNoLeader(lifecycle.untilReset(whole), whole);
     const replica = await this.#awaitReplica('ready', rest());
     try {
@@ -216,12 +216,12 @@ export class PeerEngine implements Engine {
     if (!votes()) await this.#deadlines.until('a vote in the cluster', control, 0, voterPollMs, votes);
   }
 
-  /** Why no call is served, if none is. */
+  /** The reason why calls are refused, if they are. */
   get #refusal(): CoterieError | undefined {
     return this.#lifecycle.stage.refusal;
   }
 
-  /** A stream that ends because its replica was given up must not look as if it had come to its end. */
+  /** Fails a stream that ends because its replica was discarded or the peer failed. */
   #failOnRebuild<T>(replica: Replica, stream: EngineStream<T>): EngineStream<T> {
     return failIfCutShort(stream, () => {
       const refusal = this.#refusal;
@@ -232,17 +232,17 @@ export class PeerEngine implements Engine {
     });
   }
 
-  /** The replica, once this read of it is as fresh as was asked. */
+  /** Returns the replica once it meets the read's consistency. */
   async fresh(what: string, request: Freshness, control: CallControl): Promise<Replica> {
     const replica = this.replica ?? (await this.#awaitReplica(what, control));
     if (this.#refusal !== undefined) throw errorForCall(this.#refusal, undefined);
     await this.#explainNoLeader(this.#reads.pass(what, replica, request, control), control);
-    // It may have been found damaged meanwhile.
+    // Damage may have been found during the wait.
     if (this.#refusal !== undefined) throw errorForCall(this.#refusal, undefined);
     return replica;
   }
 
-  /** Calls that come before this peer is a member wait for it. */
+  /** Waits until this peer is a member. */
   #awaitReplica(what: string, control: CallControl, outcome?: 'not-applied'): Promise<Replica> {
     if (this.#refusal !== undefined) return Promise.reject(errorForCall(this.#refusal, outcome));
     if (this.replica !== undefined) return Promise.resolve(this.replica);
@@ -254,10 +254,10 @@ export class PeerEngine implements Engine {
   }
 
   /**
-   * One cause, one code: what waited in vain while no leader is known ends with ERR_NO_LEADER, which says why there is
-   * none, be it a read or a write. A write that was on its way to a former leader stays ERR_TIMEOUT.
+   * Turns a timeout without a known leader into ERR_NO_LEADER with the cause, for reads and writes alike. A write that
+   * was sent to a former leader keeps ERR_TIMEOUT.
    *
-   * @param outcome of a write that has not begun if this fails
+   * @param outcome the outcome of a write that has not started if `work` fails
    */
   async #explainNoLeader<T>(work: Promise<T>, { timeoutMs }: CallControl, outcome?: 'not-applied'): Promise<T> {
     try {
@@ -266,7 +266,7 @@ export class PeerEngine implements Engine {
       if (!(error instanceof CoterieError) || error.outcome === 'unknown') throw error;
       const { replica } = this;
       const leaderless = replica === undefined || replica.node.leader === 0;
-      // Before there is a replica, ERR_NO_LEADER comes from enrolment and knows more than we do here.
+      // Without a replica, ERR_NO_LEADER comes from the join and already has more detail.
       if (leaderless && (error.code === 'ERR_TIMEOUT' || (error.code === 'ERR_NO_LEADER' && replica !== undefined)))
         throw noLeaderError(
           this.#lifecycle.view.problems,

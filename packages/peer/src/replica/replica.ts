@@ -35,7 +35,7 @@ import { LogTimeSync } from './log-time-sync.js';
 import { DamagedStore, errorForCall } from './peer-errors.js';
 import { RestartBarrier } from './restart-barrier.js';
 
-/** Time, turns and chance. */
+/** Clocks, the scheduler and randomness. */
 export interface SystemPorts {
   readonly clock: Clock;
   readonly turns: TurnScheduler;
@@ -51,39 +51,36 @@ export interface ReplicaParts {
   readonly options: NodeOptions;
   readonly core?: Partial<CoreConfig> | undefined;
   readonly limits: Partial<MvccLimits>;
-  /** The highest feature level that this member takes part in. */
+  /** The highest feature level that this member supports. */
   readonly featureLevel: number;
   readonly requestTimeoutMs: number;
-  /** As of a {@link WriteQueue}. */
+  /** See the option of {@link WriteQueue}. */
   readonly patient?: boolean | undefined;
   readonly observer: Observer;
-  /** As of a raft node. */
+  /** See the option of {@link RaftNode}. */
   readonly unreadable: (index: number, error: Error) => void;
-  /** At multiples of which index state hashes are kept. */
+  /** State hashes are kept at multiples of this index. */
   readonly hashEvery?: number | undefined;
-  /** Why no command is taken just now, whatever room there is. */
+  /** The reason why no command is accepted now, regardless of capacity. */
   readonly whyPaused: () => CoterieError | undefined;
 }
 
-/**
- * One member's copy of the state and what keeps it: log, store, state machine, raft node, and the session of this
- * process's writes.
- */
+/** One member's copy of the state: its log, store, state machine and Raft node, and this process's write session. */
 export class Replica implements MaintenanceHost {
   readonly identity: Identity;
   readonly log: MemberLog;
   readonly machine: MvccStateMachine;
   readonly node: RaftNode;
   readonly proposer: Proposer;
-  /** The way of this process's writes to the proposer. */
+  /** This process's writes wait here for the proposer. */
   readonly queue: WriteQueue;
   readonly before: RestartBarrier;
-  /** Who hears of the sessions of remote clients. */
+  /** Routes session events to remote clients. */
   readonly clients: ClientSessions;
   readonly #wall: WallClock;
   readonly #logTime: LogTimeSync;
   readonly #storage: PeerStorage;
-  /** Log time as it was noted last. */
+  /** The log time that was last saved to the data directory. */
   #notedMs = 0;
 
   private constructor(parts: ReplicaParts, log: MemberLog, loaded: LoadedLog, machine: MvccStateMachine) {
@@ -96,7 +93,7 @@ export class Replica implements MaintenanceHost {
     this.before = new RestartBarrier(loaded, machine.applied().index);
     this.clients = new ClientSessions(machine);
     const filter = new DuplicateFilter();
-    // Before the proposer: what apply refuses must be forgotten by the time it is sent again.
+    // Before the proposer: the filter must forget a refused command before the proposer resends it.
     machine.listen(filter);
     machine.listen(this.clients);
     const lent = { ...loaded };
@@ -116,14 +113,15 @@ export class Replica implements MaintenanceHost {
       random: ports.random,
       observer: (event) => parts.observer(event),
       unreadable: (index, error) => {
-        // A snapshot is the last checkpoint. One from before the damage would lead its receiver back to it, for ever.
+        // A snapshot is the last checkpoint. One from before the damaged entry would send its receiver back to that
+        // entry forever.
         if (machine.checkpointIndex < machine.applied().index) machine.checkpointSoon();
         parts.unreadable(index, error);
       },
       overloaded: () => parts.whyPaused() !== undefined || isBehind(this),
       filter,
     });
-    // The core has the entries now. The node keeps its parts, through which they would never leave the memory.
+    // The core has the entries now. The node keeps its options, which would otherwise hold them in memory.
     lent.entries = [];
     this.#logTime = new LogTimeSync(this.node, identity.memberId!, machine);
     const { limits, requestTimeoutMs, patient } = parts;
@@ -147,11 +145,10 @@ export class Replica implements MaintenanceHost {
   }
 
   /**
-   * Opens a member's log and store and starts it.
+   * Opens a member's log and store, and starts its Raft node.
    *
-   * @throws DamagedStore when it is the store alone that is damaged; CoterieError ERR_CORRUPT when the log is, or does
-   *   not hold the entry where the store stands; ERR_FEATURE_LEVEL when the cluster is further than this build;
-   *   ERR_STORAGE
+   * @throws DamagedStore if only the store is damaged; CoterieError ERR_CORRUPT if the log is damaged or lacks the
+   *   store's applied entry; ERR_FEATURE_LEVEL if the cluster needs a newer build; ERR_STORAGE
    */
   static async open(parts: ReplicaParts): Promise<Replica> {
     const log = parts.storage.openLog(parts.identity);
@@ -161,8 +158,8 @@ export class Replica implements MaintenanceHost {
       const found = (await log.loadEnd?.(pause)) ?? wholeLog(log.load());
       const store = await parts.storage.openStore(found.start.index).catch(asDamage);
       opened = store;
-      // Before anything of it is believed. A log that ends before it has lost what it acknowledged: that is no damage
-      // of the store, and throwing the store away would take away the only witness.
+      // Checked before the store is used. A log that ends before the applied index has lost acknowledged entries. The
+      // store is not damaged then, and discarding it would destroy the only evidence.
       const at = store.recovered();
       checkFit(found, at);
       return new Replica(parts, log, await found.from(at.appliedIndex), openMachine(store, parts));
@@ -173,7 +170,7 @@ export class Replica implements MaintenanceHost {
     }
   }
 
-  /** A backup of this moment. */
+  /** Streams a backup of the current state. */
   backup(): EngineStream<BackupChunk> {
     const { clusterId, uid } = this.identity;
     return this.machine.backup({ source: 'peer', clusterId, uid: String(uid), wallMs: this.#wall.wallMs() });
@@ -198,12 +195,12 @@ export class Replica implements MaintenanceHost {
     return this.node.submit(commands);
   }
 
-  /** Where the last durable checkpoint stands. */
+  /** The index of the last durable checkpoint. */
   get checkpointIndex(): number {
     return this.machine.checkpointIndex;
   }
 
-  /** Stops at once, without any of the work of an orderly close. Safe to call twice. */
+  /** Stops at once, without an orderly close. Idempotent. */
   halt(reason: CoterieError): void {
     this.node.stop();
     this.queue.close(reason);
@@ -211,7 +208,7 @@ export class Replica implements MaintenanceHost {
     this.clients.close(reason);
   }
 
-  /** Stops, ends watches, writes what was given to the log and closes it. */
+  /** Stops, ends watches, flushes the log and closes it. */
   async close(reason: CoterieError): Promise<void> {
     this.halt(reason);
     await this.machine.close();
@@ -235,7 +232,7 @@ function asDamage(error: unknown): never {
 }
 
 /**
- * A store goes with a log only where the log holds the entry that the store stands at.
+ * Checks that the log contains the store's last applied entry.
  *
  * @throws CoterieError ERR_CORRUPT
  */

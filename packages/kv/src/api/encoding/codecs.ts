@@ -4,19 +4,19 @@ import { isBytes, isPlainObject, kindOf } from '../options/arguments.js';
 import type { Codec, KeyEncoding, ValueEncoding } from './encoding.js';
 import { jsonText } from './json-text.js';
 
-/** An encoding of keys as a view uses it. `decode` throws whatever is wrong; the view makes ERR_DECODING of it. */
+/** A view's key encoding. The view wraps any error of `decode` in ERR_DECODING. */
 export interface KeyCodec {
   encode(key: unknown, argument: string): BinaryKey;
   decode(key: BinaryKey): unknown;
 }
-/** An encoding of values as a view uses it. */
+/** A view's value encoding. */
 export interface ValueCodec {
   encode(value: unknown, argument: string): Uint8Array;
   decode(bytes: Uint8Array): unknown;
 }
 
 const beyondAscii = /[\u0080-\uffff]/;
-// A BOM is data like any other: dropping it would change the value on its way through.
+// A BOM is data: dropping it would change the value.
 const utf8Decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 /** `String.prototype.isWellFormed` of ES2024, which Node 20 has and lib es2023 lacks. */
@@ -31,12 +31,12 @@ function wellFormed(text: unknown, argument: string): string {
       argument !== 'value' || text === undefined ? '' : `; use withEncoding({ value: '${other}' }) for this type`;
     throw invalid(argument, `must be a string, not ${kindOf(text)}${cure}`);
   }
-  // A lone surrogate has no UTF-8: it would silently become U+FFFD, and two different keys one.
+  // A lone surrogate has no UTF-8 form. It would become U+FFFD, and two different keys would collide.
   if (!isWellFormed(text)) throw invalid(argument, 'is ill-formed text: it has a lone surrogate');
   return text;
 }
 
-/** The UTF-8 bytes of a text as a binary key. ASCII is its own binary key. */
+/** Encodes a string as a binary key of UTF-8 bytes. ASCII is unchanged. */
 export function textToKey(text: unknown, argument: string): BinaryKey {
   if (typeof text === 'string' && !beyondAscii.test(text)) return text;
   return Buffer.from(wellFormed(text, argument), 'utf8').toString('latin1');
@@ -46,7 +46,7 @@ function textToBytes(text: unknown, argument: string): Uint8Array {
   return Buffer.from(wellFormed(text, argument), 'utf8');
 }
 
-/** The bytes of a binary key, in memory of their own. */
+/** Copies the bytes of a binary key. */
 export function keyToBytes(key: BinaryKey): Uint8Array {
   const bytes = new Uint8Array(key.length);
   for (let at = 0; at < key.length; at++) bytes[at] = key.charCodeAt(at);
@@ -57,7 +57,7 @@ function bytesToKey(bytes: Uint8Array): BinaryKey {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('latin1');
 }
 
-/** Whether the memory was transferred away. Node 20 has no `detached`; there no view can be made of such a buffer. */
+/** Whether the buffer was transferred. Node 20 has no `detached`, but creating a view of such a buffer throws. */
 export function isDetached(bytes: Uint8Array): boolean {
   if ((bytes.buffer as { detached?: boolean }).detached === true) return true;
   if (bytes.byteLength > 0) return false;
@@ -84,7 +84,7 @@ const byteKeys: KeyCodec = {
   decode: keyToBytes,
 };
 const utf8Values: ValueCodec = { encode: textToBytes, decode: (bytes) => utf8Decoder.decode(bytes) };
-// `new Uint8Array(view)` copies, of any realm and of shared memory too; `slice` of a Buffer would not.
+// `new Uint8Array(view)` copies from any realm and from shared memory. A Buffer's `slice` would not copy.
 const byteValues: ValueCodec = {
   encode: (value, argument) => new Uint8Array(bytesOf(value, argument)),
   decode: (bytes) => new Uint8Array(bytes),
@@ -125,7 +125,7 @@ function valuesWith(codec: Codec<unknown>): ValueCodec {
   return {
     encode(value, argument) {
       const encoded = encodeWith(codec, value, argument);
-      // A codec may encode into a buffer that it uses again.
+      // A codec may reuse its buffer.
       return typeof encoded === 'string' ? Buffer.from(encoded, 'utf8') : new Uint8Array(bytesOf(encoded, argument));
     },
     decode: (bytes) => codec.decode(new Uint8Array(bytes)),

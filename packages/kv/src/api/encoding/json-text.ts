@@ -3,8 +3,8 @@ import { isMap, isPromise, isSet, isTypedArray } from 'node:util/types';
 import { kindOf } from '../options/arguments.js';
 
 /**
- * A value as JSON, refused where JSON would put something else in its place without a word: `{}` for a promise that
- * nobody awaited or a `Map`, `null` for `NaN` or an invalid date. What is inside of a value follows JSON's own rules.
+ * Serializes a value as JSON. It refuses values that JSON would silently replace: `{}` for a promise or a `Map`, and
+ * `null` for `NaN` or an invalid date. Nested values follow JSON's own rules.
  *
  * @throws CoterieError ERR_INVALID_ARGUMENT
  */
@@ -27,11 +27,11 @@ function whatIsLost(value: object | number | null, text: string): string | undef
   if (typeof value === 'number') return text === 'null' ? `${value} would become null` : undefined;
   const { toJSON } = value as { readonly toJSON?: unknown };
   if (typeof toJSON !== 'function') return whatAnObjectLoses(value, text);
-  // It says itself what it is as JSON. Only where that is nothing it is asked again, for what it has said.
+  // The value has `toJSON`. That is called again only if the result was empty, to see what it returned.
   if (text !== 'null' && text !== '{}') return undefined;
   const said: unknown = toJSON.call(value, '');
   if (typeof said === 'object' && said !== null) return whatAnObjectLoses(said, text);
-  // Dates are numbers to whoever asks, those of libraries as well.
+  // Dates convert to numbers, including those of libraries.
   return said !== null || isNoNumber(value) ? 'it is an invalid date or not a finite number' : undefined;
 }
 
@@ -39,9 +39,9 @@ function whatAnObjectLoses(value: object, text: string): string | undefined {
   if (isPromise(value) || typeof (value as { readonly then?: unknown }).then === 'function')
     return 'it is a promise; await it first';
   if (text === 'null') return isNoNumber(value) ? 'it is no number' : undefined;
-  // By what an object says that it is, so that those of other realms count.
+  // Uses the object's tag, so that objects of other realms are recognized.
   const kind = isMap(value) ? 'Map' : isSet(value) ? 'Set' : text === '{}' ? tagOf(value) : 'Object';
-  // An array of numbers that is empty is no other value than one that is not.
+  // An empty typed array is as valid as any other.
   if (kind === 'Object' || isTypedArray(value)) return undefined;
   return `the contents of a value of type ${kind} would be lost; convert it to a plain object or an array`;
 }

@@ -6,8 +6,8 @@ import { isPlainObject, kindOf } from '../options/arguments.js';
 const rangeProperties: ReadonlySet<string> = new Set(['all', 'prefix', 'gte', 'gt', 'lt', 'lte']);
 
 /**
- * Every key of a namespace. Keys are not empty, so the key that is the prefix itself lies outside: a view neither reads
- * nor deletes what it has no name for.
+ * The range of a whole namespace. Keys are not empty, so it excludes the prefix itself: a view does not read or delete
+ * a key that it cannot name.
  */
 function namespaceRange(namespace: BinaryKey): KeyRange {
   if (namespace === '') return { start: '' };
@@ -16,18 +16,18 @@ function namespaceRange(namespace: BinaryKey): KeyRange {
 
 function between(start: BinaryKey, end: BinaryKey | undefined): KeyRange {
   if (end === undefined) return { start };
-  // Bounds that cross leave nothing, in one form, so that nothing below has to think of an end before a start.
+  // Crossed bounds become an empty range, so that lower layers never see an end before a start.
   return { start, end: end < start ? start : end };
 }
 
-/** Turns a bound into a binary key with the view's namespace before it. */
+/** Encodes a bound as a binary key with the view's namespace. */
 export type BoundEncoder = (bound: unknown, argument: string) => BinaryKey;
 
 /**
- * A range object within a namespace.
+ * Converts a range object into a key range within a namespace.
  *
- * @throws CoterieError ERR_INVALID_ARGUMENT for whatever could mean more than was meant: `{}`, bounds all undefined,
- *   unknown properties
+ * @throws CoterieError ERR_INVALID_ARGUMENT for anything that could select more than intended: `{}`, only undefined
+ *   bounds, unknown properties
  */
 export function parseRange(range: unknown, argument: string, namespace: BinaryKey, encode: BoundEncoder): KeyRange {
   if (!isPlainObject(range)) throw invalid(argument, `must be a range, a plain object, not ${kindOf(range)}`);
@@ -69,7 +69,7 @@ function earlier(a: BinaryKey | undefined, b: BinaryKey): BinaryKey {
   return a === undefined || b < a ? b : a;
 }
 
-/** The same keys in as few ranges as there can be, in order: a key that two ranges hold is watched once. */
+/** Sorts and merges ranges, so that a key in two of them is watched once. */
 export function mergeRanges(ranges: readonly KeyRange[]): readonly KeyRange[] {
   if (ranges.length < 2) return ranges;
   const sorted = ranges.toSorted((a, b) => (a.start < b.start ? -1 : a.start > b.start ? 1 : 0));

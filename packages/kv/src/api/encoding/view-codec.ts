@@ -8,13 +8,10 @@ import type { Entry, KeyEntry } from '../entry.js';
 import { parseRange } from './key-range.js';
 import type { KvLimits } from '../limits.js';
 
-/**
- * What a view reads and writes: a namespace and two encodings. All that turns an application's keys and values into the
- * engine's and back.
- */
+/** A view's namespace and encodings. It converts the application's keys and values to the engine's and back. */
 export class ViewCodec {
   constructor(
-    /** The engine that the view stands on: operations of one store do not run on another. */
+    /** The view's engine. Operations that are bound to one store do not run on another. */
     readonly store: object,
     readonly limits: KvLimits,
     readonly namespace: BinaryKey,
@@ -47,17 +44,17 @@ export class ViewCodec {
     return parseRange(range, argument, this.namespace, (bound, name) => this.key(bound, name));
   }
 
-  /** A key or a range: plain objects are ranges. */
+  /** Encodes a key or a range. Plain objects are ranges. */
   target(what: unknown, argument: string): KeyRange {
     return isPlainObject(what) ? this.range(what, argument) : keyAlone(this.key(what, argument));
   }
 
-  /** The same keys, read another way. */
+  /** The same namespace with another key encoding. */
   withKeys(keys: KeyCodec): ViewCodec {
     return new ViewCodec(this.store, this.limits, this.namespace, keys, this.values);
   }
 
-  /** The same encodings further down. */
+  /** A nested namespace with the same encodings. */
   within(prefix: unknown): ViewCodec {
     return new ViewCodec(this.store, this.limits, this.key(prefix, 'prefix'), this.keys, this.values);
   }
@@ -97,7 +94,7 @@ export class ViewCodec {
   }
 }
 
-/** The error for what is beyond a limit, which it names. */
+/** ERR_TOO_LARGE with the name of the limit. */
 export function tooLarge(what: string, name: keyof KvLimits, limit: number): CoterieError<'ERR_TOO_LARGE'> {
   return new CoterieError('ERR_TOO_LARGE', { message: `${what}; the limit ${name} is ${limit}`, limit });
 }

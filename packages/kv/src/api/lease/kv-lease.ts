@@ -9,22 +9,22 @@ import { elapsedMs, type Moment } from './moment.js';
 import type { ViewCodec } from '../encoding/view-codec.js';
 
 /**
- * By how much a holder counts its time shorter, in percent: the leader's clock may run faster than its own. As
- * `leaseDriftPercent` of the leader's lease.
+ * The holder shortens its TTL by this percentage, because the leader's clock may run faster. It corresponds to
+ * `leaseDriftPercent` of the leader lease.
  */
 const marginPercent = 10;
 
-/** A lease in the log, as a handle begins with it. */
+/** A lease as the log granted or attached it. */
 export interface LeaseTerm extends LeaseHandle {
   readonly ttlMs: number;
-  /** Of log time, when the log said so. */
+  /** The remaining log time when the command was applied. */
   readonly remainingMs: number;
 }
 
-/** What a handle does on its own. */
+/** What a handle does automatically. */
 export interface LeasePolicy {
   readonly keepAlive: boolean;
-  /** `close` ends the lease. */
+  /** Whether `close` revokes the lease. */
   readonly closeRevokes: boolean;
 }
 
@@ -38,26 +38,26 @@ export interface LeaseOwner {
   forget(lease: KvLease): void;
 }
 
-/** A holder's side of a lease. */
+/** The holder's handle of a lease. */
 export class KvLease implements Lease {
   readonly id: number;
   readonly generation: number;
   readonly ttlMs: number;
   readonly keepAlive: boolean;
-  /** A renewal is on its way. */
+  /** Whether a renewal is in flight. */
   renewing = false;
-  /** When the next renewal is to be sent. */
+  /** When the next renewal is due. */
   renewAt: number;
   readonly #keeper: LeaseOwner;
   readonly #epoch: number;
   readonly #codec: ViewCodec;
   readonly #closeRevokes: boolean;
   readonly #abort = new AbortController();
-  /** When the last renewal was sent that the log has, and for how long it holds from there. */
+  /** When the last confirmed renewal was sent, and how long the lease is held from then. */
   #term: { readonly since: Moment; readonly heldMs: number };
   #revoked: Promise<void> | undefined;
 
-  /** @param sent when the request was sent that the log has answered with `term` */
+  /** @param sent when the request that returned `term` was sent */
   constructor(keeper: LeaseOwner, codec: ViewCodec, term: LeaseTerm, policy: LeasePolicy, sent: Moment) {
     this.#keeper = keeper;
     this.#epoch = keeper.epoch;
@@ -88,19 +88,19 @@ export class KvLease implements Lease {
     return this.#term.heldMs - elapsedMs(this.#term.since, now);
   }
 
-  /** As `held`, at this time. One whose time is over is lost for good, even before any timer has fired. */
+  /** Like `held`, at the given time. An expired lease is lost permanently, even before a timer fires. */
   heldAt(now: Moment): boolean {
     if (!this.signal.aborted && this.#leftMs(now) <= 0) this.lose('it was not renewed in time');
     return !this.signal.aborted;
   }
 
-  /** A renewal that was sent then is in the log. The log's time went on from there at the earliest. */
+  /** Records a confirmed renewal. The log cannot have applied it before it was sent. */
   renewed(sent: Moment): void {
-    // Of two renewals under way the answer to the earlier one may come last.
+    // Two renewals in flight may be answered out of order.
     if (sent.ms >= this.#term.since.ms) this.#term = { since: sent, heldMs: heldMs(this.ttlMs) };
   }
 
-  /** It is gone, or may be. */
+  /** Marks the lease as lost: it has ended, or may have. */
   lose(why: string): void {
     this.#keeper.forget(this);
     if (!this.signal.aborted) this.#abort.abort(notFound(this.id, why));
@@ -144,10 +144,10 @@ export class KvLease implements Lease {
     return this.close();
   }
 
-  /** A try that failed may be made again. */
+  /** A failed revocation can be retried. */
   #revoke(control: CallControl): Promise<void> {
     if (this.#revoked !== undefined) return this.#revoked;
-    // From here on nobody may rely on it, whatever the answer.
+    // The holder must stop relying on the lease now, whatever the answer.
     this.lose('it was revoked');
     const revoked = this.#sendRevoke(control);
     this.#revoked = revoked;
@@ -173,7 +173,7 @@ export class KvLease implements Lease {
   }
 }
 
-/** What a lease that is to be closed may be told: nothing is left to end. */
+/** Errors that `close` ignores, because nothing is left to revoke. */
 const over: ReadonlySet<string> = new Set(['ERR_LEASE_NOT_FOUND', 'ERR_CLOSED']);
 
 function heldMs(remainingMs: number): number {

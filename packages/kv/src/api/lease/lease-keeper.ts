@@ -8,21 +8,21 @@ import { momentOf, type Moment } from './moment.js';
 import type { KvClock } from '../runtime/system-time.js';
 import type { ViewCodec } from '../encoding/view-codec.js';
 
-/** Renewals of one store leave together, at most this often. */
-const messageMs = 100;
-/** How often the deadlines of handles are looked at: a tenth of the shortest one's life, within these. */
-const lookMsMin = 10;
-const lookMsMax = 100;
-/** A renewal without an answer is given up, and sent again, after a third of a life, but not earlier than this. */
+/** The renewals of one store are batched, with at least this interval. */
+const batchMs = 100;
+/** Deadlines are checked every tenth of the shortest TTL, within these bounds. */
+const tickMsMin = 10;
+const tickMsMax = 100;
+/** An unanswered renewal is retried after a third of the TTL, but no sooner than this. */
 const renewalTimeoutMsMin = 300;
-/** Revocations under way at once when a store closes. */
+/** Concurrent revocations when a store closes. */
 const revocationsAtOnce = 256;
 
 /**
- * The leases that this process holds: all views of a store share one.
+ * Renews the leases that this process holds. All views of a store share one keeper.
  *
- * One message carries the renewals of all that are due; what does not fit in it goes with the next. A store that closes
- * revokes what it kept alive, after its handlers have run.
+ * One command carries all due renewals that fit, and the next carries the rest. A closing store revokes the leases that
+ * it kept alive, after its handlers have run.
  */
 export class LeaseKeeper implements LeaseOwner {
   readonly engine: KvEngine;
@@ -60,7 +60,7 @@ export class LeaseKeeper implements LeaseOwner {
     for (const lease of [...this.#handles]) lease.lose(why);
   }
 
-  /** @throws CoterieError ERR_LEASE_EXISTS, ERR_OVERLOADED, and as every write */
+  /** @throws CoterieError ERR_LEASE_EXISTS, ERR_OVERLOADED, and the errors of any write */
   async grant(codec: ViewCodec, id: number, ttlMs: number, keepAlive: boolean, control: CallControl): Promise<KvLease> {
     const sent = this.now();
     const result = await this.engine.write({ kind: 'grantLease', id, ttlMs }, control);
@@ -69,7 +69,7 @@ export class LeaseKeeper implements LeaseOwner {
     return this.#hold(new KvLease(this, codec, term, { keepAlive, closeRevokes: true }, sent));
   }
 
-  /** @throws CoterieError ERR_LEASE_NOT_FOUND, and as every write */
+  /** @throws CoterieError ERR_LEASE_NOT_FOUND, and the errors of any write */
   async attach(codec: ViewCodec, id: number, keepAlive: boolean, control: CallControl): Promise<KvLease> {
     const sent = this.now();
     const result = await this.engine.write({ kind: 'attachLease', id, renew: keepAlive }, control);
@@ -97,8 +97,8 @@ export class LeaseKeeper implements LeaseOwner {
       this.#lifecycle.lastly(this.#revokeKept);
     }
     this.#handles.add(lease);
-    const lookMs = Math.max(lookMsMin, Math.min(lookMsMax, Math.floor(lease.ttlMs / 10)));
-    if (this.#timerMs === 0 || lookMs < this.#timerMs) this.#setTimer(lookMs);
+    const tickMs = Math.max(tickMsMin, Math.min(tickMsMax, Math.floor(lease.ttlMs / 10)));
+    if (this.#timerMs === 0 || tickMs < this.#timerMs) this.#setTimer(tickMs);
     return lease;
   }
 
@@ -106,15 +106,15 @@ export class LeaseKeeper implements LeaseOwner {
   #setTimer(ms: number): void {
     if (this.#timerMs !== 0) this.#clock.clearInterval(this.#timer);
     this.#timerMs = ms;
-    this.#timer = ms === 0 ? undefined : this.#clock.setInterval(() => this.#look(), ms);
-    // The store decides whether the process lives on, not a lease of it.
+    this.#timer = ms === 0 ? undefined : this.#clock.setInterval(() => this.#tick(), ms);
+    // Only the store keeps the process alive, not its leases.
     (this.#timer as { unref?: () => void } | undefined)?.unref?.();
   }
 
-  #look(): void {
+  #tick(): void {
     const now = this.now();
     const due: KvLease[] = [];
-    const room = now.ms - this.#sentMs >= messageMs ? replicatedLimits.renewalsPerCommand : 0;
+    const room = now.ms - this.#sentMs >= batchMs ? replicatedLimits.renewalsPerCommand : 0;
     for (const lease of this.#handles) {
       if (!lease.heldAt(now)) continue;
       if (lease.keepAlive && !lease.renewing && lease.renewAt <= now.ms && due.length < room) due.push(lease);
@@ -123,7 +123,7 @@ export class LeaseKeeper implements LeaseOwner {
     this.#sentMs = now.ms;
     const shortest = due.reduce((least, { ttlMs }) => Math.min(least, ttlMs), Infinity);
     this.renew(due, { timeoutMs: Math.max(renewalTimeoutMsMin, shortest / 3) }).catch((error: unknown) => {
-      // What else went wrong shows in the handles, if none of the next ones comes through either.
+      // Other errors are retried. If no retry succeeds, the handles expire.
       if (isForbidden(error)) for (const lease of due) lease.lose('this process is not permitted to renew it');
     });
   }
@@ -147,12 +147,12 @@ export class LeaseKeeper implements LeaseOwner {
     });
   }
 
-  /** Some at a time: each is a write of its own, and others close at the same time. */
+  /** Revokes in batches: each revocation is a write, and other processes may be closing too. */
   readonly #revokeKept = async (signal: AbortSignal | undefined): Promise<void> => {
     const kept = [...this.#handles].filter(({ keepAlive }) => keepAlive);
     for (let at = 0; at < kept.length && signal?.aborted !== true; at += revocationsAtOnce) {
       const closing = kept.slice(at, at + revocationsAtOnce).map((lease) => lease.close());
-      // One that may not be ended says nothing of the others.
+      // A permission error for one lease does not stop the others.
       const failed = (await Promise.allSettled(closing)).find(
         (each) => each.status === 'rejected' && !isForbidden(each.reason),
       );

@@ -5,15 +5,12 @@ import type { Pacer } from '../runtime/pacing.js';
 import { onceAborted } from '../runtime/abort-listeners.js';
 import { CoterieError } from '@coterie/errors';
 
-/** An engine that keeps the deadline itself knows better why nothing came, and is a little late. */
+/** An engine that enforces the timeout itself gives a better error, but is slightly late. */
 const graceMs = 50;
 /** A longer timer fires at once. */
 const longestMs = 2 ** 31 - 1;
 
-/**
- * All leases of a store; there is a limit to them. A stream has no deadline of its own once it has begun, so this keeps
- * the call's.
- */
+/** Lists all leases of a store, whose number is limited. An open stream has no timeout, so this enforces the call's. */
 export async function listLeases(
   engine: KvEngine,
   pacer: Pacer,

@@ -6,25 +6,25 @@ import type { CallOptions } from './call-options.js';
 const plain: CallControl = Object.freeze({});
 
 /**
- * Refuses a call that was ended before it began.
+ * Refuses a call that is already aborted.
  *
- * @throws CoterieError ERR_ABORTED for a signal that has fired, with its reason as the cause
+ * @throws CoterieError ERR_ABORTED, with the signal's reason as its cause
  */
 export function throwIfAborted(signal: AbortSignal | undefined): void {
   if (signal?.aborted !== true) return;
   throw new CoterieError('ERR_ABORTED', { message: 'the call was aborted by its signal', cause: signal.reason });
 }
 
-/** A signal of any realm, or none. */
+/** Validates an optional signal of any realm. */
 export function signalOf(signal: AbortSignal | undefined): AbortSignal | undefined {
   if (signal !== undefined && !isSignal(signal)) throw invalid('signal', 'must be an AbortSignal');
   return signal;
 }
 
 /**
- * Signal and time limit of a call, in the engine's terms.
+ * Converts a call's signal and timeout for the engine.
  *
- * @throws CoterieError ERR_INVALID_ARGUMENT, ERR_ABORTED or ERR_TIMEOUT: nothing must be sent then
+ * @throws CoterieError ERR_INVALID_ARGUMENT, ERR_ABORTED or ERR_TIMEOUT; the call must not be sent then
  */
 export function callControl(given: CallOptions | undefined): CallControl {
   const opts = options(given);
@@ -41,7 +41,6 @@ export function callControl(given: CallOptions | undefined): CallControl {
     );
   }
   if (timeoutMs === 0) throw new CoterieError('ERR_TIMEOUT', { message: 'timeoutMs is 0: nothing was sent' });
-  // The engine's 0 is "no limit". A timer longer than 2^31-1 ms fires at once in Node, so what is longer is no limit
-  // either.
+  // 0 means "no timeout" to the engine. A Node.js timer above 2^31-1 ms fires at once, so that is no timeout too.
   return { signal, timeoutMs: timeoutMs > 2 ** 31 - 1 ? 0 : timeoutMs };
 }

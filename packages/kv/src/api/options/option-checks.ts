@@ -1,6 +1,6 @@
 import { invalid } from '@coterie/errors';
 
-/** A value as a message can show it: what was given, so that it is found in the program. */
+/** Formats a value for a message, so that the user can find it in their program. */
 export function shown(value: unknown): string {
   if (typeof value === 'string') return value.length <= 60 ? `'${value}'` : `a string of ${value.length} characters`;
   if (typeof value === 'number') return String(value);
@@ -11,7 +11,7 @@ export function shown(value: unknown): string {
   return made === 'Object' ? 'an object' : `an object of ${made}`;
 }
 
-/** The name that was probably meant: the same but for case, or one or two letters off. */
+/** The name that was probably meant: it differs only in case, or by one or two letters. */
 export function nearestName(given: string, names: readonly string[]): string | undefined {
   const wanted = given.toLowerCase();
   const far = (name: string): number => distance(wanted, name.toLowerCase());
@@ -19,7 +19,7 @@ export function nearestName(given: string, names: readonly string[]): string | u
   return nearest !== undefined && far(nearest) <= Math.min(2, wanted.length / 3) ? nearest : undefined;
 }
 
-/** How many letters have to be put in, left out or changed to make one word of the other (Levenshtein). */
+/** The Levenshtein distance. */
 function distance(a: string, b: string): number {
   let row = Array.from({ length: b.length + 1 }, (_, i) => i);
   for (let i = 1; i <= a.length; i++) {
@@ -33,7 +33,11 @@ function distance(a: string, b: string): number {
   return row[b.length]!;
 }
 
-/** A misspelt option must not be an option that is off. @param prefix such as `cluster.` */
+/**
+ * Rejects unknown options, so that a misspelt one is not ignored.
+ *
+ * @param prefix such as `cluster.`
+ */
 export function checkOptionNames(prefix: string, given: object, known: object): void {
   for (const name of Object.keys(given)) {
     if (Object.hasOwn(known, name)) continue;
@@ -46,10 +50,14 @@ export function checkOptionNames(prefix: string, given: object, known: object): 
   }
 }
 
-/** Names of peers and clusters: they stand in messages, files and logs. */
+/** Peer and cluster names appear in messages, files and logs. */
 const namePattern = /^[A-Za-z0-9][A-Za-z0-9._-]{0,127}$/;
 
-/** That it is a name of a peer or a cluster. @throws CoterieError ERR_INVALID_ARGUMENT */
+/**
+ * Validates the name of a peer or cluster.
+ *
+ * @throws CoterieError ERR_INVALID_ARGUMENT
+ */
 export function checkName(argument: string, value: unknown): void {
   if (typeof value !== 'string' || !namePattern.test(value)) {
     throw invalid(argument, `must be 1 to 128 letters, digits, dots, dashes or underscores, not ${shown(value)}`);

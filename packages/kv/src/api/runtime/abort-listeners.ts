@@ -11,10 +11,10 @@ interface Ends {
 const endsOf = new WeakMap<AbortSignal, Ends>();
 
 /**
- * Calls `end` when the signal fires, through one listener for all who wait for the same one: a signal looks at every
- * listener that it has before it takes another, so that 100,000 watches of one signal would need minutes to open.
+ * Calls `end` when the signal fires. All callers share one listener per signal: adding a listener scans the existing
+ * ones, so 100,000 watches on one signal would take minutes to open.
  *
- * @returns how to take it back; the last one takes the listener with it
+ * @returns a function that unsubscribes; the last one removes the listener
  */
 export function onceAborted(signal: AbortSignal, end: () => void): () => void {
   const ends = endsOf.get(signal) ?? listen(signal);

@@ -8,10 +8,10 @@ export interface CloseListener {
 }
 
 /**
- * The life of a store as its views see it, in the hands of whoever owns the store.
+ * The open or closed state of a store. Its owner controls it, and its views check it.
  *
- * Closing is two steps: `runHandlers`, while calls are still served, then `close`, after which calls are refused and
- * watches have ended.
+ * Closing has two steps. `runHandlers` runs while calls are still served. After `close`, calls are refused and watches
+ * end.
  */
 export class KvLifecycle {
   readonly #handlers: { fn: () => unknown }[] = [];
@@ -23,12 +23,12 @@ export class KvLifecycle {
     return this.#closed;
   }
 
-  /** @throws CoterieError ERR_CLOSED, nothing was sent */
+  /** @throws CoterieError ERR_CLOSED */
   assertOpen(): void {
     if (this.#closed) throw new CoterieError('ERR_CLOSED', { message: 'the store is closed' });
   }
 
-  /** Registers a handler. One that comes while handlers run is run too. */
+  /** Registers a handler. One that is added while handlers run also runs. */
   onClose(fn: () => unknown): Disposable {
     if (typeof fn !== 'function') throw invalid('fn', `must be a function, not ${kindOf(fn)}`);
     this.assertOpen();
@@ -43,10 +43,10 @@ export class KvLifecycle {
   }
 
   /**
-   * Runs the handlers, newest first, one after the other: what was made later may stand on what was made before.
+   * Runs the handlers one by one, newest first, because later objects may depend on earlier ones.
    *
-   * @param onError told what a handler threw; the others run all the same
-   * @param signal the end of the owner's patience: the one that runs is left alone, the rest is not begun
+   * @param onError receives a handler's error; the other handlers still run
+   * @param signal stops waiting for the current handler, and skips the rest
    */
   async runHandlers(onError: (error: unknown) => void, signal?: AbortSignal): Promise<void> {
     for (;;) {
@@ -58,12 +58,12 @@ export class KvLifecycle {
     for (const fn of this.#lastly) await runHandler(() => fn(signal), onError, signal);
   }
 
-  /** What is to run after all handlers, while calls are still served. Registered once, however often it is told. */
+  /** Registers a function that runs after all handlers, while calls are still served. Idempotent. */
   lastly(fn: (signal: AbortSignal | undefined) => Promise<void>): void {
     this.#lastly.add(fn);
   }
 
-  /** Refuses calls from now on and ends what runs. Idempotent. */
+  /** Refuses further calls, and ends watches, iterators and leases. Idempotent. */
   close(): void {
     if (this.#closed) return;
     this.#closed = true;
@@ -73,7 +73,7 @@ export class KvLifecycle {
     drainInSlices(this.#running, (running) => running.storeClosed());
   }
 
-  /** Until `leave`, the store's end is told to it. */
+  /** Notifies the listener when the store closes, unless `leave` is called first. */
   enter(running: CloseListener): void {
     this.#running.add(running);
   }

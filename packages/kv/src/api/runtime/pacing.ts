@@ -1,23 +1,23 @@
 import { onceAborted } from './abort-listeners.js';
 import type { KvClock, KvScheduler } from './system-time.js';
 
-/** Less than the promised 5 ms: the item under way is still to be finished. */
-const stretchMs = 4;
-/** Items between looks at the clock in a loop of small steps. */
+/** Below the 5 ms budget of an event-loop iteration, because the current item still has to finish. */
+const sliceMs = 4;
+/** Items between two clock reads. */
 const stride = 32;
 
 /**
- * Gives the event loop back when our own loops have held it for long.
+ * Makes long loops yield to the event loop.
  *
- * Promises alone never do: a consumer that awaits items which are at hand runs on the microtask queue, and timers and
- * sockets wait. One for a store, so that many loops at once give way together.
+ * Awaiting available items stays on the microtask queue, which blocks timers and sockets. A store has one pacer, so
+ * concurrent loops share one time budget.
  */
 export class Pacer {
   readonly #clock: KvClock;
   readonly #scheduler: KvScheduler;
   /**
-   * When this turn of the event loop was first asked about; undefined: not yet. Its end is told by a function that was
-   * deferred then, so that a loop which did nothing for long is not taken for one that was held.
+   * The time of the first `pause` in this event-loop iteration. A deferred function clears it, so that idle time does
+   * not count as blocking.
    */
   #since: number | undefined;
   #waiting: (() => void)[] = [];
@@ -28,15 +28,14 @@ export class Pacer {
   }
 
   /**
-   * Something to wait for before going on, when it is time to give way.
+   * Returns a promise to await if it is time to yield.
    *
-   * Those who wait go on in the order in which they came, as many as fit into one stretch: very many that went on at
-   * once would hold the loop as if nobody had paused.
+   * Waiters resume in order, as many as fit into one time slice. Resuming all at once would block the event loop again.
    */
   pause(): Promise<void> | undefined {
     const now = this.#clock.now();
     if (this.#since === undefined) this.#begin(now);
-    else if (this.#waiting.length > 0 || now - this.#since >= stretchMs)
+    else if (this.#waiting.length > 0 || now - this.#since >= sliceMs)
       return new Promise((resolve) => void this.#waiting.push(resolve));
     return undefined;
   }
@@ -56,15 +55,15 @@ export class Pacer {
     this.#begin(began);
     const waiting = this.#waiting;
     let woken = 0;
-    while (woken < waiting.length && this.#clock.now() - began < stretchMs) {
+    while (woken < waiting.length && this.#clock.now() - began < sliceMs) {
       for (const until = Math.min(woken + stride, waiting.length); woken < until; woken++) waiting[woken]!();
-      // What they do first is done before the clock is looked at again.
+      // Lets the resumed waiters run before the clock is read again.
       await Promise.resolve();
     }
     this.#waiting = waiting.slice(woken);
   }
 
-  /** `items.map(fn)`, giving way in between where they are many. The items are at hand and their number is bounded. */
+  /** Like `items.map(fn)`, but yields if there are many items. */
   map<T, R>(items: readonly T[], fn: (item: T) => R): R[] | Promise<R[]> {
     return items.length < stride ? items.map(fn) : this.#mapMany(items, fn);
   }
@@ -81,10 +80,7 @@ export class Pacer {
     return results;
   }
 
-  /**
-   * Waits.
-   * @returns at once when the signal fires
-   */
+  /** Waits for `ms`, or until the signal fires. */
   sleep(ms: number, signal: AbortSignal | undefined): Promise<void> {
     return new Promise((resolve) => {
       let unlisten: (() => void) | undefined;

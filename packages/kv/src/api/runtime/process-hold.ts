@@ -1,21 +1,21 @@
 import type { EngineStream, KvEngine } from '../../engine/engine.js';
 import { clearInterval, setInterval } from '@coterie/system';
 
-/** The longest that a timer can wait. */
+/** The longest delay of a Node.js timer. */
 const longestMs = 2 ** 31 - 1;
 
 /**
- * Keeps the process alive for the calls of a store that does not do so itself (`unref`): it would end with status 0 and
- * the write not done otherwise.
+ * Keeps the process alive during the calls of an unreferenced store. Otherwise the process could exit with status 0
+ * before a write is done.
  *
- * One timer that does nothing: while it holds the event loop, all that the store has running on it goes on.
+ * It uses one idle timer. While that keeps the event loop alive, the store's own timers and sockets run too.
  */
 export class ProcessHold {
   #calls = 0;
-  /** There while the store does not hold the process. */
+  /** Set while the store is unreferenced. */
   #timer: NodeJS.Timeout | undefined;
 
-  /** @param on whether the store itself holds the process */
+  /** @param on whether the store itself keeps the process alive */
   storeHolds(on: boolean): void {
     if (on) {
       clearInterval(this.#timer);
@@ -26,16 +26,18 @@ export class ProcessHold {
     if (this.#calls === 0) this.#timer.unref();
   }
 
-  /** Holds the process until the call has ended. @returns the same promise */
+  /**
+   * Keeps the process alive until the call settles.
+   *
+   * @returns the same promise
+   */
   during<T>(call: Promise<T>): Promise<T> {
     if (this.#calls++ === 0) this.#timer?.ref();
     call.then(this.#ended, this.#ended);
     return call;
   }
 
-  /**
-   * As {@link during}, for reads, which are many: one that began before the store let the process go does not count.
-   */
+  /** A cheaper {@link during} for reads. It ignores a read that started before `unref`. */
   duringRead<T>(call: Promise<T>): Promise<T> {
     return this.#timer === undefined ? call : this.during(call);
   }
@@ -45,7 +47,7 @@ export class ProcessHold {
   };
 }
 
-/** An engine whose calls hold the process. Watches do not, and the renewals of leases: they would never let it end. */
+/** Wraps an engine so that its calls keep the process alive, except watches and lease renewals, which never end. */
 export function holdingEngine(engine: KvEngine, hold: ProcessHold): KvEngine {
   const held = <T>(stream: EngineStream<T>): EngineStream<T> => ({
     next: () => hold.duringRead(stream.next()),

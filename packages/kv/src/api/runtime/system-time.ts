@@ -14,7 +14,7 @@ export interface KvScheduler {
   defer(fn: () => void): void;
 }
 
-/** Time of the running process. */
+/** The process's clock and timers. */
 export const systemClock: KvClock = {
   now: monotonicNow,
   wallNow,
@@ -22,8 +22,8 @@ export const systemClock: KvClock = {
   clearInterval: (handle) => clearInterval(handle as NodeJS.Timeout),
 };
 
-/** The event loop of the running process. */
+/** The process's event loop. */
 export const systemScheduler: KvScheduler = { defer: (fn) => void setImmediate(fn) };
 
-/** Chance, where nothing depends on it but the spread of pauses. */
+/** Randomness for backoff jitter. */
 export const systemRandom = (): number => Math.random();

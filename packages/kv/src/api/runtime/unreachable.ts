@@ -1,12 +1,12 @@
 const ends = new FinalizationRegistry<() => void>((end) => end());
 
 /**
- * Calls `end` some time after the application has let go of an object without ending it, as
- * `(await kv.iterate(range).next()).value` does.
+ * Calls `end` some time after the application drops an object without closing it, as `(await
+ * kv.iterate(range).next()).value` does.
  *
- * What bounds such things must not rely on it: the garbage collector comes when it likes.
+ * No limit may rely on this, because the timing of garbage collection is not guaranteed.
  *
- * @param end must not hold the object
+ * @param end must not reference the object
  */
 export function onceUnreachable(held: object, end: () => void): void {
   ends.register(held, end);

@@ -18,11 +18,10 @@ import {
 import type { ViewCodec } from '../encoding/view-codec.js';
 
 /**
- * What stands behind an operation or a comparison: how it becomes data in the terms of a view.
+ * How an operation or comparison is compiled for a view.
  *
- * One that is bound to a view is compiled when it is made, so that what it was given may change afterwards, and keeps a
- * fault for the txn that it is given to: an operation is data and making one never throws. A free one is compiled by
- * the txn's view.
+ * A bound one is compiled when it is created, so its arguments may change afterwards. Creating one never throws: an
+ * error is stored until a txn uses it. An unbound one is compiled by the txn's view.
  */
 export interface Spec<T> {
   readonly [brand]: string;
@@ -30,7 +29,7 @@ export interface Spec<T> {
   readonly view?: ViewCodec;
   compile(view: ViewCodec): T;
 }
-/** The branches of a txn within a txn. */
+/** The branches of a nested txn. */
 export interface TxnParts {
   readonly compare: readonly unknown[];
   readonly success: readonly unknown[];
@@ -62,13 +61,11 @@ function make<T>(kind: string, view: ViewCodec | undefined, compile: (view: View
 }
 
 /**
- * A free operation is encoded later, so bytes must be copied now. Everything else that can change is the codec's own
- * affair.
- *
- * The copy of a `Buffer` is one too: as JSON it is another value than a `Uint8Array`, and a codec may use its methods.
+ * An unbound operation is encoded later, so its bytes are copied now. Other mutable values are left to the codec. A
+ * `Buffer` stays a `Buffer`: its JSON differs from a `Uint8Array`'s, and a codec may use its methods.
  */
 function kept(value: unknown): unknown {
-  // What cannot be copied any more is refused by the codec, with its name.
+  // The codec rejects a detached buffer, and names the argument.
   if (!isBytes(value) || isDetached(value)) return value;
   const copy = new Uint8Array(value);
   const prototype = Object.getPrototypeOf(value) as object | null;
@@ -80,7 +77,7 @@ function keptTarget(what: unknown): unknown {
   return Object.fromEntries(Object.entries(what).map(([name, bound]) => [name, kept(bound)]));
 }
 
-/** Options are read when the operation is made, too. */
+/** Options are also copied when the operation is created. */
 function keptOptions<T extends object>(opts: T | undefined): T | undefined {
   return typeof opts === 'object' && opts !== null ? { ...opts } : opts;
 }
@@ -125,7 +122,7 @@ function deleteSpec(view: ViewCodec | undefined, what: unknown, given?: { prev?:
   }));
 }
 
-/** The data of an addition; shared with `kv.add`. */
+/** Builds an add operation. `kv.add` uses it too. */
 export function addOperation(
   codec: ViewCodec,
   key: unknown,
@@ -157,7 +154,7 @@ function addSpec(
   return make('add', view, (codec) => addOperation(codec, ownKey, n, opts));
 }
 
-/** Beyond this a list is not even looked through: `checkRequest` counts exactly, afterwards. */
+/** Longer lists are rejected without being read. `checkRequest` applies the exact limit later. */
 const listMax = 65_536;
 
 function listOf(list: unknown, argument: string): readonly unknown[] {
@@ -170,7 +167,7 @@ function listOf(list: unknown, argument: string): readonly unknown[] {
   return [...(list as readonly unknown[])];
 }
 
-/** The parts of a txn, read once. */
+/** Reads the parts of a txn once. */
 export function txnParts(spec: unknown): TxnParts {
   if (!isPlainObject(spec)) throw invalid('spec', `must be a plain object, not ${kindOf(spec)}`);
   const { compare, success, failure, ...unknown } = spec;
@@ -225,7 +222,7 @@ function compareValue(view: ViewCodec | undefined, what: unknown, sign: CompareS
   }));
 }
 
-// The specs are what the public types describe; their type parameters exist for the compiler alone.
+// At run time, operations are specs. The type parameters of the public types exist only for the compiler.
 function operationsOf(view: ViewCodec | undefined): unknown {
   return {
     put: (key: unknown, value: unknown, opts?: OpPutOptions) => putSpec(view, key, value, opts),

@@ -6,7 +6,7 @@ import { isCompare, isOp, type LeafOperation, type OpSpec, type TxnOpSpec, type 
 import type { ViewCodec } from '../encoding/view-codec.js';
 import { brand } from './transaction.js';
 
-/** How the results of a branch are read: for each operation the view that decodes it, or the plans of an inner txn. */
+/** How to decode a branch's results: the view of each operation, or the plans of a nested txn. */
 export type ResultPlan = LeafPlan | TxnPlan;
 export interface LeafPlan {
   readonly view: ViewCodec;
@@ -21,23 +21,20 @@ export interface PlannedTxn {
   readonly plan: TxnPlan;
 }
 
-/** A fault in an operation is named by its place: `success[2].key`. */
+/** Adds the operation's path to an error, such as `success[2].key`. */
 function at(place: string, error: unknown): unknown {
   if (!(error instanceof CoterieError) || error.code !== 'ERR_INVALID_ARGUMENT') return error;
   return invalid(`${place}.${error.argument}`, error.message.slice(error.argument.length + 1), error.cause);
 }
 
-/**
- * What an operation or a compare takes of a command at the very least: what has more of them than fit is not written
- * out.
- */
+/** The minimum encoded size of an operation or compare. A txn with more than can fit is not expanded. */
 const operationBytesMin = 16;
 
 /**
  * Compiles a txn for a view.
  *
- * `checkRequest` counts exactly, afterwards. What is counted here keeps a small object that stands for a huge txn (an
- * inner txn named a hundred times by one that is named a hundred times) from being written out first.
+ * `checkRequest` applies the exact limits later. The counts here stop a small object from expanding into a huge txn,
+ * such as nested txns that each reference the next a hundred times.
  */
 export class TxnCompiler {
   readonly #view: ViewCodec;
@@ -49,7 +46,7 @@ export class TxnCompiler {
     this.#countMax = Math.ceil(view.limits.commandBytes / operationBytesMin);
   }
 
-  /** @throws CoterieError ERR_INVALID_ARGUMENT that names the place, ERR_TOO_MANY_OPS, ERR_TOO_LARGE */
+  /** @throws CoterieError ERR_INVALID_ARGUMENT with the operation's path, ERR_TOO_MANY_OPS, ERR_TOO_LARGE */
   compile(parts: TxnParts, place = '', depth = 1): PlannedTxn {
     if (depth > nestingMax) throw tooManyOps(`the txn is nested more than ${nestingMax} deep`, nestingMax);
     const compare = parts.compare.map((each, i) => this.#comparison(each, `${place}compare[${i}]`));

@@ -9,24 +9,24 @@ import type { Pacer } from '../runtime/pacing.js';
 import { updateLoop, type Seen, type UpdateFn, type UpdateSteps } from './update-loop.js';
 import type { ViewCodec } from '../encoding/view-codec.js';
 
-/** What an update needs of its store. */
+/** What an update needs from its store. */
 export interface UpdateContext {
   readonly engine: KvEngine;
   readonly pacer: Pacer;
   readonly codec: ViewCodec;
-  /** From 0 on, below 1. */
+  /** Returns a number in [0, 1). */
   readonly random: () => number;
 }
 export interface UpdateCall {
   readonly key: BinaryKey;
   readonly fn: UpdateFn;
   readonly attempts: number;
-  /** What the put says of leases. */
+  /** The lease options of the put. */
   readonly lease: { readonly lease?: number | 'keep'; readonly ttlMs?: number } | undefined;
   readonly control: CallControl;
 }
 
-/** An update of a key of an engine. */
+/** Runs `update` against an engine. */
 export function updateKey(context: UpdateContext, call: UpdateCall): Promise<Updated<unknown>> {
   const { engine, codec, pacer, random } = context;
   const { key, control } = call;
@@ -61,7 +61,7 @@ function seenBy(
   return { revision, entry: entry === undefined ? undefined : beforeSending(() => codec.entry(entry)) };
 }
 
-/** `timeoutMs` is for the whole update, so each step gets what is left. */
+/** `timeoutMs` covers the whole update, so each step gets the remaining time. */
 function deadline(control: CallControl, pacer: Pacer): () => CallControl {
   const { timeoutMs, signal } = control;
   const until = timeoutMs === undefined || timeoutMs === 0 ? undefined : pacer.now() + timeoutMs;
@@ -69,7 +69,7 @@ function deadline(control: CallControl, pacer: Pacer): () => CallControl {
     beforeSending(() => throwIfAborted(signal));
     if (until === undefined) return control;
     const left = until - pacer.now();
-    // Never 0: that would be "no limit" to the engine.
+    // Never pass 0, which means "no timeout" to the engine.
     if (left <= 0)
       throw new CoterieError('ERR_TIMEOUT', {
         message: `the update took longer than ${timeoutMs} ms`,

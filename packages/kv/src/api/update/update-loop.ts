@@ -8,35 +8,35 @@ import { beforeSending, notSent } from '../outcome.js';
 const firstPauseMs = 2;
 const longestPauseMs = 200;
 
-/** A key as it was seen. */
+/** The result of reading a key. */
 export interface Seen {
   readonly revision: number;
   readonly entry: Entry<unknown, unknown> | undefined;
 }
 
-/** What an update does with a key, whatever the store is behind. */
+/** The store operations that an update needs. */
 export interface UpdateSteps {
   read(): Promise<Seen>;
-  /** Puts the value if that is the `modRevision` of the key; else tells what was in the way. */
+  /** Puts the value if the key's `modRevision` is `ifRevision`. Otherwise `refused` returns the current entry. */
   put(value: unknown, ifRevision: number): Promise<{ readonly revision: number; readonly refused?: () => Seen }>;
   pause(ms: number): Promise<void>;
-  /** From 0 on, up to 1: so much of each pause. */
+  /** The backoff jitter, from 0 to 1. */
   random(): number;
 }
 
 /** Computes the next value; `undefined` leaves the key as it is. */
 export type UpdateFn = (value: unknown, entry: Entry<unknown, unknown> | undefined) => unknown;
 
-/** How an update tries, and what its put says of leases. */
+/** The validated options of an update. */
 export interface UpdateChoice {
   readonly attempts: number;
   readonly lease: ReturnType<typeof leaseChoice>;
 }
 
 /**
- * What an update is given, checked.
+ * Validates the arguments of an update.
  *
- * @param attempts where the caller says nothing
+ * @param attempts the default of `maxAttempts`
  * @throws CoterieError ERR_INVALID_ARGUMENT
  */
 export function updateChoice(fn: unknown, opts: UpdateOptions | undefined, attempts: number): UpdateChoice {
@@ -48,12 +48,11 @@ export function updateChoice(fn: unknown, opts: UpdateOptions | undefined, attem
 }
 
 /**
- * Reads, computes, writes if nothing came in between, again if something did.
+ * A compare-and-swap loop: reads, computes and writes, and retries on a conflict.
  *
- * Safe with an unknown outcome because it is not tried again then: the next read could see this update's own write, and
- * `fn` would run on top of it.
+ * A write with an unknown outcome is not retried. The next read could see that write, and `fn` would be applied twice.
  *
- * @throws CoterieError ERR_CONFLICT after so many attempts; ERR_INVALID_ARGUMENT for an asynchronous `fn`
+ * @throws CoterieError ERR_CONFLICT after the last attempt; ERR_INVALID_ARGUMENT for an asynchronous `fn`
  */
 export async function updateLoop(steps: UpdateSteps, fn: UpdateFn, attempts: number): Promise<Updated<unknown>> {
   let seen = await steps.read();
@@ -61,7 +60,7 @@ export async function updateLoop(steps: UpdateSteps, fn: UpdateFn, attempts: num
     const { entry, revision } = seen;
     const value = fn(entry?.value, entry);
     if (value === undefined) return { revision, value: entry?.value, changed: false };
-    // JSON of a promise is '{}': an async fn would destroy the value in silence.
+    // A promise is '{}' in JSON, so an async `fn` would silently destroy the value.
     if (isPromise(value)) throw notSent(invalid('fn', 'must be synchronous: it returned a promise'));
     const put = await steps.put(value, entry?.modRevision ?? 0);
     if (put.refused === undefined) return { revision: put.revision, value, changed: true };
@@ -71,8 +70,8 @@ export async function updateLoop(steps: UpdateSteps, fn: UpdateFn, attempts: num
 }
 
 /**
- * Waits a while and reads again. The refusal has the entry that was in the way, but after a pause that is old: writing
- * on it would only miss again where many compete. The first miss goes on from it at once.
+ * Backs off and reads again. The entry in the refusal is stale after a pause, and would conflict again under
+ * contention. Only the first retry uses it, without a pause.
  */
 async function later(steps: UpdateSteps, attempt: number): Promise<Seen> {
   await steps.pause(Math.min(longestPauseMs, firstPauseMs * 2 ** (attempt - 2)) * steps.random());

@@ -6,7 +6,7 @@ import { onceAborted } from '../runtime/abort-listeners.js';
 import type { ViewCodec } from '../encoding/view-codec.js';
 import type { WatchBatch, WatchEvent } from './watch.js';
 
-/** What a watch needs of its store. */
+/** What a watch needs from its store. */
 export interface WatchContext {
   readonly engine: KvEngine;
   readonly lifecycle: KvLifecycle;
@@ -18,7 +18,7 @@ type WatchEvents = readonly WatchEvent<unknown, unknown>[];
 
 type End = 'signal' | 'close' | 'store';
 
-/** A watch that never was: its input was bad, or its store is closed. */
+/** The error of a watch with invalid arguments. */
 export interface InvalidWatch {
   readonly error: unknown;
 }
@@ -26,32 +26,32 @@ export interface InvalidWatch {
 /**
  * The consumer's side of a watch, behind its handle.
  *
- * It holds at most one page of batches: what the engine gave with one pull. The engine bounds the rest, by `overflow`.
+ * It buffers at most the batches of one pull. The engine bounds the rest, according to `overflow`.
  */
 export class KvWatch implements CloseListener {
   readonly ready: Promise<{ readonly revision: number }>;
   readonly #context: WatchContext;
   readonly #signal: AbortSignal | undefined;
-  /** Takes its end by the signal back. */
+  /** Removes the abort listener. */
   #unlisten: (() => void) | undefined;
   #stream: EngineStream<RawBatch> | undefined;
   #page: readonly RawBatch[] = [];
   #at = 0;
   #revision = 0;
-  #end_: End | undefined;
-  /** Thrown once by `next`, then the watch is over. */
+  #endedBy: End | undefined;
+  /** `next` throws this once, and then the watch has ended. */
   #failure: { readonly error: unknown } | undefined;
   #over = false;
-  #stands = false;
+  #established = false;
   #pulling = false;
-  /** The handle, while somebody waits who may have nothing but the promise. */
+  /** Retains the handle while a caller waits, because the caller may hold only the promise. */
   holder: object | undefined;
 
   constructor(context: WatchContext, request: WatchRequest | InvalidWatch, signal: AbortSignal | undefined) {
     this.#context = context;
     this.#signal = signal;
     this.ready = this.#open(request);
-    // Nobody has to look at `ready`; what broke comes out of `next` as well.
+    // Awaiting `ready` is optional: `next` throws the same error.
     this.ready.catch(() => undefined);
   }
 
@@ -59,9 +59,9 @@ export class KvWatch implements CloseListener {
     return this.#revision;
   }
 
-  /** Told once, before anybody waits: the watch is as long there as its handle, and this while it opens. */
+  /** Called once, right after construction. Retains the handle while the watch opens. */
   heldBy(handle: object): void {
-    if (!this.#stands && !this.#over) this.holder = handle;
+    if (!this.#established && !this.#over) this.holder = handle;
   }
 
   async #open(request: WatchRequest | InvalidWatch): Promise<{ readonly revision: number }> {
@@ -69,7 +69,7 @@ export class KvWatch implements CloseListener {
     const { lifecycle, engine } = this.#context;
     if (lifecycle.closed) this.#end('store');
     else if (this.#signal?.aborted === true) this.#end('signal');
-    if (this.#end_ !== undefined) throw this.#endedEarly(this.#end_);
+    if (this.#endedBy !== undefined) throw this.#endedEarly(this.#endedBy);
     lifecycle.enter(this);
     if (this.#signal !== undefined) this.#unlisten = onceAborted(this.#signal, () => this.#end('signal'));
     let page: readonly RawBatch[] | undefined;
@@ -79,15 +79,15 @@ export class KvWatch implements CloseListener {
     } catch (error) {
       throw this.#fail(error);
     }
-    // Whoever opens very many, one after the other or at once, lets timers and sockets run.
+    // Opening many watches must not block timers and sockets.
     const pause = this.#context.pacer.pause();
     if (pause !== undefined) await pause;
-    if (page === undefined || this.#over) throw this.#endedEarly(this.#end_ ?? 'store');
+    if (page === undefined || this.#over) throw this.#endedEarly(this.#endedBy ?? 'store');
     const [opened] = page;
     invariant(opened?.kind === 'opened', 'a watch opens with its revision', { kind: opened?.kind });
     this.#page = page;
     this.#at = 1;
-    this.#stands = true;
+    this.#established = true;
     if (!this.#pulling) this.holder = undefined;
     if (!request.initial)
       this.#revision = request.fromRevision === undefined ? opened.revision : request.fromRevision - 1;
@@ -105,14 +105,14 @@ export class KvWatch implements CloseListener {
   }
 
   #fail(error: unknown): unknown {
-    // What breaks because it is being ended is not a fault of the watch.
-    if (this.#end_ === undefined) this.#failure ??= { error };
+    // An error caused by ending the watch is not reported.
+    if (this.#endedBy === undefined) this.#failure ??= { error };
     this.#finish();
     return error;
   }
 
   #end(end: End): void {
-    this.#end_ ??= end;
+    this.#endedBy ??= end;
     this.#finish();
   }
 
@@ -131,16 +131,16 @@ export class KvWatch implements CloseListener {
   }
 
   /**
-   * Many watches see each change, so all of it is one function: each further one that is awaited costs a few promises.
+   * This is one function because many watches see each change, and each awaited call costs a few promises.
    *
-   * @param handle whose call it is
+   * @param handle the handle that was called
    */
   async next(handle: object): Promise<IteratorResult<WatchBatch<unknown, unknown>, undefined>> {
     if (this.#pulling) throw invalid('next', 'was called while an earlier call was pending: a watch has one consumer');
     this.#pulling = true;
     this.holder = handle;
     try {
-      if (!this.#stands) await this.ready.catch(() => undefined);
+      if (!this.#established) await this.ready.catch(() => undefined);
       const pause = this.#context.pacer.pause();
       if (pause !== undefined) await pause;
       while (!this.#isOver()) {
@@ -171,7 +171,7 @@ export class KvWatch implements CloseListener {
     return { done: true, value: undefined };
   }
 
-  /** It may be one of very many, whose end comes in a later turn. */
+  /** Checks directly, because with many watches the notification may come in a later iteration. */
   #isOver(): boolean {
     if (this.#signal?.aborted === true) this.#end('signal');
     else if (this.#context.lifecycle.closed) this.#end('store');
@@ -181,7 +181,7 @@ export class KvWatch implements CloseListener {
   #decoded(raw: RawBatch): WatchEvents | Promise<WatchEvents> {
     const { pacer, codec } = this.#context;
     const failed = (error: unknown): never => {
-      // Whoever watches anew begins behind what cannot be decoded.
+      // A new watch from this revision skips the change that cannot be decoded.
       if (raw.kind === 'change') this.#revision = raw.revision;
       throw ofBatch(error, raw.revision);
     };
@@ -193,7 +193,7 @@ export class KvWatch implements CloseListener {
     }
   }
 
-  /** @returns undefined when it ended while the events were decoded: nothing comes after close() */
+  /** @returns undefined if the watch ended during decoding: nothing is delivered after `close()` */
   #batchOf({ kind, revision }: RawBatch, events: WatchEvents): WatchBatch<unknown, unknown> | undefined {
     invariant(kind !== 'opened', 'a watch opens once');
     if (this.#over) return undefined;
@@ -212,10 +212,7 @@ export class KvWatch implements CloseListener {
   }
 }
 
-/**
- * A consumer goes on behind the revision that the error names: it must be the batch's, also for a `prev` of an earlier
- * one.
- */
+/** A consumer resumes after the error's revision. It must be the batch's, even if an older `prev` failed to decode. */
 function ofBatch(error: unknown, revision: number): unknown {
   if (!(error instanceof CoterieError) || error.code !== 'ERR_DECODING' || error.revision === revision) return error;
   const { key, cause } = error;

@@ -3,8 +3,8 @@ import { onceUnreachable } from '../runtime/unreachable.js';
 import type { Watch, WatchBatch } from './watch.js';
 
 /**
- * What an application holds of a watch: where it lets go of it without closing it, the watch ends. Nothing inside
- * refers to this, but while somebody waits for an answer of it.
+ * The application's handle of a watch. If it is garbage collected without `close`, the watch ends. The library
+ * references it only while a caller waits for it.
  */
 export class WatchHandle implements Watch<unknown, unknown> {
   readonly ready: Promise<{ readonly revision: number }>;
@@ -42,7 +42,7 @@ export class WatchHandle implements Watch<unknown, unknown> {
   }
 }
 
-/** In a function of its own, whose closure does not hold the handle. */
+/** A separate function, so that the closure does not capture the handle. */
 function closeWith(handle: WatchHandle, watch: KvWatch): void {
   // The store retains an open watch. An ended one can refer to its handle, through the stack trace of its error or of
   // its signal's reason, so a strong reference here would retain both forever.

@@ -20,7 +20,7 @@ import { applySetting } from './apply-setting.js';
 import type { EntryCommand } from './entry-commands.js';
 import type { ReplicatedState } from './replicated-state.js';
 
-/** Mixed into the chain before what a command did, so that equal numbers of different meaning do not look alike. */
+/** Tags that are mixed into the hash chain, so that equal numbers with different meanings hash differently. */
 const mark = {
   ...{ opened: 1, applied: 2, ended: 3, unreadable: 4, granted: 5, renewed: 6, leaseEnded: 7, setting: 8 },
   raised: 9,
@@ -54,7 +54,7 @@ class EntryApply {
   readonly #index: number;
   #opened = false;
   #deletes = 0;
-  /** Of these, those with leases: which keys they are is not known before. */
+  /** Keys deleted with their leases. They are not known before apply. */
   #leaseDeletes = 0;
 
   constructor(state: ReplicatedState, index: number) {
@@ -94,7 +94,7 @@ class EntryApply {
     }
   }
 
-  /** What a later level will mean is, on a build that knows it already, what it is on one that does not: unreadable. */
+  /** A command above the cluster's feature level is unreadable on every build, including those that support it. */
   #asReadable(command: Sequenced): Sequenced {
     if (command.kind !== 'write' || levelOf(command.request) <= this.#state.featureLevel) return command;
     const { session, sequence, ackedBelow } = command;
@@ -128,7 +128,7 @@ class EntryApply {
       this.#closeSession(session);
       return;
     }
-    // What an entry deletes is bounded, so that what its later commands read can be loaded before it is applied.
+    // Deletes per entry are bounded, so that the reads of its later commands can be prefetched.
     if (this.#deletedTooMany && command.kind === 'write' && readsRanges(command.request)) {
       this.#refuseForNow(session, sequence, sequence);
       return;
@@ -167,7 +167,7 @@ class EntryApply {
     }
     const { outcome, change, compact, leases } = execute(request, state);
     const growth = change === undefined ? undefined : state.quotas.measure(change);
-    // Whoever asked may have known less than apply does, so apply has the last word, and nothing of it is applied.
+    // The proposer checked quotas on an older state, so apply decides. A refused command changes nothing.
     const exceeded = growth !== undefined && this.#quotasCount ? state.quotas.exceeded(growth) : undefined;
     if (exceeded !== undefined) return { kind: 'refused', code: 'ERR_NO_SPACE', limit: exceeded.bytes };
     for (const lease of leases ?? []) this.#begin(lease);
@@ -196,7 +196,7 @@ class EntryApply {
 
   // ------------------------------------------------------------------------------------------------------------ leases
 
-  /** What a command does to leases before its changes, which may need them. */
+  /** Applies grants and renewals before the command's key changes, which may depend on them. */
   #begin(lease: LeaseChange): void {
     const { leases, chain, logTimeMs } = this.#state;
     if (lease.kind === 'grant') {
@@ -221,8 +221,8 @@ class EntryApply {
   }
 
   /**
-   * A leader has found the time of a lease over. Whether it is, only the state can say: a leader that was away proposes
-   * by what it knew then (etcd issues #12528, #15247). What one entry may not delete any more is proposed again.
+   * Ends a lease that a leader proposed as expired, if the state agrees. A stale leader proposes from outdated state
+   * (etcd issues #12528, #15247). Leases beyond the entry's delete limit are proposed again.
    */
   #expire(lease: LeaseHandle): void {
     const { leases, logTimeMs } = this.#state;
@@ -232,7 +232,7 @@ class EntryApply {
     this.#end(lease.id);
   }
 
-  /** Has an entry of its own, so that nobody is offered a change from before it with those behind it. */
+  /** Requires an entry without earlier changes, so that no watch receives changes from both sides of the jump. */
   #raise(by: number): void {
     const { chain, revision } = this.#state;
     if (this.#state.featureLevel < featureLevels.endings || this.changes.length > 0 || revision + by > revisionMax) {
@@ -245,7 +245,7 @@ class EntryApply {
     this.raised = true;
   }
 
-  /** The proposer sends again from this sequence on. */
+  /** Makes the proposer resend from the expected sequence. */
   #refuseForNow(session: number, expected: number, refused: number): void {
     this.sessionEvents.push((listener) => listener.gap(session, expected, refused));
   }
@@ -257,7 +257,7 @@ class EntryApply {
       sessions.touch(session, 0, logTimeMs);
     } else if (!this.#opened) {
       if (this.#sessionsClose) for (const id of sessions.inTheWay(nonce, logTimeMs)) this.#closeSession(id);
-      // The id is the index of the entry: one open an entry, a second one asks again.
+      // The id is the entry's index, so an entry opens one session. A second open command must be resent.
       session = sessions.open(nonce, this.#index, logTimeMs);
       this.#opened = session !== undefined;
       if (session !== undefined) chain.mix(mark.opened);
@@ -278,7 +278,7 @@ class EntryApply {
     if (sessions.end(session, logTimeMs)) this.#ended(session);
   }
 
-  /** Its process is gone, or says that it goes; or it has been silent for so long that it makes room. */
+  /** Ends a session whose process has closed or restarted, or that was idle long enough to be evicted. */
   #closeSession(session: number): void {
     this.#state.sessions.close(session);
     this.#ended(session);

@@ -2,7 +2,7 @@ import type { CommittedEntry } from '@coterie/raft';
 import type { Store } from '@coterie/store';
 import type { EntryCommands, ReadEntry } from './entry-commands.js';
 
-/** Has what entries will read loaded, before they are committed where that is possible. */
+/** Prefetches what entries will read, if possible before they are committed. */
 export class EntryPrefetch {
   readonly #store: Store;
   readonly #commands: EntryCommands;
@@ -12,7 +12,7 @@ export class EntryPrefetch {
     this.#commands = commands;
   }
 
-  /** Keys only: ranges are loaded when it is the entry's turn, lest they drive out those of an entry before it. */
+  /** Loads keys only. Ranges are loaded right before apply, so that they do not evict those of an earlier entry. */
   foresee(entry: CommittedEntry): void {
     const read = entry.commands.length === 0 ? undefined : this.#commands.foresee(entry);
     if (read === undefined) return;

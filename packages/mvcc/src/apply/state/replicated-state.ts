@@ -25,11 +25,10 @@ const defaultHashEvery = 1_024;
 const hashesMax = 16;
 
 /**
- * All that is replicated: the keys (in the store), revisions, log time, leases, sessions, the cluster, and the chain
- * over what has happened.
+ * The replicated state: keys (in the store), revisions, log time, leases, sessions, the cluster and the hash chain.
  *
- * `freeze` and `recover` are inverse: a machine that starts from a checkpoint and applies the same entries goes through
- * the same states as one that never stopped.
+ * `freeze` and `recover` are inverses. A machine that starts from a checkpoint and applies the same entries passes
+ * through the same states as one that never stopped.
  */
 export class ReplicatedState implements TxnState {
   readonly #store: Store;
@@ -53,8 +52,8 @@ export class ReplicatedState implements TxnState {
   readonly #supportedLevel: number;
 
   /**
-   * @param supportedLevel the highest feature level that this member knows
-   * @param hashEvery at multiples of which index a hash is kept for comparison
+   * @param supportedLevel the highest feature level that this member supports
+   * @param hashEvery hashes are kept for comparison at multiples of this index
    */
   constructor(store: Store, supportedLevel: number, hashEvery = defaultHashEvery) {
     this.#store = store;
@@ -83,7 +82,7 @@ export class ReplicatedState implements TxnState {
     return this.#logTimeMs;
   }
 
-  /** Encoded. */
+  /** The encoded cluster state. */
   get cluster(): Uint8Array {
     return this.#cluster;
   }
@@ -96,7 +95,7 @@ export class ReplicatedState implements TxnState {
     return this.#leases;
   }
 
-  /** The newest revision that was there at this log time, as far as is known; 0 where none is. */
+  /** The newest known revision at this log time, or 0. */
   revisionAt(logTimeMs: number): number {
     return this.#logTimeMs <= logTimeMs ? this.#revision : this.#times.at(logTimeMs);
   }
@@ -113,7 +112,7 @@ export class ReplicatedState implements TxnState {
     return this.#chain;
   }
 
-  /** Over all live records, as of the last applied entry. */
+  /** The checksum of all live records, as of the last applied entry. */
   get content(): ContentSum {
     return this.#content;
   }
@@ -131,7 +130,11 @@ export class ReplicatedState implements TxnState {
     };
   }
 
-  /** Takes over the state that the store stands on. @throws CoterieError ERR_CORRUPT, ERR_FEATURE_LEVEL */
+  /**
+   * Loads the state of the store's checkpoint.
+   *
+   * @throws CoterieError ERR_CORRUPT, ERR_FEATURE_LEVEL
+   */
   recover(): void {
     const state = this.#store.recovered();
     this.#checkLevel(state.featureLevel);
@@ -160,12 +163,12 @@ export class ReplicatedState implements TxnState {
     this.#leases = LeaseTable.decode(leases);
   }
 
-  /** All of it at once. */
+  /** Encodes the whole state synchronously. */
   freeze(): StoreState {
     return { ...this.#numbers(), leases: this.#leases.encode() };
   }
 
-  /** For a checkpoint: what is large is encoded while entries go on being applied. One at a time. */
+  /** Freezes the state for one checkpoint at a time. The leases are encoded while apply continues. */
   freezeSliced(): FrozenState {
     return { ...this.#numbers(), leases: this.#leases.freeze() };
   }
@@ -187,7 +190,7 @@ export class ReplicatedState implements TxnState {
     };
   }
 
-  /** Below this level they are each member's own, and begin with its process. */
+  /** Below this level, revision times are not replicated and start anew with each process. */
   get #keepsTimes(): boolean {
     return this.#featureLevel >= featureLevels.endings;
   }
@@ -226,7 +229,7 @@ export class ReplicatedState implements TxnState {
     return records;
   }
 
-  /** Takes the changes of the next revision, measured before. */
+  /** Commits the changes of the next revision, with their measured quota growth. */
   commit(change: RevisionEvents, growth: Growth): void {
     invariant(change.revision === this.#revision + 1, 'revisions have no gap', {
       revision: this.#revision,
@@ -239,7 +242,7 @@ export class ReplicatedState implements TxnState {
     for (const event of change.events) {
       const { key, after } = event;
       this.#content.change(event);
-      // The checksum of a record covers its key; a delete has none, so its key is mixed itself.
+      // A record's checksum covers its key. A delete has no checksum, so its key is mixed in.
       if (after !== undefined) this.#chain.mix(after.crc32c);
       else this.#chain.mixText(key);
     }
@@ -252,13 +255,15 @@ export class ReplicatedState implements TxnState {
     this.#chain.mixNumber(revision);
   }
 
-  /** Revisions go on behind this one, and everything up to it counts as compacted. */
+  /** Jumps to this revision. Everything up to it counts as compacted. */
   raiseRevision(revision: number): void {
     this.#revision = revision;
     this.compact(revision);
   }
 
-  /** @throws CoterieError ERR_FEATURE_LEVEL: this member knows less, and must not guess what comes */
+  /**
+   * @throws CoterieError ERR_FEATURE_LEVEL if this build does not support the level, and so cannot apply later entries
+   */
   raiseLevel(level: number): void {
     this.#checkLevel(level);
     if (!this.#keepsTimes) this.#times = new RevisionTimes();

@@ -13,25 +13,21 @@ import type { Wanted } from '@coterie/store';
 import { compareLimit } from './compare.js';
 import { rangeNeed } from './txn-run.js';
 
-/**
- * Above this many deletes of one kind each is taken to meet every range that is read: telling them apart would cost
- * more.
- */
+/** Above this many deletes of one kind, each is assumed to overlap every range. Comparing them would cost more. */
 const comparedMax = 64;
 
 /**
- * Deletes before a command of the same entry (more are refused, see `deletesPerEntry` and `leaseDeletesPerEntry`) and
- * in the command itself.
+ * The most deletes before a read: those of earlier commands in the entry (see `deletesPerEntry` and
+ * `leaseDeletesPerEntry`) and those of the command itself.
  */
 const surplusMax =
   replicatedLimits.deletesPerEntry + replicatedLimits.leaseDeletesPerEntry + replicatedLimits.changesPerRevision;
 
 /**
- * Gathers what the commands of one entry will read, both branches of every transaction.
+ * Collects what the commands of one entry will read, in both branches of every transaction.
  *
- * Reads of ranges ask for the first n live records of the moment at which they run. Commands before them in the entry
- * may delete records that are among those n when they are loaded, so each range is asked for with as many more as may
- * be deleted until then.
+ * A range read needs the first n live records when it runs. Earlier commands in the entry may delete some of the
+ * prefetched records, so each range's limit is raised by the number of possible deletes.
  */
 export class ReadSet {
   readonly #keys: BinaryKey[] = [];
@@ -50,7 +46,7 @@ export class ReadSet {
     if (prefix !== '') this.#read(range, replicatedLimits.quotaCountEntries + 1);
   }
 
-  /** The keys of leases that end, as far as they are known: a command before may still add to them. */
+  /** Adds the known keys of ending leases. An earlier command in the entry may attach more. */
   endsLeases(keys: Iterable<BinaryKey>): void {
     this.#leasesEnd = true;
     for (const key of keys) this.#keys.push(key);
@@ -60,12 +56,12 @@ export class ReadSet {
     return { keys: this.#keys, ranges: this.#ranges };
   }
 
-  /** How many records of a range the reads gathered so far may delete before it is read. */
+  /** How many records of a range the commands collected so far may delete. */
   #surplus(range: KeyRange): number {
     const keys = this.#keyDeletes;
     let surplus = keys.length;
     if (keys.length <= comparedMax) surplus = keys.filter((key) => inRange(key, range)).length;
-    // Beyond it, a command that reads a range is refused and sent again.
+    // Above this limit, a command that reads a range is refused and resent.
     if (this.#leasesEnd) surplus += replicatedLimits.leaseDeletesPerEntry;
     const ranges = this.#rangeDeletes;
     for (const deleted of ranges) {
@@ -115,7 +111,7 @@ export class ReadSet {
   }
 }
 
-/** What one request will read. */
+/** The read set of one request. */
 export function readSetOf(request: WriteRequest): Wanted {
   const gathered = new ReadSet();
   gathered.add(request);
@@ -128,7 +124,7 @@ function isOperation(request: WriteRequest): request is WriteOperation {
   return request.kind === 'put' || request.kind === 'delete' || request.kind === 'add' || request.kind === 'txn';
 }
 
-/** Whether a request reads ranges: only then may deletes before it in its entry matter. */
+/** Whether a request reads ranges. Only then can earlier deletes in its entry affect its prefetch. */
 export function readsRanges(request: WriteRequest): boolean {
   return request.kind !== 'put' && request.kind !== 'add' && readSetOf(request).ranges.length > 0;
 }

@@ -4,12 +4,10 @@ import { Refused, tooLarge, type TxnState } from './execution.js';
 import { entryBytes } from './record.js';
 
 /**
- * The changes of one running transaction over the state before it: what its own reads see, and nobody else until it
- * ends.
+ * The uncommitted changes of one transaction. Only its own reads see them.
  *
- * Each key changes at most once in a transaction (a second change is ERR_DUPLICATE_KEY here too, should a request ever
- * get by the check of its proposer), so the events of the revision are the changes in the order in which they were
- * made.
+ * A transaction changes each key at most once, so the revision's events are the changes in their order. The proposer
+ * checks that too; a second change that gets here is ERR_DUPLICATE_KEY.
  */
 export class WriteSet {
   readonly #state: TxnState;
@@ -24,9 +22,7 @@ export class WriteSet {
     return this.#changes.size > 0;
   }
 
-  /**
-   * The revision that a read of this moment belongs to: the new one, once something has changed (as etcd reports it).
-   */
+  /** The revision that a read reports: the new one once something has changed, as in etcd. */
   get revision(): number {
     return this.#state.revision + (this.changed ? 1 : 0);
   }
@@ -55,7 +51,11 @@ export class WriteSet {
     this.#add({ key, after, before });
   }
 
-  /** Deletes live keys. @throws Refused ERR_DUPLICATE_KEY when one of them was put by this transaction */
+  /**
+   * Deletes live keys.
+   *
+   * @throws Refused ERR_DUPLICATE_KEY if this transaction has put one of them
+   */
   delete(found: readonly KeyedRecord[]): void {
     for (const { key, record } of found) this.#add({ key, after: undefined, before: record });
   }
@@ -74,7 +74,7 @@ export class WriteSet {
   }
 }
 
-/** What an event counts for: the key and its old and new version. */
+/** The size of an event: its key with the old and the new version. */
 export function eventBytes(event: KeyEvent): number {
   const after = event.after === undefined ? 0 : entryBytes(event.key, event.after);
   return after + (event.before === undefined ? 0 : entryBytes(event.key, event.before));
