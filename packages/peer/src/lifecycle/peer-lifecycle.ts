@@ -12,7 +12,7 @@ import { LinkDirectory } from '../network/link-directory.js';
 import { MemberTransport } from '../network/member-transport.js';
 import { noTransport } from '../network/no-transport.js';
 import { asCoterieError, closedError, DamagedStore, removedError } from '../replica/peer-errors.js';
-import { Replica } from '../replica/replica.js';
+import type { Replica } from '../replica/replica.js';
 import { Joining } from './joining.js';
 import { LatestValue } from './latest-value.js';
 import type { PeerParts } from './peer-parts.js';
