@@ -24,14 +24,14 @@ describe('the stage of a sample', () => {
     expect(stages('node:fs')).toEqual(['Node and the system']);
   });
 
-  it.each(['images/disk-image.js', 'classic-ordered-store.js', 'memory/record-codec.js'])(
+  it.each(['images/disk-image.js', 'level/classic-ordered-store.js', 'memory/record-codec.js'])(
     'is reading ahead for %s below what reads ahead, however far',
     (file) => {
       for (const reader of ['prefetch', 'point-reads']) {
-        const above = [`${store}/${reader}.js`, `${store}/images/disk-image.js`, ''];
+        const above = [`${store}/read/${reader}.js`, `${store}/images/disk-image.js`, ''];
         expect(stages(...above, `${store}/${file}`)).toEqual([ahead]);
       }
-      expect(stages(`${store}/checkpoint.js`, `${store}/${file}`)).toEqual([checkpoints]);
+      expect(stages(`${store}/checkpoint/write-checkpoint.js`, `${store}/${file}`)).toEqual([checkpoints]);
     },
   );
 

@@ -261,12 +261,12 @@ const state = [
   },
   {
     name: 'damaged-block-passed-over',
-    place: ['store/ordered/checked-cursor', 'SoundCursor'],
-    broken: (SoundCursor) =>
+    place: ['store/ordered/checked-cursor', 'CheckedCursor'],
+    broken: (CheckedCursor) =>
       function (range, open, ...more) {
         const unchecked = (/** @type {unknown} */ rest) =>
           Object.assign(open(rest), { check: () => Promise.resolve() });
-        return new SoundCursor(range, unchecked, ...more);
+        return new CheckedCursor(range, unchecked, ...more);
       },
     why: 'a page of a range lacks the keys of a damaged block, and nobody says so (iterators of LevelDB)',
     seed: 5,

@@ -1,61 +1,53 @@
-import type { SnapshotMeta, SnapshotSink, SnapshotSource } from '@coterie/raft';
 import { CoterieError, invariant } from '@coterie/errors';
-import { type BackgroundFiles, storageError } from '@coterie/wal';
-import { completion, nextTurn, type Defer } from './completion.js';
+import type { BinaryKey, KeyRange } from '@coterie/kv/commands';
+import type { SnapshotMeta, SnapshotSink } from '@coterie/raft';
+import { storageError } from '@coterie/wal';
+import { completion, nextTurn } from './completion.js';
+import type { FileWalk } from './ordered/ordered-store.js';
+import { readChanges, type ChangesRead } from './read/change-reads.js';
 import { contentHash, type ContentHash } from './read/content-hash.js';
-import type { FileWalk, OrderedStores } from './ordered/ordered-store.js';
 import { PastView, Undo } from './read/past-view.js';
-import { Exports } from './snapshot/exports.js';
+import { SnapshotExports } from './snapshot/exports.js';
 import { SnapshotImport } from './snapshot/snapshot-import.js';
-import { StoreBody, type BodyFiles, type BodyHost } from './store-instance.js';
 import type { StoreDirectory } from './store-directory.js';
-import type { StoreLimits } from './store-limits.js';
+import { closedError, compactedError } from './store-errors.js';
+import { StoreInstance, type InstanceFiles, type StorePorts } from './store-instance.js';
 import type { StoreCounters } from './store-statistics.js';
 import type { Store, StoreHost } from './store.js';
-import type { BinaryKey, KeyRange } from '@coterie/kv/commands';
 import type { KeyedRecord, KeyRecord, RevisionEvents, StoreState, StoreView, Wanted } from './types.js';
 
-/** What a {@link LevelStore} stands on. */
-export interface LevelStoreParts {
-  readonly directory: StoreDirectory;
-  readonly number: number;
-  readonly files: BodyFiles;
-  readonly background: BackgroundFiles;
-  readonly ordered: OrderedStores;
-  readonly defer: Defer;
-  readonly limits: StoreLimits;
-}
+/** The share of `recentBytes` that an idle store keeps. Watches have seen the rest, and the history files have it. */
+const idleRecentShare = 1 / 4;
 
-interface Receiving {
-  readonly number: number;
-  readonly sink: SnapshotImport;
-}
-
-/** {@link Store} over an ordered store and files of history. See `openLevelStore`. */
+/** Implements {@link Store} on the parts of the current {@link StoreInstance}, and replaces that by a snapshot. */
 export class LevelStore implements Store {
   readonly statistics: StoreCounters = { checkpoints: 0, diskReads: 0, diskWrites: 0 };
-  readonly #parts: LevelStoreParts;
-  readonly #exports: Exports;
-  readonly #retiring = new Map<StoreBody, Promise<void>>();
-  #body: StoreBody;
+  readonly #directory: StoreDirectory;
+  readonly #ports: StorePorts;
+  readonly #exports: SnapshotExports;
+  /** Replaced instances that still have readers, each with the promise of its removal. */
+  readonly #retiring = new Map<StoreInstance, Promise<void>>();
+  #current: StoreInstance;
+  /** The `n` of the current directory `store-<n>`. */
   #number: number;
   #lastNumber: number;
   #host: StoreHost | undefined;
-  #receiving: Receiving | undefined;
+  #receiving: { readonly number: number; readonly sink: SnapshotImport } | undefined;
   #receives: Promise<unknown> = Promise.resolve();
   #fault: Error | undefined;
   #closing: Promise<void> | undefined;
 
-  constructor(parts: LevelStoreParts) {
-    this.#parts = parts;
-    this.#number = parts.number;
-    this.#lastNumber = parts.directory.numbers().at(-1) ?? parts.number;
-    this.#body = this.#newBody(parts.files);
-    this.#exports = new Exports(parts.background, (index, count) => parts.directory.exportPath(index, count));
+  constructor(directory: StoreDirectory, number: number, files: InstanceFiles, ports: StorePorts) {
+    this.#directory = directory;
+    this.#ports = ports;
+    this.#number = number;
+    this.#lastNumber = directory.numbers().at(-1) ?? number;
+    this.#current = this.#newInstance(files);
+    this.#exports = new SnapshotExports(ports.background, (index, count) => directory.exportPath(index, count));
   }
 
   recovered(): StoreState {
-    return this.#body.checkpoint.state;
+    return this.#current.checkpoint.state;
   }
 
   attach(host: StoreHost): void {
@@ -63,98 +55,153 @@ export class LevelStore implements Store {
     if (this.#fault !== undefined) host.failed(this.#fault);
   }
 
+  // ------------------------------------------------------------------------------------------------------------- apply
+
   prefetch(wanted: Wanted, ready: () => void): boolean {
-    return this.#body.prefetch.prefetch(wanted, ready);
+    return this.#current.prefetch.prefetch(wanted, ready);
   }
 
   hasRoom(ready: () => void): boolean {
-    return this.#body.hasRoom(ready);
+    return this.#current.throttle.admits(this.#current.layers.memtables.bytes, ready);
   }
 
   lookup(key: BinaryKey): KeyRecord | undefined {
-    return this.#body.lookup(key);
+    const { layers } = this.#current;
+    const known = layers.peek(key);
+    if (known !== 'on-disk') return known;
+    const record = layers.image.getSync(key);
+    layers.cache.put(key, record);
+    return record;
   }
 
   scan(range: KeyRange, limit: number): readonly KeyedRecord[] | undefined {
-    return this.#body.prefetch.scan(range, limit);
+    return this.#current.prefetch.scan(range, limit);
   }
 
   commit(change: RevisionEvents): void {
-    this.#body.commit(change);
+    const { layers, recent, slabs } = this.#current;
+    layers.memtables.active.bytes += recent.push(change);
+    for (const event of change.events) {
+      // A value may be a small part of a received frame, and would keep the whole frame in memory. So it is copied.
+      if (event.after !== undefined) (event.after as { value: Uint8Array }).value = slabs.keep(event.after.value);
+      layers.put(event, change.revision);
+    }
   }
 
   entryApplied(_index: number, bytes: number): void {
-    this.#body.entryApplied(bytes);
-  }
-
-  look(): void {
-    this.#body.look();
-  }
-
-  checkpointNow(): Promise<void> {
-    return this.#body.checkpointNow();
-  }
-
-  checkpointIfWorth(): Promise<void> {
-    return this.#body.checkpointIfWorth();
-  }
-
-  unload(): Promise<void> {
-    return this.#body.unload();
-  }
-
-  compact(revision: number): void {
-    this.#body.compact(revision);
-  }
-
-  historyFrom(maxBytes: number): number {
-    return Math.min(this.#body.history.compactionFor(maxBytes), this.#body.revision);
-  }
-
-  deleteCompacted(revision: number): Promise<void> {
-    return this.#body.deleteCompacted(revision);
-  }
-
-  logDurable(index: number): void {
-    this.#body.durable.advance(index);
-  }
-
-  checkpointSoon(): void {
-    this.#body.checkpointSoon();
-  }
-
-  get noSpace(): CoterieError | undefined {
-    return this.#body.noSpace;
-  }
-
-  retryCheckpoint(): void {
-    this.#body.retryCheckpoint();
+    const { backlog, layers, compactedBytes } = this.#current;
+    backlog.applied(bytes);
+    // The second condition bounds compacted history files in a store with few writes.
+    const due = backlog.reaches(layers.memtables.active) || compactedBytes >= this.#ports.limits.checkpointBytes;
+    if (due) this.checkpointSoon();
   }
 
   get overloaded(): boolean {
-    return this.#body.overloaded;
+    const { broken, layers, backlog } = this.#current;
+    if (broken || layers.memtables.frozen === undefined) return broken;
+    return Math.max(layers.memtables.bytes, backlog.bytes) >= 2 * this.#ports.limits.checkpointBytes;
   }
 
   get diskWait(): number | undefined {
-    return this.#body.diskWait;
+    const { prefetch, running, history } = this.#current;
+    if (prefetch.loading) return prefetch.steps;
+    // A postponed checkpoint waits for free space, not for the disk.
+    if (!this.overloaded || running === undefined) return undefined;
+    return this.statistics.checkpoints + this.statistics.diskWrites + history.steps;
   }
 
+  // ------------------------------------------------------------------------------------------------------- checkpoints
+
+  look(): void {
+    const { checkpoint, backlog, layers, recent, running } = this.#current;
+    const { sessions, leases, revision } = checkpoint.state;
+    const activity = backlog.tick(layers.memtables.active, sessions.length + leases.length, layers.keys);
+    recent.tick();
+    layers.cache.tick();
+    if (activity === 'due') this.checkpointSoon();
+    if (activity !== 'idle' || running !== undefined) return;
+    recent.trim(revision, this.#ports.limits.recentBytes * idleRecentShare);
+    recent.release();
+  }
+
+  checkpointSoon(): void {
+    if (this.#current.postponed === undefined) this.#current.startCheckpoint();
+  }
+
+  retryCheckpoint(): void {
+    if (this.#current.postponed !== undefined) this.#current.startCheckpoint();
+  }
+
+  get noSpace(): CoterieError | undefined {
+    return this.#current.postponed?.reason;
+  }
+
+  async checkpointNow(): Promise<void> {
+    const instance = this.#current;
+    await instance.running;
+    // A postponed checkpoint lacks the entries that were applied since, so a second one follows it.
+    for (let more = instance.postponed === undefined ? 1 : 2; more > 0; more--) {
+      if (instance.backlog.entries > 0 || instance.postponed !== undefined) instance.startCheckpoint();
+      await instance.running;
+      if (instance.postponed !== undefined) return;
+    }
+  }
+
+  async checkpointIfWorth(): Promise<void> {
+    const { running, backlog, layers } = this.#current;
+    if (running !== undefined || backlog.isWorth(layers.memtables.active)) await this.checkpointNow();
+  }
+
+  async unload(): Promise<void> {
+    const instance = this.#current;
+    await this.checkpointNow();
+    instance.layers.cache.clear();
+    instance.recent.trim(instance.checkpoint.state.revision, 0);
+    instance.recent.release();
+  }
+
+  logDurable(index: number): void {
+    this.#current.durable.advance(index);
+  }
+
+  // -------------------------------------------------------------------------------------------------------- compaction
+
+  compact(revision: number): void {
+    const instance = this.#current;
+    if (revision <= instance.compactRevision) return;
+    instance.compactRevision = revision;
+    instance.recent.skipTo(revision);
+    instance.compactedBytes = instance.history.compactedBytes(revision);
+  }
+
+  historyFrom(maxBytes: number): number {
+    return Math.min(this.#current.history.compactionFor(maxBytes), this.#current.recent.lastRevision);
+  }
+
+  deleteCompacted(revision: number): Promise<void> {
+    return completion((done) => this.#current.awaitDeletion(revision, done));
+  }
+
+  // ------------------------------------------------------------------------------------------------------------- reads
+
   peek(key: BinaryKey): KeyRecord | undefined | 'on-disk' {
-    return this.#body.layers.peek(key);
+    return this.#current.layers.peek(key);
   }
 
   async get(key: BinaryKey): Promise<KeyRecord | undefined> {
-    const known = this.#body.layers.peek(key);
-    return known === 'on-disk' ? this.#body.reads.read(this.#body.layers.image, key) : known;
+    const { layers, reads } = this.#current;
+    const known = layers.peek(key);
+    return known === 'on-disk' ? reads.read(layers.image, key) : known;
   }
 
   view(): StoreView {
     this.#checkOpen();
-    return this.#body.views.open(this.#body.revision);
+    return this.#current.views.open(this.#current.recent.lastRevision);
   }
 
   async viewAt(revision: number): Promise<StoreView> {
-    const body = this.#body;
+    const instance = this.#current;
+    const { limits, defer } = this.#ports;
     const later = this.view();
     if (revision === later.revision) return later;
     try {
@@ -162,13 +209,18 @@ export class LevelStore implements Store {
         const message = `revision ${revision} has not been applied here; the newest is ${later.revision}`;
         throw new CoterieError('ERR_FUTURE_REVISION', { message, revision: later.revision });
       }
-      const undo = new Undo(this.#parts.limits.undoBytes);
+      const undo = new Undo(limits.undoBytes);
       for (let from = revision + 1; from <= later.revision;) {
-        from = await this.#undo(body, undo, from, later.revision);
+        const [changes, next] = await completion<[readonly RevisionEvents[], number]>((done) => {
+          readChanges(instance, from, limits.sliceBytes, (error, ...result) => done(error, result));
+        });
+        undo.take(changes.filter((change) => change.revision <= later.revision));
+        await nextTurn(defer);
+        from = next;
       }
-      // Only now: what was compacted meanwhile may have been missing.
-      if (revision < body.compactRevision) throw compacted(revision, body.compactRevision);
-      return new PastView(revision, later, undo, this.#parts.defer);
+      // Checked last: a compaction during the reads may have removed some of the changes.
+      if (revision < instance.compactRevision) throw compactedError(revision, instance.compactRevision);
+      return new PastView(revision, later, undo, defer);
     } catch (error) {
       await later.close();
       throw error;
@@ -176,49 +228,38 @@ export class LevelStore implements Store {
   }
 
   get recentFrom(): number {
-    return this.#body.recent.firstRevision;
+    return this.#current.recent.firstRevision;
   }
 
-  changes(
-    from: number,
-    maxBytes: number,
-    done: (error: Error | undefined, changes: readonly RevisionEvents[], next: number) => void,
-  ): void {
-    this.#body.changes(from, maxBytes, done);
+  changes(from: number, maxBytes: number, done: ChangesRead): void {
+    readChanges(this.#current, from, maxBytes, done);
   }
 
-  async openSnapshot(): Promise<{
-    readonly state: StoreState;
-    readonly meta: Omit<SnapshotMeta, 'conf'>;
-    readonly source: SnapshotSource;
-  }> {
-    // Between its batches, the disk holds neither the last checkpoint nor the next one.
-    while (this.#body.checkpointImage === undefined && this.#body.running !== undefined) await this.#body.running;
+  files(): FileWalk | undefined {
+    return this.#current.files.store.files?.();
+  }
+
+  contentHash(): Promise<ContentHash> {
+    return contentHash(this.view(), Math.ceil(this.#ports.limits.sliceBytes / 4));
+  }
+
+  // --------------------------------------------------------------------------------------------------------- snapshots
+
+  async openSnapshot(): ReturnType<Store['openSnapshot']> {
+    // Between a checkpoint's batches, the disk holds neither the last checkpoint nor the next one.
+    while (this.#current.checkpointImage === undefined && this.#current.running !== undefined) {
+      await this.#current.running;
+    }
     this.#checkOpen();
-    const body = this.#body;
-    const image = body.checkpointImage;
+    const { checkpointImage: image, checkpoint, history } = this.#current;
     if (image === undefined) throw storageError('cannot export a snapshot', this.#fault);
-    const { state } = body.checkpoint;
-    const source = await this.#exports.open(state, () => {
-      const { manifest, release } = body.history.hold();
-      image.hold();
-      return {
-        state,
-        image,
-        history: body.history,
-        manifest,
-        sliceBytes: this.#parts.limits.sliceBytes,
-        release: () => {
-          release();
-          image.release();
-        },
-      };
-    });
+    const { state } = checkpoint;
+    const source = await this.#exports.open({ state, image, history, sliceBytes: this.#ports.limits.sliceBytes });
     return { state, meta: { index: state.appliedIndex, term: state.appliedTerm, size: source.size }, source };
   }
 
   receiveSnapshot(meta: SnapshotMeta): Promise<SnapshotSink> {
-    // One after the other: each gives up what the one before it began.
+    // Serialized, because each call may abort the import that the previous one began.
     const receiving = this.#receives.then(() => this.#receive(meta));
     this.#receives = receiving.catch(() => undefined);
     return receiving;
@@ -235,22 +276,15 @@ export class LevelStore implements Store {
       await sink.end();
     }
     const number = ++this.#lastNumber;
-    const { directory, ordered, background, limits } = this.#parts;
+    const directory = this.#directory.storePath(number);
     try {
-      directory.fs.mkdir(directory.storePath(number));
+      this.#directory.fs.mkdir(directory);
     } catch (error) {
       throw storageError('cannot make a store for the snapshot', error);
     }
-    const store = await ordered.open(directory.orderedPath(number));
-    const sink = new SnapshotImport(meta, {
-      directory: directory.storePath(number),
-      store,
-      files: background,
-      limits,
-      defer: this.#parts.defer,
-      close: () => completion<undefined>((done) => store.close(done)),
-      remove: () => this.#remove(number),
-    });
+    const store = await this.#ports.ordered.open(this.#directory.orderedPath(number));
+    const remove = (): Promise<void> => this.#directory.remove(number, this.#ports.ordered);
+    const sink = new SnapshotImport(meta, { ...this.#ports, directory, store, remove });
     this.#receiving = { number, sink };
     return sink;
   }
@@ -266,64 +300,41 @@ export class LevelStore implements Store {
       received: sink.meta,
     });
     try {
-      this.#parts.directory.makeCurrent(number);
+      this.#directory.makeCurrent(number);
     } catch (error) {
       throw storageError('cannot make the received snapshot current', error);
     }
     this.#receiving = undefined;
-    const old = this.#body;
-    const oldNumber = this.#number;
+    const [old, oldNumber] = [this.#current, this.#number];
     this.#number = number;
-    this.#body = this.#newBody({ directory: sink.directory, store: sink.store, checkpoint });
-    const gone = old
+    this.#current = this.#newInstance({ directory: sink.target.directory, store: sink.target.store, checkpoint });
+    const removed = old
       .retire()
-      .then(() => this.#remove(oldNumber))
+      .then(() => this.#directory.remove(oldNumber, this.#ports.ordered))
       .catch((error: unknown) => this.#failed(storageError('cannot remove the former store', error)))
       .finally(() => this.#retiring.delete(old));
-    this.#retiring.set(old, gone);
+    this.#retiring.set(old, removed);
   }
 
-  files(): FileWalk | undefined {
-    return this.#body.files();
-  }
-
-  contentHash(): Promise<ContentHash> {
-    return contentHash(this.view(), Math.ceil(this.#parts.limits.sliceBytes / 4));
-  }
+  // --------------------------------------------------------------------------------------------------------- lifecycle
 
   close(): Promise<void> {
-    this.#closing ??= this.#close();
-    return this.#closing;
+    return (this.#closing ??= this.#close());
   }
 
   async #close(): Promise<void> {
-    const closed = new CoterieError('ERR_CLOSED', { message: 'the store is closed' });
-    for (const body of this.#retiring.keys()) body.views.endAll(closed);
+    for (const instance of this.#retiring.keys()) instance.views.endAll(closedError());
     await this.#receives;
     await Promise.all([
       this.#exports.close(),
-      this.#body.close(),
+      this.#current.close(),
       ...this.#retiring.values(),
       this.#receiving?.sink.end(),
     ]);
   }
 
-  /** Takes one step of undoing. @returns the revision to go on from */
-  async #undo(body: StoreBody, undo: Undo, from: number, through: number): Promise<number> {
-    const { sliceBytes } = this.#parts.limits;
-    const step = await completion<{ readonly changes: readonly RevisionEvents[]; readonly next: number }>((done) => {
-      body.changes(from, sliceBytes, (error, changes, next) => done(error, { changes, next }));
-    });
-    undo.take(step.changes.filter(({ revision }) => revision <= through));
-    await nextTurn(this.#parts.defer);
-    return step.next;
-  }
-
-  #newBody(files: BodyFiles): StoreBody {
-    const { background, limits, defer, ordered } = this.#parts;
-    const host: BodyHost = {
-      ordered,
-      counters: this.statistics,
+  #newInstance(files: InstanceFiles): StoreInstance {
+    const host: StoreHost = {
       freeze: () => {
         invariant(this.#host !== undefined, 'a store is attached before it is written to');
         return this.#host.freeze();
@@ -331,7 +342,7 @@ export class LevelStore implements Store {
       checkpointed: (state) => this.#host?.checkpointed(state),
       failed: (error) => this.#failed(error),
     };
-    return new StoreBody(files, background, limits, defer, host);
+    return new StoreInstance(files, this.#ports, host, this.statistics);
   }
 
   #failed(error: Error): void {
@@ -340,17 +351,7 @@ export class LevelStore implements Store {
     this.#host?.failed(error);
   }
 
-  async #remove(number: number): Promise<void> {
-    this.#parts.directory.removeHistory(number);
-    await this.#parts.ordered.destroy(this.#parts.directory.storePath(number));
-  }
-
   #checkOpen(): void {
-    if (this.#closing !== undefined) throw new CoterieError('ERR_CLOSED', { message: 'the store is closed' });
+    if (this.#closing !== undefined) throw closedError();
   }
-}
-
-function compacted(revision: number, compactRevision: number): Error {
-  const message = `revision ${revision} is compacted; the oldest is ${compactRevision}`;
-  return new CoterieError('ERR_COMPACTED', { message, compactRevision });
 }

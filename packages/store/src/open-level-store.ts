@@ -43,27 +43,19 @@ interface Found {
  *   ERR_STORAGE; ERR_INVALID_ARGUMENT for a bad limit
  */
 export async function openLevelStore(options: OpenLevelStoreOptions): Promise<Store> {
-  const limits = resolveStoreLimits(options.limits);
+  const opening = { ...options, limits: resolveStoreLimits(options.limits) };
   const directory = new StoreDirectory(options.files, options.directory);
   let found: Found | undefined;
   try {
     options.files.mkdir(options.directory);
     directory.removeLeftovers();
-    found = await findStore(directory, { ...options, limits });
-    const checkpoint = found.checkpoint ?? initialCheckpoint;
-    reconcileHistory(options.files, directory.storePath(found.number), checkpoint.history);
-    await removeOthers(directory, options, found.number);
-    const { number, store } = found;
-    await options.ordered.destroy(spillPath(directory.storePath(number)));
-    return new LevelStore({
-      directory,
-      number,
-      files: { directory: directory.storePath(number), store, checkpoint },
-      background: options.background,
-      ordered: options.ordered,
-      defer: options.defer,
-      limits,
-    });
+    found = await findStore(directory, opening);
+    const { number, store, checkpoint = initialCheckpoint } = found;
+    const path = directory.storePath(number);
+    reconcileHistory(options.files, path, checkpoint.history);
+    for (const other of directory.numbers()) if (other !== number) await directory.remove(other, options.ordered);
+    await options.ordered.destroy(spillPath(path));
+    return new LevelStore(directory, number, { directory: path, store, checkpoint }, opening);
   } catch (error) {
     if (found !== undefined) await closeStore(found.store);
     throw storageError('cannot open the store', error);
@@ -133,14 +125,6 @@ async function openStore(directory: StoreDirectory, options: Opening, number: nu
 
 function appliedIndex(found: Found): number {
   return found.checkpoint?.state.appliedIndex ?? 0;
-}
-
-async function removeOthers(directory: StoreDirectory, options: OpenLevelStoreOptions, keep: number): Promise<void> {
-  for (const number of directory.numbers()) {
-    if (number === keep) continue;
-    directory.removeHistory(number);
-    await options.ordered.destroy(directory.storePath(number));
-  }
 }
 
 /** On the way out of an error: what closing it says adds nothing. */

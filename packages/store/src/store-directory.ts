@@ -1,7 +1,7 @@
 import { CoterieError } from '@coterie/errors';
-
 import { type FileSystem, readError, writeFileAtomically } from '@coterie/wal';
 import { segmentOrdinal } from './history/manifest.js';
+import type { OrderedStores } from './ordered/ordered-store.js';
 
 /**
  * Names the directory of the store that counts. Replaced atomically, so that a snapshot is current at once or not at
@@ -71,10 +71,11 @@ export class StoreDirectory {
     return `${this.path}/snapshot-${index}-${count}.export`;
   }
 
-  /** Removes the history of a store; what else is in its directory belongs to its ordered store. */
-  removeHistory(number: number): void {
+  /** Removes a closed store. Apart from the history files, its directory belongs to the ordered stores. */
+  async remove(number: number, ordered: OrderedStores): Promise<void> {
     const path = this.storePath(number);
     for (const name of this.fs.readdir(path)) if (segmentOrdinal(name) !== undefined) this.fs.unlink(`${path}/${name}`);
+    await ordered.destroy(path);
   }
 
   removeLeftovers(): void {

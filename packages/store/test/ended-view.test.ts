@@ -10,9 +10,9 @@ it('tells why a view has ended to whoever reads it, not what its disk says then'
     image: {
       hold: nothing,
       release: nothing,
-      iterate: () => ({ next: (done: typeof answer) => (answer = done), close: nothing }),
+      iterate: () => ({ next: () => new Promise((_, reject) => (answer = reject)), close: nothing }),
     },
-    ...{ overlay: { active: memory }, revision: 2, closed: nothing },
+    ...{ memtables: { active: memory }, revision: 2, closed: nothing },
   };
   const view = new LiveView(source as unknown as ViewSource);
   const page = view.scan({ range: { start: '' }, reverse: false, pageBytes: 1 }).next();

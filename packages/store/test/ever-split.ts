@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { LevelLogReader } from '../src/level/files/level-log.js';
 import { readLevelManifest } from '../src/level/files/level-manifest.js';
-import { partedRecords } from '../src/level/split-versions.js';
+import { splitKeys } from '../src/level/split-versions.js';
 
 /**
  * Reads every edit of a LevelDB's MANIFEST since it was last opened. Versions of a key are parted between the outputs
@@ -10,13 +10,13 @@ import { partedRecords } from '../src/level/split-versions.js';
  *
  * @returns the keys that were ever parted, and the number of compactions with more than one output table
  */
-export function everParted(directory: string): { readonly keys: readonly string[]; readonly compactions: number } {
+export function everSplit(directory: string): { readonly keys: readonly string[]; readonly compactions: number } {
   const keys: string[] = [];
   let compactions = 0;
   const reader = new LevelLogReader((edit) => {
     const added = readLevelManifest([edit]);
     if (added.tables.size > 1) compactions++;
-    keys.push(...partedRecords(added).map(({ key }) => key));
+    keys.push(...splitKeys(added).map(({ key }) => key));
   });
   reader.read(readFileSync(join(directory, readFileSync(join(directory, 'CURRENT'), 'latin1').trim())));
   reader.finish();

@@ -5,7 +5,7 @@ import { expect, test } from 'vitest';
 import { classicOrderedStores } from '../src/level/classic-ordered-store.js';
 import { openLevelStore } from '../src/open-level-store.js';
 import type { Store } from '../src/store.js';
-import { everParted } from './ever-split.js';
+import { everSplit } from './ever-split.js';
 import { Writer } from './fixture.js';
 import { conf } from './snapshot-member.js';
 import { temporaryDirectory } from '../../wal/test/files/temporary-paths.js';
@@ -83,7 +83,7 @@ test('a snapshot transfer survives 500 MB of overwrites and a compaction', { tim
   expect((await store.contentHash()).keys).toBe(writer.state().keys);
   await Promise.all([store.close(), receiver.close()]);
   expect(writer.failures).toEqual([]);
-  const { keys, compactions } = everParted(join(root, 'sender', 'store-1', 'kv'));
+  const { keys, compactions } = everSplit(join(root, 'sender', 'store-1', 'kv'));
   expect(keys).toEqual([]);
   expect(compactions).toBeGreaterThan(5);
 });

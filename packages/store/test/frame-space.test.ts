@@ -11,7 +11,7 @@ test('of the spaces that a burst has left, only as many stay as are used', () =>
   const burst = new Set(use(50));
   for (let looks = 0; looks < 40; looks++) {
     use(3);
-    spaces.look();
+    spaces.tick();
   }
   expect(use(50).filter((space) => burst.has(space))).toHaveLength(3);
 });

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { PoolWatch } from '../src/level/thread-pool-monitor.js';
-import { readEitherWay } from '../src/level/hedged-read.js';
+import { ThreadPoolMonitor } from '../src/level/thread-pool-monitor.js';
+import { hedgedRead } from '../src/level/hedged-read.js';
 import { settle, VirtualClock } from '../../mvcc/test/machine/virtual-clock.js';
 
 type Values = readonly (Uint8Array | undefined)[];
@@ -11,19 +11,19 @@ const ofPool: Values = [new Uint8Array([1])];
 const ofThread = new Uint8Array([2]);
 
 /** A read that the pool does not answer by itself. */
-function begin(watch: PoolWatch) {
+function begin(monitor: ThreadPoolMonitor) {
   let byPool!: Answer;
   const begun = { read: 0, answers: [] as Values[], answer: () => byPool(undefined, ofPool) };
   const read = () => {
     begun.read++;
     return ofThread;
   };
-  readEitherWay(
+  hedgedRead(
     (answer) => (byPool = answer),
     ['key'],
     read,
     (_, values) => begun.answers.push(values),
-    { watch, clock },
+    { monitor, clock },
   );
   return begun;
 }
@@ -38,7 +38,7 @@ async function long(): Promise<void> {
 
 describe('a read that the pool does not answer', () => {
   test('is done by this thread where the pool is occupied', async () => {
-    const read = begin(new PoolWatch(() => undefined));
+    const read = begin(new ThreadPoolMonitor(() => undefined));
     await long();
     expect(read.answers).toEqual([[ofThread]]);
     read.answer();
@@ -46,7 +46,7 @@ describe('a read that the pool does not answer', () => {
   });
 
   test('is not where the pool has begun it: the disk stands still, and would hold this thread too', async () => {
-    const read = begin(new PoolWatch((done) => queueMicrotask(done)));
+    const read = begin(new ThreadPoolMonitor((done) => queueMicrotask(done)));
     await long();
     expect(read).toMatchObject({ read: 0, answers: [] });
     read.answer();
@@ -57,13 +57,13 @@ describe('a read that the pool does not answer', () => {
 
   test('is not while another one stands, though reads of a disk that stands have occupied the whole pool', async () => {
     const threads = { left: 1 };
-    const watch = new PoolWatch((done) => {
+    const monitor = new ThreadPoolMonitor((done) => {
       if (threads.left-- > 0) queueMicrotask(done);
     });
-    const first = begin(watch);
-    watch.look();
+    const first = begin(monitor);
+    monitor.probe();
     await settle();
-    const second = begin(watch);
+    const second = begin(monitor);
     await long();
     expect([first.read, second.read]).toEqual([0, 0]);
     first.answer();

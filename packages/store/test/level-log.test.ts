@@ -30,7 +30,7 @@ function read(content: Uint8Array, pieceBytes: number): LevelLog {
 
 describe('a log of LevelDB', () => {
   it('reads the same in pieces as at once, sound or not', () => {
-    expect(read(bytes, levelPieceBytes)).toEqual({ count: 3, defectAt: undefined, soundBehind: false });
+    expect(read(bytes, levelPieceBytes)).toEqual({ count: 3, defectAt: undefined, validAfterDefect: false });
     const inLast = levelPieceBytes * 2;
     for (const at of [
       0,

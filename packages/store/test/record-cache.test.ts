@@ -209,6 +209,6 @@ test('a sweep that deletions have begun ends without further writes', () => {
   for (const at of deleted) cache.put(`key-${at}`, undefined);
   const known = (): number => deleted.filter((at) => cache.get(`key-${at}`) !== undefined).length;
   expect(known()).toBeGreaterThan(9_000);
-  for (let looks = 0; looks < 3; looks++) cache.look();
+  for (let looks = 0; looks < 3; looks++) cache.tick();
   expect(known()).toBe(0);
 });

@@ -1,11 +1,11 @@
 import { SeededRandom } from '@coterie/raft/testing';
 import { expect, test } from 'vitest';
-import { SplitMap } from '../src/memory/sharded-map.js';
+import { ShardedMap } from '../src/memory/sharded-map.js';
 
 test('is a map, whatever keys end with, short ones and the empty one too', () => {
   const random = new SeededRandom(1);
   const keys = ['', 'a', '\u00ff', '\0', ...Array.from({ length: 60 }, (_, at) => `key-${at}${'/'.repeat(at % 3)}`)];
-  const split = new SplitMap<number>();
+  const split = new ShardedMap<number>();
   const plain = new Map<string, number>();
   for (let step = 0; step < 5_000; step++) {
     const key = keys[random.nextInt(keys.length)]!;

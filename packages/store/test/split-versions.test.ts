@@ -6,11 +6,11 @@ import { classicOrderedStores } from '../src/level/classic-ordered-store.js';
 import { ClassicPage } from '../src/level/classic-page.js';
 import { completion } from '../src/completion.js';
 import { levelVersion } from '../src/level/files/check-level-files.js';
-import { partedRecords } from '../src/level/split-versions.js';
-import { compactionBytes, mergedBytes, mergesAtOnce } from '../src/level/files/merge-space.js';
+import { splitKeys } from '../src/level/split-versions.js';
+import { compactionBytes, compactionSpaceOf, compactsOnOpen } from '../src/level/files/compaction-space.js';
 import type { LevelVersion } from '../src/level/files/level-manifest.js';
 import type { OrderedStore } from '../src/ordered/ordered-store.js';
-import { everParted } from './ever-split.js';
+import { everSplit } from './ever-split.js';
 import { temporaryPaths } from '../../wal/test/files/temporary-paths.js';
 
 afterEach(() => vi.restoreAllMocks());
@@ -45,7 +45,7 @@ function expectNewest(store: OrderedStore, newest: ReadonlyMap<string, number>):
 }
 
 const parted = async (directory: string): Promise<readonly string[]> =>
-  partedRecords((await levelVersion(directory))!).map(({ key }) => key);
+  splitKeys((await levelVersion(directory))!).map(({ key }) => key);
 const closed = (store: OrderedStore): Promise<unknown> => completion<undefined>((done) => store.close(done));
 
 test.each(['get', 'page'])('a %s that stalls in LevelDB delays the second batch after it', async (kind) => {
@@ -87,7 +87,7 @@ test('a directory with the large tables of 0.2.0 is read whole, and its tables a
   await level.compactRange('a', 'z');
   await level.close();
   expect(await largest()).toBeLessThan(3 * MB);
-  expect(everParted(directory).keys).toEqual([]);
+  expect(everSplit(directory).keys).toEqual([]);
   const split = await classicOrderedStores.open(directory);
   expectNewest(split, newest);
   await closed(split);
@@ -124,7 +124,7 @@ test('the newest version of a parted record is written once more when a store is
   const newest = await withSnapshots(directory, 10);
   const keysApart = await parted(directory);
   expect(keysApart).not.toEqual([]);
-  expect(everParted(directory).keys).toEqual(expect.arrayContaining([...keysApart]));
+  expect(everSplit(directory).keys).toEqual(expect.arrayContaining([...keysApart]));
   await closed(await classicOrderedStores.open(directory));
 
   // LevelDB brings what its log has to level 0 when it is opened.
@@ -145,9 +145,9 @@ function levels(...sizes: number[]): LevelVersion {
 }
 
 test('a compaction needs bounded free space, unless a table is oversized', () => {
-  expect(mergedBytes(levels(1 * MB, 2 * MB))).toBe(3 * MB);
-  expect(mergedBytes(levels(...Array.from({ length: 7 }, () => 30 * MB)))).toBe(compactionBytes);
-  expect(mergedBytes(levels(1 * MB, 2 * MB, 600 * MB))).toBe(603 * MB);
+  expect(compactionSpaceOf(levels(1 * MB, 2 * MB))).toBe(3 * MB);
+  expect(compactionSpaceOf(levels(...Array.from({ length: 7 }, () => 30 * MB)))).toBe(compactionBytes);
+  expect(compactionSpaceOf(levels(1 * MB, 2 * MB, 600 * MB))).toBe(603 * MB);
 });
 
 test('a parted record is found whatever else its tables hold', () => {
@@ -155,7 +155,7 @@ test('a parted record is found whatever else its tables hold', () => {
     logNumber: 0,
     tables: new Map(ends.map((end, at) => [at, { level: 2, bytes: MB, smallest: end[0]!, largest: end[1]! }])),
   });
-  const found = (version: LevelVersion): string[] => partedRecords(version).map(({ key }) => key);
+  const found = (version: LevelVersion): string[] => splitKeys(version).map(({ key }) => key);
   expect(found(tables('ac', 'df'))).toEqual([]);
   expect(found(tables('ak', 'km'))).toEqual(['k']);
   expect(new Set(found(tables('ak', 'kk')))).toEqual(new Set(['k']));
@@ -164,7 +164,7 @@ test('a parted record is found whatever else its tables hold', () => {
 });
 
 test('LevelDB merges as soon as it is opened where a level is full', () => {
-  expect(mergesAtOnce(levels(1 * MB, 9 * MB, 99 * MB))).toBe(false);
-  expect(mergesAtOnce(levels(1 * MB, 11 * MB, 99 * MB))).toBe(true);
-  expect(mergesAtOnce(levels(1 * MB, 9 * MB, 120 * MB))).toBe(true);
+  expect(compactsOnOpen(levels(1 * MB, 9 * MB, 99 * MB))).toBe(false);
+  expect(compactsOnOpen(levels(1 * MB, 11 * MB, 99 * MB))).toBe(true);
+  expect(compactsOnOpen(levels(1 * MB, 9 * MB, 120 * MB))).toBe(true);
 });

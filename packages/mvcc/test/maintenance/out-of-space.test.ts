@@ -161,7 +161,7 @@ test('what is stored counts: compactions write it anew before they give room bac
   }
   member.free = 24 * MiB;
   await member.write(60);
-  expect(member.store.noSpace?.message).toMatch(/a checkpoint wants 2\d{7}$/);
+  expect(member.store.noSpace?.message).toMatch(/a checkpoint needs 2\d{7}$/);
   member.free = 32 * MiB;
   member.store.retryCheckpoint();
   await member.settle();

@@ -4,7 +4,7 @@ import { PassThrough } from 'node:stream';
 import { SeededRandom } from '@coterie/raft/testing';
 import { expect, it } from 'vitest';
 import { openStore, readBackup, type KvStore } from '../../src/index.js';
-import { everParted } from '../../../store/test/ever-split.js';
+import { everSplit } from '../../../store/test/ever-split.js';
 import { temporaryPaths } from '../../../wal/test/files/temporary-paths.js';
 
 /**
@@ -140,7 +140,7 @@ it(
     await expect.poll(() => existsSync(join(level, 'spill')), { timeout: 60_000 }).toBe(false);
     await store.close();
 
-    const { keys, compactions } = everParted(join(level, 'kv'));
+    const { keys, compactions } = everSplit(join(level, 'kv'));
     expect(keys).toEqual([]);
     expect(compactions).toBeGreaterThan(5);
     await using reopened = await openStore(options);

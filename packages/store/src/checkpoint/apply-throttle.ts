@@ -4,7 +4,7 @@
  *
  * Not while the checkpoint itself waits for the log: who tells that the log has come as far may do so after an entry.
  */
-export class ApplyBrake {
+export class ApplyThrottle {
   readonly #bytesMax: number;
   readonly #held: (() => void)[] = [];
   #writing = false;
@@ -14,7 +14,7 @@ export class ApplyBrake {
   }
 
   /** A checkpoint writes from here on. */
-  writing(): void {
+  engage(): void {
     this.#writing = true;
   }
 
@@ -25,7 +25,7 @@ export class ApplyBrake {
   }
 
   /** @returns whether an entry may be applied now; otherwise `ready` is called once, later */
-  lets(bytes: number, ready: () => void): boolean {
+  admits(bytes: number, ready: () => void): boolean {
     if (!this.#writing || bytes < this.#bytesMax) return true;
     this.#held.push(ready);
     return false;

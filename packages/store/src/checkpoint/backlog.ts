@@ -2,14 +2,14 @@ import type { Memtable } from '../memory/memtable.js';
 import type { StoreLimits } from '../store-limits.js';
 
 /** Looks after the last entry from which on a store counts as quiet: about three seconds. */
-const quietAfter = 3;
+const idleAfter = 3;
 /**
  * What a checkpoint of a quiet store must be worth, as a part of the limits that begin one at any time: 1,000 changes
  * and entries, or 1 MiB. Less is replayed in some milliseconds, and a store that changes every few seconds is not to be
  * written each time.
  */
-const quietShare = 1 / 200;
-const quietBytesShare = 1 / 64;
+const idleShare = 1 / 200;
+const idleBytesShare = 1 / 64;
 /**
  * As many times more changes than keys make a checkpoint cheap: it writes one record for as many that history and log
  * have written. Then one begins after 10,000 changes and entries, or 8 MiB.
@@ -31,7 +31,7 @@ const changesPerStoredKey = 1.5;
 const trickleShare = 1 / 100;
 
 /** What a look at the store has found. */
-export type Look = 'busy' | 'due' | 'quiet';
+export type Activity = 'busy' | 'due' | 'idle';
 
 /**
  * What was applied since the last checkpoint began, and whether it is time for the next one.
@@ -45,7 +45,7 @@ export class Backlog {
   /** The log keeps the entries until the checkpoint, also those that change nothing. */
   #bytes = 0;
   /** Since the last entry. */
-  #looks = 0;
+  #idleTicks = 0;
   /** Looks since the last checkpoint began. */
   #age = 0;
   /** Changes and entries when the age was last a multiple of `slowAfter`. */
@@ -67,7 +67,7 @@ export class Backlog {
   applied(bytes: number): void {
     this.#entries++;
     this.#bytes += bytes;
-    this.#looks = 0;
+    this.#idleTicks = 0;
   }
 
   /** A checkpoint begins. */
@@ -79,7 +79,7 @@ export class Backlog {
   }
 
   /** @param part of the limits that is reached */
-  holds(active: Memtable, part = 1, partOfBytes = part): boolean {
+  reaches(active: Memtable, part = 1, partOfBytes = part): boolean {
     const { checkpointBytes, checkpointOperations } = this.#limits;
     return (
       Math.max(active.bytes, this.#bytes) >= checkpointBytes * partOfBytes ||
@@ -89,7 +89,7 @@ export class Backlog {
 
   /** Whether a quiet store makes a checkpoint of it. */
   isWorth(active: Memtable): boolean {
-    return this.holds(active, quietShare, quietBytesShare);
+    return this.reaches(active, idleShare, idleBytesShare);
   }
 
   /**
@@ -98,17 +98,17 @@ export class Backlog {
    * @param stateBytes what every checkpoint writes besides keys
    * @param storedKeys how many the whole store has
    */
-  look(active: Memtable, stateBytes: number, storedKeys: number): Look {
-    const quiet = ++this.#looks > quietAfter;
+  tick(active: Memtable, stateBytes: number, storedKeys: number): Activity {
+    const idle = ++this.#idleTicks > idleAfter;
     const outgrown = ++this.#age >= slowAfter && active.operations >= changesPerStoredKey * storedKeys;
     const calm = this.#age % slowAfter === 0 && this.#trickles(active.operations + this.#entries);
     const repeated = active.operations >= changesPerKey * active.keys;
     if (Math.max(active.bytes, this.#bytes) >= changesPerKey * stateBytes) {
-      if (repeated && this.holds(active, repeatedShare, repeatedBytesShare)) return 'due';
+      if (repeated && this.reaches(active, repeatedShare, repeatedBytesShare)) return 'due';
       if ((outgrown || calm) && this.isWorth(active)) return 'due';
     }
-    if (!quiet) return 'busy';
-    return this.isWorth(active) ? 'due' : 'quiet';
+    if (!idle) return 'busy';
+    return this.isWorth(active) ? 'due' : 'idle';
   }
 
   #trickles(waiting: number): boolean {

@@ -46,13 +46,13 @@ const checksumBytes = 4;
  * CRC32C of it all.
  */
 export function encodeCheckpoint(record: CheckpointRecord): Uint8Array {
-  const sealing = new CheckpointSealing(record);
+  const sealing = new IncrementalChecksum(record);
   while (!sealing.step(Number.POSITIVE_INFINITY));
   return sealing.bytes;
 }
 
 /** A record that is encoded, and gets its checksum a slice at a time. */
-export class CheckpointSealing {
+export class IncrementalChecksum {
   readonly bytes: Uint8Array;
   #at = 0;
   #crc = 0;

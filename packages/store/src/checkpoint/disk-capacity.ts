@@ -9,7 +9,7 @@ const memoryTableBytes = 16 * 1024 * 1024;
 const filesMax = 8;
 
 /** Whether LevelDB may be given a batch: after one write of its own that has failed it refuses everything. */
-export class DiskRoom {
+export class DiskCapacity {
   readonly #files: BackgroundFiles;
   readonly #directory: string;
 
@@ -19,18 +19,18 @@ export class DiskRoom {
   }
 
   /** A description of the shortage of file descriptors, if there is one. */
-  lackOfFiles(): string | undefined {
+  descriptorShortage(): string | undefined {
     if (this.#files.mayOpen?.(filesMax) !== false) return undefined;
-    return `a checkpoint opens up to ${filesMax} files, and this process may not open so many more`;
+    return `a checkpoint needs up to ${filesMax} file descriptors, but the process has fewer left`;
   }
 
   /** A description of the shortage of space, if so many bytes of records were written to these stores. */
-  async lackOfSpace(recordBytes: number, ...stores: readonly OrderedStore[]): Promise<string | undefined> {
+  async spaceShortage(recordBytes: number, ...stores: readonly OrderedStore[]): Promise<string | undefined> {
     const free = await this.#freeBytes();
     if (free === undefined) return undefined;
     let bytes = recordBytes + Math.min(recordBytes, logsBytes);
     for (const store of stores) bytes += memoryTableBytes + ((await store.mergeBytes?.(recordBytes)) ?? 0);
-    return free < bytes ? `the disk has room for ${free} bytes, a checkpoint wants ${bytes}` : undefined;
+    return free < bytes ? `the disk has ${free} bytes free, but a checkpoint needs ${bytes}` : undefined;
   }
 
   /** Undefined where it cannot be told: the write tells. */

@@ -1,5 +1,5 @@
 /** How far the own log is durable, and who waits for it. */
-export class DurableLog {
+export class DurableIndex {
   #index = 0;
   #waiting: { readonly index: number; readonly resolve: () => void } | undefined;
 

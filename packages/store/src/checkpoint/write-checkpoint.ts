@@ -1,7 +1,7 @@
-import { CheckpointSealing, type CheckpointRecord } from './checkpoint-record.js';
+import { IncrementalChecksum, type CheckpointRecord } from './checkpoint-record.js';
 import { noSpaceError } from '@coterie/wal';
 import { completion, nextTurn, type Defer } from '../completion.js';
-import type { DiskRoom } from './disk-capacity.js';
+import type { DiskCapacity } from './disk-capacity.js';
 import type { RunPart } from '../history/change-run.js';
 import type { History } from '../history/history.js';
 import { withoutCompacted } from '../history/manifest.js';
@@ -18,7 +18,7 @@ import type { FrozenPart, FrozenState } from '../types.js';
 const sealSliceBytes = 1024 * 1024;
 
 /** Slices of a checkpoint in one turn, at the most: some milliseconds. */
-const hasteMax = 4;
+const slicesPerStepMax = 4;
 
 /**
  * How many slices of a checkpoint a turn takes while this memtable fills.
@@ -26,10 +26,10 @@ const hasteMax = 4;
  * A checkpoint goes on once a turn, and a turn at full load is long. One that took longer than memory takes to fill
  * again would have writes refused; so it does more a turn when that comes near, by counts that the simulator has too.
  */
-export function hasteFor(active: Memtable, entries: number, limits: StoreLimits): number {
+export function slicesPerStep(active: Memtable, entries: number, limits: StoreLimits): number {
   const { checkpointBytes, checkpointOperations } = limits;
   const filled = Math.max(active.bytes / checkpointBytes, (active.operations + entries) / checkpointOperations);
-  return filled < 1 / 4 ? 1 : filled < 1 / 2 ? 2 : hasteMax;
+  return filled < 1 / 4 ? 1 : filled < 1 / 2 ? 2 : slicesPerStepMax;
 }
 
 /** What one checkpoint is made of, frozen between two applies. */
@@ -47,12 +47,12 @@ export interface CheckpointJob {
   readonly defer: Defer;
   /** Settles when the own log is durable up to an index. */
   readonly logDurable: (index: number) => Promise<void>;
-  readonly room: DiskRoom;
+  readonly capacity: DiskCapacity;
   readonly images: DiskImages;
   /** Called before each batch: the store is about to differ from the last checkpoint. */
   readonly overwriting: () => void;
   /** How many slices one turn takes: more of them, the nearer the next checkpoint is. */
-  readonly haste: () => number;
+  readonly slices: () => number;
   /** The store is closed or replaced: nothing more is to be written. */
   readonly cancelled: () => boolean;
 }
@@ -85,13 +85,13 @@ export async function writeCheckpoint(job: CheckpointJob): Promise<CheckpointRec
   // What is compacted needs no file, but in steps it is written again from the files.
   const keepFrom = inSteps ? Math.min(state.compactRevision, job.previous + 1) : state.compactRevision;
   const recordBytes = job.frozen.recordBytes + state.leases.length + state.sessions.length;
-  const written = await history.append(job.changes, keepFrom, job.haste);
+  const written = await history.append(job.changes, keepFrom, job.slices);
   if (!cancelled()) await job.logDurable(state.appliedIndex);
   if (cancelled()) return undefined;
-  const shortage = job.room.lackOfFiles() ?? (await lackOfSpace(job, recordBytes));
+  const shortage = job.capacity.descriptorShortage() ?? (await spaceShortage(job, recordBytes));
   if (cancelled()) return undefined;
   if (shortage !== undefined) {
-    await history.giveUp();
+    await history.rollBack();
     throw noSpaceError(shortage);
   }
   const record = { state, history: withoutCompacted(written, state.compactRevision) };
@@ -109,8 +109,11 @@ export async function writeCheckpoint(job: CheckpointJob): Promise<CheckpointRec
 }
 
 /** Writes matter more than long reads: the before-images give way, so that the next attempt has their space. */
-async function lackOfSpace({ room, store, images }: CheckpointJob, recordBytes: number): Promise<string | undefined> {
-  const shortage = await room.lackOfSpace(recordBytes, store);
+async function spaceShortage(
+  { capacity, store, images }: CheckpointJob,
+  recordBytes: number,
+): Promise<string | undefined> {
+  const shortage = await capacity.spaceShortage(recordBytes, store);
   if (shortage !== undefined) await images.reclaim(shortage);
   return shortage;
 }
@@ -125,11 +128,11 @@ type WriteBatch = (filled: KeyBatch) => Promise<void>;
 
 /** Writes the batches of one checkpoint, each after the before-images that old readers need of it. */
 function batchWriter(job: CheckpointJob, recordBytes: number): WriteBatch {
-  const { room, store, images, frozen } = job;
+  const { capacity, store, images, frozen } = job;
   let asked: Promise<string | undefined> | undefined;
   // Once for all batches. The changes in memory include the values that they replaced, which bounds the before-images.
   const shortage: SpillShortage = (spill) =>
-    (asked ??= room.lackOfSpace(recordBytes + frozen.bytes, store, ...(spill === undefined ? [] : [spill])));
+    (asked ??= capacity.spaceShortage(recordBytes + frozen.bytes, store, ...(spill === undefined ? [] : [spill])));
   return async ({ batch, keys }) => {
     job.overwriting();
     if (images.hasOld) await images.preserve(keys, shortage);
@@ -146,7 +149,7 @@ async function encoded(part: FrozenPart, { defer, cancelled }: CheckpointJob): P
 
 /** The checksum of a record of many megabytes is more than a turn may take. */
 async function inSlices(record: CheckpointRecord, { defer }: CheckpointJob): Promise<Uint8Array> {
-  const sealing = new CheckpointSealing(record);
+  const sealing = new IncrementalChecksum(record);
   while (!sealing.step(sealSliceBytes)) await nextTurn(defer);
   return sealing.bytes;
 }
@@ -169,7 +172,7 @@ async function fill(
   let records = 0;
   let bytes = 0;
   let batchBytes = 0;
-  let slice = job.haste();
+  let slice = job.slices();
   for (const [key, { record }] of job.frozen.entries()) {
     job.counters.diskWrites++;
     const before = bytes;
@@ -186,7 +189,7 @@ async function fill(
     batchBytes += bytes - before;
     const full = unfinished !== undefined && batchBytes >= checkpointBatchBytes;
     if (!full && ++records < slice * sliceRecords && bytes < slice * sliceBytes) continue;
-    slice = job.haste();
+    slice = job.slices();
     records = 0;
     bytes = 0;
     if (full) {

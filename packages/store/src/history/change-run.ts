@@ -38,16 +38,19 @@ export interface RunPart {
   readonly to: number;
 }
 
-/** How many changes of a run are below a revision. */
-export function changesBefore(run: ChangeRun, revision: number): number {
-  let low = 0;
-  let high = run.length;
+/** Binary search: the first index in [low, high) for which `isBefore` is false, or `high`. */
+export function partitionPoint(low: number, high: number, isBefore: (at: number) => boolean): number {
   while (low < high) {
     const middle = (low + high) >>> 1;
-    if (run.revisionAt(middle) < revision) low = middle + 1;
+    if (isBefore(middle)) low = middle + 1;
     else high = middle;
   }
   return low;
+}
+
+/** How many changes of a run are below a revision. */
+export function changesBefore(run: ChangeRun, revision: number): number {
+  return partitionPoint(0, run.length, (at) => run.revisionAt(at) < revision);
 }
 
 /** Bytes of the frames of a change. */

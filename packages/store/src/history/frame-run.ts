@@ -1,6 +1,12 @@
 import type { RevisionEvents } from '../types.js';
 import { ChangeAssembler } from './change-assembler.js';
-import type { ChangeRun, EncodedFrames, EventPosition, ReadChanges } from './change-run.js';
+import {
+  partitionPoint,
+  type ChangeRun,
+  type EncodedFrames,
+  type EventPosition,
+  type ReadChanges,
+} from './change-run.js';
 import { writeFrame } from './event-codec.js';
 import type { FrameSpace } from './frame-space.js';
 
@@ -49,7 +55,8 @@ export class FrameRun implements ChangeRun {
    * only, which are small.
    */
   frames({ at }: EventPosition, end: number, maxBytes: number): EncodedFrames {
-    const to = this.#enough(at, end, maxBytes);
+    const wanted = this.#startOf(at) + maxBytes;
+    const to = partitionPoint(at + 1, end, (next) => this.#startOf(next) < wanted);
     const bytes = this.space.target.bytes.subarray(this.#startOf(at), this.#startOf(to));
     return { bytes, next: { at: to, sub: 0 } };
   }
@@ -64,18 +71,5 @@ export class FrameRun implements ChangeRun {
 
   #startOf(at: number): number {
     return at === 0 ? this.#start : (this.#ends[at - 1] as number);
-  }
-
-  /** The end of the fewest changes from `from` on that have so many bytes; `end` where all have fewer. */
-  #enough(from: number, end: number, bytes: number): number {
-    const wanted = this.#startOf(from) + bytes;
-    let low = from + 1;
-    let high = end;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (this.#startOf(middle) < wanted) low = middle + 1;
-      else high = middle;
-    }
-    return low;
   }
 }

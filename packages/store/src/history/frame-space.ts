@@ -4,7 +4,7 @@ import { frameTarget, type FrameTarget } from './event-codec.js';
 const firstBytes = 16 * 1024;
 
 /** Looks for which a spare space is kept without being needed. */
-const spareLooks = 10;
+const spareTicks = 10;
 
 /** Memory that frames are written to one behind the other. */
 export class FrameSpace {
@@ -31,7 +31,7 @@ export class FrameSpaces {
   readonly #spareMax: number;
   #spare: FrameSpace[] = [];
   #next: number;
-  #looks = 0;
+  #ticks = 0;
   /** The fewest spare ones that there have been in these looks. */
   #unneeded = 0;
 
@@ -64,9 +64,9 @@ export class FrameSpaces {
   }
 
   /** About once a second: lets go of what a burst has left, also in a store that is never quiet. */
-  look(): void {
-    if (++this.#looks < spareLooks) return;
-    this.#looks = 0;
+  tick(): void {
+    if (++this.#ticks < spareTicks) return;
+    this.#ticks = 0;
     this.#spare.splice(0, this.#unneeded);
     this.#unneeded = this.#spare.length;
   }

@@ -15,7 +15,7 @@ interface OpenSegment {
  * A file of an earlier process is never appended to: behind what its checkpoint names there may be the torn remains of
  * the next one.
  */
-export class SegmentWriter {
+export class HistoryWriter {
   readonly #files: BackgroundFiles;
   readonly #directory: string;
   readonly #segmentBytes: number;
@@ -56,13 +56,13 @@ export class SegmentWriter {
    *
    * One call at a time.
    *
-   * @param haste how many slices go into one write; default one
+   * @param slices how many slices go into one write; default one
    *
    * @throws CoterieError ERR_STORAGE; nothing more may be appended after it before `rollBack`
    */
-  async append(runs: readonly RunPart[], keepFrom: number, haste: () => number = () => 1): Promise<HistoryManifest> {
+  async append(runs: readonly RunPart[], keepFrom: number, slices: () => number = () => 1): Promise<HistoryManifest> {
     try {
-      await this.#write(runs, keepFrom, haste);
+      await this.#write(runs, keepFrom, slices);
       // The newest revision is never compacted, so the open file stays.
       this.#finished = this.#finished.filter(({ lastRevision }) => lastRevision >= keepFrom);
     } catch (error) {
@@ -110,14 +110,14 @@ export class SegmentWriter {
     }
   }
 
-  async #write(runs: readonly RunPart[], keepFrom: number, haste: () => number): Promise<void> {
+  async #write(runs: readonly RunPart[], keepFrom: number, slices: () => number): Promise<void> {
     const before = this.#nextOrdinal;
     let some = false;
     for (const { run, from, to } of runs) {
       const kept = Math.max(from, changesBefore(run, keepFrom));
       if (kept >= to) continue;
       some = true;
-      await this.#writeRun({ run, from: kept, to }, haste);
+      await this.#writeRun({ run, from: kept, to }, slices);
     }
     if (some) await this.#sync();
     if (this.#nextOrdinal > before) {
@@ -125,7 +125,7 @@ export class SegmentWriter {
     }
   }
 
-  async #writeRun({ run, from, to }: RunPart, haste: () => number): Promise<void> {
+  async #writeRun({ run, from, to }: RunPart, slices: () => number): Promise<void> {
     let position: EventPosition = { at: from, sub: 0 };
     while (position.at < to) {
       const between = position.sub === 0;
@@ -138,7 +138,7 @@ export class SegmentWriter {
       this.#gatheredBytes += bytes.length;
       this.#gatheredRevision = run.revisionAt(next.sub === 0 ? next.at - 1 : next.at);
       // A run has a little less than a slice, and is not to wait for the next one.
-      if (this.#gatheredBytes > (haste() - 1 / 2) * this.#sliceBytes) await this.#flush();
+      if (this.#gatheredBytes > (slices() - 1 / 2) * this.#sliceBytes) await this.#flush();
       position = next;
     }
   }

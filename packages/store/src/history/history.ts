@@ -17,7 +17,7 @@ import { ChangeAssembler } from './change-assembler.js';
 import type { RunPart } from './change-run.js';
 import { corruptHistory } from './event-codec.js';
 import { segmentName, segmentOrdinal, type HistoryManifest, type HistorySegment } from './manifest.js';
-import { SegmentWriter } from './history-writer.js';
+import { HistoryWriter } from './history-writer.js';
 
 /** Where readers that go on from revision to revision left off. */
 const hints = 256;
@@ -37,11 +37,11 @@ export class History {
   readonly #files: BackgroundFiles;
   readonly #directory: string;
   readonly #sliceBytes: number;
-  readonly #writer: SegmentWriter;
+  readonly #writer: HistoryWriter;
   readonly #failed: (error: Error) => void;
   readonly #places = new Map<number, Place>();
   readonly #holders = new Set<HistoryManifest>();
-  readonly #unnamed = new Set<number>();
+  readonly #unreferenced = new Set<number>();
   #unlinking = 0;
   #waiting: (() => void)[] = [];
   #manifest: HistoryManifest;
@@ -61,7 +61,7 @@ export class History {
     this.#manifest = manifest;
     this.#written = manifest;
     this.#failed = failed;
-    this.#writer = new SegmentWriter(files, directory, manifest, limits);
+    this.#writer = new HistoryWriter(files, directory, manifest, limits);
   }
 
   /** Operations of the files that appending has ended. */
@@ -75,22 +75,22 @@ export class History {
    * @throws CoterieError ERR_STORAGE; ERR_NO_SPACE when the disk is full or no file descriptor is left: then nothing
    *   of it is left, and it may be tried again
    */
-  async append(changes: readonly RunPart[], keepFrom: number, haste?: () => number): Promise<HistoryManifest> {
+  async append(changes: readonly RunPart[], keepFrom: number, slices?: () => number): Promise<HistoryManifest> {
     try {
-      this.#written = await this.#writer.append(changes, keepFrom, haste);
+      this.#written = await this.#writer.append(changes, keepFrom, slices);
       return this.#written;
     } catch (error) {
       const { cause } = error as Error;
       const noDescriptor = isOutOfDescriptors(cause);
       if (!noDescriptor && !isOutOfSpace(cause)) throw error;
-      await this.giveUp();
+      await this.rollBack();
       const lack = noDescriptor ? 'this process has no file descriptor left' : 'the disk is full';
       throw noSpaceError(`${lack} for the history`, error);
     }
   }
 
   /** Takes back what was appended since the last checkpoint: its own will not be. @throws CoterieError ERR_STORAGE */
-  giveUp(): Promise<void> {
+  rollBack(): Promise<void> {
     this.#written = this.#manifest;
     return this.#writer.rollBack(this.#manifest);
   }
@@ -118,7 +118,7 @@ export class History {
 
   /** Calls back once, when no file is left that the last checkpoint does not name. */
   swept(done: () => void): void {
-    if (this.#unnamed.size === 0 && this.#unlinking === 0) done();
+    if (this.#unreferenced.size === 0 && this.#unlinking === 0) done();
     else this.#waiting.push(done);
   }
 
@@ -126,7 +126,7 @@ export class History {
   publish(manifest: HistoryManifest): void {
     const named = new Set(manifest.segments.map(({ ordinal }) => ordinal));
     for (const { segments } of [this.#manifest, this.#written])
-      for (const { ordinal } of segments) if (!named.has(ordinal)) this.#unnamed.add(ordinal);
+      for (const { ordinal } of segments) if (!named.has(ordinal)) this.#unreferenced.add(ordinal);
     this.#manifest = manifest;
     this.#sweep();
   }
@@ -221,32 +221,28 @@ export class History {
   #remember(revision: number, place: Place): void {
     this.#places.delete(revision);
     this.#places.set(revision, place);
-    if (this.#places.size <= hints) return;
-    for (const oldest of this.#places.keys()) {
-      this.#places.delete(oldest);
-      return;
-    }
+    if (this.#places.size > hints) this.#places.delete(this.#places.keys().next().value!);
   }
 
   #sweep(): void {
     const held = new Set<number>();
     for (const { segments } of this.#holders) for (const { ordinal } of segments) held.add(ordinal);
-    for (const ordinal of this.#unnamed) {
+    for (const ordinal of this.#unreferenced) {
       if (held.has(ordinal)) continue;
-      this.#unnamed.delete(ordinal);
+      this.#unreferenced.delete(ordinal);
       this.#unlinking++;
       this.#files.unlink(this.#path(ordinal), (error) => {
         this.#unlinking--;
         if (error !== undefined && systemErrorCode(error) !== 'ENOENT')
           this.#failed(storageError('cannot remove old history', error));
-        this.#tellSwept();
+        this.#notifySwept();
       });
     }
-    this.#tellSwept();
+    this.#notifySwept();
   }
 
-  #tellSwept(): void {
-    if (this.#unnamed.size > 0 || this.#unlinking > 0) return;
+  #notifySwept(): void {
+    if (this.#unreferenced.size > 0 || this.#unlinking > 0) return;
     for (const done of this.#waiting.splice(0)) done();
   }
 

@@ -6,13 +6,11 @@ import { storedEnd, storedKey, userKey } from '../memory/stored-keys.js';
 import type { BinaryKey, KeyRange } from '@coterie/kv/commands';
 import type { KeyedRecord, KeyRecord } from '../types.js';
 import { imagePages, restoreValues, type ImageSource } from './image-reads.js';
-
-/** Records of one page, and what went wrong instead. */
-export type RecordPage = (error: Error | undefined, page: readonly KeyedRecord[]) => void;
+import { getValues } from './spill.js';
 
 /** A walk over the records of an image. An empty page is the end. */
 export interface RecordCursor {
-  next(done: RecordPage): void;
+  next(): Promise<readonly KeyedRecord[]>;
   close(): void;
 }
 
@@ -28,7 +26,7 @@ export class DiskImage {
   readonly #source: ImageSource;
   readonly #counters: StoreCounters;
   readonly #freed: () => void;
-  readonly #tellDamage: (error: Error) => void;
+  readonly #onDamage: (error: Error) => void;
   #holders = 1;
 
   /**
@@ -39,7 +37,7 @@ export class DiskImage {
     this.#source = source;
     this.#counters = counters;
     this.#freed = freed;
-    this.#tellDamage = damaged;
+    this.#onDamage = damaged;
   }
 
   hold(): void {
@@ -52,48 +50,33 @@ export class DiskImage {
 
   /** For damage that only somebody sees who has read all of it. @returns the error */
   damaged(error: CoterieError): CoterieError {
-    this.#tellDamage(error);
+    this.#onDamage(error);
     return error;
   }
 
   /** Only for the current image. @throws CoterieError ERR_CORRUPT, ERR_STORAGE */
   getSync(key: BinaryKey): KeyRecord | undefined {
     this.#counters.diskReads++;
-    try {
-      const bytes = this.#source.store.getSync(storedKey(key), undefined);
-      return bytes === undefined ? undefined : decodeRecord(key, bytes);
-    } catch (error) {
-      this.#report(error);
-      throw error;
-    }
+    return this.#checked(undefined, () => decodeValue(key, this.#source.store.getSync(storedKey(key), undefined)));
   }
 
-  getMany(
-    keys: readonly BinaryKey[],
-    done: (error: Error | undefined, records: readonly (KeyRecord | undefined)[]) => void,
-  ): void {
+  /** @throws CoterieError ERR_CORRUPT, ERR_STORAGE, ERR_CLOSED, ERR_OVERLOADED */
+  async getMany(keys: readonly BinaryKey[]): Promise<readonly (KeyRecord | undefined)[]> {
     this.hold();
     this.#counters.diskReads += keys.length;
     const stored = keys.map(storedKey);
-    const answer = (fault: Error | undefined, values: readonly (Uint8Array | undefined)[]): void => {
-      const error = this.#explained(fault);
-      this.release();
-      this.#answer(
-        error,
-        () => values.map((bytes, at) => (bytes === undefined ? bytes : decodeRecord(keys[at] as BinaryKey, bytes))),
-        done,
-      );
-    };
-    this.#source.store.getMany(stored, undefined, (fault, values) => {
-      const spill = fault === undefined ? this.#source.spill() : undefined;
-      if (spill === undefined) answer(fault, values);
-      else {
-        restoreValues(spill, this.#source.number, stored, values).then(
-          (restored) => answer(undefined, restored),
-          (failure: unknown) => answer(failure as Error, []),
-        );
-      }
-    });
+    let values: readonly (Uint8Array | undefined)[] = [];
+    let fault: Error | undefined;
+    try {
+      values = await getValues(this.#source.store, stored);
+      const spill = this.#source.spill();
+      if (spill !== undefined) values = await restoreValues(spill, this.#source.number, stored, values);
+    } catch (error) {
+      fault = error as Error;
+    }
+    fault = this.#explained(fault);
+    this.release();
+    return this.#checked(fault, () => keys.map((key, at) => decodeValue(key, values[at])));
   }
 
   iterate(range: KeyRange, reverse: boolean, pageBytes: number, pageRecords?: number): RecordCursor {
@@ -103,19 +86,13 @@ export class DiskImage {
     let open = true;
     // Kept, because a generator that has thrown would report the end of the range.
     let fault: Error | undefined;
-    const answer = (page: readonly OrderedEntry[], done: RecordPage): void => {
-      fault = open ? this.#explained(fault) : new CoterieError('ERR_CLOSED', { message: 'the cursor is closed' });
-      this.#answer(fault, () => page.map(([stored, bytes]) => decodeEntry(stored, bytes)), done);
-    };
     return {
-      next: (done) => {
-        pages.next().then(
-          ({ value }) => answer(value ?? [], done),
-          (error: unknown) => {
-            fault = error as Error;
-            answer([], done);
-          },
-        );
+      next: async () => {
+        const page = await pages.next().catch((error: unknown) => {
+          fault = error as Error;
+        });
+        fault = open ? this.#explained(fault) : new CoterieError('ERR_CLOSED', { message: 'the cursor is closed' });
+        return this.#checked(fault, () => (page?.value ?? []).map(decodeEntry));
       },
       close: () => {
         if (!open) return;
@@ -131,30 +108,23 @@ export class DiskImage {
     return this.#source.lost() ?? fault;
   }
 
-  /** Damage found while decoding is an answer like any other fault: nothing is thrown into the caller of a callback. */
-  #answer<T>(
-    fault: Error | undefined,
-    decode: () => readonly T[],
-    done: (error: Error | undefined, items: readonly T[]) => void,
-  ): void {
-    let items: readonly T[];
+  /** Throws the fault of a read, or decodes its result. Damage found either way is also reported to the store. */
+  #checked<T>(fault: Error | undefined, decode: () => T): T {
     try {
       if (fault !== undefined) throw fault;
-      items = decode();
+      return decode();
     } catch (error) {
-      this.#report(error);
-      done(error as Error, []);
-      return;
+      if (error instanceof CoterieError && error.code === 'ERR_CORRUPT') this.damaged(error);
+      throw error;
     }
-    done(undefined, items);
-  }
-
-  #report(error: unknown): void {
-    if (error instanceof CoterieError && error.code === 'ERR_CORRUPT') this.damaged(error);
   }
 }
 
-function decodeEntry(stored: string, bytes: Uint8Array): KeyedRecord {
+function decodeValue(key: BinaryKey, bytes: Uint8Array | undefined): KeyRecord | undefined {
+  return bytes === undefined ? undefined : decodeRecord(key, bytes);
+}
+
+function decodeEntry([stored, bytes]: OrderedEntry): KeyedRecord {
   const key = userKey(stored);
   return { key, record: decodeRecord(key, bytes) };
 }

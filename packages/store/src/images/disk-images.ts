@@ -2,6 +2,7 @@ import { CoterieError, InvariantError } from '@coterie/errors';
 import { completion } from '../completion.js';
 import type { OrderedKey, OrderedStore, OrderedStores } from '../ordered/ordered-store.js';
 import { spillPath } from '../store-directory.js';
+import { closedError } from '../store-errors.js';
 import type { StoreCounters } from '../store-statistics.js';
 import { DiskImage } from './disk-image.js';
 import { Spill } from './spill.js';
@@ -82,9 +83,8 @@ export class DiskImages {
   }
 
   close(): Promise<void> {
-    const closed = new CoterieError('ERR_CLOSED', { message: 'the store is closed' });
     return this.#enqueue(() => {
-      for (const number of this.#preserved()) this.#held.set(number, closed);
+      for (const number of this.#preserved()) this.#held.set(number, closedError());
       return this.#removeSpill();
     });
   }

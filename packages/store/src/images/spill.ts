@@ -29,7 +29,10 @@ function parseEntryKey(entry: OrderedKey): { readonly key: OrderedKey; readonly 
 export const nextPage = (cursor: OrderedCursor): Promise<readonly OrderedEntry[]> =>
   completion((done) => cursor.next(done));
 
-const values = (store: OrderedStore, keys: readonly OrderedKey[]): Promise<readonly (Uint8Array | undefined)[]> =>
+type Values = readonly (Uint8Array | undefined)[];
+
+/** {@link OrderedStore.getMany} as a promise. */
+export const getValues = (store: OrderedStore, keys: readonly OrderedKey[]): Promise<Values> =>
   completion((done) => store.getMany(keys, undefined, done));
 
 /**
@@ -65,7 +68,7 @@ export class Spill {
       for (let at = 0; at < keys.length; at += groupKeys) {
         const group = keys.slice(at, at + groupKeys);
         const entries = group.map((key) => entryKey(key, label));
-        const [kept, current] = await Promise.all([values(this.store, entries), values(source, group)]);
+        const [kept, current] = await Promise.all([getValues(this.store, entries), getValues(source, group)]);
         for (const [position, entry] of entries.entries()) {
           if (kept[position] === undefined) await batches.put(entry, current[position] ?? absent);
         }

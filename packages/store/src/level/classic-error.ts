@@ -33,7 +33,7 @@ export function levelReadError(error: unknown): Error {
   return unreadable ? new CoterieError('ERR_CORRUPT', { message, cause: error }) : shown;
 }
 
-/** Whether a read found no file descriptor left for a table: see {@link tryingAgain}. */
+/** Whether a read found no file descriptor left for a table: see {@link retryOnDescriptorShortage}. */
 export function lacksDescriptor(error: unknown): boolean {
   return /: (Too many open files( in system)?|No file descriptors available)$/.test((error as Error).message);
 }
@@ -48,7 +48,7 @@ const restMs = 100;
  *
  * @throws CoterieError
  */
-export async function tryingAgain<T>(read: () => Promise<T>): Promise<T> {
+export async function retryOnDescriptorShortage<T>(read: () => Promise<T>): Promise<T> {
   for (let tries = 1; ; tries++) {
     try {
       return await read();

@@ -3,17 +3,17 @@ import { open, rm, type FileHandle } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { classicLevel } from '#engines';
 import { nodeBackgroundFiles, noSpaceError, readError } from '@coterie/wal';
-import { levelError, levelReadError, tryingAgain } from './classic-error.js';
+import { levelError, levelReadError, retryOnDescriptorShortage } from './classic-error.js';
 import { completion } from '../completion.js';
 import { ClassicPage, type Level, type LevelSnapshot } from './classic-page.js';
-import { readEitherWay } from './hedged-read.js';
+import { hedgedRead } from './hedged-read.js';
 import { systemSharedPool } from './system-shared-pool.js';
-import { checkLevelFiles, unnamedBytes } from './files/check-level-files.js';
+import { checkLevelFiles, unreferencedBytes } from './files/check-level-files.js';
 import { LevelFileWalk } from './files/level-file-walk.js';
 import type { LevelVersion } from './files/level-manifest.js';
 import { LevelTables } from './level-tables.js';
-import { joinParted } from './split-versions.js';
-import { mergedBytes, mergesAtOnce } from './files/merge-space.js';
+import { repairSplitKeys } from './split-versions.js';
+import { compactionSpaceOf, compactsOnOpen } from './files/compaction-space.js';
 import type {
   FileWalk,
   OrderedBatch,
@@ -24,7 +24,7 @@ import type {
   OrderedStores,
 } from '../ordered/ordered-store.js';
 import { SnapshotFence } from '../ordered/snapshot-fence.js';
-import { SoundCursor, type PageReader } from '../ordered/checked-cursor.js';
+import { CheckedCursor, type PageReader } from '../ordered/checked-cursor.js';
 
 /**
  * A checkpoint becomes a few tables, not one for each of its batches: of many small tables with keys from
@@ -70,7 +70,7 @@ async function openClassicOrderedStore(directory: string, bytesMax: number): Pro
   } catch (error) {
     throw readError('cannot open the store', error);
   }
-  if (version !== undefined) await checkRoom(directory, version);
+  if (version !== undefined) await checkFreeSpace(directory, version);
   const { ClassicLevel } = await loadClassicLevel();
   const level: Level = new ClassicLevel(directory, {
     ...{ keyEncoding: 'utf8', valueEncoding: 'view' },
@@ -82,20 +82,20 @@ async function openClassicOrderedStore(directory: string, bytesMax: number): Pro
   } catch (error) {
     throw levelError('cannot open the store', error, directory);
   }
-  let names: FileHandle | undefined;
+  let directoryHandle: FileHandle | undefined;
   try {
-    if (version !== undefined) await joinParted(level, directory, version);
-    names = await openNames(directory);
-    await names?.sync();
-    const parent = await openNames(dirname(directory));
+    if (version !== undefined) await repairSplitKeys(level, directory, version);
+    directoryHandle = await openDirectory(directory);
+    await directoryHandle?.sync();
+    const parent = await openDirectory(dirname(directory));
     try {
       await parent?.sync();
     } finally {
       await parent?.close();
     }
-    return new ClassicOrderedStore(level, names, directory, version);
+    return new ClassicOrderedStore(level, directoryHandle, directory, version);
   } catch (error) {
-    await names?.close();
+    await directoryHandle?.close();
     await level.close();
     throw levelError('cannot open the store', error);
   }
@@ -107,17 +107,17 @@ async function openClassicOrderedStore(directory: string, bytesMax: number): Pro
  *
  * @throws CoterieError ERR_NO_SPACE
  */
-async function checkRoom(directory: string, version: LevelVersion): Promise<void> {
-  if (!mergesAtOnce(version)) return;
-  const bytes = writeBufferBytes + mergedBytes(version);
+async function checkFreeSpace(directory: string, version: LevelVersion): Promise<void> {
+  if (!compactsOnOpen(version)) return;
+  const bytes = writeBufferBytes + compactionSpaceOf(version);
   // Enough where it cannot be told.
   const free = await completion<number>((done) => nodeBackgroundFiles.freeBytes!(directory, done)).catch(
     () => Infinity,
   );
   if (free >= bytes) return;
-  const room = free + (await unnamedBytes(directory, version));
-  if (room >= bytes) return;
-  const why = `the disk has room for ${room} bytes, and merging its tables may take ${bytes}`;
+  const available = free + (await unreferencedBytes(directory, version));
+  if (available >= bytes) return;
+  const why = `the disk has ${available} bytes free, but LevelDB's compaction may need ${bytes}`;
   throw noSpaceError(`cannot open the store in ${directory}: ${why}`);
 }
 
@@ -133,7 +133,7 @@ async function loadClassicLevel(): Promise<typeof import('classic-level')> {
     const reason = cause instanceof Error ? cause.message.split('\n', 1)[0] : String(cause);
     const message =
       `LevelDB (the package classic-level) cannot be loaded on ${process.platform}-${process.arch}: ${reason}. ` +
-      `Install the dependencies on the machine where the application runs; a bundler must leave classic-level outside the bundle`;
+      `Install the dependencies on the machine that runs the application. If you use a bundler, mark classic-level as external`;
     throw new CoterieError('ERR_STORAGE', { message, cause });
   }
 }
@@ -143,7 +143,7 @@ async function loadClassicLevel(): Promise<typeof import('classic-level')> {
  * for the other: a batch counts as durable only when both are. Undefined where the platform keeps names durable by
  * itself and has no such sync (Windows).
  */
-async function openNames(directory: string): Promise<FileHandle | undefined> {
+async function openDirectory(directory: string): Promise<FileHandle | undefined> {
   return process.platform === 'win32' ? undefined : open(directory, 'r');
 }
 
@@ -174,16 +174,21 @@ class ClassicSnapshot implements OrderedSnapshot {
 
 class ClassicOrderedStore implements OrderedStore {
   readonly #level: Level;
-  readonly #names: FileHandle | undefined;
+  readonly #directoryHandle: FileHandle | undefined;
   readonly #directory: string;
   readonly #fence = new SnapshotFence();
   readonly #snapshots = new Set<OrderedSnapshot>();
   readonly #tables: LevelTables;
   #closing: Promise<void> | undefined;
 
-  constructor(level: Level, names: FileHandle | undefined, directory: string, opened: LevelVersion | undefined) {
+  constructor(
+    level: Level,
+    directoryHandle: FileHandle | undefined,
+    directory: string,
+    opened: LevelVersion | undefined,
+  ) {
     this.#level = level;
-    this.#names = names;
+    this.#directoryHandle = directoryHandle;
     this.#directory = directory;
     this.#tables = new LevelTables(level, this.#fence, directory, opened);
   }
@@ -200,7 +205,10 @@ class ClassicOrderedStore implements OrderedStore {
     try {
       // A Buffer, not the string: for strings classic-level 3.0.0 writes into a shared buffer and takes a key that ends
       // one byte before the buffer's end for complete, although a two-byte character may have been cut off there.
-      return this.#level.getSync(Buffer.from(key) as unknown as string, { keyEncoding: 'buffer', ...over(snapshot) });
+      return this.#level.getSync(Buffer.from(key) as unknown as string, {
+        keyEncoding: 'buffer',
+        ...snapshotOption(snapshot),
+      });
     } catch (error) {
       throw levelReadError(error);
     }
@@ -211,15 +219,15 @@ class ClassicOrderedStore implements OrderedStore {
     snapshot: OrderedSnapshot | undefined,
     done: (error: Error | undefined, values: readonly (Uint8Array | undefined)[]) => void,
   ): void {
-    const reading = tryingAgain(async () => {
+    const reading = retryOnDescriptorShortage(async () => {
       const released = this.#fence.read();
       try {
-        return await this.#level.getMany(keys as string[], over(snapshot));
+        return await this.#level.getMany(keys as string[], snapshotOption(snapshot));
       } finally {
         released();
       }
     });
-    readEitherWay(
+    hedgedRead(
       (answer) => settle(reading, 'cannot read', [], answer),
       keys,
       (key) => this.getSync(key, snapshot),
@@ -230,20 +238,20 @@ class ClassicOrderedStore implements OrderedStore {
 
   iterate(range: OrderedRange): OrderedCursor {
     const open = (rest: OrderedRange): PageReader =>
-      new ClassicPage(this.#level, this.#fence, rest, over(rest.snapshot));
-    return new SoundCursor(range, open, tryingAgain);
+      new ClassicPage(this.#level, this.#fence, rest, snapshotOption(rest.snapshot));
+    return new CheckedCursor(range, open, retryOnDescriptorShortage);
   }
 
   batch(): OrderedBatch {
     try {
-      return new ClassicBatch(this.#level, this.#fence, this.#names, (bytes) => this.#tables.written(bytes));
+      return new ClassicBatch(this.#level, this.#fence, this.#directoryHandle, (bytes) => this.#tables.written(bytes));
     } catch (error) {
       throw levelError('cannot write', error);
     }
   }
 
   approximateBytes(start: string, end: string, done: (error: Error | undefined, bytes: number) => void): void {
-    settle(this.#level.approximateSize(start, end), 'cannot measure', 0, done);
+    settle(this.#level.approximateSize(start, end), 'cannot estimate the size of the store', 0, done);
   }
 
   files(): FileWalk {
@@ -267,7 +275,7 @@ class ClassicOrderedStore implements OrderedStore {
       await this.#fence.idle();
       await this.#level.close();
     } finally {
-      await this.#names?.close();
+      await this.#directoryHandle?.close();
     }
   }
 }
@@ -280,7 +288,7 @@ class ClassicBatch implements OrderedBatch {
   constructor(
     level: Level,
     private readonly fence: SnapshotFence,
-    private readonly names: FileHandle | undefined,
+    private readonly directoryHandle: FileHandle | undefined,
     private readonly written: (bytes: number) => void,
   ) {
     this.#batch = level.batch();
@@ -304,7 +312,7 @@ class ClassicBatch implements OrderedBatch {
     if (this.#fault !== undefined) throw this.#fault;
     await this.fence.writing(() => this.#batch.write(options));
     this.written(this.#bytes);
-    if (options.sync) await this.names?.sync();
+    if (options.sync) await this.directoryHandle?.sync();
   }
 
   discard(): void {
@@ -322,9 +330,9 @@ class ClassicBatch implements OrderedBatch {
   }
 }
 
-function over(snapshot: OrderedSnapshot | undefined): { snapshot?: LevelSnapshot } {
+function snapshotOption(snapshot: OrderedSnapshot | undefined): { snapshot?: LevelSnapshot } {
   if (snapshot === undefined) return {};
-  invariant(snapshot instanceof ClassicSnapshot, 'a snapshot goes back to the store that took it');
+  invariant(snapshot instanceof ClassicSnapshot, 'a snapshot is used only with the store that took it');
   return { snapshot: snapshot.level };
 }
 

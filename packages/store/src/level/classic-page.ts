@@ -68,7 +68,7 @@ export class ClassicPage implements PageReader {
     }
     // Behind the end, where the read itself has asked, nothing comes.
     if (more.length > 0)
-      throw new CoterieError('ERR_STORAGE', { message: 'LevelDB does not say whether a page is whole' });
+      throw new CoterieError('ERR_STORAGE', { message: 'LevelDB did not report whether a page is complete' });
   }
 
   close(): void {

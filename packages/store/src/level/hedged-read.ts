@@ -1,13 +1,13 @@
 import type { Clock } from '@coterie/raft';
 import { lacksDescriptor } from './classic-error.js';
-import type { PoolWatch } from './thread-pool-monitor.js';
+import type { ThreadPoolMonitor } from './thread-pool-monitor.js';
 
 /**
  * How long a read may wait for a thread of the shared pool before this one begins to read by itself: several times what
  * it takes, or a processor that is busy would do the same work twice.
  */
-const poolPatienceMs = 8;
-const patiencePerKeyMs = 0.1;
+const hedgeAfterMs = 8;
+const hedgeAfterPerKeyMs = 0.1;
 /** How long it reads at a stretch; one record more may be on its way. */
 const stretchMs = 2;
 
@@ -16,7 +16,7 @@ type Values = (error: Error | undefined, values: readonly (Uint8Array | undefine
 
 /** The threads that a process has for reads and for whatever its application gives them, and time to wait for them. */
 export interface SharedPool {
-  readonly watch: PoolWatch;
+  readonly monitor: ThreadPoolMonitor;
   readonly clock: Clock;
 }
 
@@ -26,17 +26,17 @@ export interface SharedPool {
  * Entries wait for what they read, and with them every write behind them. The pool's four threads are the
  * application's too: a few derivations of passwords keep them for hundreds of milliseconds, while what is read here
  * mostly lies in the page cache, a few microseconds away. Not while a read that the pool has begun is late: see
- * {@link PoolWatch}.
+ * {@link ThreadPoolMonitor}.
  *
  * @param byPool begins the read by the pool; answers later, never from inside
  * @param read reads one key on this thread
  */
-export function readEitherWay(
+export function hedgedRead(
   byPool: (done: Values) => void,
   keys: readonly string[],
   read: (key: string) => Uint8Array | undefined,
   done: Values,
-  { watch, clock }: SharedPool,
+  { monitor, clock }: SharedPool,
 ): void {
   const own: (Uint8Array | undefined)[] = [];
   let open = true;
@@ -50,11 +50,11 @@ export function readEitherWay(
   const readOn = (): void => {
     if (!looked) {
       looked = true;
-      watch.look();
+      monitor.probe();
       return;
     }
     given.late = true;
-    if (watch.diskStands) return;
+    if (monitor.diskStalled) return;
     const from = clock.now();
     try {
       while (own.length < keys.length && clock.now() - from < stretchMs) own.push(read(keys[own.length]!));
@@ -65,10 +65,10 @@ export function readEitherWay(
     }
     if (own.length === keys.length) answer(undefined, own);
   };
-  const timer = clock.setInterval(readOn, (poolPatienceMs + keys.length * patiencePerKeyMs) / 2);
+  const timer = clock.setInterval(readOn, (hedgeAfterMs + keys.length * hedgeAfterPerKeyMs) / 2);
   byPool((error, values) => {
-    watch.answered(given);
+    monitor.answered(given);
     answer(error, values);
   });
-  const given = watch.give();
+  const given = monitor.track();
 }

@@ -2,13 +2,13 @@ import { access } from 'node:fs/promises';
 import type { Level } from './classic-page.js';
 import type { SnapshotFence } from '../ordered/snapshot-fence.js';
 import type { LevelVersion } from './files/level-manifest.js';
-import { mergeSpace, oversizedTables } from './files/merge-space.js';
+import { compactionSpace, oversizedTables } from './files/compaction-space.js';
 
 /**
  * Bytes of batches from which on closing moves them from the log of LevelDB into tables: that of LevelDB's own write
  * buffer. Otherwise the next opening would have to, in its own memory.
  */
-const settledFromBytes = 4 * 1024 * 1024;
+const flushOnCloseBytes = 4 * 1024 * 1024;
 
 /** Tables of a store that are merged at little cost, however often: then that is done while it is open as well. */
 const smallStoreBytes = 16 * 1024 * 1024;
@@ -16,7 +16,7 @@ const smallStoreBytes = 16 * 1024 * 1024;
  * From so many bytes of batches on. Each is written by another thread of the shared pool, and the C library keeps what
  * one of them has taken: it would come to four times the memory of LevelDB.
  */
-const smallSettledFromBytes = 1024 * 1024;
+const smallStoreFlushBytes = 1024 * 1024;
 
 /** Before and behind all records of a store. */
 const ends = ['\0', '\u00ff'] as const;
@@ -29,7 +29,7 @@ export class LevelTables {
   #oversized: readonly string[];
   /** Since LevelDB was told to make a table of its memory. */
   #writtenBytes = 0;
-  #settling: Promise<void> | undefined;
+  #flushing: Promise<void> | undefined;
   #closing = false;
 
   constructor(level: Level, fence: SnapshotFence, directory: string, opened: LevelVersion | undefined) {
@@ -42,8 +42,8 @@ export class LevelTables {
   /** A batch of so many bytes was written. */
   written(bytes: number): void {
     this.#writtenBytes += bytes;
-    if (this.#closing || this.#writtenBytes < smallSettledFromBytes) return;
-    this.#settling ??= this.#settleSmall().finally(() => (this.#settling = undefined));
+    if (this.#closing || this.#writtenBytes < smallStoreFlushBytes) return;
+    this.#flushing ??= this.#flushIfSmall().finally(() => (this.#flushing = undefined));
   }
 
   /** @see OrderedStore.mergeBytes */
@@ -52,30 +52,30 @@ export class LevelTables {
     const found = await Promise.allSettled(paths.map((path) => access(path)));
     this.#oversized = paths.filter((_, at) => found[at]?.status === 'fulfilled');
     const stored = await this.#level.approximateSize(...ends).catch(() => Infinity);
-    return mergeSpace(stored + newBytes, this.#oversized.length > 0);
+    return compactionSpace(stored + newBytes, this.#oversized.length > 0);
   }
 
   /** Before LevelDB is closed. */
   async close(): Promise<void> {
     this.#closing = true;
-    await this.#settling;
-    if (this.#writtenBytes >= settledFromBytes) await this.#settle();
+    await this.#flushing;
+    if (this.#writtenBytes >= flushOnCloseBytes) await this.#flush();
   }
 
   /**
    * A small store is written again and again, and LevelDB would hold each version of its records until they fill the
    * write buffer, for which only large ones have a use.
    */
-  async #settleSmall(): Promise<void> {
+  async #flushIfSmall(): Promise<void> {
     const bytes = await this.#level.approximateSize(...ends).catch(() => Infinity);
-    if (bytes <= smallStoreBytes) await this.#settle();
+    if (bytes <= smallStoreBytes) await this.#flush();
   }
 
   /**
    * Of a range that holds nothing: LevelDB writes its memory to a table first, and then finds nothing to compact. Where
    * that fails nothing is lost, its log still has everything.
    */
-  async #settle(): Promise<void> {
+  async #flush(): Promise<void> {
     this.#writtenBytes = 0;
     await this.#fence.writing(() => this.#level.compactRange('\0', '\0')).catch(() => undefined);
   }

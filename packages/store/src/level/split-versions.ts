@@ -3,13 +3,13 @@ import { levelVersion } from './files/check-level-files.js';
 import type { LevelVersion } from './files/level-manifest.js';
 
 /** Of which one table has the newer version and the next one of its level an older. */
-interface PartedRecord {
+interface SplitKey {
   readonly key: string;
   readonly tables: readonly number[];
 }
 
 /** A record that LevelDB keeps two versions of ends one table and begins the next. */
-export function partedRecords({ tables }: LevelVersion): readonly PartedRecord[] {
+export function splitKeys({ tables }: LevelVersion): readonly SplitKey[] {
   const endingIn = new Map<string, number[]>();
   // Tables of level 0 are read from the newest to the oldest, whatever they hold.
   const sorted = [...tables].filter(([, { level }]) => level > 0);
@@ -32,8 +32,8 @@ export function partedRecords({ tables }: LevelVersion): readonly PartedRecord[]
  * (google/leveldb #320). One that is written now stays in front of both. Right after LevelDB was opened: it may move
  * tables at any time, and what was read counts only where they stand as they stood.
  */
-export async function joinParted(level: Level, directory: string, version: LevelVersion): Promise<void> {
-  const parted = partedRecords(version);
+export async function repairSplitKeys(level: Level, directory: string, version: LevelVersion): Promise<void> {
+  const parted = splitKeys(version);
   if (parted.length === 0) return;
   const encoding = { keyEncoding: 'buffer' } as const;
   const read = parted.map(({ key, tables }) => {

@@ -1,11 +1,11 @@
 import { randomBytes } from 'node:crypto';
 import { systemClock } from '@coterie/kv';
-import { PoolWatch } from './thread-pool-monitor.js';
+import { ThreadPoolMonitor } from './thread-pool-monitor.js';
 import type { SharedPool } from './hedged-read.js';
 
 /** The pool of libuv. */
 export const systemSharedPool: SharedPool = {
   clock: systemClock,
   // Next to no work, and none of it with a disk.
-  watch: new PoolWatch((done) => randomBytes(1, done)),
+  monitor: new ThreadPoolMonitor((done) => randomBytes(1, done)),
 };

@@ -1,5 +1,5 @@
 /** A read that the pool was given. */
-export interface Given {
+export interface PoolRead {
   /** A thread has taken it. */
   begun: boolean;
   /** It has been waited for long enough. */
@@ -13,43 +13,43 @@ export interface Given {
  * The pool takes its jobs in order. So when one without a disk is done, all reads that were given before it have begun,
  * and those that are late are so because of the disk.
  */
-export class PoolWatch {
-  readonly #probe: (done: () => void) => void;
-  readonly #given = new Set<Given>();
+export class ThreadPoolMonitor {
+  readonly #submit: (done: () => void) => void;
+  readonly #reads = new Set<PoolRead>();
   #probing = false;
 
   /** @param probe has the pool do next to nothing; `done` later, never from inside */
   constructor(probe: (done: () => void) => void) {
-    this.#probe = probe;
+    this.#submit = probe;
   }
 
   /** Called right after the pool was given a read. */
-  give(): Given {
+  track(): PoolRead {
     const read = { begun: false, late: false };
-    this.#given.add(read);
+    this.#reads.add(read);
     // Most reads are alone, and done before a job more would tell anything.
-    if (this.#given.size > 1) this.look();
+    if (this.#reads.size > 1) this.probe();
     return read;
   }
 
-  answered(read: Given): void {
-    this.#given.delete(read);
+  answered(read: PoolRead): void {
+    this.#reads.delete(read);
   }
 
-  get diskStands(): boolean {
-    for (const { begun, late } of this.#given) if (begun && late) return true;
+  get diskStalled(): boolean {
+    for (const { begun, late } of this.#reads) if (begun && late) return true;
     return false;
   }
 
   /** Finds out which reads have begun. */
-  look(): void {
-    const before = [...this.#given].filter(({ begun }) => !begun);
+  probe(): void {
+    const before = [...this.#reads].filter(({ begun }) => !begun);
     if (this.#probing || before.length === 0) return;
     this.#probing = true;
-    this.#probe(() => {
+    this.#submit(() => {
       this.#probing = false;
       for (const read of before) read.begun = true;
-      this.look();
+      this.probe();
     });
   }
 }

@@ -1,13 +1,13 @@
 import type { DiskImage } from '../images/disk-image.js';
 import { Memtable } from './memtable.js';
-import { Overlay } from './memtable-stack.js';
+import { MemtableStack } from './memtable-stack.js';
 import type { RecordCache } from './record-cache.js';
 import type { BinaryKey } from '@coterie/kv/commands';
 import type { KeyEvent, KeyRecord } from '../types.js';
 
 /** Where the newest version of a key is looked for: cache, memtable, frozen memtable, disk. */
 export class Layers {
-  overlay = new Overlay(new Memtable(), undefined);
+  memtables = new MemtableStack(new Memtable(), undefined);
   #keys: number;
 
   /** @param keys how many there are on the disk */
@@ -35,13 +35,13 @@ export class Layers {
     const cached = this.cache.get(key);
     if (cached !== undefined) return cached.record;
     if (this.cache.live === this.#keys) return undefined;
-    const version = this.overlay.find(key);
+    const version = this.memtables.find(key);
     return version === undefined ? 'on-disk' : version.record;
   }
 
   /** Takes in a change. */
   put({ key, before, after }: KeyEvent, revision: number): void {
-    const { active } = this.overlay;
+    const { active } = this.memtables;
     active.set(key, revision, after, before !== undefined);
     active.operations++;
     this.cache.put(key, after);
@@ -59,20 +59,20 @@ export class Layers {
 
   /** Begins a checkpoint. @param image for the readers that see the frozen memtable in front of the disk */
   freeze(image: DiskImage): Memtable {
-    const frozen = this.overlay.active;
-    this.#replace(image, new Overlay(new Memtable(), frozen));
+    const frozen = this.memtables.active;
+    this.#replace(image, new MemtableStack(new Memtable(), frozen));
     return frozen;
   }
 
   /** The frozen memtable is on disk: the new image holds it. */
-  thaw(image: DiskImage): void {
-    this.#replace(image, new Overlay(this.overlay.active, undefined));
+  dropFrozen(image: DiskImage): void {
+    this.#replace(image, new MemtableStack(this.memtables.active, undefined));
   }
 
-  #replace(image: DiskImage, overlay: Overlay): void {
+  #replace(image: DiskImage, memtables: MemtableStack): void {
     const old = this.image;
     this.image = image;
-    this.overlay = overlay;
+    this.memtables = memtables;
     old.release();
   }
 }

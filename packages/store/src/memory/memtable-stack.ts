@@ -10,11 +10,15 @@ export const newest = Number.POSITIVE_INFINITY;
  *
  * A key that one of them knows at a revision is not to be looked for below it.
  */
-export class Overlay {
+export class MemtableStack {
   constructor(
     readonly active: Memtable,
     readonly frozen: Memtable | undefined,
   ) {}
+
+  get bytes(): number {
+    return this.active.bytes + (this.frozen?.bytes ?? 0);
+  }
 
   find(key: BinaryKey): Version | undefined {
     return this.active.get(key) ?? this.frozen?.get(key);
@@ -38,46 +42,29 @@ export class Overlay {
    * stand there too. Neither memtable must change while they are drawn.
    */
   *created(range: KeyRange, reverse: boolean, revision: number): Generator<KeyedRecord, void> {
-    for (const key of this.#keys(range, reverse)) {
+    const upper = this.active.created(range.start, range.end, reverse);
+    const lower = this.frozen?.created(range.start, range.end, reverse);
+    for (const key of lower === undefined ? upper : mergeOrdered(upper, lower, reverse)) {
       const record = this.at(key, revision)?.record;
       if (record !== undefined) yield { key, record };
     }
   }
-
-  *#keys(range: KeyRange, reverse: boolean): Generator<BinaryKey, void> {
-    const upper = this.active.created(range.start, range.end, reverse);
-    if (this.frozen === undefined) return yield* upper;
-    const lower = this.frozen.created(range.start, range.end, reverse);
-    let a = upper.next().value;
-    let b = lower.next().value;
-    while (a !== undefined || b !== undefined) {
-      if (b === undefined || (a !== undefined && a !== b && a < b !== reverse)) {
-        yield a as BinaryKey;
-        a = upper.next().value;
-      } else if (a === b) {
-        yield b;
-        a = upper.next().value;
-        b = lower.next().value;
-      } else {
-        yield b;
-        b = lower.next().value;
-      }
-    }
-  }
 }
 
-/** Merges two ordered sequences. Of a key that stands in both, it is the one of the first that is taken. */
-export function* mergeOrdered(
-  one: Iterator<KeyedRecord, void>,
-  other: Iterator<KeyedRecord, void>,
+const keyOf = (item: BinaryKey | KeyedRecord): BinaryKey => (typeof item === 'string' ? item : item.key);
+
+/** Merges two ordered sequences of keys or records. If a key is in both, the item of the first is taken. */
+export function* mergeOrdered<T extends BinaryKey | KeyedRecord>(
+  one: Iterator<T, void>,
+  other: Iterator<T, void>,
   reverse: boolean,
-): Generator<KeyedRecord, void> {
+): Generator<T, void> {
   let a = one.next().value;
   let b = other.next().value;
   while (a !== undefined && b !== undefined) {
-    if (a.key === b.key) {
+    if (keyOf(a) === keyOf(b)) {
       b = other.next().value;
-    } else if (a.key < b.key !== reverse) {
+    } else if (keyOf(a) < keyOf(b) !== reverse) {
       yield a;
       a = one.next().value;
     } else {

@@ -23,7 +23,7 @@ const recordBytes = (key: BinaryKey, record: KeyRecord | undefined): number =>
   headBytes + key.length + (record?.value.length ?? 0);
 
 /** Deleted keys that leave the index with one change, once no view wants them: bounds the work of a change. */
-const buriedPerChange = 16;
+const tombstonesPerChange = 16;
 
 /**
  * The changes since a checkpoint: the newest version of each changed key, and an index of those that were created.
@@ -39,7 +39,7 @@ export class Memtable {
   readonly #fresh = new Set<BinaryKey>();
   /** Alive, and not alive when they were put. */
   readonly #created = new OrderedIndex();
-  #buried: BinaryKey[] = [];
+  #tombstones: BinaryKey[] = [];
   #views = 0;
   /** Estimated memory of all changes, also of those that were replaced: history holds them until the checkpoint. */
   bytes = 0;
@@ -72,7 +72,7 @@ export class Memtable {
     if (record !== undefined) {
       if (!existed) this.#created.add(key);
     } else if (watched) {
-      this.#buried.push(key);
+      this.#tombstones.push(key);
     } else {
       this.#created.delete(key);
       if (this.#fresh.delete(key)) {
@@ -89,7 +89,7 @@ export class Memtable {
       previous.record = record;
       previous.older = undefined;
     }
-    if (!watched && this.#buried.length > 0) this.#bury();
+    if (!watched && this.#tombstones.length > 0) this.#purgeTombstones();
   }
 
   /** All keys that it says something about, deleted ones too, in no order. */
@@ -113,8 +113,8 @@ export class Memtable {
     this.#views--;
   }
 
-  #bury(): void {
-    for (const key of this.#buried.splice(-buriedPerChange)) {
+  #purgeTombstones(): void {
+    for (const key of this.#tombstones.splice(-tombstonesPerChange)) {
       if (this.#versions.get(key)?.record === undefined) this.#created.delete(key);
     }
   }

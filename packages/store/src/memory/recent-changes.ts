@@ -1,5 +1,6 @@
 import { invariant } from '@coterie/errors';
-import { changeFrameBytes, changesBefore, ListedRun, type ChangeRun, type RunPart } from '../history/change-run.js';
+import { changeFrameBytes, changesBefore, ListedRun, partitionPoint } from '../history/change-run.js';
+import type { ChangeRun, RunPart } from '../history/change-run.js';
 import { FrameRun } from '../history/frame-run.js';
 import { FrameSpaces, type FrameSpace } from '../history/frame-space.js';
 import type { StoreLimits } from '../store-limits.js';
@@ -75,7 +76,7 @@ export class RecentChanges {
   }
 
   /** Revisions up to this one are passed over, if they are still to come. */
-  goOnBehind(revision: number): void {
+  skipTo(revision: number): void {
     this.#last = Math.max(this.#last, revision);
   }
 
@@ -124,9 +125,9 @@ export class RecentChanges {
     if (this.#runs.length === 0 && this.#space !== undefined) this.#space.used = 0;
   }
 
-  /** @see FrameSpaces.look */
-  look(): void {
-    this.#spaces.look();
+  /** @see FrameSpaces.tick */
+  tick(): void {
+    this.#spaces.tick();
   }
 
   /** Lets go of memory that it would use again. */
@@ -154,15 +155,8 @@ export class RecentChanges {
 
   /** The first run that holds a revision not below `revision`. */
   #runOf(revision: number): number {
-    let low = 0;
-    let high = this.#runs.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      const run = this.#runs[middle] as ChangeRun;
-      if (run.revisionAt(run.length - 1) < revision) low = middle + 1;
-      else high = middle;
-    }
-    return low;
+    const runs = this.#runs;
+    return partitionPoint(0, runs.length, (at) => runs[at]!.revisionAt(runs[at]!.length - 1) < revision);
   }
 }
 

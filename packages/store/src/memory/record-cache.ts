@@ -1,6 +1,6 @@
 import type { BinaryKey } from '@coterie/kv/commands';
 import type { KeyRecord } from '../types.js';
-import { SplitMap } from './sharded-map.js';
+import { ShardedMap } from './sharded-map.js';
 import { Generation, type CacheEntry } from './generation.js';
 import { slabValueBytes, ValueSlabs } from './value-slabs.js';
 
@@ -26,7 +26,7 @@ const wasteBytesMin = 512 * 1024;
 /** Entries that a sweep passes with each put: so many that it ends before the next one is due. */
 const sweptPerPut = 16;
 /** And with each look: some milliseconds. */
-const sweptPerLook = 8_192;
+const sweptPerTick = 8_192;
 
 /**
  * The newest records by key, in a bounded number of bytes; keys known to be absent too.
@@ -45,7 +45,7 @@ const sweptPerLook = 8_192;
  */
 export class RecordCache {
   readonly #limitBytes: number;
-  #entries = new SplitMap<CacheEntry>();
+  #entries = new ShardedMap<CacheEntry>();
   /** Oldest first, never empty; the last one is being filled. */
   #generations: Generation[] = [new Generation(0)];
   #bytes = 0;
@@ -101,12 +101,12 @@ export class RecordCache {
   }
 
   /** About once a second: a sweep also ends where the writes have. */
-  look(): void {
-    this.#sweep(sweptPerLook);
+  tick(): void {
+    this.#sweep(sweptPerTick);
   }
 
   clear(): void {
-    this.#entries = new SplitMap();
+    this.#entries = new ShardedMap();
     this.#generations = [new Generation(0)];
     this.#sweeping = [];
     this.#bytes = 0;

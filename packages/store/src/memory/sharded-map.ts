@@ -7,7 +7,7 @@ const parts = 8;
  * A Map that grows beyond its table moves all of its entries in one call: at 65,000 that took 8 ms. Here one part does,
  * and another one some time later. Keys that all end alike stand in one part, which is as good as a Map.
  */
-export class SplitMap<V> {
+export class ShardedMap<V> {
   readonly #parts: readonly Map<string, V>[] = Array.from({ length: parts }, () => new Map<string, V>());
 
   get(key: string): V | undefined {

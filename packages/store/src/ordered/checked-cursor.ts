@@ -18,7 +18,7 @@ type Attempt = (read: () => Promise<readonly OrderedEntry[]>) => Promise<readonl
  * A walk whose pages are whole or an error: of each page it is asked whether anything was left out, before anybody sees
  * it. A range that lacks keys looks like any other, to an application as well as to apply.
  */
-export class SoundCursor implements OrderedCursor {
+export class CheckedCursor implements OrderedCursor {
   readonly #open: (rest: OrderedRange) => PageReader;
   readonly #attempt: Attempt;
   #rest: OrderedRange;

@@ -26,17 +26,17 @@ export class ModelFaults {
 
   /** @throws CoterieError ERR_STORAGE; SimulatedStop */
   run<T>(operation: OrderedOperation, act: () => T): T {
-    return this.#befall(this.saboteur?.(operation), operation, act);
+    return this.#inject(this.saboteur?.(operation), operation, act);
   }
 
   /** What a read found, as it is shown. @throws CoterieError ERR_CORRUPT, ERR_STORAGE; SimulatedStop */
   shown<T extends Uint8Array | undefined>(values: readonly T[]): readonly T[] {
     const strike = !this.active || values.length === 0 ? undefined : this.saboteur?.('read');
     if (strike?.kind === 'flip') return this.#flipped(values);
-    return this.#befall(strike, 'read', () => values);
+    return this.#inject(strike, 'read', () => values);
   }
 
-  #befall<T>(strike: DiskStrike | undefined, operation: OrderedOperation, act: () => T): T {
+  #inject<T>(strike: DiskStrike | undefined, operation: OrderedOperation, act: () => T): T {
     if (strike?.kind === 'error') {
       // What cannot be read is damage.
       const code = operation === 'read' && strike.code === 'EIO' ? 'ERR_CORRUPT' : 'ERR_STORAGE';

@@ -2,8 +2,9 @@ import { CoterieError, invariant } from '@coterie/errors';
 import type { Random } from '@coterie/raft';
 import { SimulatedStop } from '@coterie/wal/testing';
 import { completion } from '../completion.js';
+import { closedError } from '../store-errors.js';
 import { damagedBlock, ModelContents, read, unreadable, type Change, type Tree } from './model-contents.js';
-import { compactionBytes } from '../level/files/merge-space.js';
+import { compactionBytes } from '../level/files/compaction-space.js';
 import { ModelFaults, type OrderedSaboteur } from './model-faults.js';
 import type {
   OrderedBatch,
@@ -15,7 +16,7 @@ import type {
   OrderedStores,
 } from './ordered-store.js';
 import { SnapshotFence } from './snapshot-fence.js';
-import { SoundCursor, type PageReader } from './checked-cursor.js';
+import { CheckedCursor, type PageReader } from './checked-cursor.js';
 
 /** Runs a completion later; a simulator chooses when. Completions of different calls may run in any order. */
 export type Complete = (fn: () => void) => void;
@@ -182,7 +183,7 @@ class ModelOrderedStore implements OrderedStore {
   }
 
   iterate(range: OrderedRange): OrderedCursor {
-    return new SoundCursor(range, (rest) => this.#pageReader(rest));
+    return new CheckedCursor(range, (rest) => this.#pageReader(rest));
   }
 
   /** Registers the implicit snapshot of a read. @returns its release */
@@ -362,7 +363,7 @@ class ModelOrderedStore implements OrderedStore {
 
   #tree(snapshot: OrderedSnapshot | undefined): Tree {
     if (snapshot === undefined) return this.#contents.tree;
-    invariant(snapshot instanceof ModelSnapshot, 'a snapshot goes back to the store that took it');
+    invariant(snapshot instanceof ModelSnapshot, 'a snapshot is used only with the store that took it');
     return snapshot.tree;
   }
 
@@ -395,8 +396,4 @@ function pageOf(tree: Tree, { start, end, reverse, pageBytes, pageRecords = Infi
     if (bytes >= pageBytes || page.length >= pageRecords) return { page, ended: false, whole };
   }
   return { page, ended: true, whole };
-}
-
-function closedError(): Error {
-  return new CoterieError('ERR_CLOSED', { message: 'the store is closed' });
 }

@@ -1,94 +1,63 @@
-import { CoterieError } from '@coterie/errors';
 import type { History } from '../history/history.js';
 import type { RecentChanges } from '../memory/recent-changes.js';
+import { compactedError } from '../store-errors.js';
 import type { RevisionEvents } from '../types.js';
 
-/** Changes, and the revision to go on from. */
+/** Receives changes, and the revision to continue from. */
 export type ChangesRead = (error: Error | undefined, changes: readonly RevisionEvents[], next: number) => void;
 
-/** Where changes are read from. */
+/** Where changes are read from. `compactRevision` may grow during a read. */
 export interface ChangeSources {
   readonly recent: RecentChanges;
   readonly history: History;
-  readonly compactRevision: () => number;
-  readonly failed: (error: Error) => void;
+  readonly compactRevision: number;
+  readonly fail: (error: Error) => void;
 }
 
-/** Reads the changes of consecutive revisions, for watches. */
-export class ChangeReads {
-  readonly #sources: ChangeSources;
-
-  constructor(sources: ChangeSources) {
-    this.#sources = sources;
-  }
-
-  /**
-   * Newest changes in memory; those of earlier checkpoints from files.
-   *
-   * @throws CoterieError ERR_COMPACTED, ERR_CORRUPT, ERR_STORAGE
-   */
-  read(from: number, maxBytes: number, done: ChangesRead): void {
-    if (from < this.#sources.compactRevision()) {
-      done(this.#compacted(from), [], from);
-    } else if (from >= this.#sources.recent.firstRevision) {
-      this.#take(from, maxBytes, done);
-    } else {
-      this.#readFiles(from, maxBytes).then(
-        ({ changes, next }) => done(undefined, changes, next),
-        (error: unknown) => done(error as Error, [], from),
-      );
-    }
-  }
-
-  #take(from: number, maxBytes: number, done: ChangesRead): void {
-    let changes: readonly RevisionEvents[];
-    try {
-      changes = this.#recent(from, maxBytes);
-    } catch (error) {
-      done(error as Error, [], from);
-      return;
-    }
-    done(undefined, changes, nextRevision(changes, from));
-  }
-
-  #recent(from: number, maxBytes: number): readonly RevisionEvents[] {
-    try {
-      return this.#sources.recent.take(from, maxBytes);
-    } catch (error) {
-      // Memory that changed by itself.
-      this.#sources.failed(error as Error);
-      throw error;
-    }
-  }
-
-  async #readFiles(
-    from: number,
-    maxBytes: number,
-  ): Promise<{ readonly changes: readonly RevisionEvents[]; readonly next: number }> {
-    for (;;) {
-      const { firstRevision } = this.#sources.recent;
-      const changes = await this.#sources.history.read(from, maxBytes);
-      // Compaction may have taken the files while they were read.
-      if (from < this.#sources.compactRevision()) throw this.#compacted(from);
-      if (changes.length > 0) return { changes, next: nextRevision(changes, from) };
-      // No file holds a revision from there on, so memory did when we looked; it still does unless a checkpoint has
-      // moved it on since.
-      if (this.#sources.recent.firstRevision !== firstRevision) continue;
-      const newest = this.#recent(firstRevision, maxBytes);
-      // A revision that nobody made (a new store stands at one) is passed over, or a watch that begins there would ask
-      // for it for ever.
-      return { changes: newest, next: nextRevision(newest, firstRevision) };
-    }
-  }
-
-  #compacted(revision: number): Error {
-    const compactRevision = this.#sources.compactRevision();
-    const message = `revision ${revision} is compacted; the oldest is ${compactRevision}`;
-    return new CoterieError('ERR_COMPACTED', { message, compactRevision });
+/**
+ * Reads the changes of consecutive revisions: recent ones synchronously from memory, older ones from the history files.
+ * Reports ERR_COMPACTED, ERR_CORRUPT or ERR_STORAGE.
+ */
+export function readChanges(sources: ChangeSources, from: number, maxBytes: number, done: ChangesRead): void {
+  if (from < sources.compactRevision) {
+    done(compactedError(from, sources.compactRevision), [], from);
+  } else if (from >= sources.recent.firstRevision) {
+    done(...fromMemory(sources, from, maxBytes));
+  } else {
+    fromFiles(sources, from, maxBytes).then(
+      (result) => done(...result),
+      (error: unknown) => done(error as Error, [], from),
+    );
   }
 }
 
-function nextRevision(changes: readonly RevisionEvents[], from: number): number {
+function fromMemory({ recent, fail }: ChangeSources, from: number, maxBytes: number): Parameters<ChangesRead> {
+  try {
+    return found(recent.take(from, maxBytes), from);
+  } catch (error) {
+    // The frames were corrupted in memory.
+    fail(error as Error);
+    return [error as Error, [], from];
+  }
+}
+
+async function fromFiles(sources: ChangeSources, from: number, maxBytes: number): Promise<Parameters<ChangesRead>> {
+  for (;;) {
+    const { firstRevision } = sources.recent;
+    const changes = await sources.history.read(from, maxBytes);
+    // A compaction may have removed the files during the read.
+    if (from < sources.compactRevision) throw compactedError(from, sources.compactRevision);
+    if (changes.length > 0) return found(changes, from);
+    // No file has a revision from `from` on, so memory had the next one, unless a checkpoint has trimmed it since.
+    if (sources.recent.firstRevision !== firstRevision) continue;
+    // Skips revisions without changes, such as a new store's first. A watch that starts there would never advance.
+    const result = fromMemory(sources, firstRevision, maxBytes);
+    if (result[0] !== undefined) throw result[0];
+    return result;
+  }
+}
+
+function found(changes: readonly RevisionEvents[], from: number): Parameters<ChangesRead> {
   const last = changes.at(-1);
-  return last === undefined ? from : last.revision + 1;
+  return [undefined, changes, last === undefined ? from : last.revision + 1];
 }

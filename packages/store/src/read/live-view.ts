@@ -1,7 +1,7 @@
 import { CoterieError } from '@coterie/errors';
-import { completion, nextTurn, type Defer } from '../completion.js';
+import { nextTurn, type Defer } from '../completion.js';
 import type { DiskImage, RecordCursor } from '../images/disk-image.js';
-import { mergeOrdered, type Overlay } from '../memory/memtable-stack.js';
+import { mergeOrdered, type MemtableStack } from '../memory/memtable-stack.js';
 import type { PointReads } from './point-reads.js';
 import type { BinaryKey, KeyRange } from '@coterie/kv/commands';
 import type { KeyedRecord, KeyRecord, PageSize, StoreView, ViewRange } from '../types.js';
@@ -9,7 +9,7 @@ import type { KeyedRecord, KeyRecord, PageSize, StoreView, ViewRange } from '../
 /** What a view reads from, as it was when the view was opened. */
 export interface ViewSource {
   readonly image: DiskImage;
-  readonly overlay: Overlay;
+  readonly memtables: MemtableStack;
   readonly revision: number;
   readonly reads: PointReads;
   readonly defer: Defer;
@@ -40,23 +40,23 @@ export class LiveView implements StoreView {
     this.#source = source;
     this.revision = source.revision;
     source.image.hold();
-    source.overlay.active.openView();
+    source.memtables.active.openView();
   }
 
   /** The memory it holds back once its memtables have gone to disk. */
-  get overlay(): Overlay {
-    return this.#source.overlay;
+  get memtables(): MemtableStack {
+    return this.#source.memtables;
   }
 
   async get(key: BinaryKey): Promise<KeyRecord | undefined> {
     this.#check();
-    const version = this.#source.overlay.at(key, this.revision);
+    const version = this.#source.memtables.at(key, this.revision);
     return version === undefined ? this.#read(this.#source.reads.read(this.#source.image, key)) : version.record;
   }
 
   async *scan(what: ViewRange & PageSize): AsyncGenerator<readonly KeyedRecord[], undefined, undefined> {
     this.#check();
-    const { overlay, image, defer } = this.#source;
+    const { memtables, image, defer } = this.#source;
     const { reverse, pageBytes, pageRecords } = what;
     const cursor = image.iterate(what.range, reverse, pageBytes, pageRecords);
     this.#cursors.add(cursor);
@@ -66,13 +66,13 @@ export class LiveView implements StoreView {
     try {
       for (;;) {
         if (stored.length === 0 && more) {
-          const page = await this.#read(completion<readonly KeyedRecord[]>((done) => cursor.next(done)));
+          const page = await this.#read(cursor.next());
           this.#check();
           more = page.length > 0;
-          stored = [...overlay.visible(page, this.revision)];
+          stored = [...memtables.visible(page, this.revision)];
           if (more && stored.length === 0) continue;
         }
-        const remembered = overlay.created(rest, reverse, this.revision);
+        const remembered = memtables.created(rest, reverse, this.revision);
         const page = fillPage(stored, more, remembered, what);
         const last = page.at(-1);
         if (last === undefined) {
@@ -103,7 +103,7 @@ export class LiveView implements StoreView {
     // Whoever stopped between two pages may never come back for the next one.
     for (const cursor of this.#cursors) cursor.close();
     this.#cursors.clear();
-    this.#source.overlay.active.closeView();
+    this.#source.memtables.active.closeView();
     this.#source.image.release();
     this.#source.closed(this);
   }

@@ -1,11 +1,11 @@
 import { InvariantError } from '@coterie/errors';
-import { completion } from '../completion.js';
 import type { DiskImage, RecordCursor } from '../images/disk-image.js';
 import type { Layers } from '../memory/layers.js';
 import { mergeOrdered, newest } from '../memory/memtable-stack.js';
 import type { StoreLimits } from '../store-limits.js';
 import type { BinaryKey, KeyRange } from '@coterie/kv/commands';
 import type { KeyedRecord, Wanted } from '../types.js';
+import { readAndCache } from './point-reads.js';
 
 /** Records of a range as the disk has them, without those that memory had deleted. */
 interface LoadedRange {
@@ -98,12 +98,12 @@ export class Prefetch {
 
   /** @see Store.scan */
   scan(range: KeyRange, limit: number): readonly KeyedRecord[] | undefined {
-    const { image, overlay } = this.#layers;
+    const { image, memtables } = this.#layers;
     const loaded = this.#ranges.get(rangeId(range));
     if (loaded?.image !== image) return undefined;
     const found: KeyedRecord[] = [];
-    const visible = overlay.visible(loaded.records, newest);
-    for (const next of mergeOrdered(visible, overlay.created(range, false, newest), false)) {
+    const visible = memtables.visible(loaded.records, newest);
+    for (const next of mergeOrdered(visible, memtables.created(range, false, newest), false)) {
       if (loaded.coveredTo !== undefined && next.key >= loaded.coveredTo) return undefined;
       found.push(next);
       if (found.length >= limit) return found;
@@ -142,12 +142,8 @@ export class Prefetch {
         if (keys === this.#gathered) this.#gathered = undefined;
       }
       for (let at = 0; at < keys.length; at += readKeys) {
-        const group = keys.slice(at, at + readKeys);
-        const records = await completion<readonly (KeyedRecord['record'] | undefined)[]>((done) => {
-          image.getMany(group, done);
-        });
+        await readAndCache(this.#layers, image, keys.slice(at, at + readKeys));
         this.#steps++;
-        group.forEach((key, position) => this.#layers.admit(image, key, records[position]));
       }
       let bytes = 0;
       for (const { range, limit } of ranges) {
@@ -184,10 +180,10 @@ export class Prefetch {
     // An empty range takes memory too.
     let bytes = recordBytes + range.start.length + (range.end?.length ?? 0);
     for (;;) {
-      const page = await completion<readonly KeyedRecord[]>((done) => cursor.next(done));
+      const page = await cursor.next();
       this.#steps++;
       for (const entry of page) {
-        const version = this.#layers.overlay.find(entry.key);
+        const version = this.#layers.memtables.find(entry.key);
         if (version !== undefined && version.record === undefined) continue;
         records.push(entry);
         bytes += recordBytes + entry.key.length + entry.record.value.length;

@@ -34,10 +34,10 @@ export class Views {
     if (this.#open.size >= this.#limits.views) {
       throw new CoterieError('ERR_OVERLOADED', { message: `${this.#open.size} views are open already` });
     }
-    const { image, overlay } = this.#layers;
+    const { image, memtables } = this.#layers;
     const view = new LiveView({
       image,
-      overlay,
+      memtables,
       revision,
       reads: this.#reads,
       defer: this.#defer,
@@ -63,9 +63,9 @@ export class Views {
 
   #heldBytes(): number {
     const held = new Set<Memtable>();
-    for (const { overlay } of this.#open) {
-      held.add(overlay.active);
-      if (overlay.frozen !== undefined) held.add(overlay.frozen);
+    for (const { memtables } of this.#open) {
+      held.add(memtables.active);
+      if (memtables.frozen !== undefined) held.add(memtables.frozen);
     }
     this.#retired = this.#retired.filter((memtable) => held.has(memtable));
     return this.#retired.reduce((sum, { bytes }) => sum + bytes, 0);

@@ -25,7 +25,7 @@ interface Export {
  * again a file that is shared for as long as anybody reads it would never go; so the next one to begin gets a new file,
  * and at most as many files are there as transfers.
  */
-export class Exports {
+export class SnapshotExports {
   readonly #files: BackgroundFiles;
   readonly #path: (index: number, count: number) => string;
   /** To be shared. */
@@ -38,14 +38,10 @@ export class Exports {
     this.#path = path;
   }
 
-  /**
-   * @param hold takes hold of what is exported, for a file that is not there yet.
-   *
-   * @throws CoterieError ERR_CORRUPT, ERR_STORAGE
-   */
-  async open(state: StoreState, hold: () => ExportSource & { release(): void }): Promise<SnapshotSource> {
-    const found = this.#byState.get(state);
-    const shared = found ?? { written: this.#write(state, hold()), readers: 0, removed: false };
+  /** Exports a checkpoint, or joins its export. @throws CoterieError ERR_CORRUPT, ERR_STORAGE */
+  async open(source: ExportSource): Promise<SnapshotSource> {
+    const { state } = source;
+    const shared = this.#byState.get(state) ?? { written: this.#write(source), readers: 0, removed: false };
     this.#byState.set(state, shared);
     this.#open.add(shared);
     shared.readers++;
@@ -64,12 +60,15 @@ export class Exports {
     await Promise.all([...this.#open].map((shared) => this.#drop(shared)));
   }
 
-  async #write(state: StoreState, source: ExportSource & { release(): void }): Promise<ExportedFile> {
-    const path = this.#path(state.appliedIndex, ++this.#count);
+  async #write(source: ExportSource): Promise<ExportedFile> {
+    // Both are held before the first await, while they still belong to the exported checkpoint.
+    const { manifest, release } = source.history.hold();
+    source.image.hold();
+    const path = this.#path(source.state.appliedIndex, ++this.#count);
     try {
       const file = await completion<FileHandle>((done) => this.#files.open(path, 'create', done));
       try {
-        return { path, file, size: await writeExport(this.#files, file, source) };
+        return { path, file, size: await writeExport(this.#files, file, { ...source, manifest }) };
       } catch (error) {
         await this.#remove(path, file);
         throw error;
@@ -77,7 +76,8 @@ export class Exports {
     } catch (error) {
       throw storageError('cannot export a snapshot', error);
     } finally {
-      source.release();
+      release();
+      source.image.release();
     }
   }
 

@@ -7,7 +7,7 @@ import type { DiskImage } from '../images/disk-image.js';
 import { ListedRun } from '../history/change-run.js';
 import type { History } from '../history/history.js';
 import { emptyManifest, type HistoryManifest } from '../history/manifest.js';
-import type { KeyedRecord, StoreState } from '../types.js';
+import type { StoreState } from '../types.js';
 import {
   blockBytes,
   blockKinds,
@@ -18,15 +18,16 @@ import {
   type SnapshotTotals,
 } from './snapshot-format.js';
 
-/** The checkpoint that is exported, held for as long as that takes. */
+/** The last durable checkpoint, to be exported. */
 export interface ExportSource {
   readonly state: StoreState;
   readonly image: DiskImage;
   readonly history: History;
-  readonly manifest: HistoryManifest;
   /** Bytes of one read. */
   readonly sliceBytes: number;
 }
+
+type HeldSource = ExportSource & { readonly manifest: HistoryManifest };
 
 /**
  * Writes a checkpoint as one file in the format of `snapshot-format.ts`.
@@ -37,7 +38,7 @@ export interface ExportSource {
  *
  * @returns its size. @throws CoterieError ERR_CORRUPT, ERR_STORAGE
  */
-export async function writeExport(files: BackgroundFiles, file: FileHandle, source: ExportSource): Promise<number> {
+export async function writeExport(files: BackgroundFiles, file: FileHandle, source: HeldSource): Promise<number> {
   const writer = new BlockWriter(files, file);
   await writer.put(blockKinds.state, encodeCheckpoint({ state: source.state, history: emptyManifest }));
   await writer.flush();
@@ -54,13 +55,11 @@ async function exportKeys(writer: BlockWriter, { state, image, sliceBytes }: Exp
   const cursor = image.iterate({ start: '' }, false, sliceBytes);
   const found = new ContentSum();
   try {
-    for (;;) {
-      const page = await completion<readonly KeyedRecord[]>((done) => cursor.next(done));
+    for (let page = await cursor.next(); page.length > 0; page = await cursor.next()) {
       for (const entry of page) {
         await writer.put(blockKinds.keys, encodeItem(entry));
         found.add(entry.record.crc32c);
       }
-      if (page.length === 0) break;
     }
   } finally {
     cursor.close();
@@ -75,7 +74,7 @@ async function exportKeys(writer: BlockWriter, { state, image, sliceBytes }: Exp
 
 async function exportEvents(
   writer: BlockWriter,
-  { state, history, manifest, sliceBytes }: ExportSource,
+  { state, history, manifest, sliceBytes }: HeldSource,
 ): Promise<number> {
   let count = 0;
   for (let from = state.compactRevision; ;) {

@@ -2,11 +2,11 @@ import type { SnapshotMeta, SnapshotSink } from '@coterie/raft';
 import { CoterieError } from '@coterie/errors';
 import type { BackgroundFiles } from '@coterie/wal';
 import { decodeCheckpoint, encodeCheckpoint, type CheckpointRecord } from '../checkpoint/checkpoint-record.js';
-import { nextTurn, type Defer } from '../completion.js';
+import { completion, nextTurn, type Defer } from '../completion.js';
 import { ChangeAssembler } from '../history/change-assembler.js';
 import { ListedRun } from '../history/change-run.js';
 import { emptyManifest, type HistoryManifest } from '../history/manifest.js';
-import { SegmentWriter } from '../history/history-writer.js';
+import { HistoryWriter } from '../history/history-writer.js';
 import type { OrderedStore } from '../ordered/ordered-store.js';
 import { encodeRecord } from '../memory/record-codec.js';
 import { checkpointKey, storedKey } from '../memory/stored-keys.js';
@@ -27,10 +27,9 @@ import {
 export interface ImportTarget {
   readonly directory: string;
   readonly store: OrderedStore;
-  readonly files: BackgroundFiles;
+  readonly background: BackgroundFiles;
   readonly limits: { readonly segmentBytes: number; readonly sliceBytes: number };
   readonly defer: Defer;
-  readonly close: () => Promise<void>;
   /** Removes what was built; closed before. */
   readonly remove: () => Promise<void>;
 }
@@ -44,8 +43,8 @@ export interface ImportTarget {
  */
 export class SnapshotImport implements SnapshotSink {
   readonly meta: SnapshotMeta;
-  readonly #target: ImportTarget;
-  readonly #writer: SegmentWriter;
+  readonly target: ImportTarget;
+  readonly #writer: HistoryWriter;
   readonly #batches: SyncedBatches;
   readonly #assembler = new ChangeAssembler(0);
   #unread: Uint8Array = new Uint8Array(0);
@@ -63,9 +62,9 @@ export class SnapshotImport implements SnapshotSink {
 
   constructor(meta: SnapshotMeta, target: ImportTarget) {
     this.meta = meta;
-    this.#target = target;
+    this.target = target;
     this.#batches = new SyncedBatches(target.store);
-    this.#writer = new SegmentWriter(target.files, target.directory, emptyManifest, target.limits);
+    this.#writer = new HistoryWriter(target.background, target.directory, emptyManifest, target.limits);
   }
 
   get offset(): number {
@@ -75,14 +74,6 @@ export class SnapshotImport implements SnapshotSink {
   /** The received checkpoint, once it is durable. */
   get checkpoint(): CheckpointRecord | undefined {
     return this.#checkpoint;
-  }
-
-  get directory(): string {
-    return this.#target.directory;
-  }
-
-  get store(): OrderedStore {
-    return this.#target.store;
   }
 
   /** Whether it can still become a store. */
@@ -98,7 +89,7 @@ export class SnapshotImport implements SnapshotSink {
       let bytes: Uint8Array = this.#unread.length === 0 ? chunk : Buffer.concat([this.#unread, chunk]);
       for (let block = decodeBlock(bytes); block !== undefined; block = decodeBlock(bytes)) {
         await this.#take(block);
-        await nextTurn(this.#target.defer);
+        await nextTurn(this.target.defer);
         if (this.#fault !== undefined) throw this.#fault;
         bytes = bytes.subarray(blockHeadBytes + block.content.length);
       }
@@ -146,8 +137,8 @@ export class SnapshotImport implements SnapshotSink {
     await this.#step;
     this.#batches.discard();
     await this.#writer.close().catch(() => undefined);
-    await this.#target.close();
-    if (this.#checkpoint === undefined) await this.#target.remove();
+    await completion<undefined>((done) => this.target.store.close(done));
+    if (this.#checkpoint === undefined) await this.target.remove();
   }
 
   #complete(): StoreState {

@@ -1,9 +1,9 @@
-import { open, readdir, readFile, stat, type FileHandle } from 'node:fs/promises';
+import { open, readdir, readFile, stat } from 'node:fs/promises';
 import { systemErrorCode } from '@coterie/wal';
 import { levelPieceBytes, LevelLogReader, type LevelLog } from './level-log.js';
 import { readLevelManifest, type LevelVersion } from './level-manifest.js';
 import { corruptLevel } from './level-numbers.js';
-import { TableCheck, type NamedTable } from './table-check.js';
+import { readFully, TableCheck, type LiveTable } from './table-check.js';
 
 /**
  * Bytes of tables that are checked before a store is opened, the newest first: what this takes must not grow with the
@@ -47,7 +47,7 @@ export async function checkLevelFiles(directory: string, readBytesMax: number): 
 }
 
 /** As far as `bytesMax` reach, about. @returns how far that was */
-async function checkFront(path: string, table: NamedTable, bytesMax: number): Promise<number> {
+async function checkFront(path: string, table: LiveTable, bytesMax: number): Promise<number> {
   const check = new TableCheck(path, table);
   let at = 0;
   while (at < table.bytes && at < bytesMax) at = (await check.next()) ?? table.bytes;
@@ -55,7 +55,7 @@ async function checkFront(path: string, table: NamedTable, bytesMax: number): Pr
 }
 
 /** The tables of a LevelDB, also while it is open. @throws as {@link checkLevelFiles} */
-export async function namedTables(directory: string): Promise<readonly NamedTable[]> {
+export async function liveTables(directory: string): Promise<readonly LiveTable[]> {
   const version = await levelVersion(directory);
   return version === undefined ? [] : newestFirst(version);
 }
@@ -66,7 +66,7 @@ export async function levelVersion(directory: string): Promise<LevelVersion | un
 }
 
 /** Bytes of tables that the MANIFEST does not name. LevelDB removes those that it finds when it is opened. */
-export async function unnamedBytes(directory: string, { tables }: LevelVersion): Promise<number> {
+export async function unreferencedBytes(directory: string, { tables }: LevelVersion): Promise<number> {
   let bytes = 0;
   for (const name of await namesIn(directory)) {
     const number = Number(/^(\d+)\.(ldb|sst)$/.exec(name)?.[1] ?? NaN);
@@ -80,22 +80,13 @@ async function readThrough(path: string, piece: Uint8Array, bytesMax: number): P
   if (bytesMax <= 0) return;
   const file = await open(path, 'r');
   try {
-    for (let left = bytesMax; left > 0 && (await fill(file, piece)) === piece.length; left -= piece.length);
+    for (let left = bytesMax; left > 0 && (await readFully(file, piece)) === piece.length; left -= piece.length);
   } finally {
     await file.close();
   }
 }
 
-/** From where the file stands. @returns how many bytes there were */
-async function fill(file: FileHandle, into: Uint8Array): Promise<number> {
-  let got = 0;
-  for (let more = -1; more !== 0 && got < into.length; got += more) {
-    ({ bytesRead: more } = await file.read(into, got, into.length - got));
-  }
-  return got;
-}
-
-function newestFirst({ tables }: LevelVersion): readonly NamedTable[] {
+function newestFirst({ tables }: LevelVersion): readonly LiveTable[] {
   return [...tables]
     .sort(([a], [b]) => b - a)
     .map(([number, { bytes }]) => ({ digits: String(number).padStart(6, '0'), bytes }));
@@ -108,8 +99,8 @@ async function currentVersion(directory: string, names: readonly string[]): Prom
   const edits: Uint8Array[] = [];
   const reader = new LevelLogReader((edit) => edits.push(edit));
   reader.read(await readFile(`${directory}/${manifest}`));
-  const { soundBehind, defectAt } = reader.finish();
-  if (soundBehind) throw corruptLevel(`${manifest} is damaged at byte ${defectAt}`);
+  const { validAfterDefect, defectAt } = reader.finish();
+  if (validAfterDefect) throw corruptLevel(`${manifest} is damaged at byte ${defectAt}`);
   return readLevelManifest(edits);
 }
 
@@ -145,7 +136,8 @@ async function checkLogs(directory: string, names: readonly string[], { logNumbe
   let torn: { readonly name: string; readonly log: LevelLog } | undefined;
   for (const { name } of logs) {
     const log = await readLog(`${directory}/${name}`);
-    if (log.soundBehind) throw corruptLevel(`${name} is damaged at byte ${log.defectAt}, in front of a whole batch`);
+    if (log.validAfterDefect)
+      throw corruptLevel(`${name} is damaged at byte ${log.defectAt}, in front of a whole batch`);
     if (torn !== undefined && log.count > 0)
       throw corruptLevel(`${torn.name} is damaged at byte ${torn.log.defectAt}, and ${name} follows`);
     if (log.defectAt !== undefined) torn ??= { name, log };
@@ -159,7 +151,7 @@ async function readLog(path: string): Promise<LevelLog> {
   try {
     const piece = new Uint8Array(levelPieceBytes);
     for (;;) {
-      const got = await fill(file, piece);
+      const got = await readFully(file, piece);
       reader.read(piece.subarray(0, got));
       if (got < piece.length) return reader.finish();
     }

@@ -1,7 +1,7 @@
 import { readError } from '@coterie/wal';
 import type { FileStep, FileWalk } from '../../ordered/ordered-store.js';
-import { namedTables } from './check-level-files.js';
-import { TableCheck, type NamedTable } from './table-check.js';
+import { liveTables } from './check-level-files.js';
+import { TableCheck, type LiveTable } from './table-check.js';
 
 /**
  * {@link FileWalk} over the tables of an open LevelDB.
@@ -11,7 +11,7 @@ import { TableCheck, type NamedTable } from './table-check.js';
  */
 export class LevelFileWalk implements FileWalk {
   readonly #directory: string;
-  #tables: NamedTable[] | undefined;
+  #tables: LiveTable[] | undefined;
   #check: TableCheck | undefined;
   #checkedBytes = 0;
 
@@ -22,7 +22,7 @@ export class LevelFileWalk implements FileWalk {
   async next(): Promise<FileStep> {
     try {
       // What comes later was written while somebody looked.
-      this.#tables ??= [...(await namedTables(this.#directory))];
+      this.#tables ??= [...(await liveTables(this.#directory))];
       const bytes = this.#tables.length === 0 ? 0 : await this.#nextPiece(this.#tables);
       return { bytes, left: this.#tables.reduce((sum, table) => sum + table.bytes, 0) - this.#checkedBytes };
     } catch (error) {
@@ -30,7 +30,7 @@ export class LevelFileWalk implements FileWalk {
     }
   }
 
-  async #nextPiece(tables: NamedTable[]): Promise<number> {
+  async #nextPiece(tables: LiveTable[]): Promise<number> {
     const table = tables[0]!;
     this.#check ??= new TableCheck(`${this.#directory}/${table.digits}.ldb`, table);
     const before = this.#checkedBytes;

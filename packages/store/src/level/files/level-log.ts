@@ -12,7 +12,7 @@ export interface LevelLog {
   /** Where the first thing stands that is no part of a record; undefined in a file that is sound to its end. */
   readonly defectAt: number | undefined;
   /** A whole record stands behind the defect: LevelDB would leave out what is between and say nothing. */
-  readonly soundBehind: boolean;
+  readonly validAfterDefect: boolean;
 }
 
 /** LevelDB stores checksums so that one of bytes that hold checksums is no trivial one. */
@@ -35,7 +35,7 @@ export class LevelLogReader {
   /** Where the record that is being put together began. */
   #begin: number | undefined;
   #defectAt: number | undefined;
-  #soundBehind = false;
+  #validAfterDefect = false;
   #count = 0;
 
   /** @param take gets the records in front of the first defect; left out, none is put together */
@@ -56,7 +56,7 @@ export class LevelLogReader {
 
   finish(): LevelLog {
     if (this.#begin !== undefined) this.#defect(this.#begin);
-    return { count: this.#count, defectAt: this.#defectAt, soundBehind: this.#soundBehind };
+    return { count: this.#count, defectAt: this.#defectAt, validAfterDefect: this.#validAfterDefect };
   }
 
   /** @returns where the next fragment begins */
@@ -87,7 +87,7 @@ export class LevelLogReader {
 
   #finish(): void {
     if (this.#defectAt !== undefined) {
-      this.#soundBehind = true;
+      this.#validAfterDefect = true;
     } else {
       this.#count++;
       this.#take?.(this.#parts.length === 1 ? (this.#parts[0] as Uint8Array) : Buffer.concat(this.#parts));

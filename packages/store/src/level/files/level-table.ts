@@ -1,7 +1,7 @@
 import { crc32c } from '@coterie/wal';
 import { unmasked } from './level-log.js';
 import { corruptLevel, LevelReader } from './level-numbers.js';
-import { unpackSnappy } from './snappy.js';
+import { decompressSnappy } from './snappy.js';
 
 export const footerBytes = 48;
 /** Behind each block: how it is packed, and its checksum. */
@@ -59,7 +59,7 @@ export function nextBlock(at: number, { entries, metaindex }: TableIndex): Handl
  */
 export function indexEntries(stored: Uint8Array, size: number): LevelReader {
   const content = stored.subarray(0, size);
-  const index = stored[size] === packedBySnappy ? unpackSnappy(content) : content;
+  const index = stored[size] === packedBySnappy ? decompressSnappy(content) : content;
   const restarts = new DataView(index.buffer, index.byteOffset + index.length - 4, 4).getUint32(0, true);
   return new LevelReader(index.subarray(0, index.length - 4 * (restarts + 1)));
 }

@@ -4,7 +4,7 @@ import { corruptLevel, LevelReader } from './level-numbers.js';
 const unpackedBytesMax = 64 * 1024 * 1024;
 
 /** Unpacks a block of Snappy (google/snappy, format_description.txt). @throws CoterieError ERR_CORRUPT */
-export function unpackSnappy(packed: Uint8Array): Uint8Array {
+export function decompressSnappy(packed: Uint8Array): Uint8Array {
   const from = new LevelReader(packed);
   const size = from.uint();
   if (size > unpackedBytesMax) throw corruptLevel(`a block of ${size} bytes`);

@@ -18,7 +18,7 @@ import {
 const pieceBytes = 1024 * 1024;
 
 /** A table that the MANIFEST names. */
-export interface NamedTable {
+export interface LiveTable {
   readonly digits: string;
   readonly bytes: number;
 }
@@ -33,13 +33,13 @@ export interface NamedTable {
  */
 export class TableCheck {
   readonly #path: string;
-  readonly #table: NamedTable;
+  readonly #table: LiveTable;
   #index: TableIndex | undefined;
   /** Up to here it is checked. */
   #at = 0;
   #buffer = new Uint8Array(0);
 
-  constructor(path: string, table: NamedTable) {
+  constructor(path: string, table: LiveTable) {
     this.#path = path;
     this.#table = table;
   }
@@ -77,7 +77,7 @@ export class TableCheck {
     const end = index.offset + index.size + trailerBytes;
     if (end !== bytes - footerBytes) throw corruptLevel(`its index ends at byte ${end} of ${bytes - footerBytes}`);
     const stored = Uint8Array.from(await this.#read(file, index.offset, end - index.offset));
-    await checkSlowly(stored, index);
+    await checkInSlices(stored, index);
     return { entries: indexEntries(stored, index.size), metaindex, index };
   }
 
@@ -109,17 +109,23 @@ export class TableCheck {
 
   async #read(file: FileHandle, at: number, bytes: number): Promise<Uint8Array> {
     if (this.#buffer.length < bytes) this.#buffer = new Uint8Array(bytes);
-    let got = 0;
-    for (let more = -1; more !== 0 && got < bytes; got += more) {
-      ({ bytesRead: more } = await file.read(this.#buffer, got, bytes - got, at + got));
-    }
+    const got = await readFully(file, this.#buffer.subarray(0, bytes), at);
     if (got < bytes) throw corruptLevel(`it ends at byte ${at + got} of ${this.#table.bytes}`);
     return this.#buffer.subarray(0, bytes);
   }
 }
 
+/** Fills `into`, from `at` or else from the file's position. @returns the bytes read, fewer only at the file's end */
+export async function readFully(file: FileHandle, into: Uint8Array, at?: number): Promise<number> {
+  let got = 0;
+  for (let more = -1; more !== 0 && got < into.length; got += more) {
+    ({ bytesRead: more } = await file.read(into, got, into.length - got, at === undefined ? null : at + got));
+  }
+  return got;
+}
+
 /** The index of a large table has some MB. */
-async function checkSlowly(stored: Uint8Array, { offset, size }: Handle): Promise<void> {
+async function checkInSlices(stored: Uint8Array, { offset, size }: Handle): Promise<void> {
   let sum = 0;
   for (let at = 0; at <= size; at += pieceBytes) {
     sum = crc32c(stored, sum, at, Math.min(size + 1, at + pieceBytes));

@@ -15,26 +15,26 @@ export function oversizedTables({ tables }: LevelVersion): readonly number[] {
 }
 
 /** How much LevelDB may write before it frees any space, in a store of so many bytes. */
-export function mergeSpace(storedBytes: number, oversized: boolean): number {
+export function compactionSpace(storedBytes: number, oversized: boolean): number {
   return oversized ? storedBytes : Math.min(storedBytes, compactionBytes);
 }
 
-/** {@link mergeSpace} of a closed store. */
-export function mergedBytes(version: LevelVersion): number {
+/** {@link compactionSpace} of a closed store. */
+export function compactionSpaceOf(version: LevelVersion): number {
   const stored = [...version.tables.values()].reduce((sum, { bytes }) => sum + bytes, 0);
-  return mergeSpace(stored, oversizedTables(version).length > 0);
+  return compactionSpace(stored, oversizedTables(version).length > 0);
 }
 
 /** Tables in level 0, and bytes in level 1, from which on LevelDB merges them; ten times as many bytes a level. */
-const mergedFromTables = 4;
-const mergedFromBytes = 10 * 1024 * 1024;
+const compactFromTables = 4;
+const compactFromBytes = 10 * 1024 * 1024;
 
 /** Whether LevelDB begins to merge as soon as it is opened. */
-export function mergesAtOnce({ tables }: LevelVersion): boolean {
+export function compactsOnOpen({ tables }: LevelVersion): boolean {
   // What the log holds becomes a table of level 0 first.
   const levels = [1, 0, 0, 0, 0, 0, 0];
   for (const { level, bytes } of tables.values()) levels[level]! += level === 0 ? 1 : bytes;
   const [first, ...deeper] = levels as [number, ...number[]];
   // The deepest one is never too large.
-  return first >= mergedFromTables || deeper.slice(0, -1).some((bytes, at) => bytes >= mergedFromBytes * 10 ** at);
+  return first >= compactFromTables || deeper.slice(0, -1).some((bytes, at) => bytes >= compactFromBytes * 10 ** at);
 }
