@@ -57,7 +57,8 @@ async function* generate(
   const stream = engine.iterate(checked);
   const ending: CloseListener = { storeClosed: () => stream.close() };
   lifecycle.enter(ending);
-  const unlisten = signal === undefined ? undefined : onceAborted(signal, () => stream.close());
+  // An abort cannot rely on the finalizer: the stack trace of its reason may retain the iteration.
+  const unlisten = signal === undefined ? undefined : onceAborted(signal, () => running.end?.());
   running.end = () => {
     running.end = undefined;
     unlisten?.();

@@ -122,3 +122,19 @@ describe('a watch that was ended by its signal', () => {
     expect(watch.deref()).toBeUndefined();
   });
 });
+
+describe('an iteration that was aborted and never resumed', () => {
+  it('is garbage collected, even if the abort reason refers to it', async () => {
+    await fill('old');
+    const beginAndAbort = async (): Promise<WeakRef<object>> => {
+      const abort = new AbortController();
+      const iteration = store.iterate({ all: true }, { signal: abort.signal });
+      await iteration.next();
+      abort.abort({ iteration });
+      return new WeakRef(iteration);
+    };
+    const iteration = await beginAndAbort();
+    await afterCollection();
+    expect(iteration.deref()).toBeUndefined();
+  });
+});
