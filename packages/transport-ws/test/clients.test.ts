@@ -8,7 +8,7 @@ const file = (name: string): string => new URL(`fixtures/${name}`, import.meta.u
 const ofHost = { certFile: file('localhost-cert.pem'), keyFile: file('localhost-key.pem') };
 const ofPeer = { certFile: file('n1.crt'), keyFile: file('n1.key') };
 
-function dialFrom(end: End, more: Partial<MemberDiallerOptions> = {}): () => Promise<unknown> {
+function dialFrom(end: Pick<End, 'peer'>, more: Partial<MemberDiallerOptions> = {}): () => Promise<unknown> {
   const dialler = new MemberDialler({
     ...{ clusterId: 'c', secrets: [], insecure: false, dialTimeoutMs: 2_000, keepAliveMs: 1_000 },
     logger: new Journal(),
@@ -60,7 +60,7 @@ it('names the hosts of a certificate that is not for the dialled address', async
 it('suggests wss: when a TLS port is dialled without TLS', async () => {
   const end = await open(1, { clients, listen: { port: 0, tls: ofHost } });
   const peer = { ...end.peer, address: end.peer.address.replace('wss:', 'ws:') };
-  await expect(dialFrom({ ...end, peer })()).rejects.toThrow('if it uses TLS, write wss: in its address');
+  await expect(dialFrom({ peer })()).rejects.toThrow('if it uses TLS, write wss: in its address');
 });
 
 it('reports every address of a host that has several', async () => {
@@ -72,7 +72,7 @@ it('reports every address of a host that has several', async () => {
     setImmediate(args.at(-1) as (error: null, found: object[]) => void, null, addresses);
   }) as typeof dns.lookup);
   onTestFinished(() => lookup.mockRestore());
-  const twice = { ...end, peer: { ...end.peer, address: `ws://localhost:${port}` } } as End;
+  const twice = { peer: { ...end.peer, address: `ws://localhost:${port}` } };
   await expect(dialFrom(twice)()).rejects.toMatchObject({
     message: `connect ECONNREFUSED 127.0.0.1:${port}; connect ECONNREFUSED 127.0.0.2:${port}`,
     reason: 'refused',

@@ -68,7 +68,8 @@ test.skipIf(!linux)('the command does not outlive the shell that reports its sta
 });
 
 /** A shell script that forwards no signals to its step. The step takes a moment to exit after SIGTERM. */
-const step = `trap 'sleep 0.3; echo stopped; exit' TERM; echo ready; for i in $(seq 100); do sleep 0.1; done; echo survived`;
+const step = `trap 'sleep 0.3; echo stopped; exit' TERM; echo ready
+  for i in $(seq 100); do sleep 0.1; done; echo survived`;
 const scriptWithStep = ['sh', '-c', 'sh -c "$0" 2>/dev/null; echo next', step];
 
 test.skipIf(!linux)('a script that dies from a forwarded signal leaves no step running without the lock', async () => {
