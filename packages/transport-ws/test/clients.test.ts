@@ -68,9 +68,9 @@ it('reports every address of a host that has several', async () => {
   const { port } = new URL(end.peer.address);
   await end.transport.close();
   const addresses = ['127.0.0.1', '127.0.0.2'].map((address) => ({ address, family: 4 }));
-  const lookup = vi.spyOn(dns, 'lookup').mockImplementation(((...args: unknown[]) => {
+  const lookup = vi.spyOn(dns, 'lookup').mockImplementation((...args: unknown[]) => {
     setImmediate(args.at(-1) as (error: null, found: object[]) => void, null, addresses);
-  }) as typeof dns.lookup);
+  });
   onTestFinished(() => lookup.mockRestore());
   const twice = { peer: { ...end.peer, address: `ws://localhost:${port}` } };
   await expect(dialFrom(twice)()).rejects.toMatchObject({
