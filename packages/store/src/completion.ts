@@ -1,8 +1,8 @@
 /**
- * Calls a callback port from an async function.
+ * Turns a call of a callback port into a promise.
  *
- * The ports have callbacks so that a simulator decides when a thing completes; what follows a completion may be a
- * microtask, because those run in one order only.
+ * Ports use callbacks so that the simulator decides when an operation completes. The continuation may be a microtask,
+ * because microtasks run in a deterministic order.
  */
 export function completion<T>(call: (done: (error: Error | undefined, result?: T) => void) => void): Promise<T> {
   return new Promise((resolve, reject) => {
@@ -16,7 +16,7 @@ export function completion<T>(call: (done: (error: Error | undefined, result?: T
 /** Runs a function later, after what already waits on the event loop: `setImmediate`, or the simulator's own. */
 export type Defer = (fn: () => void) => void;
 
-/** Gives the event loop back once. */
+/** Yields to the event loop once. */
 export function nextTurn(defer: Defer): Promise<void> {
   return new Promise((resolve) => defer(resolve));
 }

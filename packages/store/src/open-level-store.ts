@@ -10,9 +10,9 @@ import { resolveStoreLimits, type StoreLimits } from './store-limits.js';
 import type { Store } from './store.js';
 import { recoverCheckpoint } from './checkpoint/recover-checkpoint.js';
 
-/** What a store is opened with. Time and disks come in here, so that a simulator owns both. */
+/** Options of {@link openLevelStore}. Scheduling and disk access are injected, so that the simulator controls both. */
 export interface OpenLevelStoreOptions {
-  /** Made when it is missing. It belongs to one process at a time. */
+  /** Created if it is missing. Only one process may use it at a time. */
   readonly directory: string;
   readonly files: FileSystem;
   readonly background: BackgroundFiles;
@@ -21,9 +21,9 @@ export interface OpenLevelStoreOptions {
   readonly defer: Defer;
   readonly limits?: Partial<StoreLimits>;
   /**
-   * The log holds nothing up to this index, so the store must; default 0. When the store that counts is behind it, a
-   * received snapshot that is complete is taken instead: the process died between the mark in the log and making the
-   * snapshot current.
+   * The index up to which the log is truncated, so the store must have applied it; default 0. If the current store is
+   * older, a completely received snapshot replaces it: the process crashed after marking that snapshot in the log and
+   * before making it current.
    */
   readonly minAppliedIndex?: number;
 }
@@ -37,7 +37,7 @@ interface Found {
 }
 
 /**
- * Opens the store of a directory at its last checkpoint, or makes it.
+ * Opens the store in a directory at its last checkpoint, or creates it.
  *
  * @throws CoterieError ERR_CORRUPT when the state is damaged, or older than `minAppliedIndex`; ERR_DATA_DIR_IN_USE;
  *   ERR_STORAGE; ERR_INVALID_ARGUMENT for a bad limit
@@ -92,9 +92,8 @@ async function findStore(directory: StoreDirectory, options: Opening): Promise<F
 }
 
 /**
- * A store that CURRENT does not name may be taken only in the place of one that is behind the log. Where nothing is
- * current although a complete store is there, CURRENT is lost, and which of several stores counted is not to be
- * guessed.
+ * A store that CURRENT does not name may only replace one that is older than the log. A complete store without any
+ * CURRENT means that the file was lost, and guessing the current store would be unsafe.
  */
 function isMissingState(current: number | undefined, found: Found, minAppliedIndex: number): boolean {
   if (found.checkpoint === undefined) return false;
@@ -107,7 +106,7 @@ function isMissingState(current: number | undefined, found: Found, minAppliedInd
 async function createStore(directory: StoreDirectory, options: Opening): Promise<Found> {
   const number = (directory.numbers().at(-1) ?? 0) + 1;
   const found = await openStore(directory, options, number);
-  // Last: what has no CURRENT has never been used.
+  // Written last, so a store without CURRENT has never been used.
   directory.makeCurrent(number);
   return found;
 }
@@ -127,7 +126,7 @@ function appliedIndex(found: Found): number {
   return found.checkpoint?.state.appliedIndex ?? 0;
 }
 
-/** On the way out of an error: what closing it says adds nothing. */
+/** Ignores errors of closing: the store is being discarded, or there is already an error to report. */
 function closeStore(store: OrderedStore): Promise<void> {
   return new Promise((resolve) => store.close(() => resolve()));
 }

@@ -3,10 +3,7 @@ import { type FileSystem, readError, writeFileAtomically } from '@coterie/wal';
 import { segmentOrdinal } from './history/manifest.js';
 import type { OrderedStores } from './ordered/ordered-store.js';
 
-/**
- * Names the directory of the store that counts. Replaced atomically, so that a snapshot is current at once or not at
- * all.
- */
+/** Names the current store's directory. It is replaced atomically, which makes installing a snapshot atomic. */
 const currentName = 'CURRENT';
 
 /** Exports that a former process left. */
@@ -16,8 +13,8 @@ const leftoverPattern = /^snapshot-\d+-\d+\.export$/;
 export const spillPath = (storePath: string): string => `${storePath}/spill`;
 
 /**
- * The directory that holds `CURRENT` and one directory `store-<n>` for each stored state: one that counts, and while a
- * snapshot is being received the next one beside it.
+ * The directory with `CURRENT` and one `store-<n>` per stored state: the current one, and a second one while a snapshot
+ * is being received.
  */
 export class StoreDirectory {
   constructor(
@@ -25,7 +22,7 @@ export class StoreDirectory {
     readonly path: string,
   ) {}
 
-  /** The number of the store that counts; undefined where there is none yet. @throws CoterieError ERR_CORRUPT */
+  /** The number of the current store; undefined if there is none yet. @throws CoterieError ERR_CORRUPT */
   current(): number | undefined {
     const path = `${this.path}/${currentName}`;
     if (!this.fs.exists(path)) return undefined;

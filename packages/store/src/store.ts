@@ -5,7 +5,7 @@ import type { StoreStatistics } from './store-statistics.js';
 import type { BinaryKey, KeyRange } from '@coterie/kv/commands';
 import type { FrozenState, KeyedRecord, KeyRecord, RevisionEvents, StoreState, StoreView, Wanted } from './types.js';
 
-/** What the store tells its machine. */
+/** The state machine's callbacks. */
 export interface StoreHost {
   /** The state to freeze into a checkpoint, as of the last applied entry. Called between two applies. */
   freeze(): FrozenState;
@@ -15,101 +15,94 @@ export interface StoreHost {
 }
 
 /**
- * The newest version of each key on disk, the versions since the last checkpoint in memory, and the history of changes
- * beside them.
+ * The newest version of each key on disk, the changes since the last checkpoint in memory, and the revision history.
  *
- * The apply side is synchronous. The log is redo only: after a restart the machine replays what lies behind
+ * Apply is synchronous. The Raft log is redo-only: after a restart, the state machine replays the entries after
  * `recovered()`.
  */
 export interface Store {
-  /** The state of the checkpoint that the store stands on. */
+  /** The state of the last durable checkpoint. */
   recovered(): StoreState;
   attach(host: StoreHost): void;
 
   // ------------------------------------------------------------------------------------------ apply, synchronous
   /**
-   * Loads what an apply will read.
+   * Loads what an entry will read.
    *
-   * @returns true when it is in memory already; otherwise `ready` is called once, later.
+   * @returns true if it is already in memory; otherwise `ready` is called once, later
    */
   prefetch(wanted: Wanted, ready: () => void): boolean;
   /**
-   * Whether an entry may be applied now: not while a checkpoint is written and memory holds several times of what
-   * begins one. Otherwise `ready` is called once, later. Left out: always.
+   * Whether an entry may be applied now. False while a checkpoint is running and memory holds several times
+   * `checkpointBytes`; `ready` is then called once, later. A store without this method never throttles.
    */
   hasRoom?(ready: () => void): boolean;
   /** The newest version. A key that was not prefetched is read from disk synchronously: correct, only slower. */
   lookup(key: BinaryKey): KeyRecord | undefined;
   /**
    * The first `limit` live records of a range, in key order.
-   * @returns undefined when the range is not in memory: prefetch it (again) and come back
+   * @returns undefined if the range is not in memory: prefetch it and retry
    */
   scan(range: KeyRange, limit: number): readonly KeyedRecord[] | undefined;
   /**
-   * Takes the changes of one revision: memory, caches and history. They are the store's from here on: the value of a
-   * new version that is a part of a larger buffer is replaced, in its record, by a copy.
+   * Adds the changes of one revision to the memtable, the cache and the history. The store takes ownership of them: a
+   * value that is part of a larger buffer is replaced by a copy, in its record.
    */
   commit(change: RevisionEvents): void;
-  /** Called after every entry of so many bytes, with or without changes; may begin a checkpoint. */
+  /** Called with the size of every applied entry, even one without changes. May start a checkpoint. */
   entryApplied(index: number, bytes: number): void;
   /**
-   * Called about once a second. Begins a checkpoint before there is as much as begins one by itself: where few keys
-   * were changed many times, so that it is cheap, and where nothing has been applied for some seconds. Then it lets go
-   * of memory too that only a busy store needs.
+   * Periodic maintenance, called about once a second. Starts an early checkpoint if that is cheap (few keys changed
+   * many times) or the store is idle. An idle store also frees its spare buffers.
    */
   look?(): void;
-  /**
-   * Brings everything applied so far to disk, unless it is there. Resolves too when the store is closed or fails first.
-   */
+  /** Checkpoints everything applied so far. Also resolves if the store closes or fails first. */
   checkpointNow(): Promise<void>;
   /**
-   * As {@link checkpointNow}, where a quiet store would make one, or one is under way. For the end of a life: of many
-   * short ones each would begin a checkpoint anew, and none would have one.
+   * As {@link checkpointNow}, but only if a checkpoint is running or an idle store would start one. Called before
+   * closing: otherwise a series of short-lived processes might never complete a checkpoint.
    */
   checkpointIfWorth?(): Promise<void>;
   /**
-   * As {@link checkpointNow}, and lets go of what is in memory only to be read faster. For between two entries, while
-   * nothing is prefetched: a replay would fill that memory with what nobody has asked for.
+   * As {@link checkpointNow}, and then clears the caches, which a replay fills with data that no reader requested. Call
+   * it between two entries, while nothing is prefetched.
    */
   unload(): Promise<void>;
   /**
-   * Moves the compact revision; history below it may be dropped after the next checkpoint. One above the newest
-   * revision moves that one too: the next change has the one behind it.
+   * Advances the compact revision. The next checkpoint may delete the history below it. If it is above the newest
+   * revision, that advances too, and the next change gets the revision after it.
    */
   compact(revision: number): void;
   /**
-   * Where to compact to so that the files of history take at most so many bytes; 0 when they do. Files of this member:
-   * another one's may be cut elsewhere.
+   * The compact revision that limits the history files to `maxBytes`; 0 if they are within it. The result is local,
+   * because other members may split their files elsewhere.
    */
   historyFrom(maxBytes: number): number;
   /**
-   * Resolves when the files that hold nothing but changes below a compacted revision are gone from this disk. Begins a
-   * checkpoint if none has been taken since the compaction; waits for reads and exports that hold files.
+   * Resolves when the history files that hold only changes below a compacted revision are deleted. Starts a checkpoint
+   * if there was none since the compaction, and waits for reads and exports that hold the files.
    *
    * @throws CoterieError ERR_CLOSED, ERR_STORAGE
    */
   deleteCompacted(revision: number): Promise<void>;
-  /** The own log is durable up to this index. */
+  /** Reports that this member's log is durable up to this index. */
   logDurable(index: number): void;
-  /**
-   * Begins a checkpoint of everything applied, unless one is under way: another member needs a newer one than there is.
-   */
+  /** Starts a checkpoint of everything applied, unless one is running. Used when a member needs a newer snapshot. */
   checkpointSoon(): void;
-  /** Why a checkpoint was given up: the disk is full. None is begun before that one was written. */
+  /** Set while a checkpoint is postponed because the disk is full. No other one starts until it is written. */
   readonly noSpace: CoterieError | undefined;
-  /** Writes the checkpoint again that was given up, if there is one. */
+  /** Retries the postponed checkpoint, if there is one. */
   retryCheckpoint(): void;
   /** True while memtable and frozen memtable are both full: proposals get ERR_OVERLOADED. */
   readonly overloaded: boolean;
   /**
-   * While `prefetch` is loading, or the store is overloaded until its checkpoint is written: a number that changes with
-   * every operation of the disk for that which ends. Otherwise undefined, also while `noSpace` tells that a checkpoint
-   * is given up for now.
+   * A progress counter, defined while `prefetch` is loading or an overloaded store waits for its checkpoint. It changes
+   * with each disk operation that completes for them. Undefined otherwise, also while a checkpoint is postponed.
    */
   readonly diskWait: number | undefined;
 
   // ------------------------------------------------------------------------------------------ reads
-  /** The newest version when it is known without a disk; 'on-disk' when only a disk read can tell. */
+  /** The newest version if memory has the answer; otherwise 'on-disk'. */
   peek(key: BinaryKey): KeyRecord | undefined | 'on-disk';
   /** @throws CoterieError ERR_CORRUPT */
   get(key: BinaryKey): Promise<KeyRecord | undefined>;
@@ -124,8 +117,8 @@ export interface Store {
   /** Changes from this revision on are in memory, so that `changes` needs no file for them. */
   readonly recentFrom: number;
   /**
-   * Changes of consecutive revisions from `from` on, about `maxBytes` of them and at least one revision if there is
-   * one. `next` is where to go on. Calls back at once where memory holds them, later where files do.
+   * Reads about `maxBytes` of consecutive revisions, starting at `from`, and at least one if there is one. `next` is
+   * the revision to continue from. Calls back synchronously from memory, and asynchronously from files.
    */
   changes(
     from: number,
@@ -143,7 +136,7 @@ export interface Store {
   /** Makes the committed snapshot current: after it `recovered()` is the snapshot's state and every cache is new. */
   installSnapshot(meta: SnapshotMeta): void;
 
-  /** The files of the stored keys, for whoever reads all there is; undefined where there are none. */
+  /** A walk over the store's files, for scrubbing; undefined if it has none. */
   files?(): FileWalk | undefined;
   /** An order-independent sum over all live records, read from disk and memory: equal on members at equal revision. */
   contentHash(): Promise<{ readonly revision: number; readonly hash: string; readonly keys: number }>;

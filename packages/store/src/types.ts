@@ -17,7 +17,7 @@ export interface KeyEvent {
   readonly key: BinaryKey;
   readonly after: KeyRecord | undefined;
   readonly before: KeyRecord | undefined;
-  /** Of a delete; left out: 'deleted'. */
+  /** Why the key was deleted; default 'deleted'. */
   readonly reason?: DeleteReason;
 }
 
@@ -40,12 +40,12 @@ export interface StoreState {
   readonly revision: number;
   readonly compactRevision: number;
   readonly logTimeMs: number;
-  /** The chain over all effects so far; equal on every member at equal index. */
+  /** The hash chain over all effects so far; equal on every member at the same index. */
   readonly chain: number;
   /** The order-independent sum over all live records, and their number. See `ContentSum`. */
   readonly contentSum: number;
   readonly keys: number;
-  /** The level of features in force. */
+  /** The feature level in force. */
   readonly featureLevel: number;
   /** Opaque to the store: live bytes and quotas, encoded. */
   readonly quotas: Uint8Array;
@@ -55,31 +55,31 @@ export interface StoreState {
   readonly leases: Uint8Array;
 }
 
-/** A part of a frozen state that is large: its bytes are made in slices while the state goes on. */
+/** A large part of a frozen state. It is encoded in slices while the live state keeps changing. */
 export interface FrozenPart {
-  /** Makes the next slice. @returns whether it was the last one */
+  /** Encodes the next slice. @returns whether it was the last one */
   step(): boolean;
-  /** Makes the rest. */
+  /** Encodes the rest, and returns all bytes. */
   finish(): Uint8Array;
 }
 
 /** A state as of one moment, not all of which is encoded yet. */
 export type FrozenState = Omit<StoreState, 'leases'> & { readonly leases: Uint8Array | FrozenPart };
 
-/** What an apply will read, loaded before it. */
+/** The keys and ranges that an entry will read. */
 export interface Wanted {
   readonly keys: readonly BinaryKey[];
-  /** `limit`: how many records of the range are needed at the most. */
+  /** `limit` is the maximum number of records needed from the range. */
   readonly ranges: readonly { readonly range: KeyRange; readonly limit: number }[];
 }
 
-/** What a scan goes over, and in which direction. */
+/** The range and direction of a scan. */
 export interface ViewRange {
   readonly range: KeyRange;
   readonly reverse: boolean;
 }
 
-/** How much of a scan comes at a time. */
+/** The size of a scan's pages. */
 export interface PageSize {
   readonly pageBytes: number;
   readonly pageRecords?: number | undefined;
@@ -90,8 +90,8 @@ export interface StoreView {
   readonly revision: number;
   get(key: BinaryKey): Promise<KeyRecord | undefined>;
   /**
-   * Records in order, in pages of about `pageBytes` and at most `pageRecords`: who wants a few must not pay for a
-   * thousand. Each page gives the event loop back before the next.
+   * Records in order, in pages of about `pageBytes` and at most `pageRecords`, so that a short read stays cheap. Yields
+   * to the event loop between pages.
    * @throws CoterieError ERR_CORRUPT when a record fails its checksum
    */
   scan(what: ViewRange & PageSize): AsyncIterableIterator<readonly KeyedRecord[]>;

@@ -119,7 +119,7 @@ async function openLevel(directory: string, options = {}): Promise<ClassicLevel<
   return level;
 }
 
-test('the newest version of a parted record is written once more when a store is opened', async () => {
+test('the newest version of a split key is written once more when a store is opened', async () => {
   const directory = fresh();
   const newest = await withSnapshots(directory, 10);
   const keysApart = await parted(directory);
@@ -150,7 +150,7 @@ test('a compaction needs bounded free space, unless a table is oversized', () =>
   expect(compactionSpaceOf(levels(1 * MB, 2 * MB, 600 * MB))).toBe(603 * MB);
 });
 
-test('a parted record is found whatever else its tables hold', () => {
+test('a split key is found whatever else its tables hold', () => {
   const tables = (...ends: string[]): LevelVersion => ({
     logNumber: 0,
     tables: new Map(ends.map((end, at) => [at, { level: 2, bytes: MB, smallest: end[0]!, largest: end[1]! }])),

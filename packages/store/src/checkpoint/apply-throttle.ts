@@ -1,8 +1,9 @@
 /**
- * Holds entries back while a checkpoint is written and memory has taken several times of what begins one, as on a
- * member that catches up faster than its disk writes.
+ * Pauses apply while a checkpoint is writing and the memtables are over a limit. This happens when a member catches up
+ * faster than its disk writes.
  *
- * Not while the checkpoint itself waits for the log: who tells that the log has come as far may do so after an entry.
+ * It is released while the checkpoint waits for the log, because the log's progress may be reported only after an
+ * entry.
  */
 export class ApplyThrottle {
   readonly #bytesMax: number;
@@ -13,12 +14,12 @@ export class ApplyThrottle {
     this.#bytesMax = bytesMax;
   }
 
-  /** A checkpoint writes from here on. */
+  /** A checkpoint has started writing. */
   engage(): void {
     this.#writing = true;
   }
 
-  /** It has ended, or waits for something else than its disk. */
+  /** The checkpoint has ended, or is waiting for something other than its disk. */
   release(): void {
     this.#writing = false;
     for (const ready of this.#held.splice(0)) ready();

@@ -1,52 +1,48 @@
 import type { Memtable } from '../memory/memtable.js';
 import type { StoreLimits } from '../store-limits.js';
 
-/** Looks after the last entry from which on a store counts as quiet: about three seconds. */
+/** Ticks without an entry after which a store is idle: about three seconds. */
 const idleAfter = 3;
 /**
- * What a checkpoint of a quiet store must be worth, as a part of the limits that begin one at any time: 1,000 changes
- * and entries, or 1 MiB. Less is replayed in some milliseconds, and a store that changes every few seconds is not to be
- * written each time.
+ * The minimum size of an idle store's checkpoint, as a share of the regular thresholds: 1,000 changes and entries, or 1
+ * MiB. Less replays in milliseconds, and a store that changes every few seconds should not checkpoint each time.
  */
 const idleShare = 1 / 200;
 const idleBytesShare = 1 / 64;
 /**
- * As many times more changes than keys make a checkpoint cheap: it writes one record for as many that history and log
- * have written. Then one begins after 10,000 changes and entries, or 8 MiB.
+ * With this many changes per key a checkpoint is cheap, because it writes each key only once. It then starts after
+ * 10,000 changes and entries, or 8 MiB.
  */
 const changesPerKey = 4;
 const repeatedShare = 1 / 20;
 const repeatedBytesShare = 1 / 8;
 /**
- * A small store at slow work does not wait for that: after so many looks a checkpoint begins where there are this many
- * changes for each key of the whole store. A large one waits, since the log goes behind checkpoints, and a member that
- * lacks it needs all keys.
+ * A small store under light load checkpoints sooner: after `slowAfter` ticks, if it has `changesPerStoredKey` changes
+ * per stored key. A large store waits, because a checkpoint truncates the log, and a member that misses that part of
+ * the log needs a full snapshot.
  */
 const slowAfter = 5;
 const changesPerStoredKey = 1.5;
-/**
- * A store with leases is never quiet. A burst is over there when `slowAfter` looks have added less than this part to
- * what waits.
- */
+/** A store with leases is never idle. Its burst has ended when `slowAfter` ticks add less than this share. */
 const trickleShare = 1 / 100;
 
-/** What a look at the store has found. */
+/** The result of a tick. 'due' means that a checkpoint should start. */
 export type Activity = 'busy' | 'due' | 'idle';
 
 /**
- * What was applied since the last checkpoint began, and whether it is time for the next one.
+ * Counts what was applied since the last checkpoint began, and decides when the next one is due.
  *
- * All of it would be replayed after a crash, and is held in memory. But each checkpoint costs some syncs and a record
- * for each key that was changed, so it must be worth them.
+ * The backlog is held in memory and replayed after a crash. But each checkpoint costs several syncs and one record per
+ * changed key, so small backlogs are left alone.
  */
 export class Backlog {
   readonly #limits: StoreLimits;
   #entries = 0;
   /** The log keeps the entries until the checkpoint, also those that change nothing. */
   #bytes = 0;
-  /** Since the last entry. */
+  /** Ticks since the last entry. */
   #idleTicks = 0;
-  /** Looks since the last checkpoint began. */
+  /** Ticks since the last checkpoint began. */
   #age = 0;
   /** Changes and entries when the age was last a multiple of `slowAfter`. */
   #earlier = 0;
@@ -59,7 +55,7 @@ export class Backlog {
     return this.#entries;
   }
 
-  /** Of entries. */
+  /** The total size of the entries. */
   get bytes(): number {
     return this.#bytes;
   }
@@ -78,7 +74,7 @@ export class Backlog {
     this.#earlier = 0;
   }
 
-  /** @param part of the limits that is reached */
+  /** Whether the backlog has reached this share of the checkpoint thresholds. */
   reaches(active: Memtable, part = 1, partOfBytes = part): boolean {
     const { checkpointBytes, checkpointOperations } = this.#limits;
     return (
@@ -87,16 +83,16 @@ export class Backlog {
     );
   }
 
-  /** Whether a quiet store makes a checkpoint of it. */
+  /** Whether the backlog is large enough for an idle store to checkpoint it. */
   isWorth(active: Memtable): boolean {
     return this.reaches(active, idleShare, idleBytesShare);
   }
 
   /**
-   * To be called about once a second, which also keeps checkpoints that come early apart.
+   * Called about once a second, which also limits the rate of early checkpoints.
    *
    * @param stateBytes what every checkpoint writes besides keys
-   * @param storedKeys how many the whole store has
+   * @param storedKeys the number of keys in the store
    */
   tick(active: Memtable, stateBytes: number, storedKeys: number): Activity {
     const idle = ++this.#idleTicks > idleAfter;

@@ -4,7 +4,7 @@ import { crc32c } from '@coterie/wal';
 import { emptyManifest, type HistoryManifest, type HistorySegment } from '../history/manifest.js';
 import type { StoreState } from '../types.js';
 
-/** What a checkpoint says of itself, in the same batch as its keys. */
+/** A checkpoint's metadata, written in the same batch as its keys. */
 export interface CheckpointRecord {
   readonly state: StoreState;
   readonly history: HistoryManifest;
@@ -35,7 +35,7 @@ export const initialCheckpoint: CheckpointRecord = { state: initialState, histor
 const formatVersion = 2;
 /** Numbers of the state, and the next ordinal. */
 const numbersCount = 10;
-/** Behind the version and the numbers: the lengths of the parts and of the segments. */
+/** After the version and the numbers: the lengths of the four parts, and the number of segments. */
 const lengthsAt = 4 + numbersCount * 8;
 const headBytes = lengthsAt + 5 * 4;
 const segmentInfoBytes = 4 * 8;
@@ -51,7 +51,7 @@ export function encodeCheckpoint(record: CheckpointRecord): Uint8Array {
   return sealing.bytes;
 }
 
-/** A record that is encoded, and gets its checksum a slice at a time. */
+/** An encoded checkpoint record whose checksum is computed in slices. */
 export class IncrementalChecksum {
   readonly bytes: Uint8Array;
   #at = 0;
@@ -61,7 +61,7 @@ export class IncrementalChecksum {
     this.bytes = layOut(record);
   }
 
-  /** Sums so many bytes more. @returns whether it is done */
+  /** Adds `slice` more bytes to the checksum. @returns whether it is complete */
   step(slice: number): boolean {
     const { bytes } = this;
     const end = bytes.length - checksumBytes;
@@ -112,7 +112,7 @@ function layOut({ state, history }: CheckpointRecord): Uint8Array {
 
 /** Reads what `encodeCheckpoint` wrote. @throws CoterieError ERR_CORRUPT */
 export function decodeCheckpoint(given: Uint8Array): CheckpointRecord {
-  // Copied: the parts live as long as the store does, and so would what else is in the buffer.
+  // Copied, because the parts live as long as the store and would keep the whole buffer in memory.
   const bytes = Uint8Array.from(given);
   const view = new DataView(bytes.buffer);
   const end = bytes.length - checksumBytes;

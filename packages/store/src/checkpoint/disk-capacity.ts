@@ -1,14 +1,14 @@
 import type { BackgroundFiles } from '@coterie/wal';
 import type { OrderedStore } from '../ordered/ordered-store.js';
 
-/** LevelDB writes records into its log, and then into a table before that log goes: two of them, at the most. */
+/** LevelDB writes a record to its log, then to a table, and only then deletes the log. At most two logs exist. */
 const logsBytes = 32 * 1024 * 1024;
-/** The table that LevelDB makes of what it had in memory before. */
+/** The table that LevelDB flushes its earlier memtable to. */
 const memoryTableBytes = 16 * 1024 * 1024;
-/** Files that LevelDB opens for a batch beside those that it has open: a log, tables, what it merges. */
+/** Additional files that LevelDB may open for a batch: a log, new tables and compaction inputs. */
 const filesMax = 8;
 
-/** Whether LevelDB may be given a batch: after one write of its own that has failed it refuses everything. */
+/** Checks for free space and file descriptors before a batch. After one failed write, LevelDB refuses all others. */
 export class DiskCapacity {
   readonly #files: BackgroundFiles;
   readonly #directory: string;
@@ -24,7 +24,7 @@ export class DiskCapacity {
     return `a checkpoint needs up to ${filesMax} file descriptors, but the process has fewer left`;
   }
 
-  /** A description of the shortage of space, if so many bytes of records were written to these stores. */
+  /** A description of the shortage, if the disk cannot take `recordBytes` in these stores. */
   async spaceShortage(recordBytes: number, ...stores: readonly OrderedStore[]): Promise<string | undefined> {
     const free = await this.#freeBytes();
     if (free === undefined) return undefined;
@@ -33,7 +33,7 @@ export class DiskCapacity {
     return free < bytes ? `the disk has ${free} bytes free, but a checkpoint needs ${bytes}` : undefined;
   }
 
-  /** Undefined where it cannot be told: the write tells. */
+  /** Undefined if unknown. The write is then attempted. */
   #freeBytes(): Promise<number | undefined> {
     return new Promise((resolve) => {
       if (this.#files.freeBytes === undefined) resolve(undefined);

@@ -1,9 +1,9 @@
-/** How far the own log is durable, and who waits for it. */
+/** The index up to which this member's log is durable. A checkpoint waits for it. */
 export class DurableIndex {
   #index = 0;
   #waiting: { readonly index: number; readonly resolve: () => void } | undefined;
 
-  /** Whether somebody waits. */
+  /** Whether a checkpoint is waiting. */
   get awaited(): boolean {
     return this.#waiting !== undefined;
   }
@@ -17,12 +17,12 @@ export class DurableIndex {
   }
 
   advance(index: number): void {
-    // Not the highest ever: a new leader's entries that replace durable ones are durable only when they are.
+    // The index may go down: entries of a new leader that replace durable ones are not durable yet.
     if (this.#index !== Number.POSITIVE_INFINITY) this.#index = index;
     this.#wake();
   }
 
-  /** Lets a waiter go that has been cancelled. */
+  /** Releases the waiter of a cancelled checkpoint, and all later ones. */
   abandon(): void {
     this.#index = Number.POSITIVE_INFINITY;
     this.#wake();

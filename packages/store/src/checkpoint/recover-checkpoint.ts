@@ -11,7 +11,7 @@ import { checkpointKey, storedKey, unfinishedKey } from '../memory/stored-keys.j
 import { SyncedBatches } from '../ordered/synced-batches.js';
 import type { RevisionEvents } from '../types.js';
 
-/** What a checkpoint is recovered with. */
+/** What recovery needs. */
 export interface RecoveryPorts {
   readonly files: FileSystem;
   readonly background: BackgroundFiles;
@@ -20,7 +20,7 @@ export interface RecoveryPorts {
 }
 
 /**
- * The checkpoint at which a store stands, after the one that a crash left between its batches was completed.
+ * Reads a store's checkpoint. If a crash interrupted a later one between its batches, completes that from history.
  *
  * @returns undefined for a store without a checkpoint
  * @throws CoterieError ERR_CORRUPT, ERR_STORAGE
@@ -42,7 +42,7 @@ export async function recoverCheckpoint(
   try {
     const { revision } = last?.state ?? initialState;
     await redo(history, revision, state.revision, batches, ports);
-    // All before it is durable before the checkpoint is. One that is stale is told by its index.
+    // The keys must be durable before the checkpoint record. A stale unfinished record is detected by its index.
     await batches.flush();
     await batches.put(checkpointKey, encodeCheckpoint(checkpoint));
     await batches.delete(unfinishedKey);
@@ -59,10 +59,7 @@ function readCheckpoint(store: OrderedStore, key: string): CheckpointRecord | un
   return bytes === undefined ? undefined : decodeCheckpoint(bytes);
 }
 
-/**
- * Puts the changes in (after, through] once more. Whatever of them was stored before, each key ends with the last of
- * its versions.
- */
+/** Writes the changes in (after, through] again. Each key ends at its last version, whatever was already stored. */
 async function redo(
   history: History,
   after: number,

@@ -17,14 +17,14 @@ import type { FrozenPart, FrozenState } from '../types.js';
 /** About a millisecond of checksums. */
 const sealSliceBytes = 1024 * 1024;
 
-/** Slices of a checkpoint in one turn, at the most: some milliseconds. */
+/** The maximum number of slices per event-loop iteration: a few milliseconds. */
 const slicesPerStepMax = 4;
 
 /**
- * How many slices of a checkpoint a turn takes while this memtable fills.
+ * How many slices a checkpoint writes per event-loop iteration, given how full the active memtable is.
  *
- * A checkpoint goes on once a turn, and a turn at full load is long. One that took longer than memory takes to fill
- * again would have writes refused; so it does more a turn when that comes near, by counts that the simulator has too.
+ * Iterations are long under full load. If a checkpoint takes longer than the memtable takes to fill, writes are
+ * refused, so it speeds up before that. It uses counts rather than time, to stay deterministic in the simulator.
  */
 export function slicesPerStep(active: Memtable, entries: number, limits: StoreLimits): number {
   const { checkpointBytes, checkpointOperations } = limits;
@@ -32,7 +32,7 @@ export function slicesPerStep(active: Memtable, entries: number, limits: StoreLi
   return filled < 1 / 4 ? 1 : filled < 1 / 2 ? 2 : slicesPerStepMax;
 }
 
-/** What one checkpoint is made of, frozen between two applies. */
+/** The inputs of one checkpoint, frozen between two applies. */
 export interface CheckpointJob {
   readonly store: OrderedStore;
   readonly frozen: Memtable;
@@ -45,35 +45,35 @@ export interface CheckpointJob {
   readonly limits: StoreLimits;
   readonly counters: StoreCounters;
   readonly defer: Defer;
-  /** Settles when the own log is durable up to an index. */
+  /** Resolves when this member's log is durable up to an index. */
   readonly logDurable: (index: number) => Promise<void>;
   readonly capacity: DiskCapacity;
   readonly images: DiskImages;
   /** Called before each batch: the store is about to differ from the last checkpoint. */
   readonly overwriting: () => void;
-  /** How many slices one turn takes: more of them, the nearer the next checkpoint is. */
+  /** How many slices to write in this event-loop iteration: see {@link slicesPerStep}. */
   readonly slices: () => number;
   /** The store is closed or replaced: nothing more is to be written. */
   readonly cancelled: () => boolean;
 }
 
 /**
- * Writes a checkpoint: history first, then keys and state in one atomic, synced batch, or in several of them where one
- * would be too large.
+ * Writes a checkpoint: history first, then keys and state in one atomic, synced batch, or in several if one would be
+ * too large.
  *
- * A crash at any point leaves the last checkpoint or this one. History that was written ahead of its checkpoint is not
- * named by any and goes at the next start. Of several batches, each is durable before the next one is written; the
- * first says what the checkpoint will be, and from then on history holds all that is missing: the next start completes
- * it (`recoverCheckpoint`). No reader sees a part of a checkpoint: see `DiskImage`.
+ * A crash at any point leaves the last checkpoint or this one. History that no checkpoint references is deleted at the
+ * next start. With several batches, each is durable before the next is written. The first one includes the checkpoint
+ * record, and history has all remaining changes, so the next start can complete it (`recoverCheckpoint`). No reader
+ * sees a partial checkpoint: see `DiskImage`.
  *
- * Batches wait for the own log, so that none holds what a crash of this member could still take back: apply may run
- * ahead of the own disk, because the others' disks made a quorum; a state on disk must not.
+ * Batches wait for this member's log. Apply may run ahead of it when other members form the quorum, but the state on
+ * disk must not contain entries that a crash could remove from the log.
  *
- * That the disk is full, or no file descriptor is left, is noticed before LevelDB has it: LevelDB refuses everything
- * after one write that has failed, and where its log breaks off nothing may follow, so only a restart would help.
- * Behind `ERR_NO_SPACE` nothing of the checkpoint is left, and the same one may be written again.
+ * Free space and file descriptors are checked first. After a failed write LevelDB refuses all others, because nothing
+ * may follow a torn record in its log, and only a restart would help. After `ERR_NO_SPACE` nothing of the checkpoint
+ * remains, and it may be retried.
  *
- * @returns what the checkpoint names; undefined when it was cancelled, which is as if it had crashed
+ * @returns the checkpoint record; undefined if it was cancelled, which has the effect of a crash
  * @throws CoterieError ERR_STORAGE, ERR_NO_SPACE
  */
 export async function writeCheckpoint(job: CheckpointJob): Promise<CheckpointRecord | undefined> {
@@ -82,7 +82,7 @@ export async function writeCheckpoint(job: CheckpointJob): Promise<CheckpointRec
   const state = { ...job.state, leases: leases instanceof Uint8Array ? leases : await encoded(leases, job) };
   if (cancelled()) return undefined;
   const inSteps = job.frozen.bytes > job.limits.checkpointBatchBytes;
-  // What is compacted needs no file, but in steps it is written again from the files.
+  // Compacted changes need no history, except with several batches: recovery then replays them from it.
   const keepFrom = inSteps ? Math.min(state.compactRevision, job.previous + 1) : state.compactRevision;
   const recordBytes = job.frozen.recordBytes + state.leases.length + state.sessions.length;
   const written = await history.append(job.changes, keepFrom, job.slices);
@@ -140,14 +140,14 @@ function batchWriter(job: CheckpointJob, recordBytes: number): WriteBatch {
   };
 }
 
-/** The state in it is that of the freeze, however long it takes. */
+/** Encodes a part in slices. The result is the state at the freeze, however long this takes. */
 async function encoded(part: FrozenPart, { defer, cancelled }: CheckpointJob): Promise<Uint8Array> {
   while (!part.step() && !cancelled()) await nextTurn(defer);
-  // Nobody looks at what a cancelled one has.
+  // The result of a cancelled checkpoint is not used.
   return cancelled() ? new Uint8Array(0) : part.finish();
 }
 
-/** The checksum of a record of many megabytes is more than a turn may take. */
+/** The checksum of a record of many megabytes would block the event loop for too long. */
 async function inSlices(record: CheckpointRecord, { defer }: CheckpointJob): Promise<Uint8Array> {
   const sealing = new IncrementalChecksum(record);
   while (!sealing.step(sealSliceBytes)) await nextTurn(defer);
@@ -155,10 +155,10 @@ async function inSlices(record: CheckpointRecord, { defer }: CheckpointJob): Pro
 }
 
 /**
- * In slices that are counted, not timed: the simulator then runs the same ones.
+ * Writes the frozen memtable to batches. Slices are counted, not timed, to stay deterministic in the simulator.
  *
- * @param unfinished what the first of several batches says
- * @returns the last batch, not yet written; undefined when it was cancelled
+ * @param unfinished the checkpoint record for the first of several batches
+ * @returns the last batch, not yet written; undefined if it was cancelled
  */
 async function fill(
   job: CheckpointJob,

@@ -1,7 +1,7 @@
 import type { KeyEvent, RevisionEvents } from '../types.js';
 import { frameBytes, frameTarget, writeFrame } from './event-codec.js';
 
-/** Where a writer of frames stands: event `sub` of change `at`. */
+/** A position in a run: event `sub` of change `at`. */
 export interface EventPosition {
   readonly at: number;
   readonly sub: number;
@@ -14,7 +14,7 @@ export interface EncodedFrames {
 
 export interface ReadChanges {
   readonly changes: readonly RevisionEvents[];
-  /** Of their frames. */
+  /** The size of their frames. */
   readonly bytes: number;
 }
 
@@ -60,7 +60,7 @@ export function changeFrameBytes({ events }: RevisionEvents): number {
   return bytes;
 }
 
-/** Changes as they are: what comes out of a file or a snapshot, and changes too large to be copied in one call. */
+/** A run of change objects: those read from a file or a snapshot, and those too large to copy in one call. */
 export class ListedRun implements ChangeRun {
   readonly #changes: RevisionEvents[];
   #frameBytes = 0;

@@ -11,11 +11,11 @@ import { writeFrame } from './event-codec.js';
 import type { FrameSpace } from './frame-space.js';
 
 /**
- * Changes as the frames that history will write.
+ * A run of changes that are already encoded as history frames.
  *
- * Most changes live from one checkpoint to the next, far too long for the young generation of a collector: as objects,
- * each put would leave it half a dozen to move and to mark. And when history is written, the value that was replaced is
- * in no cache of the processor any more; it is when the change is made.
+ * Most changes live until the next checkpoint, so they outlive V8's young generation. As objects, each put would leave
+ * half a dozen for the garbage collector to move and mark. Encoding early also reads the replaced value while it is
+ * still in the CPU cache.
  */
 export class FrameRun implements ChangeRun {
   readonly #start: number;
@@ -23,7 +23,7 @@ export class FrameRun implements ChangeRun {
   /** Where the frames of each change end in the space. */
   readonly #ends: number[] = [];
 
-  /** @param space no other run may be written to it from now on, until one of its own takes this one's place */
+  /** @param space from now on only this run may append to it, until a later run takes over */
   constructor(readonly space: FrameSpace) {
     this.#start = space.used;
   }
@@ -36,7 +36,7 @@ export class FrameRun implements ChangeRun {
     return this.#startOf(this.length) - this.#start;
   }
 
-  /** There must be room for its frames. */
+  /** The space must have capacity for its frames. */
   push(change: RevisionEvents): void {
     const { space } = this;
     let at = space.used;
@@ -51,8 +51,7 @@ export class FrameRun implements ChangeRun {
   }
 
   /**
-   * Views of the space, which do not change while it has this run: more frames come behind them. Cut between changes
-   * only, which are small.
+   * Returns a view of the space, stable for as long as this run lives. Splits only between changes, which are small.
    */
   frames({ at }: EventPosition, end: number, maxBytes: number): EncodedFrames {
     const wanted = this.#startOf(at) + maxBytes;
@@ -61,7 +60,7 @@ export class FrameRun implements ChangeRun {
     return { bytes, next: { at: to, sub: 0 } };
   }
 
-  /** From a copy of just these: the space is written again, and whoever keeps an event is not to keep all of it. */
+  /** Decodes a copy: the space is reused, and a retained event must not keep all of it in memory. */
   read(from: number, maxBytes: number): ReadChanges {
     const { bytes } = this.frames({ at: from, sub: 0 }, this.length, maxBytes);
     const assembler = new ChangeAssembler(0);

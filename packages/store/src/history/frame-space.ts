@@ -1,12 +1,12 @@
 import { frameTarget, type FrameTarget } from './event-codec.js';
 
-/** The first space of a store, which may stay a small one; each later one has twice the size of the last. */
+/** The size of the first space, small because the store may stay small. Each later one doubles it. */
 const firstBytes = 16 * 1024;
 
-/** Looks for which a spare space is kept without being needed. */
+/** Ticks after which an unused spare space is freed. */
 const spareTicks = 10;
 
-/** Memory that frames are written to one behind the other. */
+/** A buffer that frames are appended to. */
 export class FrameSpace {
   readonly target: FrameTarget;
   used = 0;
@@ -21,10 +21,10 @@ export class FrameSpace {
 }
 
 /**
- * Spaces, and those that are free again.
+ * A pool of spaces.
  *
- * Memory that is written again and again is there; new memory costs page faults, and so much of it a minute makes the
- * collector look through everything twice as often: together a tenth of the processor time of a put.
+ * Allocating new ones causes page faults and doubles the rate of full garbage collections, which together cost a tenth
+ * of a put's CPU time.
  */
 export class FrameSpaces {
   readonly #spaceBytes: number;
@@ -32,12 +32,12 @@ export class FrameSpaces {
   #spare: FrameSpace[] = [];
   #next: number;
   #ticks = 0;
-  /** The fewest spare ones that there have been in these looks. */
+  /** The lowest number of spare spaces during these ticks. */
   #unneeded = 0;
 
   /**
-   * @param spaceBytes what a space has, once there are several
-   * @param spareBytes what may be kept for later
+   * @param spaceBytes the size of a full-grown space
+   * @param spareBytes the maximum size of the pool
    */
   constructor(spaceBytes: number, spareBytes: number) {
     this.#spaceBytes = spaceBytes;
@@ -56,14 +56,14 @@ export class FrameSpaces {
     return new FrameSpace(size);
   }
 
-  /** Takes one back that nobody reads any more. */
+  /** Returns a space that has no readers left to the pool. */
   giveBack(space: FrameSpace): void {
     if (space.size !== this.#spaceBytes || this.#spare.length >= this.#spareMax) return;
     space.used = 0;
     this.#spare.push(space);
   }
 
-  /** About once a second: lets go of what a burst has left, also in a store that is never quiet. */
+  /** Called about once a second. Frees what a burst has left, even in a store that is never idle. */
   tick(): void {
     if (++this.#ticks < spareTicks) return;
     this.#ticks = 0;

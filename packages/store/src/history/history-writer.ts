@@ -3,17 +3,16 @@ import { completion } from '../completion.js';
 import { changesBefore, type EventPosition, type RunPart } from './change-run.js';
 import { segmentName, type HistoryManifest, type HistorySegment } from './manifest.js';
 
-/** The file that is appended to, and what of it was written: not all of it is named by a checkpoint yet. */
+/** The file being appended to. Its end may not be referenced by a checkpoint yet. */
 interface OpenSegment {
   readonly file: FileHandle;
   readonly segment: HistorySegment;
 }
 
 /**
- * Appends changes to history files, and makes them durable before a checkpoint names them.
+ * Appends changes to history files, and makes them durable before a checkpoint references them.
  *
- * A file of an earlier process is never appended to: behind what its checkpoint names there may be the torn remains of
- * the next one.
+ * It never appends to a file of an earlier process, which may end in a torn write.
  */
 export class HistoryWriter {
   readonly #files: BackgroundFiles;
@@ -21,15 +20,15 @@ export class HistoryWriter {
   readonly #segmentBytes: number;
   readonly #sliceBytes: number;
   #open: OpenSegment | undefined;
-  /** For the open one, and not yet written. */
+  /** Frames for the open segment that are not written yet. */
   #gathered: Uint8Array[] = [];
   #gatheredBytes = 0;
   #space: Uint8Array = new Uint8Array(0);
-  /** The last one of which something is gathered. */
+  /** The last revision with gathered frames. */
   #gatheredRevision = 0;
   #nextOrdinal: number;
   #steps = 0;
-  /** Without the open one. */
+  /** All segments except the open one. */
   #finished: HistorySegment[];
 
   constructor(
@@ -46,19 +45,17 @@ export class HistoryWriter {
     this.#finished = [...manifest.segments];
   }
 
-  /** Writes and syncs that have ended. */
+  /** The number of completed writes and syncs. */
   get steps(): number {
     return this.#steps;
   }
 
   /**
-   * Appends changes from the revision `keepFrom` on, syncs, and tells which files hold all that is kept from there on.
-   *
-   * One call at a time.
+   * Appends and syncs the changes from revision `keepFrom` on. One call at a time.
    *
    * @param slices how many slices go into one write; default one
-   *
-   * @throws CoterieError ERR_STORAGE; nothing more may be appended after it before `rollBack`
+   * @returns the files that hold the history from `keepFrom` on
+   * @throws CoterieError ERR_STORAGE; call `rollBack` before the next append
    */
   async append(runs: readonly RunPart[], keepFrom: number, slices: () => number = () => 1): Promise<HistoryManifest> {
     try {
@@ -73,10 +70,10 @@ export class HistoryWriter {
   }
 
   /**
-   * Goes back to what a durable checkpoint names, and removes the files that came after it: a full disk needs the room.
+   * Returns to a durable checkpoint's manifest, and deletes later files to free their space.
    *
-   * What it names was synced then. Nothing is appended to any of these files again, nor is a sync of them tried again:
-   * after one that failed nobody knows what of the file is on the disk.
+   * The referenced bytes were synced for that checkpoint. The files are never appended to or synced again, because
+   * their state on disk is unknown after a failed sync.
    *
    * @throws CoterieError ERR_STORAGE
    */
@@ -137,7 +134,7 @@ export class HistoryWriter {
       this.#gathered.push(bytes);
       this.#gatheredBytes += bytes.length;
       this.#gatheredRevision = run.revisionAt(next.sub === 0 ? next.at - 1 : next.at);
-      // A run has a little less than a slice, and is not to wait for the next one.
+      // A run is slightly smaller than a slice, and should not wait for the next one.
       if (this.#gatheredBytes > (slices() - 1 / 2) * this.#sliceBytes) await this.#flush();
       position = next;
     }
@@ -151,7 +148,7 @@ export class HistoryWriter {
     this.#open = { file, segment: { ordinal, firstRevision, lastRevision: firstRevision, bytes: 0 } };
   }
 
-  /** What is left of the open file until it is full. */
+  /** The remaining capacity of the open segment. */
   get #segmentRoom(): number {
     return this.#segmentBytes - (this.#open?.segment.bytes ?? 0) - this.#gatheredBytes;
   }
@@ -167,7 +164,7 @@ export class HistoryWriter {
     this.#open = { file, segment: { ...segment, lastRevision, bytes: segment.bytes + bytes.length } };
   }
 
-  /** One write comes after the other, so one place serves all: it would be half a megabyte of garbage each time. */
+  /** Writes are sequential, so they reuse one buffer. Otherwise each would leave half a megabyte of garbage. */
   #together(): Uint8Array {
     const [only, ...others] = this.#gathered;
     if (others.length === 0) return only!;

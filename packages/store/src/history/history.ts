@@ -19,7 +19,7 @@ import { corruptHistory } from './event-codec.js';
 import { segmentName, segmentOrdinal, type HistoryManifest, type HistorySegment } from './manifest.js';
 import { HistoryWriter } from './history-writer.js';
 
-/** Where readers that go on from revision to revision left off. */
+/** How many file positions are remembered for sequential readers. */
 const hints = 256;
 
 interface Place {
@@ -28,10 +28,10 @@ interface Place {
 }
 
 /**
- * The changes of earlier checkpoints, in files that are only ever appended to and unlinked.
+ * The changes of earlier checkpoints, in append-only segment files.
  *
- * What a checkpoint names is readable; what the next one will name is being written behind it. A segment goes when a
- * durable checkpoint no longer names it and nobody holds it.
+ * Readers see what the last checkpoint references, while the next one's changes are appended after it. A segment is
+ * deleted once no durable checkpoint references it and no reader holds it.
  */
 export class History {
   readonly #files: BackgroundFiles;
@@ -45,7 +45,7 @@ export class History {
   #unlinking = 0;
   #waiting: (() => void)[] = [];
   #manifest: HistoryManifest;
-  /** What the last append made durable: a checkpoint may name fewer files. */
+  /** What the last append made durable. A checkpoint may reference fewer files. */
   #written: HistoryManifest;
 
   constructor(
@@ -64,16 +64,16 @@ export class History {
     this.#writer = new HistoryWriter(files, directory, manifest, limits);
   }
 
-  /** Operations of the files that appending has ended. */
+  /** The number of completed writes and syncs. */
   get steps(): number {
     return this.#writer.steps;
   }
 
   /**
-   * Makes changes durable for the next checkpoint, from a revision on.
+   * Makes the changes from revision `keepFrom` on durable, for the next checkpoint.
    *
-   * @throws CoterieError ERR_STORAGE; ERR_NO_SPACE when the disk is full or no file descriptor is left: then nothing
-   *   of it is left, and it may be tried again
+   * @throws CoterieError ERR_STORAGE; ERR_NO_SPACE if the disk is full or no file descriptor is left. The append is
+   *   then rolled back, and may be retried
    */
   async append(changes: readonly RunPart[], keepFrom: number, slices?: () => number): Promise<HistoryManifest> {
     try {
@@ -89,13 +89,13 @@ export class History {
     }
   }
 
-  /** Takes back what was appended since the last checkpoint: its own will not be. @throws CoterieError ERR_STORAGE */
+  /** Discards what was appended since the last checkpoint. @throws CoterieError ERR_STORAGE */
   rollBack(): Promise<void> {
     this.#written = this.#manifest;
     return this.#writer.rollBack(this.#manifest);
   }
 
-  /** Where a compaction must reach to leave at most so many bytes in files; 0 when it need not. */
+  /** The compact revision that limits the files to `maxBytes`; 0 if they are within it. */
   compactionFor(maxBytes: number): number {
     const { segments } = this.#manifest;
     let bytes = 0;
@@ -107,7 +107,7 @@ export class History {
     return 0;
   }
 
-  /** Bytes of files that a checkpoint with this compact revision will not name any more. */
+  /** Bytes of the files that a checkpoint with this compact revision no longer references. */
   compactedBytes(compactRevision: number): number {
     let bytes = 0;
     for (const segment of this.#manifest.segments) {
@@ -116,13 +116,13 @@ export class History {
     return bytes;
   }
 
-  /** Calls back once, when no file is left that the last checkpoint does not name. */
+  /** Calls back once all files that the last checkpoint does not reference are deleted. */
   swept(done: () => void): void {
     if (this.#unreferenced.size === 0 && this.#unlinking === 0) done();
     else this.#waiting.push(done);
   }
 
-  /** A checkpoint that names this is durable. */
+  /** Called when the checkpoint with this manifest is durable. */
   publish(manifest: HistoryManifest): void {
     const named = new Set(manifest.segments.map(({ ordinal }) => ordinal));
     for (const { segments } of [this.#manifest, this.#written])
@@ -133,7 +133,7 @@ export class History {
 
   /** Keeps the files of the last checkpoint until `release`. */
   hold(): { readonly manifest: HistoryManifest; readonly release: () => void } {
-    // An object of its own, so that two holders of one manifest are two.
+    // Copied, so that the set counts each holder separately.
     const manifest = { ...this.#manifest };
     this.#holders.add(manifest);
     return {
@@ -146,9 +146,9 @@ export class History {
   }
 
   /**
-   * Whole revisions from `from` on, about `maxBytes` of them; none when the files hold none.
+   * Reads about `maxBytes` of whole revisions, starting at `from`. Empty if the files have none.
    *
-   * @param of a held manifest; left out: the last checkpoint's
+   * @param of a held manifest; default: the last checkpoint's
    * @throws CoterieError ERR_CORRUPT, ERR_STORAGE
    */
   async read(from: number, maxBytes: number, of?: HistoryManifest): Promise<readonly RevisionEvents[]> {
@@ -192,7 +192,7 @@ export class History {
     }
   }
 
-  /** @returns where the first frame behind the taken ones begins */
+  /** @returns the offset of the first unread frame */
   async #fill(
     file: FileHandle,
     segment: HistorySegment,
@@ -252,10 +252,10 @@ export class History {
 }
 
 /**
- * Makes the files of a directory agree with what its checkpoint names, at start-up.
+ * Reconciles a directory with its checkpoint's manifest at startup.
  *
- * Files that it does not name are from a checkpoint that never completed, or were to be unlinked: they go. Bytes behind
- * what it names are torn remains and are never read. A file that is missing or short is damage.
+ * Unreferenced files are deleted: their checkpoint never completed, or their deletion was pending. Bytes after a
+ * segment's recorded length are torn writes, and are never read. A missing or short file is damage.
  *
  * @throws CoterieError ERR_CORRUPT
  */

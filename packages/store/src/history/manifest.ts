@@ -1,4 +1,4 @@
-/** One file of history: what of it counts. Bytes behind `bytes` belong to a checkpoint that never completed. */
+/** One history file. Anything after `bytes` belongs to a checkpoint that never completed. */
 export interface HistorySegment {
   readonly ordinal: number;
   readonly firstRevision: number;
@@ -6,16 +6,16 @@ export interface HistorySegment {
   readonly bytes: number;
 }
 
-/** The history that a checkpoint names: segments in order of revision. */
+/** The segments that a checkpoint references, in revision order. */
 export interface HistoryManifest {
   readonly nextOrdinal: number;
   readonly segments: readonly HistorySegment[];
 }
 
-/** Of a store that has no history yet. */
+/** The manifest of a store without history. */
 export const emptyManifest: HistoryManifest = { nextOrdinal: 1, segments: [] };
 
-/** Without the files that hold only what is compacted. */
+/** Drops the segments that hold only compacted revisions. */
 export function withoutCompacted(manifest: HistoryManifest, compactRevision: number): HistoryManifest {
   return { ...manifest, segments: manifest.segments.filter(({ lastRevision }) => lastRevision >= compactRevision) };
 }

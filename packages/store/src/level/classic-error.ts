@@ -2,9 +2,9 @@ import { CoterieError } from '@coterie/errors';
 import { setTimeout } from '@coterie/system';
 
 /**
- * What an error of classic-level is for whoever uses an ordered store.
+ * Converts an error of classic-level to a CoterieError.
  *
- * @param directory for the message, where it was to be opened
+ * @param directory the directory being opened, for the message
  */
 export function levelError(what: string, error: unknown, directory?: string): Error {
   const code = codeOf(error);
@@ -16,15 +16,15 @@ export function levelError(what: string, error: unknown, directory?: string): Er
   }
   if (code === 'LEVEL_CORRUPTION' || cause === 'LEVEL_CORRUPTION')
     return new CoterieError('ERR_CORRUPT', { message, cause: error });
-  // With a cause it is not closed: it could not be opened.
+  // With a cause, this code means that opening failed.
   if (code?.endsWith('_NOT_OPEN') === true && cause === undefined)
     return new CoterieError('ERR_CLOSED', { message, cause: error });
   return new CoterieError('ERR_STORAGE', { message, cause: error });
 }
 
 /**
- * As {@link levelError}, of a read of the stored state: see `readError`. What the system said stands in the text alone,
- * in the words of its C library (glibc and macOS, musl).
+ * As {@link levelError}, but an I/O error counts as damage: see `readError`. The system error is available only as text
+ * from the C library (glibc and macOS, or musl).
  */
 export function levelReadError(error: unknown): Error {
   const shown = levelError('cannot read', error);
@@ -33,18 +33,18 @@ export function levelReadError(error: unknown): Error {
   return unreadable ? new CoterieError('ERR_CORRUPT', { message, cause: error }) : shown;
 }
 
-/** Whether a read found no file descriptor left for a table: see {@link retryOnDescriptorShortage}. */
+/** Whether a read failed because no file descriptor was left: see {@link retryOnDescriptorShortage}. */
 export function lacksDescriptor(error: unknown): boolean {
   return /: (Too many open files( in system)?|No file descriptors available)$/.test((error as Error).message);
 }
 
-/** How often a read is tried that found no file descriptor, and how long it rests between: a minute in all. */
+/** Attempts of a read without a file descriptor, and the delay between them: one minute in total. */
 const triesMax = 600;
 const restMs = 100;
 
 /**
- * Reads again while no file descriptor is left. LevelDB opens a table when something is first read from it, and does
- * not keep the error; but whoever applies entries cannot go on behind one.
+ * Retries a read while no file descriptor is left. LevelDB opens a table at its first read and does not cache the
+ * error, whereas apply could not continue after it.
  *
  * @throws CoterieError
  */
@@ -62,8 +62,8 @@ export async function retryOnDescriptorShortage<T>(read: () => Promise<T>): Prom
 }
 
 /**
- * classic-level has one code for a lock that is held and for one that the system could not give (ENOLCK of a network
- * file system whose lock service is away, ENOTSUP, EIO, …). What the system said stands at the end.
+ * classic-level uses one code for a held lock and for a failure to lock (ENOLCK on a network file system without its
+ * lock service, ENOTSUP, EIO). The system's reason is at the end of the message.
  */
 function systemRefusesLocks(message: string): boolean {
   if (!message.includes('IO error: lock ')) return false;

@@ -27,16 +27,16 @@ import { SnapshotFence } from '../ordered/snapshot-fence.js';
 import { CheckedCursor, type PageReader } from '../ordered/checked-cursor.js';
 
 /**
- * A checkpoint becomes a few tables, not one for each of its batches: of many small tables with keys from
- * everywhere LevelDB merges the same records again and again. Not larger, so that the newest tables are among those
- * that are checked before a store is opened. Compression costs as much processor time as the rest of that merging.
+ * Large enough that a checkpoint becomes a few tables rather than one per batch: LevelDB compacts many small,
+ * overlapping tables repeatedly. Small enough that the check before opening covers the newest tables. Compression is
+ * off, because it doubles the CPU time of compaction.
  */
 const writeBufferBytes = 12 * 1024 * 1024;
 
 /**
- * Bytes of tables that are read through the file system before a store is opened, the newest first: what this takes
- * must not grow with the number of keys. LevelDB maps tables into memory, where a sector that the disk cannot read ends
- * the process. So more of them are read where the last process has died: if of that, the next one would as well.
+ * How many bytes of the newest tables are read before opening. Bounded, so that startup time does not grow with the key
+ * count. LevelDB maps tables into memory, where an unreadable sector kills the process. The limit is higher after a
+ * crash, which such a sector may have caused.
  */
 const readBytesMax = 128 * 1024 * 1024;
 const readBytesMaxAfterCrash = 1024 * 1024 * 1024;
@@ -55,10 +55,10 @@ function storesThatRead(bytesMax: number): OrderedStores {
 }
 
 /**
- * An {@link OrderedStore} on LevelDB.
+ * Opens an {@link OrderedStore} on LevelDB.
  *
- * Keys are handed over as strings, which LevelDB stores as UTF-8: characters up to U+00FF keep their order there, ASCII
- * keys are their own bytes, and a string crosses into native code at about half the cost of a Buffer (ADR 0001).
+ * Keys are passed as strings, which are stored as UTF-8. That keeps the order of characters up to U+00FF, leaves ASCII
+ * unchanged, and costs about half as much as passing a Buffer to native code (ADR 0001).
  *
  * @throws CoterieError ERR_DATA_DIR_IN_USE when another process or store has the directory open; ERR_CORRUPT;
  *   ERR_NO_SPACE; ERR_STORAGE
@@ -102,15 +102,15 @@ async function openClassicOrderedStore(directory: string, bytesMax: number): Pro
 }
 
 /**
- * LevelDB goes on with its merges as soon as it is opened. One that finds the disk full leaves what it has written
- * there until LevelDB is opened again, which then may fail, as all else on that disk.
+ * LevelDB resumes compaction as soon as it is opened. A compaction that fills the disk leaves its output there until
+ * the next open, which may then fail, like every other write to that disk.
  *
  * @throws CoterieError ERR_NO_SPACE
  */
 async function checkFreeSpace(directory: string, version: LevelVersion): Promise<void> {
   if (!compactsOnOpen(version)) return;
   const bytes = writeBufferBytes + compactionSpaceOf(version);
-  // Enough where it cannot be told.
+  // Unknown free space counts as enough.
   const free = await completion<number>((done) => nodeBackgroundFiles.freeBytes!(directory, done)).catch(
     () => Infinity,
   );
@@ -139,9 +139,8 @@ async function loadClassicLevel(): Promise<typeof import('classic-level')> {
 }
 
 /**
- * A directory as a file that can be synced. LevelDB syncs a new log file but not its name, and POSIX promises neither
- * for the other: a batch counts as durable only when both are. Undefined where the platform keeps names durable by
- * itself and has no such sync (Windows).
+ * Opens a directory for syncing. LevelDB syncs a new log file but not its directory entry, and under POSIX a batch is
+ * durable only when both are. Undefined on Windows, which has no such sync and needs none.
  */
 async function openDirectory(directory: string): Promise<FileHandle | undefined> {
   return process.platform === 'win32' ? undefined : open(directory, 'r');
@@ -319,7 +318,7 @@ class ClassicBatch implements OrderedBatch {
     this.#batch.close().catch(() => undefined);
   }
 
-  /** A store that is closed under a batch is told by `write`, where the writer listens for faults. */
+  /** Defers an error, such as a store that closed meanwhile, until `write` can report it. */
   #guard(change: () => unknown): void {
     if (this.#fault !== undefined) return;
     try {

@@ -11,7 +11,7 @@ export type LevelSnapshot = ReturnType<Level['snapshot']>;
 /** Records in one page; the byte limit is the one that counts for large values. */
 const pageRecords = 1_000;
 
-/** What is used of an iterator; the overloads of the library's own type lose the types of key and value. */
+/** The iterator methods used here. The library's overloads lose the types of key and value. */
 interface LevelIterator {
   nextv(size: number): Promise<OrderedEntry[]>;
   close(): Promise<void>;
@@ -53,9 +53,9 @@ export class ClassicPage implements PageReader {
   }
 
   /**
-   * classic-level asks LevelDB for the status of an iterator only where a read ends early: at the end of the range, or
-   * aborted. So one more read is aborted before it begins, and reads nothing. The event alone does that: of a signal
-   * that is aborted, the call would be refused before it comes to LevelDB.
+   * classic-level checks an iterator's status only when a read ends early: at the end of the range, or by abort. So
+   * this starts one more read that is already aborted. It only dispatches the event, because with an aborted signal the
+   * call would be rejected before it reaches LevelDB.
    */
   async check(): Promise<void> {
     this.#signal.dispatchEvent(new Event('abort'));
@@ -66,7 +66,7 @@ export class ClassicPage implements PageReader {
       if ((error as { code?: unknown }).code === 'LEVEL_ABORTED') return;
       throw levelReadError(error);
     }
-    // Behind the end, where the read itself has asked, nothing comes.
+    // At the end of the range the result is empty, and `read` has already checked the status.
     if (more.length > 0)
       throw new CoterieError('ERR_STORAGE', { message: 'LevelDB did not report whether a page is complete' });
   }

@@ -3,32 +3,31 @@ import { lacksDescriptor } from './classic-error.js';
 import type { ThreadPoolMonitor } from './thread-pool-monitor.js';
 
 /**
- * How long a read may wait for a thread of the shared pool before this one begins to read by itself: several times what
- * it takes, or a processor that is busy would do the same work twice.
+ * How long a read waits for the thread pool before this thread starts reading too. Several times a read's duration, or
+ * a busy CPU would do the same work twice.
  */
 const hedgeAfterMs = 8;
 const hedgeAfterPerKeyMs = 0.1;
-/** How long it reads at a stretch; one record more may be on its way. */
+/** How long this thread reads without yielding. One more record may follow. */
 const stretchMs = 2;
 
 /** The values of keys, in their order, or what went wrong. */
 type Values = (error: Error | undefined, values: readonly (Uint8Array | undefined)[]) => void;
 
-/** The threads that a process has for reads and for whatever its application gives them, and time to wait for them. */
+/** The thread pool that reads share with the application, and a clock. */
 export interface SharedPool {
   readonly monitor: ThreadPoolMonitor;
   readonly clock: Clock;
 }
 
 /**
- * A read by the shared pool of threads, or by this thread where the pool is occupied; whoever is first answers.
+ * Reads through the thread pool, and also on this thread if the pool is busy. The first result wins.
  *
- * Entries wait for what they read, and with them every write behind them. The pool's four threads are the
- * application's too: a few derivations of passwords keep them for hundreds of milliseconds, while what is read here
- * mostly lies in the page cache, a few microseconds away. Not while a read that the pool has begun is late: see
- * {@link ThreadPoolMonitor}.
+ * An entry waits for its reads, and so does every later write. The application shares the pool's four threads: a few
+ * password hashes occupy them for hundreds of milliseconds, while a read from the page cache takes microseconds. This
+ * thread does not read while the disk is stalled: see {@link ThreadPoolMonitor}.
  *
- * @param byPool begins the read by the pool; answers later, never from inside
+ * @param byPool starts the pool's read; never calls back synchronously
  * @param read reads one key on this thread
  */
 export function hedgedRead(
@@ -59,7 +58,7 @@ export function hedgedRead(
     try {
       while (own.length < keys.length && clock.now() - from < stretchMs) own.push(read(keys[own.length]!));
     } catch (error) {
-      // The pool's read tries that again.
+      // The pool's read retries after this error.
       if (!lacksDescriptor(error)) answer(error as Error, []);
       return;
     }

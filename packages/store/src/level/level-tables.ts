@@ -5,29 +5,29 @@ import type { LevelVersion } from './files/level-manifest.js';
 import { compactionSpace, oversizedTables } from './files/compaction-space.js';
 
 /**
- * Bytes of batches from which on closing moves them from the log of LevelDB into tables: that of LevelDB's own write
- * buffer. Otherwise the next opening would have to, in its own memory.
+ * After this many written bytes (LevelDB's default write buffer), closing flushes LevelDB's memtable. Otherwise the
+ * next open would replay the log into its own memory.
  */
 const flushOnCloseBytes = 4 * 1024 * 1024;
 
-/** Tables of a store that are merged at little cost, however often: then that is done while it is open as well. */
+/** A store up to this size is cheap to compact repeatedly, so it is also flushed while open. */
 const smallStoreBytes = 16 * 1024 * 1024;
 /**
- * From so many bytes of batches on. Each is written by another thread of the shared pool, and the C library keeps what
- * one of them has taken: it would come to four times the memory of LevelDB.
+ * A small store is flushed after this many written bytes. Batches are written by different pool threads, and the C
+ * allocator retains memory per thread, which would quadruple LevelDB's memory.
  */
 const smallStoreFlushBytes = 1024 * 1024;
 
-/** Before and behind all records of a store. */
+/** Bounds around all keys of a store. */
 const ends = ['\0', '\u00ff'] as const;
 
-/** When LevelDB puts its tables in order, and what that takes. */
+/** Forces flushes of LevelDB's memtable, and estimates the disk space for compaction. */
 export class LevelTables {
   readonly #level: Level;
   readonly #fence: SnapshotFence;
   /** Paths of the oversized tables that LevelDB may not have split yet. */
   #oversized: readonly string[];
-  /** Since LevelDB was told to make a table of its memory. */
+  /** Since the last forced flush. */
   #writtenBytes = 0;
   #flushing: Promise<void> | undefined;
   #closing = false;
@@ -63,18 +63,15 @@ export class LevelTables {
   }
 
   /**
-   * A small store is written again and again, and LevelDB would hold each version of its records until they fill the
-   * write buffer, for which only large ones have a use.
+   * A small store overwrites the same keys, and LevelDB would keep every version until the write buffer is full. Only
+   * large stores benefit from that buffer's size.
    */
   async #flushIfSmall(): Promise<void> {
     const bytes = await this.#level.approximateSize(...ends).catch(() => Infinity);
     if (bytes <= smallStoreBytes) await this.#flush();
   }
 
-  /**
-   * Of a range that holds nothing: LevelDB writes its memory to a table first, and then finds nothing to compact. Where
-   * that fails nothing is lost, its log still has everything.
-   */
+  /** Compacts an empty range, which only flushes the memtable. A failure loses nothing: the log has the data. */
   async #flush(): Promise<void> {
     this.#writtenBytes = 0;
     await this.#fence.writing(() => this.#level.compactRange('\0', '\0')).catch(() => undefined);

@@ -2,13 +2,13 @@ import type { Level } from './classic-page.js';
 import { levelVersion } from './files/check-level-files.js';
 import type { LevelVersion } from './files/level-manifest.js';
 
-/** Of which one table has the newer version and the next one of its level an older. */
+/** A key whose newer version is in one table, and whose older version is in the next table of that level. */
 interface SplitKey {
   readonly key: string;
   readonly tables: readonly number[];
 }
 
-/** A record that LevelDB keeps two versions of ends one table and begins the next. */
+/** Finds the keys that end one table and begin another of the same level. */
 export function splitKeys({ tables }: LevelVersion): readonly SplitKey[] {
   const endingIn = new Map<string, number[]>();
   // Tables of level 0 are read from the newest to the oldest, whatever they hold.
@@ -26,17 +26,17 @@ export function splitKeys({ tables }: LevelVersion): readonly SplitKey[] {
 }
 
 /**
- * Writes the newest version of parted records once more.
+ * Writes the newest version of each split key again.
  *
- * LevelDB may move the table with the newer version to the next level alone, and a read would find the older one first
- * (google/leveldb #320). One that is written now stays in front of both. Right after LevelDB was opened: it may move
- * tables at any time, and what was read counts only where they stand as they stood.
+ * LevelDB may move the table with the newer version down a level alone, and reads would then find the older one
+ * (google/leveldb #320). A new write stays in front of both. Call this right after opening. LevelDB may move tables at
+ * any time, so a value is used only if its tables are still at their levels after the read.
  */
 export async function repairSplitKeys(level: Level, directory: string, version: LevelVersion): Promise<void> {
-  const parted = splitKeys(version);
-  if (parted.length === 0) return;
+  const split = splitKeys(version);
+  if (split.length === 0) return;
   const encoding = { keyEncoding: 'buffer' } as const;
-  const read = parted.map(({ key, tables }) => {
+  const read = split.map(({ key, tables }) => {
     const bytes = Buffer.from(key, 'latin1') as unknown as string;
     return { key: bytes, tables, value: level.getSync(bytes, encoding) };
   });

@@ -6,6 +6,6 @@ import type { SharedPool } from './hedged-read.js';
 /** The pool of libuv. */
 export const systemSharedPool: SharedPool = {
   clock: systemClock,
-  // Next to no work, and none of it with a disk.
+  // A trivial job without disk I/O.
   monitor: new ThreadPoolMonitor((done) => randomBytes(1, done)),
 };

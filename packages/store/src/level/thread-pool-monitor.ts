@@ -1,33 +1,33 @@
-/** A read that the pool was given. */
+/** A read that was submitted to the pool. */
 export interface PoolRead {
-  /** A thread has taken it. */
+  /** A thread has started it. */
   begun: boolean;
-  /** It has been waited for long enough. */
+  /** It has exceeded its expected duration. */
   late: boolean;
 }
 
 /**
- * Tells a pool that is occupied from a disk that stands still: reads on this thread help against the first, and would
- * hold the whole application, heartbeats included, with the second.
+ * Distinguishes a busy thread pool from a stalled disk. Reading on the main thread helps with a busy pool. With a
+ * stalled disk it would block the whole application, including heartbeats.
  *
- * The pool takes its jobs in order. So when one without a disk is done, all reads that were given before it have begun,
- * and those that are late are so because of the disk.
+ * The pool starts jobs in order. So once a probe without I/O completes, all earlier reads have started, and a late one
+ * must be waiting for the disk.
  */
 export class ThreadPoolMonitor {
   readonly #submit: (done: () => void) => void;
   readonly #reads = new Set<PoolRead>();
   #probing = false;
 
-  /** @param probe has the pool do next to nothing; `done` later, never from inside */
+  /** @param probe submits a trivial job to the pool; never calls `done` synchronously */
   constructor(probe: (done: () => void) => void) {
     this.#submit = probe;
   }
 
-  /** Called right after the pool was given a read. */
+  /** Called right after a read was submitted. */
   track(): PoolRead {
     const read = { begun: false, late: false };
     this.#reads.add(read);
-    // Most reads are alone, and done before a job more would tell anything.
+    // Most reads run alone, and complete before a probe would.
     if (this.#reads.size > 1) this.probe();
     return read;
   }

@@ -3,21 +3,20 @@ import type { KeyEvent } from '../types.js';
 /** The sum is kept below this, so that it stays exact. */
 const modulus = 2 ** 48;
 
-/** The remainder of a sum below twice the modulus: `%` of such numbers is a slow division of floats. */
+/** Reduces a sum below twice the modulus. `%` would be a slow floating-point division. */
 const wrapped = (sum: number): number => (sum < modulus ? sum : sum - modulus);
 
 /**
- * The sum of the checksums of all live records, and their number: equal for equal contents whatever order they are
- * taken in, and however they came about.
+ * The number of live records and the sum of their checksums, independent of their order and history.
  *
- * Apply keeps one up with every change, and the scrub makes another one from what the disk holds. A record that is
- * lost, doubled or of another revision passes its own checksum and shows only here.
+ * Apply updates one sum with every change, and the scrub computes another from the disk. Only comparing them reveals a
+ * record that is lost, duplicated or outdated, since such a record passes its own checksum.
  */
 export class ContentSum {
   #sum: number;
   #keys: number;
 
-  /** Where an earlier one stood. */
+  /** Continues from an earlier sum. */
   constructor(sum = 0, keys = 0) {
     this.#sum = sum;
     this.#keys = keys;
@@ -31,13 +30,13 @@ export class ContentSum {
     return this.#keys;
   }
 
-  /** Takes a live record in. */
+  /** Adds a live record. */
   add(crc32c: number): void {
     this.#sum = wrapped(this.#sum + crc32c);
     this.#keys++;
   }
 
-  /** Takes a change in: the version before it goes, the one after it comes. */
+  /** Subtracts the version before a change, and adds the one after it. */
   change({ before, after }: Pick<KeyEvent, 'before' | 'after'>): void {
     if (before !== undefined) {
       this.#sum = wrapped(this.#sum + modulus - before.crc32c);

@@ -5,12 +5,12 @@ import type { RecordCache } from './record-cache.js';
 import type { BinaryKey } from '@coterie/kv/commands';
 import type { KeyEvent, KeyRecord } from '../types.js';
 
-/** Where the newest version of a key is looked for: cache, memtable, frozen memtable, disk. */
+/** The lookup order for a key's newest version: cache, active memtable, frozen memtable, disk. */
 export class Layers {
   memtables = new MemtableStack(new Memtable(), undefined);
   #keys: number;
 
-  /** @param keys how many there are on the disk */
+  /** @param keys the number of keys on disk */
   constructor(
     public image: DiskImage,
     readonly cache: RecordCache,
@@ -19,17 +19,16 @@ export class Layers {
     this.#keys = keys;
   }
 
-  /** How many are alive. */
+  /** The number of live keys. */
   get keys(): number {
     return this.#keys;
   }
 
   /**
-   * What memory knows of a key.
+   * Looks a key up in memory.
    *
-   * What the cache knows to be there is there. So when it knows as many keys as there are, all others are not: a new
-   * store that fits into memory creates keys without asking the disk for each, an old one once it has seen all that it
-   * has.
+   * If the cache holds every live key, a miss means that the key does not exist. So a store that fits in the cache
+   * creates keys without disk reads: a new store from the start, a reopened one once all its keys were read.
    */
   peek(key: BinaryKey): KeyRecord | undefined | 'on-disk' {
     const cached = this.cache.get(key);
@@ -39,7 +38,7 @@ export class Layers {
     return version === undefined ? 'on-disk' : version.record;
   }
 
-  /** Takes in a change. */
+  /** Applies a change to the memtable and the cache. */
   put({ key, before, after }: KeyEvent, revision: number): void {
     const { active } = this.memtables;
     active.set(key, revision, after, before !== undefined);
@@ -49,9 +48,8 @@ export class Layers {
   }
 
   /**
-   * Keeps what was read from an image, if it still is the newest: the image is the current one and memory does not know
-   * the key. Both must hold: a key that was read, changed and taken into a checkpoint meanwhile has left the memtables,
-   * and the image with them.
+   * Caches a record read from an image, if the image is current and memory has no version of the key. Both checks are
+   * needed: a key that was changed and checkpointed during the read is no longer in the memtables.
    */
   admit(image: DiskImage, key: BinaryKey, record: KeyRecord | undefined): void {
     if (image === this.image && this.peek(key) === 'on-disk') this.cache.put(key, record);
@@ -64,7 +62,7 @@ export class Layers {
     return frozen;
   }
 
-  /** The frozen memtable is on disk: the new image holds it. */
+  /** Ends a checkpoint. @param image contains the frozen memtable's changes */
   dropFrozen(image: DiskImage): void {
     this.#replace(image, new MemtableStack(this.memtables.active, undefined));
   }

@@ -2,13 +2,12 @@ import type { Memtable, Version } from './memtable.js';
 import type { BinaryKey, KeyRange } from '@coterie/kv/commands';
 import type { KeyedRecord } from '../types.js';
 
-/** The revision of whoever wants the newest. */
+/** The revision that selects the newest version. */
 export const newest = Number.POSITIVE_INFINITY;
 
 /**
- * The memory in front of the disk: the memtable, and below it the frozen one while a checkpoint is under way.
- *
- * A key that one of them knows at a revision is not to be looked for below it.
+ * The active memtable, and below it the frozen one while a checkpoint is running. A version in either hides all
+ * versions below it, including the one on disk.
  */
 export class MemtableStack {
   constructor(
@@ -28,7 +27,7 @@ export class MemtableStack {
     return this.active.at(key, revision) ?? this.frozen?.at(key, revision);
   }
 
-  /** What of these records of the disk is alive at a revision, as it was then: memory may have replaced it. */
+  /** Applies the memtables at a revision to records from disk: replaces changed ones and skips deleted ones. */
   *visible(stored: Iterable<KeyedRecord>, revision: number): Generator<KeyedRecord, void> {
     for (const entry of stored) {
       const version = this.at(entry.key, revision);
@@ -38,8 +37,8 @@ export class MemtableStack {
   }
 
   /**
-   * The live records of a range that were created in memory, in order; one that was deleted from the disk before may
-   * stand there too. Neither memtable must change while they are drawn.
+   * The live records of a range that were created in memory, in order. A key that was deleted and created again may be
+   * on disk too. Neither memtable may change during the iteration.
    */
   *created(range: KeyRange, reverse: boolean, revision: number): Generator<KeyedRecord, void> {
     const upper = this.active.created(range.start, range.end, reverse);

@@ -6,7 +6,7 @@ import type { KeyRecord } from '../types.js';
 export interface Version {
   readonly revision: number;
   readonly record: KeyRecord | undefined;
-  /** The version before it in this memtable, kept while a view may want it. */
+  /** The previous version in this memtable, kept while a view may need it. */
   readonly older: Version | undefined;
 }
 
@@ -16,38 +16,38 @@ interface Slot {
   older: Version | undefined;
 }
 
-/** What a record takes beside key and value. */
+/** The overhead of a stored record. */
 const headBytes = 50;
 
 const recordBytes = (key: BinaryKey, record: KeyRecord | undefined): number =>
   headBytes + key.length + (record?.value.length ?? 0);
 
-/** Deleted keys that leave the index with one change, once no view wants them: bounds the work of a change. */
+/** How many tombstones each change removes from the index once no view is open. Bounds the work per change. */
 const tombstonesPerChange = 16;
 
 /**
- * The changes since a checkpoint: the newest version of each changed key, and an index of those that were created.
+ * The changes since a checkpoint: the newest version of each changed key, and a sorted index of the created keys.
  *
- * A scan finds the others below: a key that was alive when it was changed stands on the disk or in the index of the
- * memtable in between. So overwriting costs no place in an order, which is dear among keys that begin alike. The index
- * leaves out deleted keys too, so that the scan of a queue's head does not walk over everything that was taken from it.
- * A view is a revision: while one is open, versions keep what they replaced, and deleted keys stay in the index.
+ * A scan finds all other keys in a lower layer, on disk or in the frozen memtable's index. So an overwrite needs no
+ * sorted insert, which is expensive for keys with a common prefix. The index omits deleted keys too, so that scanning a
+ * queue's head does not visit every popped key. While a view is open, versions keep their predecessors and deleted keys
+ * stay in the index.
  */
 export class Memtable {
   readonly #versions = new Map<BinaryKey, Slot>();
-  /** Keys of which nothing lies below this memtable: deleted again, they leave no trace. */
+  /** Keys that no lower layer has. Deleting one needs no tombstone. */
   readonly #fresh = new Set<BinaryKey>();
-  /** Alive, and not alive when they were put. */
+  /** Live keys that did not exist when they were put. */
   readonly #created = new OrderedIndex();
   #tombstones: BinaryKey[] = [];
   #views = 0;
   /** Estimated memory of all changes, also of those that were replaced: history holds them until the checkpoint. */
   bytes = 0;
-  /** What a checkpoint writes of it, about: the newest version of each key. */
+  /** About how many bytes a checkpoint writes: the newest version of each key. */
   recordBytes = 0;
   operations = 0;
 
-  /** How many it says something about. */
+  /** The number of changed keys, including deleted ones. */
   get keys(): number {
     return this.#versions.size;
   }
@@ -84,7 +84,7 @@ export class Memtable {
     if (previous === undefined || watched) {
       this.#versions.set(key, { revision, record, older: watched ? previous : undefined });
     } else {
-      // Nobody but this table has it while no view is open: it is cheaper to change than to replace.
+      // With no view open nothing else references the slot, and mutating it is cheaper than replacing it.
       previous.revision = revision;
       previous.record = record;
       previous.older = undefined;
@@ -92,15 +92,12 @@ export class Memtable {
     if (!watched && this.#tombstones.length > 0) this.#purgeTombstones();
   }
 
-  /** All keys that it says something about, deleted ones too, in no order. */
+  /** All changed keys, including deleted ones, unordered. */
   entries(): IterableIterator<[BinaryKey, Version]> {
     return this.#versions.entries();
   }
 
-  /**
-   * The keys in [start, end) that were created here and are alive, and perhaps some that were. It must not change while
-   * they are drawn.
-   */
+  /** The created keys in [start, end), possibly with some deleted ones. Do not write during the iteration. */
   created(start: BinaryKey, end: BinaryKey | undefined, reverse: boolean): Generator<BinaryKey, void> {
     return reverse ? this.#created.descending(start, end) : this.#created.ascending(start, end);
   }

@@ -6,9 +6,9 @@ import { FrameSpaces, type FrameSpace } from '../history/frame-space.js';
 import type { StoreLimits } from '../store-limits.js';
 import type { RevisionEvents } from '../types.js';
 
-/** A change with more bytes of frames is kept as it is: to copy it would be too much for one call. */
+/** A change with more bytes of frames is kept as an object, because copying it would block for too long. */
 const copiedBytes = 64 * 1024;
-/** Runs in `recentBytes`: how finely it is kept to. */
+/** Runs per `recentBytes`, which sets the granularity of trimming. */
 const recentRuns = 8;
 
 /** What an event costs beside its frame and the value behind it: records, array view, slots in memtable and cache. */
@@ -17,24 +17,23 @@ const eventBytes = 250;
 /** The memory that a change takes until the next checkpoint, estimated: memtable and cache have its values too. */
 export function changeCost({ events }: RevisionEvents, frameBytes: number): number {
   let bytes = frameBytes + events.length * eventBytes;
-  // What is kept as it is has them in common with memtable and cache.
+  // A change that is kept as an object shares its values with the memtable and the cache.
   if (frameBytes <= copiedBytes) for (const { after } of events) bytes += after?.value.length ?? 0;
   return bytes;
 }
 
 /**
- * The newest changes, in order of revision and without a gap: all since the last checkpoint, because only they hold
- * them until the next one, and a window before it, so that a watch that is only a little behind needs no file.
+ * The newest changes, in revision order and without gaps. It has all changes since the last checkpoint, which are not
+ * in a history file yet, and a window before it, so that a slightly lagging watch reads no file.
  *
- * They stand in runs, nearly all of them as the frames that history will write. Runs go as a whole: at the end of a
- * checkpoint some hundred thousand changes go in one turn, and looking at each would fetch what no cache holds any
- * more.
+ * Changes are stored in runs, mostly as history frames. Runs are dropped whole: a checkpoint ends with hundreds of
+ * thousands of changes to drop in one event-loop iteration, and visiting each would miss the CPU cache.
  */
 export class RecentChanges {
   #runs: (FrameRun | ListedRun)[] = [];
   readonly #runBytes: number;
   readonly #spaces: FrameSpaces;
-  /** That the newest frames stand in. */
+  /** The space with the newest frames. */
   #space: FrameSpace | undefined;
   #bytes = 0;
   #last: number;
@@ -55,14 +54,14 @@ export class RecentChanges {
     return this.#runs[0]?.revisionAt(0) ?? this.#last + 1;
   }
 
-  /** Of all frames. */
+  /** The size of all frames. */
   get bytes(): number {
     return this.#bytes;
   }
 
   /**
-   * Takes what it needs of the change: its events may change afterwards, but for those of a large one.
-   * @returns its cost
+   * Adds a change. Its events may be modified afterwards, unless it is too large to copy.
+   * @returns its estimated memory cost
    */
   push(change: RevisionEvents): number {
     invariant(change.revision > this.#last, 'revisions grow', { revision: change.revision, last: this.#last });
@@ -75,12 +74,12 @@ export class RecentChanges {
     return changeCost(change, bytes);
   }
 
-  /** Revisions up to this one are passed over, if they are still to come. */
+  /** Skips ahead to this revision, if it is in the future. */
   skipTo(revision: number): void {
     this.#last = Math.max(this.#last, revision);
   }
 
-  /** Changes in (after, through], as they stand here. */
+  /** The changes in (after, through], without copying. */
   between(after: number, through: number): readonly RunPart[] {
     const found: RunPart[] = [];
     for (let at = this.#runOf(after + 1); at < this.#runs.length; at++) {
@@ -106,8 +105,7 @@ export class RecentChanges {
   }
 
   /**
-   * Gives up the oldest runs, up to `through` at the most, while `keepBytes` are left without them. Nobody may read
-   * their frames any more.
+   * Drops the oldest runs up to revision `through`, as long as `keepBytes` remain. Their frames must have no readers.
    */
   trim(through: number, keepBytes: number): void {
     let gone = 0;
@@ -130,7 +128,7 @@ export class RecentChanges {
     this.#spaces.tick();
   }
 
-  /** Lets go of memory that it would use again. */
+  /** Frees the spare spaces. */
   release(): void {
     this.#spaces.clear();
   }

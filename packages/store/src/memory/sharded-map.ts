@@ -2,10 +2,10 @@
 const parts = 8;
 
 /**
- * A map from keys to values in several parts, by the last characters of a key.
+ * A map that is sharded by the last characters of its keys.
  *
- * A Map that grows beyond its table moves all of its entries in one call: at 65,000 that took 8 ms. Here one part does,
- * and another one some time later. Keys that all end alike stand in one part, which is as good as a Map.
+ * A growing Map rehashes all entries in one call, which took 8 ms at 65,000 entries. Shards rehash separately. Keys
+ * with the same ending share a shard, which is no worse than a Map.
  */
 export class ShardedMap<V> {
   readonly #parts: readonly Map<string, V>[] = Array.from({ length: parts }, () => new Map<string, V>());
@@ -22,7 +22,7 @@ export class ShardedMap<V> {
     return this.#part(key).delete(key);
   }
 
-  /** Where there is no such character its code is NaN, which counts as 0. */
+  /** For a key shorter than two characters `charCodeAt` returns NaN, which counts as 0. */
   #part(key: string): Map<string, V> {
     const { length } = key;
     return this.#parts[(key.charCodeAt(length - 1) ^ key.charCodeAt(length - 2)) & (parts - 1)]!;

@@ -1,13 +1,13 @@
 import type { OrderedCursor, OrderedEntry, OrderedRange } from './ordered-store.js';
 
 /**
- * One page of a range as LevelDB reads it: over a block that is damaged it goes on behind it, without its records, and
- * says so only where the range ends, or when it is asked.
+ * Reads one page of a range as LevelDB does: it silently skips a damaged block, and reports that only at the end of the
+ * range or on request.
  */
 export interface PageReader {
   /** Called once. An empty page is the end of the range. */
   read(): Promise<readonly OrderedEntry[]>;
-  /** Called behind `read`. Rejects when that has left out anything. */
+  /** Called after `read`. Rejects if that skipped any records. */
   check(): Promise<void>;
   close(): void;
 }
@@ -15,8 +15,8 @@ export interface PageReader {
 type Attempt = (read: () => Promise<readonly OrderedEntry[]>) => Promise<readonly OrderedEntry[]>;
 
 /**
- * A walk whose pages are whole or an error: of each page it is asked whether anything was left out, before anybody sees
- * it. A range that lacks keys looks like any other, to an application as well as to apply.
+ * A cursor that checks each page for skipped blocks before returning it. Neither an application nor apply could notice
+ * that a range lacks keys.
  */
 export class CheckedCursor implements OrderedCursor {
   readonly #open: (rest: OrderedRange) => PageReader;
@@ -24,8 +24,8 @@ export class CheckedCursor implements OrderedCursor {
   #rest: OrderedRange;
 
   /**
-   * @param open begins to read the rest of a range; it may throw
-   * @param attempt may read a page again that ended in an error
+   * @param open starts reading the rest of a range; may throw
+   * @param attempt may retry a failed page
    */
   constructor(range: OrderedRange, open: (rest: OrderedRange) => PageReader, attempt: Attempt = (read) => read()) {
     this.#rest = range;

@@ -2,16 +2,16 @@ import { CoterieError } from '@coterie/errors';
 import type { Random } from '@coterie/raft';
 import { type DiskStrike, flipSomeBit, SimulatedStop } from '@coterie/wal/testing';
 
-/** What a simulated ordered store is asked to do, as far as it can fail. */
+/** The operations of a simulated ordered store that can fail. */
 export type OrderedOperation = 'open' | 'read' | 'write' | 'sync' | 'destroy';
 
 /**
- * Asked at every operation of every store; what it answers befalls that operation. A `flip` shows one wrong bit to a
- * read; `short` and `misdirect` mean nothing here. A batch is whole or not there, so nothing happens in its middle.
+ * Called for every operation of every store, and returns the fault to inject. `flip` corrupts one bit of a read;
+ * `short` and `misdirect` have no effect. Batches are atomic, so no fault occurs within one.
  */
 export type OrderedSaboteur = (operation: OrderedOperation) => DiskStrike | undefined;
 
-/** What goes wrong with the ordered stores of one simulated machine. */
+/** Fault injection for the ordered stores of one simulated machine. */
 export class ModelFaults {
   saboteur: OrderedSaboteur | undefined;
   readonly #random: Random;
@@ -29,7 +29,7 @@ export class ModelFaults {
     return this.#inject(this.saboteur?.(operation), operation, act);
   }
 
-  /** What a read found, as it is shown. @throws CoterieError ERR_CORRUPT, ERR_STORAGE; SimulatedStop */
+  /** A read's result with faults applied. @throws CoterieError ERR_CORRUPT, ERR_STORAGE; SimulatedStop */
   shown<T extends Uint8Array | undefined>(values: readonly T[]): readonly T[] {
     const strike = !this.active || values.length === 0 ? undefined : this.saboteur?.('read');
     if (strike?.kind === 'flip') return this.#flipped(values);

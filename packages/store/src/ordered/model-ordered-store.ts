@@ -22,11 +22,11 @@ import { CheckedCursor, type PageReader } from './checked-cursor.js';
 export type Complete = (fn: () => void) => void;
 
 /**
- * {@link OrderedStores} in memory: for members that keep nothing, and as the model of LevelDB in the simulator.
+ * In-memory {@link OrderedStores}, for members without a disk and as the simulator's model of LevelDB.
  *
- * It is as unkind as LevelDB may be: a write is seen some time before it is acknowledged, and a crash loses any subset
- * of the batches that were not synced, also one before another that stays (LevelDB skips a damaged record of its log
- * and goes on behind it). It asserts the rule of {@link SnapshotFence}, on which LevelDB's answers depend.
+ * It models LevelDB's worst case. A write is visible before it is acknowledged. A crash loses any subset of the
+ * unsynced batches, not only a suffix, because LevelDB skips a damaged log record and continues. It asserts the rule of
+ * {@link SnapshotFence}, on which LevelDB's correctness depends.
  */
 export class ModelOrderedStores implements OrderedStores {
   readonly #complete: Complete;
@@ -34,7 +34,7 @@ export class ModelOrderedStores implements OrderedStores {
   readonly #contents = new Map<string, ModelContents>();
   readonly #open = new Set<ModelOrderedStore>();
 
-  /** @param random where a sabotaged read is wrong; left out, at its front */
+  /** @param random chooses the bit that an injected fault flips; default: the first */
   constructor(complete: Complete, random: Random = { nextInt: () => 0 }) {
     this.#complete = complete;
     this.#faults = new ModelFaults(random);
@@ -45,7 +45,7 @@ export class ModelOrderedStores implements OrderedStores {
     this.#faults.saboteur = saboteur;
   }
 
-  /** Makes these empty stores copies of what processes see in others now. */
+  /** Copies the currently visible contents of other stores into these empty ones. */
   copyFrom(other: ModelOrderedStores): void {
     for (const [directory, contents] of other.#contents)
       this.#contents.set(directory, new ModelContents(contents.tree.clone()));
@@ -102,11 +102,11 @@ export class ModelOrderedStores implements OrderedStores {
   }
 
   /**
-   * Damages the block of a table that holds these records: they cannot be read any more, and a cursor goes on behind
-   * them without a word until it is asked.
+   * Damages the table block with these records. Reading them fails, and a cursor silently skips them until it is
+   * checked.
    *
-   * @param first where the block begins
-   * @returns false when nothing stands there
+   * @param first the block's first key
+   * @returns false if there are no records from that key on
    */
   damageBlock(directory: string, first: string, records: number): boolean {
     return this.#contents.get(directory)?.damageBlock(first, records) ?? false;
@@ -134,14 +134,14 @@ class ModelOrderedStore implements OrderedStore {
   readonly #faults: ModelFaults;
   readonly #schedule: Complete;
   readonly #gone: () => void;
-  /** Writes that were given and have had no effect yet. */
+  /** Submitted writes that have not taken effect yet. */
   readonly #underWay = new Set<readonly Change[]>();
   readonly #fence = new SnapshotFence();
   /** For each read in progress, how many batches its snapshot sees. Kept apart from the fence, to check it. */
   readonly #reads = new Set<{ readonly batches: number }>();
   #batches = 0;
   #state: 'open' | 'closed' | 'dead' = 'open';
-  /** After a write that failed LevelDB refuses every later one: what its log holds is not known any more. */
+  /** After a failed write LevelDB refuses all later ones, because the state of its log is unknown. */
   #broken: Error | undefined;
 
   constructor(contents: ModelContents, faults: ModelFaults, schedule: Complete, gone: () => void) {
@@ -253,7 +253,7 @@ class ModelOrderedStore implements OrderedStore {
     });
   }
 
-  /** As LevelDB: all that is stored may be written anew, as long as that is little. */
+  /** As in LevelDB, a compaction may rewrite all of a small store. */
   mergeBytes(): Promise<number> {
     return new Promise((resolve) => {
       this.approximateBytes('\0', '\u00ff', (error, bytes) =>
@@ -320,7 +320,7 @@ class ModelOrderedStore implements OrderedStore {
     });
   }
 
-  /** A step of a write. @returns undefined after it failed, which `done` was told, or the process died */
+  /** Runs one step of a write. @returns undefined if the process died, or if it failed and `done` was called */
   #attempt<T extends object>(
     step: 'write' | 'sync',
     done: (error: Error | undefined) => void,
@@ -374,7 +374,7 @@ class ModelOrderedStore implements OrderedStore {
 
 interface FoundPage {
   readonly page: OrderedEntry[];
-  /** The range holds nothing behind it. */
+  /** The range has no more records. */
   readonly ended: boolean;
   /** No damaged block was left out. */
   readonly whole: boolean;

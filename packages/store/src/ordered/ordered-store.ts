@@ -1,8 +1,6 @@
 /**
- * A key of an ordered store: a string of characters up to U+00FF, one for each byte, ordered by character.
- *
- * @see BinaryKey in `types.ts`: the store puts one character before it, so that its own records and the users' never
- *   meet.
+ * A key of an ordered store: a string with one character up to U+00FF per byte, ordered by character. The store adds a
+ * prefix to separate user keys from its own records: see `stored-keys.ts`.
  */
 export type OrderedKey = string;
 
@@ -21,15 +19,15 @@ export interface OrderedRange {
   /** Exclusive. */
   readonly end: OrderedKey;
   readonly reverse: boolean;
-  /** About how many bytes one page holds; a page holds at least one record. */
+  /** The approximate size of a page. A page has at least one record. */
   readonly pageBytes: number;
-  /** How many records one page holds at the most; left out: as many as the store thinks good. */
+  /** The maximum number of records per page. The default depends on the store. */
   readonly pageRecords?: number | undefined;
-  /** Left out: each page shows the contents at the time it is read. */
+  /** Without it, each page shows the contents at the time it is read. */
   readonly snapshot?: OrderedSnapshot | undefined;
 }
 
-/** A walk over a range, a page at a time: what nobody asked for is not read. */
+/** Reads a range one page at a time, on demand. */
 export interface OrderedCursor {
   /** The next page in order; an empty one is the end. One call at a time. */
   next(done: (error: Error | undefined, page: readonly OrderedEntry[]) => void): void;
@@ -37,7 +35,7 @@ export interface OrderedCursor {
   close(): void;
 }
 
-/** Changes that become visible and durable together or not at all. Filled over as many turns as it takes. */
+/** Changes that become visible and durable atomically. A batch may be filled over many event-loop iterations. */
 export interface OrderedBatch {
   /** The bytes of `value` must not change until the batch is written. */
   put(key: OrderedKey, value: Uint8Array): void;
@@ -54,11 +52,11 @@ export interface OrderedBatch {
 /** What one step of a {@link FileWalk} read. */
 export interface FileStep {
   readonly bytes: number;
-  /** Bytes behind it; 0: there is nothing. */
+  /** The bytes left to read; 0 at the end. */
   readonly left: number;
 }
 
-/** A walk over the files that a store keeps its records in, while it is open. */
+/** Verifies the files of an open store. */
 export interface FileWalk {
   /**
    * Reads the next piece of a file, through the file system, and checks it. One call at a time.
@@ -69,11 +67,11 @@ export interface FileWalk {
 }
 
 /**
- * A small ordered map on a disk.
+ * An ordered map on disk.
  *
- * Callbacks instead of promises, so that a simulator decides when a thing completes. Contract: `done` is called exactly
- * once and never from inside the call; errors are CoterieErrors: ERR_CORRUPT where the store itself found damage,
- * ERR_STORAGE for other faults, ERR_CLOSED behind `close`. Records are not checked here: who reads them checks them.
+ * It uses callbacks instead of promises, so that the simulator decides when an operation completes. `done` is called
+ * exactly once, never synchronously. Errors are CoterieErrors: ERR_CORRUPT for damage that the store detected,
+ * ERR_STORAGE for other faults, ERR_CLOSED after `close`. The caller verifies the records' checksums.
  */
 export interface OrderedStore {
   snapshot(): OrderedSnapshot;
@@ -87,32 +85,26 @@ export interface OrderedStore {
   ): void;
   iterate(range: OrderedRange): OrderedCursor;
   batch(): OrderedBatch;
-  /** About how many bytes of disk a range takes: for people and for limits, never for decisions that must agree. */
+  /** The approximate disk usage of a range. It differs between members, so replicated decisions must not use it. */
   approximateBytes(start: OrderedKey, end: OrderedKey, done: (error: Error | undefined, bytes: number) => void): void;
-  /**
-   * About how many bytes of disk the store takes to put its files in order before it gives any back, once so many new
-   * ones are written. Left out: it takes none.
-   */
+  /** The temporary disk space that compaction may need after `newBytes` are written. Without this method: none. */
   mergeBytes?(newBytes: number): Promise<number>;
-  /** Left out where no files of its own stand behind it. */
+  /** Absent if the store has no files. */
   files?(): FileWalk;
-  /** Waits for what is under way. Idempotent; a second call completes with the first. */
+  /** Waits for pending operations. Idempotent; a second call completes with the first. */
   close(done: (error: Error | undefined) => void): void;
 }
 
-/** Where ordered stores come from, one a directory. */
+/** Opens and removes ordered stores, one per directory. */
 export interface OrderedStores {
   /**
-   * Opens the store of a directory, or makes it there.
+   * Opens or creates the store in a directory.
    *
    * @throws CoterieError ERR_DATA_DIR_IN_USE, ERR_CORRUPT, ERR_STORAGE
    */
   open(directory: string): Promise<OrderedStore>;
-  /**
-   * The same stores, for a directory whose last process did not close it: more is checked before one is opened. Left
-   * out: there is no more to check.
-   */
+  /** A variant that checks more before opening, for a directory that was not closed cleanly. */
   readonly afterCrash?: OrderedStores;
-  /** Removes a directory with every closed store and every file in it. Fine when there is none. */
+  /** Removes a directory with all its files and closed stores. Succeeds if it does not exist. */
   destroy(directory: string): Promise<void>;
 }

@@ -5,8 +5,8 @@ import type { OrderedBatch, OrderedStore } from './ordered-store.js';
 const batchBytes = 4 * 1024 * 1024;
 
 /**
- * Fills a store with more than one batch should hold. Each batch is synced before the next one is written, so that a
- * crash leaves the first of them and no later one.
+ * Writes more data than fits in one batch. Each batch is synced before the next is written, so a crash leaves a prefix
+ * of them.
  */
 export class SyncedBatches {
   readonly #store: OrderedStore;
@@ -47,7 +47,7 @@ export class SyncedBatches {
     if (this.#bytes >= batchBytes) await this.flush();
   }
 
-  /** Gives up what is not flushed. */
+  /** Discards what is not flushed. */
   discard(): void {
     this.#batch?.discard();
     this.#batch = undefined;

@@ -2,7 +2,7 @@ import { ContentSum } from '../memory/content-sum.js';
 import { checkRecord } from '../memory/record-codec.js';
 import type { StoreView } from '../types.js';
 
-/** What a store holds at a revision, in one number. */
+/** A hash of a store's contents at a revision. */
 export interface ContentHash {
   readonly revision: number;
   readonly hash: string;
@@ -10,10 +10,8 @@ export interface ContentHash {
 }
 
 /**
- * The sum of the checksums of all records: equal for equal contents whatever order they are read in, and however they
- * came about.
- *
- * Each record is checked, in memory too, so that damage is found and not summed. Closes the view.
+ * Sums the checksums of all records, so the result is independent of their order and history. Verifies each record,
+ * also those in memory. Closes the view.
  *
  * @throws CoterieError ERR_CORRUPT
  */

@@ -18,22 +18,21 @@ export interface ViewSource {
 
 const viewClosed = (): Error => new CoterieError('ERR_CLOSED', { message: 'the view is closed' });
 
-/** What a record of a page costs beside key and value: bounds pages of empty values. */
+/** The overhead counted per record, which bounds pages of empty values. */
 export const pageRecordBytes = 64;
 
 /**
- * The state at one revision: the disk as one checkpoint left it, under the memory that was in front of it then.
+ * The state at one revision: a disk image, and the memtables that were in front of it.
  *
- * Both stay what they are for it: checkpoints preserve the image, a frozen memtable does not change, and the active one
- * keeps what it replaces while views are open and says what it had at a revision. So neither writes nor checkpoints
- * move a view.
+ * Neither writes nor checkpoints change a view. Checkpoints preserve the image, a frozen memtable is immutable, and the
+ * active one keeps replaced versions while views are open.
  */
 export class LiveView implements StoreView {
   readonly revision: number;
   readonly #source: ViewSource;
-  /** Of scans that are not at their end: each holds the image. */
+  /** The cursors of unfinished scans. Each holds the image. */
   readonly #cursors = new Set<RecordCursor>();
-  /** What reads fail with, once it has ended. An error is made only for who asks: nearly all views end unasked. */
+  /** Creates the error for reads after the end. Lazy, because most views are never read after that. */
   #ended: (() => Error) | undefined;
 
   constructor(source: ViewSource) {
@@ -43,7 +42,7 @@ export class LiveView implements StoreView {
     source.memtables.active.openView();
   }
 
-  /** The memory it holds back once its memtables have gone to disk. */
+  /** The memtables that this view keeps in memory, even after their checkpoint. */
   get memtables(): MemtableStack {
     return this.#source.memtables;
   }
@@ -96,11 +95,11 @@ export class LiveView implements StoreView {
     return Promise.resolve();
   }
 
-  /** Ends it early: every further read fails with the error that this makes. */
+  /** Ends the view. Every further read fails with the given error. */
   end(error: () => Error): void {
     if (this.#ended !== undefined) return;
     this.#ended = error;
-    // Whoever stopped between two pages may never come back for the next one.
+    // A caller that stopped between two pages may never resume.
     for (const cursor of this.#cursors) cursor.close();
     this.#cursors.clear();
     this.#source.memtables.active.closeView();
@@ -108,7 +107,7 @@ export class LiveView implements StoreView {
     this.#source.closed(this);
   }
 
-  /** A view that ends takes the disk from under its reads: then its end is the reason, not what they say. */
+  /** Ending a view can make its pending reads fail. They then report why the view ended. */
   async #read<T>(reading: Promise<T>): Promise<T> {
     try {
       return await reading;
@@ -123,10 +122,7 @@ export class LiveView implements StoreView {
   }
 }
 
-/**
- * Merges until the page is full, or until the stored records run out before their range does: what comes next is not
- * known then.
- */
+/** Merges until the page is full. Also stops at the last stored record if more follow, since their keys are unknown. */
 function fillPage(
   stored: readonly KeyedRecord[],
   more: boolean,
@@ -144,7 +140,7 @@ function fillPage(
   return page;
 }
 
-/** What is left of a range behind a key. */
+/** The rest of a range after a key, in scan order. */
 export function behind(range: KeyRange, key: BinaryKey, reverse: boolean): KeyRange {
   if (reverse) return { start: range.start, end: key };
   return { ...range, start: `${key}\0` };

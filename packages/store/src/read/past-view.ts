@@ -7,10 +7,10 @@ import type { BinaryKey } from '@coterie/kv/commands';
 import type { KeyedRecord, KeyRecord, PageSize, RevisionEvents, StoreView, ViewRange } from '../types.js';
 import { ValueSlabs } from '../memory/value-slabs.js';
 
-/** What an undone key costs beside key and value. */
+/** The memory overhead of an undone key. */
 const undoneBytes = 300;
 
-/** For each key that was changed after a revision, what it was at it. */
+/** The records at a revision of all keys that changed after it. */
 export class Undo {
   readonly #before = new Map<BinaryKey, KeyRecord | undefined>();
   readonly alive = new OrderedIndex();
@@ -23,7 +23,7 @@ export class Undo {
   }
 
   /**
-   * Takes changes in order of revision: the first one of a key tells what was there before all of them.
+   * Adds changes in revision order. The first change of a key has its record from before all of them.
    *
    * @throws CoterieError ERR_TOO_LARGE
    */
@@ -45,7 +45,7 @@ export class Undo {
   }
 
   #put(key: BinaryKey, before: KeyRecord | undefined): void {
-    // The value may be a view of what was read from a file, and would keep all of it.
+    // The value may be part of a buffer read from a file, and would keep all of it in memory.
     this.#before.set(key, before === undefined ? before : { ...before, value: this.#slabs.keep(before.value) });
     if (before !== undefined) this.alive.add(key);
     this.#bytes += undoneBytes + key.length + (before?.value.length ?? 0);
@@ -83,7 +83,7 @@ export class PastView implements StoreView {
     return this.later.close();
   }
 
-  /** A page of the later view together with what was undone in its range, which may be much more than a page. */
+  /** Merges a page of the later view with the undone keys in its range, which may fill many pages. */
   async *#pages(
     kept: readonly KeyedRecord[],
     range: ViewRange['range'],

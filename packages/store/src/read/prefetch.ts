@@ -7,46 +7,45 @@ import type { BinaryKey, KeyRange } from '@coterie/kv/commands';
 import type { KeyedRecord, Wanted } from '../types.js';
 import { readAndCache } from './point-reads.js';
 
-/** Records of a range as the disk has them, without those that memory had deleted. */
+/** The records of a range on disk, without those that were deleted in memory. */
 interface LoadedRange {
   readonly image: DiskImage;
   readonly records: readonly KeyedRecord[];
-  /** Known up to here, exclusive; undefined: to the end of the range. */
+  /** The exclusive end of the loaded part; undefined if the whole range is loaded. */
   readonly coveredTo: BinaryKey | undefined;
   readonly bytes: number;
 }
 
-/** Keys of one read of the disk. */
+/** Keys per disk read. */
 const readKeys = 1_000;
-/** Keys of several entries from which on no further entry joins their read: the first of them waits for all. */
+/** A shared read accepts no more entries once it has this many keys, because its first entry waits for all. */
 const gatheredKeys = 64;
-/** Images from which one load may read; after one more, keys are read when they are looked up. */
+/** How many images one load tries. After that, apply reads the keys synchronously. */
 const triesMax = 5;
-/** Starts of ranges of which the first stored keys are known to be gone. */
+/** The maximum number of remembered skips over deleted keys. */
 const skipEntries = 1_024;
-/** What a loaded record costs beside key and value. */
+/** The memory overhead of a loaded record. */
 const recordBytes = 200;
 
-/** The key right behind another one. */
+/** The smallest key after this one. */
 const behind = (key: BinaryKey): BinaryKey => `${key}\0`;
 
 /**
- * Loads what an apply will read.
+ * Loads the keys and ranges that entries will read, so that apply does not block on the disk.
  *
- * A loaded range is what the disk has of it; memory is merged over it when it is scanned, so that writes in between
- * need no care. It is bound to its image: after a checkpoint the frozen memtable is part of the disk and no longer in
- * front of it, so a range that was loaded before misses its changes and is refused. The applier then asks again, and as
- * nothing is applied meanwhile no further checkpoint begins.
+ * A loaded range holds only records from disk. A scan merges the memtables over it, so writes do not invalidate it. A
+ * checkpoint does: it drops the frozen memtable, whose changes the loaded range lacks. So a range is valid only for its
+ * image. The applier then prefetches again, and since it applies nothing meanwhile, no further checkpoint starts.
  */
 export class Prefetch {
   readonly #layers: Layers;
   readonly #limits: StoreLimits;
   readonly #failed: (error: Error) => void;
   readonly #ranges = new Map<string, LoadedRange>();
-  /** Where the first key that is alive may stand; holds for the current image, of which memory only ever hides more. */
+  /** For a range's start, the first key that may be live. Valid for one image: its deleted keys stay hidden. */
   readonly #skips = new Map<BinaryKey, BinaryKey>();
   #skipsOf: DiskImage | undefined;
-  /** Keys that are read together when the running code has ended. */
+  /** Keys that the next microtask reads together. */
   #gathered: BinaryKey[] | undefined;
   #gatheredLoad = Promise.resolve();
   #bytes = 0;
@@ -63,7 +62,7 @@ export class Prefetch {
     return this.#loads > 0;
   }
 
-  /** Reads of the disk that have ended. */
+  /** The number of completed disk reads. */
   get steps(): number {
     return this.#steps;
   }
@@ -80,7 +79,7 @@ export class Prefetch {
     return false;
   }
 
-  /** A way through the pool of threads costs more than a dozen keys, and small entries come many at a time. */
+  /** Shares one read between small entries: a trip through the thread pool costs more than a dozen keys. */
   #gather(more: readonly BinaryKey[]): Promise<void> {
     if (this.#gathered === undefined || this.#gathered.length >= gatheredKeys) {
       this.#gathered = [];
@@ -90,7 +89,7 @@ export class Prefetch {
     return this.#gatheredLoad;
   }
 
-  /** All that the disk has of it is here, however much a scan will take. */
+  /** Whether the whole range is loaded, so that a scan with any limit succeeds. */
   #isWhole(range: KeyRange): boolean {
     const loaded = this.#ranges.get(rangeId(range));
     return loaded?.image === this.#layers.image && loaded.coveredTo === undefined;
@@ -116,12 +115,11 @@ export class Prefetch {
   }
 
   async #load(keys: readonly BinaryKey[], ranges: Wanted['ranges'], wanted: Wanted): Promise<void> {
-    // Of one entry everything must be there at once: if one of its ranges drove another out, it would never be ready.
+    // An entry needs all its ranges at once. If they evicted each other, it would never be ready.
     const needed = new Set(wanted.ranges.map(({ range }) => rangeId(range)));
     let { image } = this.#layers;
     await this.#loadFrom(image, keys, ranges, needed);
-    // A checkpoint that began or ended meanwhile has made what was read of the image before it useless. Ranges are
-    // asked for again anyhow.
+    // If a checkpoint began or ended meanwhile, the keys were not cached. The applier requests ranges again itself.
     for (let tries = 1; image !== this.#layers.image && tries < triesMax; tries++) {
       image = this.#layers.image;
       await this.#loadFrom(image, this.#onDisk(keys), [], needed);
@@ -147,7 +145,7 @@ export class Prefetch {
       }
       let bytes = 0;
       for (const { range, limit } of ranges) {
-        // The rest is asked for again right away; in between, a checkpoint may have made all of this outdated.
+        // The applier requests the rest next. A checkpoint may invalidate all of this before then.
         if (bytes > this.#limits.prefetchBytes) break;
         bytes += await this.#loadRange(image, range, limit, needed);
       }
@@ -172,9 +170,7 @@ export class Prefetch {
     }
   }
 
-  /**
-   * Reads on until `limit` records are there that are not deleted in memory, and takes the rest of that page with them.
-   */
+  /** Reads whole pages until it has `limit` records that are not deleted in memory. */
   async #collect(image: DiskImage, cursor: RecordCursor, range: KeyRange, limit: number): Promise<LoadedRange> {
     const records: KeyedRecord[] = [];
     // An empty range takes memory too.
@@ -203,7 +199,7 @@ export class Prefetch {
     this.#bytes += loaded.bytes;
     for (const [oldest, { image }] of this.#ranges) {
       const outdated = image !== loaded.image;
-      // In the order of loading, so none behind this one is outdated.
+      // Ranges are in load order, so no later one is outdated.
       if (!outdated && this.#bytes <= this.#limits.prefetchBytes) return;
       if (outdated || !needed.has(oldest)) this.#drop(oldest);
     }
@@ -220,10 +216,7 @@ export class Prefetch {
     return image === this.#skipsOf ? (this.#skips.get(start) ?? start) : start;
   }
 
-  /**
-   * Without it, taking the first key of a queue again and again would read over all that were taken since the
-   * checkpoint.
-   */
+  /** Without this, each pop from a queue would scan over all keys popped since the last checkpoint. */
   #remember(image: DiskImage, start: BinaryKey, to: BinaryKey): void {
     if (image !== this.#layers.image) return;
     if (image !== this.#skipsOf || this.#skips.size >= skipEntries) this.#skips.clear();
@@ -232,7 +225,7 @@ export class Prefetch {
   }
 }
 
-/** Keys have no characters above U+00FF, so these cannot be mistaken. */
+/** Keys have no characters above U+00FF, so the separators are unambiguous. */
 function rangeId(range: KeyRange): string {
   return `${range.start}\u0100${range.end ?? '\u0101'}`;
 }

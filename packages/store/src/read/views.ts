@@ -11,7 +11,7 @@ const heldTooLong = (): Error =>
     message: 'the view was open for too long: the memory that it retains had to be reclaimed',
   });
 
-/** The open views of a store, and the memory that old ones hold back. */
+/** A store's open views, and the memory that old ones retain. */
 export class Views {
   readonly #layers: Layers;
   readonly #reads: PointReads;
@@ -47,7 +47,7 @@ export class Views {
     return view;
   }
 
-  /** A memtable is on disk: only views keep it in memory now, and the oldest of them end when that becomes too much. */
+  /** Called when a memtable is checkpointed. Ends the oldest views if they retain more than `viewBytes`. */
   retired(memtable: Memtable): void {
     this.#retired.push(memtable);
     for (const view of this.#open) {

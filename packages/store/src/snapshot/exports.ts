@@ -18,17 +18,16 @@ interface Export {
 }
 
 /**
- * The exported snapshots that are being sent: one file for each checkpoint, shared by all that begin while nobody has
- * ended.
+ * The snapshot files that are being sent. Transfers of one checkpoint share a file until the first of them ends.
  *
- * Whoever ends may have refused what it was sent, because the file is damaged. With several members that try again and
- * again a file that is shared for as long as anybody reads it would never go; so the next one to begin gets a new file,
- * and at most as many files are there as transfers.
+ * A transfer may end because the receiver found the file damaged. If the file stayed shared while it has any reader,
+ * several retrying members could keep it in use forever. So the next transfer gets a new file. There are never more
+ * files than transfers.
  */
 export class SnapshotExports {
   readonly #files: BackgroundFiles;
   readonly #path: (index: number, count: number) => string;
-  /** To be shared. */
+  /** The exports that new transfers may join. */
   readonly #byState = new Map<StoreState, Export>();
   readonly #open = new Set<Export>();
   #count = 0;
@@ -54,7 +53,7 @@ export class SnapshotExports {
     }
   }
 
-  /** Ends all of them; reads of an open source fail from then on. */
+  /** Ends all exports. Reads of an open source fail from then on. */
   async close(): Promise<void> {
     this.#byState.clear();
     await Promise.all([...this.#open].map((shared) => this.#drop(shared)));
@@ -117,7 +116,7 @@ export class SnapshotExports {
     if (exported !== undefined) await this.#remove(exported.path, exported.file);
   }
 
-  /** What cannot be removed now goes at the next start. */
+  /** A file that cannot be removed now is removed at the next start. */
   async #remove(path: string, file: FileHandle): Promise<void> {
     await completion<undefined>((done) => {
       this.#files.close(file, () => this.#files.unlink(path, () => done(undefined)));

@@ -4,11 +4,11 @@ import type { KeyedRecord, RevisionEvents, StoreState } from '../types.js';
 import { corruptSnapshot, type SnapshotTotals } from './snapshot-format.js';
 
 /**
- * Holds what a snapshot has brought against what its state says of it.
+ * Verifies a snapshot's contents against its state.
  *
- * The checksums of blocks and records pass for a record that is there twice, is an older version, or stands in the
- * place of another; only the sum that apply has kept on the sender, and the order of keys and of revisions, show those.
- * A member that took such a snapshot would differ from all others, and say so only when somebody compares hashes.
+ * A duplicated, outdated or substituted record passes the checksums of blocks and records. Only the sender's content
+ * sum and the order of keys and revisions reveal it. A member that installed such a snapshot would diverge unnoticed
+ * until the next hash comparison.
  */
 export class SnapshotContents {
   readonly #sum = new ContentSum();
@@ -34,7 +34,7 @@ export class SnapshotContents {
     this.#events += events.length;
   }
 
-  /** Behind the last block. @throws CoterieError ERR_CORRUPT */
+  /** Called after the last block. @throws CoterieError ERR_CORRUPT */
   check({ contentSum, keys, revision, compactRevision }: StoreState, totals: SnapshotTotals): void {
     if (this.#sum.keys !== totals.keys || this.#events !== totals.events) {
       throw corruptSnapshot(
@@ -47,7 +47,7 @@ export class SnapshotContents {
           `its state says ${keys} of ${contentSum.toString(16)}`,
       );
     }
-    // Nobody made the revision at which a new or a restored store begins, so the history may begin behind it.
+    // The first revision of a new or restored store has no changes, so the history may begin after it.
     const origin = Math.max(compactRevision, initialState.revision);
     const first = this.#firstRevision ?? origin + 1;
     const last = this.#lastRevision ?? origin;

@@ -32,11 +32,11 @@ type HeldSource = ExportSource & { readonly manifest: HistoryManifest };
 /**
  * Writes a checkpoint as one file in the format of `snapshot-format.ts`.
  *
- * A file and not a stream from the store: its size is known before the first byte is sent, any offset can be read
- * again, and the checkpoint it came from need not be held until a slow member has it all. It is not synced, because no
- * restart ever needs it.
+ * Unlike a stream from the store, a file has a known size, can be read again at any offset, and does not hold the
+ * checkpoint until a slow member has received it. It is not synced, because no restart needs it.
  *
- * @returns its size. @throws CoterieError ERR_CORRUPT, ERR_STORAGE
+ * @returns its size
+ * @throws CoterieError ERR_CORRUPT, ERR_STORAGE
  */
 export async function writeExport(files: BackgroundFiles, file: FileHandle, source: HeldSource): Promise<number> {
   const writer = new BlockWriter(files, file);
@@ -50,7 +50,7 @@ export async function writeExport(files: BackgroundFiles, file: FileHandle, sour
   return writer.size;
 }
 
-/** What is gone from the disk is damage like a bad checksum: whoever took the rest would refuse it again and again. */
+/** Missing keys are damage, like a bad checksum: the receiver would reject the snapshot on every attempt. */
 async function exportKeys(writer: BlockWriter, { state, image, sliceBytes }: ExportSource): Promise<number> {
   const cursor = image.iterate({ start: '' }, false, sliceBytes);
   const found = new ContentSum();

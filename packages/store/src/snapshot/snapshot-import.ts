@@ -30,16 +30,15 @@ export interface ImportTarget {
   readonly background: BackgroundFiles;
   readonly limits: { readonly segmentBytes: number; readonly sliceBytes: number };
   readonly defer: Defer;
-  /** Removes what was built; closed before. */
+  /** Removes the directory. The store must be closed first. */
   readonly remove: () => Promise<void>;
 }
 
 /**
- * Builds a store from the bytes of a snapshot, beside the one that is running.
+ * Builds a store from a snapshot's bytes, next to the current store.
  *
- * Every block and every record in it is checked before it is stored, and what all of them make against what the state
- * says before the record of the checkpoint goes in, last: a store without it is not complete, and the next start
- * removes it.
+ * Each block and record is verified before it is stored. The totals are compared with the snapshot's state before the
+ * checkpoint record is written, last. A store without that record is incomplete, and the next start removes it.
  */
 export class SnapshotImport implements SnapshotSink {
   readonly meta: SnapshotMeta;
@@ -113,8 +112,8 @@ export class SnapshotImport implements SnapshotSink {
   }
 
   /**
-   * The transfer is over, and the part that came stays for the next one of the same snapshot, unless it is damaged.
-   * Behind `commit` it does nothing. Idempotent.
+   * Ends the transfer. The received part is kept so that a later transfer can resume, unless it is damaged. Does
+   * nothing after `commit`. Idempotent.
    */
   async abort(): Promise<void> {
     if (this.#checkpoint !== undefined) return;
@@ -123,8 +122,8 @@ export class SnapshotImport implements SnapshotSink {
   }
 
   /**
-   * Closes it, and removes it unless it is committed: the log may have its mark already, and then only the next start
-   * can tell whether it is what the log goes on from.
+   * Closes the store, and removes it unless it is committed. The log may already have marked a committed snapshot, and
+   * then only the next start can decide whether it is needed.
    */
   end(): Promise<void> {
     this.#ending ??= this.#end();
@@ -133,7 +132,7 @@ export class SnapshotImport implements SnapshotSink {
 
   async #end(): Promise<void> {
     this.#fault ??= new CoterieError('ERR_ABORTED', { message: 'the snapshot transfer was aborted' });
-    // What it builds is removed, so nothing may be added to it any more.
+    // The directory is about to be removed, so no write may still be running.
     await this.#step;
     this.#batches.discard();
     await this.#writer.close().catch(() => undefined);

@@ -5,25 +5,21 @@ import { readLevelManifest, type LevelVersion } from './level-manifest.js';
 import { corruptLevel } from './level-numbers.js';
 import { readFully, TableCheck, type LiveTable } from './table-check.js';
 
-/**
- * Bytes of tables that are checked before a store is opened, the newest first: what this takes must not grow with the
- * number of keys.
- */
+/** How many bytes of the newest tables are verified before opening. Bounded, to keep startup time constant. */
 const checkedBytesMax = 16 * 1024 * 1024;
 
 /**
- * Looks at the files of a LevelDB before LevelDB does, which leaves out what it cannot read and says nothing.
+ * Checks LevelDB's files before it opens them, because LevelDB silently skips what it cannot read.
  *
- * Every batch of a store is synced before the next one is written. So a crash can only leave the last one torn; LevelDB
- * then has the checkpoint before, and the log of the member still reaches back to that. A defect in front of a whole
- * batch is no work of a crash: keys would be missing without a trace. The same with the MANIFEST, whose last edit may
- * be torn, but not once the log that it replaced is gone.
+ * Every batch is synced before the next is written, so a crash can tear only the last one. LevelDB then has the
+ * previous checkpoint, and the member's log still reaches back to it. A defect before a complete batch cannot come from
+ * a crash, and would lose keys unnoticed. Likewise the MANIFEST's last edit may be torn, but not once the log that it
+ * replaced is deleted.
  *
- * @param readBytesMax bytes of tables that are read at least, the newest first: where the disk cannot, LevelDB would
- *   end the process. The others only have to be there
- *
- * @returns what the MANIFEST says; undefined where nothing has been stored yet
- * @throws CoterieError ERR_CORRUPT; a system error where a file cannot be read
+ * @param readBytesMax how many bytes of the newest tables are read, because an unreadable sector would kill the process
+ *   inside LevelDB. Other tables only have to exist
+ * @returns the MANIFEST's contents; undefined for a new store
+ * @throws CoterieError ERR_CORRUPT; a system error if a file cannot be read
  */
 export async function checkLevelFiles(directory: string, readBytesMax: number): Promise<LevelVersion | undefined> {
   const names = await namesIn(directory);
@@ -46,7 +42,7 @@ export async function checkLevelFiles(directory: string, readBytesMax: number): 
   return version;
 }
 
-/** As far as `bytesMax` reach, about. @returns how far that was */
+/** Verifies about the first `bytesMax` of a table. @returns the bytes verified */
 async function checkFront(path: string, table: LiveTable, bytesMax: number): Promise<number> {
   const check = new TableCheck(path, table);
   let at = 0;
@@ -116,7 +112,7 @@ async function namesIn(directory: string): Promise<readonly string[]> {
 /** @returns undefined where nothing has been stored yet */
 async function currentManifest(directory: string, names: readonly string[]): Promise<string | undefined> {
   if (!names.includes('CURRENT')) {
-    // LevelDB makes it before the first of these: without it, it would begin anew and remove them.
+    // LevelDB creates CURRENT before any of these files. Without it, LevelDB would start empty and delete them.
     const left = names.find((name) => /^\d+\.(log|ldb|sst)$/.test(name));
     if (left !== undefined) throw corruptLevel(`${left} is there and CURRENT is not`);
     return undefined;
@@ -144,7 +140,7 @@ async function checkLogs(directory: string, names: readonly string[], { logNumbe
   }
 }
 
-/** In pieces: it holds the last checkpoint whole. */
+/** Reads in pieces, because a log may hold a whole checkpoint. */
 async function readLog(path: string): Promise<LevelLog> {
   const reader = new LevelLogReader();
   const file = await open(path, 'r');

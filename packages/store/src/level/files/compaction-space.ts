@@ -25,11 +25,11 @@ export function compactionSpaceOf(version: LevelVersion): number {
   return compactionSpace(stored, oversizedTables(version).length > 0);
 }
 
-/** Tables in level 0, and bytes in level 1, from which on LevelDB merges them; ten times as many bytes a level. */
+/** LevelDB compacts at this many tables in level 0, or bytes in level 1. Each deeper level holds ten times more. */
 const compactFromTables = 4;
 const compactFromBytes = 10 * 1024 * 1024;
 
-/** Whether LevelDB begins to merge as soon as it is opened. */
+/** Whether LevelDB starts a compaction as soon as it is opened. */
 export function compactsOnOpen({ tables }: LevelVersion): boolean {
   // What the log holds becomes a table of level 0 first.
   const levels = [1, 0, 0, 0, 0, 0, 0];

@@ -4,10 +4,10 @@ import { liveTables } from './check-level-files.js';
 import { TableCheck, type LiveTable } from './table-check.js';
 
 /**
- * {@link FileWalk} over the tables of an open LevelDB.
+ * A {@link FileWalk} over the tables of an open LevelDB.
  *
- * LevelDB maps tables into memory, where a sector that the disk cannot read ends the whole process (SIGBUS); here it is
- * an error. And blocks have checksums that LevelDB does not look at.
+ * LevelDB maps tables into memory, where an unreadable sector kills the process (SIGBUS). Here it is an error. The walk
+ * also verifies the block checksums, which LevelDB ignores.
  */
 export class LevelFileWalk implements FileWalk {
   readonly #directory: string;
@@ -21,7 +21,7 @@ export class LevelFileWalk implements FileWalk {
 
   async next(): Promise<FileStep> {
     try {
-      // What comes later was written while somebody looked.
+      // Tables created after this point are new, and are left to the next walk.
       this.#tables ??= [...(await liveTables(this.#directory))];
       const bytes = this.#tables.length === 0 ? 0 : await this.#nextPiece(this.#tables);
       return { bytes, left: this.#tables.reduce((sum, table) => sum + table.bytes, 0) - this.#checkedBytes };
@@ -40,7 +40,7 @@ export class LevelFileWalk implements FileWalk {
     tables.shift();
     this.#check = undefined;
     this.#checkedBytes = 0;
-    // One that is gone has its records in another one now.
+    // A deleted table was compacted into another one.
     return checked === undefined ? 0 : checked - before;
   }
 }

@@ -5,17 +5,17 @@ const blockBytes = 32 * 1024;
 const headBytes = 7;
 const kinds = { full: 1, first: 2, middle: 3, last: 4 } as const;
 
-/** What stands in a log file of LevelDB, a MANIFEST too. */
+/** The result of reading a LevelDB log file or MANIFEST. */
 export interface LevelLog {
   /** Whole records in front of the first defect. */
   readonly count: number;
-  /** Where the first thing stands that is no part of a record; undefined in a file that is sound to its end. */
+  /** The offset of the first byte that belongs to no valid record; undefined if there is none. */
   readonly defectAt: number | undefined;
-  /** A whole record stands behind the defect: LevelDB would leave out what is between and say nothing. */
+  /** A valid record follows the defect, so LevelDB would silently skip what is between. */
   readonly validAfterDefect: boolean;
 }
 
-/** LevelDB stores checksums so that one of bytes that hold checksums is no trivial one. */
+/** LevelDB masks stored checksums, because the checksum of data that contains checksums is weak. */
 export function unmasked(stored: number): number {
   const rotated = (stored - 0xa282ead8) >>> 0;
   return ((rotated << 15) | (rotated >>> 17)) >>> 0;
@@ -24,7 +24,7 @@ export function unmasked(stored: number): number {
 /** Pieces of a log in which {@link LevelLogReader} reads it: whole blocks, all but the last. */
 export const levelPieceBytes = 32 * blockBytes;
 
-/** Reads on behind a defect as LevelDB does, at the next block, to see whether anything follows. */
+/** Continues at the next block after a defect, as LevelDB does, to see whether valid records follow. */
 export class LevelLogReader {
   readonly #take: ((record: Uint8Array) => void) | undefined;
   #bytes: Uint8Array = new Uint8Array(0);
@@ -43,9 +43,7 @@ export class LevelLogReader {
     this.#take = take;
   }
 
-  /**
-   * The next {@link levelPieceBytes} bytes, or what is left. They may be others afterwards where nobody takes records.
-   */
+  /** Reads the next {@link levelPieceBytes} bytes, or the rest. Without `take`, the buffer may be reused afterwards. */
   read(bytes: Uint8Array): void {
     this.#bytes = bytes;
     this.#view = viewOf(bytes);

@@ -1,6 +1,6 @@
 import { corruptLevel, LevelReader } from './level-numbers.js';
 
-/** What the edits of a MANIFEST come to, as far as files are concerned. */
+/** The files that are live after all edits of a MANIFEST. */
 export interface LevelVersion {
   /** Logs from this number on hold what no table has. */
   readonly logNumber: number;
@@ -10,7 +10,7 @@ export interface LevelVersion {
 export interface LevelTable {
   readonly level: number;
   readonly bytes: number;
-  /** Keys of its records, without what LevelDB puts behind them. */
+  /** Its key range, without LevelDB's internal key suffix. */
   readonly smallest: string;
   readonly largest: string;
 }
@@ -74,7 +74,7 @@ function readNewFile(from: LevelReader, tables: Map<number, LevelTable>): void {
   tables.set(number, { level, bytes, smallest, largest });
 }
 
-/** Behind it stand 8 bytes: when it was written, and whether it is a deletion. */
+/** An internal key ends in 8 bytes with the sequence number and the record type. */
 function recordKey(from: LevelReader): string {
   const key = from.take(from.uint());
   return Buffer.from(key.buffer, key.byteOffset, Math.max(0, key.length - 8)).toString('latin1');

@@ -24,12 +24,11 @@ export interface LiveTable {
 }
 
 /**
- * Checks every byte of a table of LevelDB (its doc/table_format.md), a piece at a time: blocks without a gap from the
- * first byte to the footer, each with the checksum that was written with it.
+ * Verifies every byte of a LevelDB table (its doc/table_format.md), one piece at a time. The blocks must cover the file
+ * up to the footer, and each must match its checksum.
  *
- * LevelDB reads blocks without looking at their checksums unless it is told to, and classic-level has no way to tell
- * it: a wrong bit in a key, in an index or in a filter hides a record or shows an older one, which passes its own
- * checksum.
+ * LevelDB verifies checksums only on request, and classic-level has no option for that. A flipped bit in a key, an
+ * index or a filter would hide a record, or expose an older one that passes its own checksum.
  */
 export class TableCheck {
   readonly #path: string;
@@ -45,10 +44,10 @@ export class TableCheck {
   }
 
   /**
-   * The file is open only meanwhile: one that LevelDB has removed would keep its room on the disk.
+   * The file is open only during the call, so that a table that LevelDB deletes frees its disk space.
    *
-   * @returns how many bytes of it are checked now; all of them at the end, and undefined when it is gone
-   * @throws CoterieError ERR_CORRUPT; a system error where it cannot be read
+   * @returns the bytes verified so far; undefined if the table was deleted
+   * @throws CoterieError ERR_CORRUPT; a system error if it cannot be read
    */
   async next(): Promise<number | undefined> {
     let file: FileHandle;
@@ -98,7 +97,7 @@ export class TableCheck {
     try {
       piece = await this.#read(file, from, end - from);
     } catch (error) {
-      // Whoever asks again gets the same piece.
+      // A retry reads the same piece.
       index.entries.at = before;
       throw error;
     }
