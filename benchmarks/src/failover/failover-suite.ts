@@ -1,6 +1,6 @@
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { freePorts } from '../free-ports.js';
+import { freePorts } from '@coterie/examples/free-ports';
 import { Worker } from '../load/worker.js';
 import { inFolder, table, type Suite, type SuiteOptions } from '../suite.js';
 import type { FailoverOptions, FailoverRequest } from './failover-process.js';

@@ -1,6 +1,6 @@
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { freePorts } from '../free-ports.js';
+import { freePorts } from '@coterie/examples/free-ports';
 import type { Mark, WorkerStatus } from '../load/worker-messages.js';
 import { Worker } from '../load/worker.js';
 import type { FootprintMemberOptions } from './footprint-member.js';

@@ -3,7 +3,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
-import { freePorts } from '../free-ports.js';
+import { freePorts } from '@coterie/examples/free-ports';
 import type { Mark, WorkerStatus } from '../load/worker-messages.js';
 import { startWorkers, Worker } from '../load/worker.js';
 import type { CoterieClientOptions } from './coterie-client.js';

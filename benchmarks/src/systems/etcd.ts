@@ -1,7 +1,7 @@
 import { spawn, type ChildProcess } from 'node:child_process';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { freePorts } from '../free-ports.js';
+import { freePorts } from '@coterie/examples/free-ports';
 import type { Mark } from '../load/worker-messages.js';
 import { startWorkers, Worker } from '../load/worker.js';
 import type { EtcdClientOptions } from './etcd-client.js';

@@ -1,5 +1,5 @@
 import path from 'node:path';
-import { freePorts } from '../free-ports.js';
+import { freePorts } from '@coterie/examples/free-ports';
 import type { Mark } from '../load/worker-messages.js';
 import { startWorkers, Worker } from '../load/worker.js';
 import type { FloorOptions } from './floor-process.js';

@@ -3,7 +3,7 @@ import { connect } from 'node:net';
 import fs from 'node:fs';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { freePorts } from '../free-ports.js';
+import { freePorts } from '@coterie/examples/free-ports';
 import { startWorkers, Worker } from '../load/worker.js';
 import type { RedisClientOptions } from './redis-client.js';
 import { canRun, stopServers } from './server-process.js';

@@ -2,13 +2,13 @@ import { randomInt } from 'node:crypto';
 import { once } from 'node:events';
 import net from 'node:net';
 
-// Below the range from which systems draw the ports of outgoing connections (Linux from 32768, IANA from 49152): while
-// a killed member is away, nobody's outgoing connection may take its port.
+// Below the ephemeral range (Linux from 32768, IANA from 49152), so that no outgoing connection takes a member's port
+// while the member is down.
 const lowest = 12_000;
 const highest = 32_000;
 const attemptsMax = 200;
 
-/** Ports of the loopback interface that nobody listens on now. */
+/** Finds unused loopback ports. The benchmarks and tests use it too. */
 export async function freePorts(count: number): Promise<number[]> {
   const found = new Set<number>();
   for (let attempt = 0; found.size < count; attempt++) {
@@ -17,6 +17,11 @@ export async function freePorts(count: number): Promise<number[]> {
     if (await isFree(port)) found.add(port);
   }
   return [...found];
+}
+
+/** One port from {@link freePorts}. */
+export async function freePort(): Promise<number> {
+  return (await freePorts(1))[0]!;
 }
 
 async function isFree(port: number): Promise<boolean> {

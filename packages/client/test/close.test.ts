@@ -1,8 +1,8 @@
+import { freePort } from '@coterie/examples/free-ports';
 import { replicatedLimits } from '@coterie/kv/commands';
 import { openPeer, type Peer } from '@coterie/peer';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { connect, type Client } from '../src/index.js';
-import { freePort } from './free-port.js';
 
 let url = '';
 let peer: Peer;

@@ -2,11 +2,11 @@ import { createReadStream, createWriteStream } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { freePort } from '@coterie/examples/free-ports';
 import { openPeer, restoreBackup, type ClientAccount, type Peer } from '@coterie/peer';
 import { createConfig } from '@coterie/recipes';
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import { connect, type Client } from '../src/index.js';
-import { freePort } from './free-port.js';
 
 const secretOf = (name: string): string => `the secret of ${name}, long enough`;
 const roles: Readonly<Record<string, ClientAccount['roles']>> = {

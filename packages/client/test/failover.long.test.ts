@@ -1,3 +1,4 @@
+import { freePort } from '@coterie/examples/free-ports';
 import { featureLevels } from '@coterie/kv/commands';
 import { openPeer, openPeerEngine, type Peer } from '@coterie/peer';
 import { createElections, createLocks } from '@coterie/recipes';
@@ -6,7 +7,6 @@ import os from 'node:os';
 import path from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { connect, type Client } from '../src/index.js';
-import { freePort } from './free-port.js';
 
 const names = ['a', 'b', 'c'] as const;
 type Name = (typeof names)[number];

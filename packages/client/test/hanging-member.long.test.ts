@@ -1,10 +1,10 @@
+import { freePort } from '@coterie/examples/free-ports';
 import { openPeer, type Peer } from '@coterie/peer';
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, expect, it } from 'vitest';
 import { connect, type Client } from '../src/index.js';
-import { freePort } from './free-port.js';
 
 const peers: Peer[] = [];
 let child: ChildProcess | undefined;

@@ -1,8 +1,8 @@
+import { freePort } from '@coterie/examples/free-ports';
 import { openPeer, type Peer } from '@coterie/peer';
 import { createServer, type Server, type Socket } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
 import { connect, type Client } from '../src/index.js';
-import { freePort } from './free-port.js';
 
 const cluster = 'hardships';
 const closing: { close(): unknown }[] = [];

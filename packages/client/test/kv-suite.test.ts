@@ -1,8 +1,8 @@
+import { freePort } from '@coterie/examples/free-ports';
 import { kvSuite, type KvUnderTest } from '@coterie/kv/testing';
 import { openPeer } from '@coterie/peer';
 import { afterAll, describe, it } from 'vitest';
 import { connect } from '../src/index.js';
-import { freePort } from './free-port.js';
 
 const opened: (() => Promise<void>)[] = [];
 

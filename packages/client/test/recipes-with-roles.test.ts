@@ -1,8 +1,8 @@
+import { freePort } from '@coterie/examples/free-ports';
 import { openPeer, type ClientAccount, type Peer } from '@coterie/peer';
 import { createBarriers, createLocks, createRegistry, createSingletons } from '@coterie/recipes';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import { connect, type Client } from '../src/index.js';
-import { freePort } from './free-port.js';
 
 const secretOf = (name: string): string => `the secret of ${name}, long enough`;
 const accounts: Readonly<Record<string, ClientAccount>> = {

@@ -1,10 +1,10 @@
+import { freePort } from '@coterie/examples/free-ports';
 import { CoterieError } from '@coterie/errors';
 import { cmp, op, type Kv } from '@coterie/kv';
 import { newestFeatureLevel } from '@coterie/kv/commands';
 import { openPeer, type ClientAccount, type Peer, type PeerStatus } from '@coterie/peer';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { connect, type Client } from '../src/index.js';
-import { freePort } from './free-port.js';
 
 const secret = 'the secret of the cluster itself';
 const secretOf = (name: string): string => `the secret of ${name}, long enough`;

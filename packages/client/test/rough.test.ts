@@ -1,3 +1,4 @@
+import { freePort } from '@coterie/examples/free-ports';
 import { encodeOpenSession, encodeWrite } from '@coterie/kv/commands';
 import { openPeer, openPeerEngine, type Peer } from '@coterie/peer';
 import { ClientHandler } from '@coterie/peer/parts';
@@ -7,7 +8,6 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect } from '../src/index.js';
-import { freePort } from './free-port.js';
 
 const silent = { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} };
 let url = '';

@@ -1,7 +1,7 @@
+import { freePort } from '@coterie/examples/free-ports';
 import { openPeer, type Peer } from '@coterie/peer';
 import { expect, it } from 'vitest';
 import { connect } from '../src/index.js';
-import { freePort } from './free-port.js';
 
 it('a client whose secret was replaced while it was connected is told so by writes and by reads', async () => {
   const port = await freePort();

@@ -1,10 +1,10 @@
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
+import { freePort } from '@coterie/examples/free-ports';
 import { openPeer, type Peer } from '@coterie/peer';
 import { expect, it } from 'vitest';
 import { connect } from '../src/index.js';
-import { freePort } from './free-port.js';
 
 it('a watch from a revision that is still to come outlives a restart of its member', async () => {
   const dir = fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-later-'));

@@ -1,7 +1,7 @@
+import { freePort } from '@coterie/examples/free-ports';
 import { openPeer } from '@coterie/peer';
 import { expect, it } from 'vitest';
 import { connect } from '../src/index.js';
-import { freePort } from './free-port.js';
 
 it('an iteration ends like every read when no member is there', async () => {
   const port = await freePort();

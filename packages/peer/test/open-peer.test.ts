@@ -1,3 +1,4 @@
+import { freePorts } from '@coterie/examples/free-ports';
 import { openStore, restoreStore } from '@coterie/mvcc';
 import { spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -9,7 +10,6 @@ import path from 'node:path';
 import { Readable } from 'node:stream';
 import { pathToFileURL } from 'node:url';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { freePorts } from './e2e/processes/free-ports.js';
 import { inspectDataDir, openPeer, recoverCluster, restoreBackup, type PeerOptions } from '../src/index.js';
 
 let root: string;

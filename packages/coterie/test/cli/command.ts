@@ -1,8 +1,8 @@
+import { freePort } from '@coterie/examples/free-ports';
 import { openPeer, type Peer } from 'coterie';
 import { spawn, type ChildProcessByStdio } from 'node:child_process';
 import type { Readable, Writable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
-import { freePort } from '../../../client/test/free-port.js';
 
 const bin = fileURLToPath(new URL('../../dist/cli/main.js', import.meta.url));
 

@@ -1,9 +1,9 @@
+import { freePort } from '@coterie/examples/free-ports';
 import { openPeer } from 'coterie';
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { afterAll, expect, test, vi } from 'vitest';
-import { freePort } from '../../../client/test/free-port.js';
 import { openCluster, run, secret, start } from './command.js';
 
 vi.setConfig({ testTimeout: 120_000 });

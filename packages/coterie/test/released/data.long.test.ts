@@ -1,3 +1,4 @@
+import { freePorts } from '@coterie/examples/free-ports';
 import { openStore, restoreStore, type KvStore } from '@coterie/mvcc';
 import { execFile } from 'node:child_process';
 import fs from 'node:fs';
@@ -6,7 +7,6 @@ import path from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { openPeer, restoreBackup, type Peer } from '../../src/index.js';
-import { freePorts } from '../../../peer/test/e2e/processes/free-ports.js';
 import { unpack } from './archive.mjs';
 import { describe as read, goOn } from './content.mjs';
 import { fixture, installRelease, releases } from './released-build.mjs';

@@ -2,8 +2,8 @@ import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { freePort } from '@coterie/examples/free-ports';
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest';
-import { freePort } from '../../../client/test/free-port.js';
 import * as current from '../../src/index.js';
 import { installRelease } from './released-build.mjs';
 

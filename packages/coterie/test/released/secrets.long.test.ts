@@ -2,8 +2,8 @@ import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { freePorts } from '@coterie/examples/free-ports';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { freePorts } from '../../../peer/test/e2e/processes/free-ports.js';
 import * as current from '../../src/index.js';
 import { installRelease } from './released-build.mjs';
 

@@ -1,6 +1,6 @@
+import { freePorts } from '@coterie/examples/free-ports';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { openPeer, type Peer } from '../../src/index.js';
-import { freePorts } from '../e2e/processes/free-ports.js';
 
 const names = ['a', 'b', 'c'];
 let peers: readonly Peer[];

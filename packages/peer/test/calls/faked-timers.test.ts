@@ -1,6 +1,6 @@
+import { freePorts } from '@coterie/examples/free-ports';
 import { afterEach, expect, it, vi } from 'vitest';
 import { openPeer } from '../../src/index.js';
-import { freePorts } from '../e2e/processes/free-ports.js';
 
 afterEach(() => {
   vi.useRealTimers();

@@ -2,10 +2,10 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import http from 'node:http';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
+import { freePorts } from '@coterie/examples/free-ports';
 import { afterEach, describe, expect, test } from 'vitest';
 import { CoterieError } from '@coterie/errors';
 import { openPeer, type Peer, type PeerOptions } from '../../src/index.js';
-import { freePorts } from '../e2e/processes/free-ports.js';
 
 type Name = 'a' | 'b' | 'c';
 const names = ['a', 'b', 'c'] as const;

@@ -1,8 +1,8 @@
+import { freePorts } from '@coterie/examples/free-ports';
 import type { PeerDiagnostics, PeerOptions, PeerStatus } from '../../../src/index.js';
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
-import { freePorts } from './free-ports.js';
 import { PeerProcess } from './peer-process.js';
 import { until } from './until.js';
 
