@@ -1,4 +1,4 @@
-import { table } from './suite.js';
+import { table } from './table.js';
 
 /** One measured case of one system, as `--json` writes it. Figures that a system cannot tell are left out. */
 export interface Row {

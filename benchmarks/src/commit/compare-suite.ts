@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { median, type Row } from '../row.js';
-import { inFolder, table, type Suite, type SuiteOptions } from '../suite.js';
+import { inFolder, type Suite, type SuiteOptions } from '../suite.js';
+import { table } from '../table.js';
 import { coterie, coterieOf } from '../systems/coterie.js';
 import type { RunningSystem, System } from '../systems/system.js';
 import { measureRow, type Pace } from './measure-row.js';

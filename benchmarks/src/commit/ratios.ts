@@ -1,5 +1,5 @@
 import type { Row } from '../row.js';
-import { table } from '../suite.js';
+import { table } from '../table.js';
 
 /** What rows of one run say of each other. Only ratios carry over to another machine. */
 export function printRatios(rows: readonly Row[]): string {

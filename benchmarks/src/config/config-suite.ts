@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Worker } from '../load/worker.js';
-import { table, type Suite, type SuiteOptions } from '../suite.js';
+import type { Suite, SuiteOptions } from '../suite.js';
+import { table } from '../table.js';
 import { coterie } from '../systems/coterie.js';
 import { itemCount, type ConfigOrder } from './config-work.js';
 

@@ -2,7 +2,8 @@ import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { freePorts } from '@coterie/examples/free-ports';
 import { Worker } from '../load/worker.js';
-import { inFolder, table, type Suite, type SuiteOptions } from '../suite.js';
+import { inFolder, type Suite, type SuiteOptions } from '../suite.js';
+import { table } from '../table.js';
 import type { FailoverOptions, FailoverRequest } from './failover-process.js';
 import type { Pauses } from './pauses.js';
 

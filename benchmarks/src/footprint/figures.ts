@@ -1,4 +1,4 @@
-import { table } from '../suite.js';
+import { table } from '../table.js';
 import type { StateChange } from './footprint-orders.js';
 
 /** One row of the suite `footprint`. Figures that a row does not have are left out. */

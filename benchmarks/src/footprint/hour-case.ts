@@ -1,7 +1,8 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { inFolder, table, type SuiteOptions } from '../suite.js';
+import { inFolder, type SuiteOptions } from '../suite.js';
+import { table } from '../table.js';
 import { mebibytes } from './figures.js';
 import type { Usage } from './footprint-orders.js';
 import { MemberCluster } from './member-cluster.js';

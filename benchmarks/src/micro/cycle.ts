@@ -1,5 +1,6 @@
 import Benchmark from 'benchmark';
-import { table, type MicroRow, type SuiteOptions } from '../suite.js';
+import type { MicroRow, SuiteOptions } from '../suite.js';
+import { table } from '../table.js';
 
 /** A piece of synchronous work that is measured alone. */
 export interface Micro {

@@ -1,5 +1,6 @@
 import { openPeer, type Peer, type Watch } from 'coterie';
-import { table, type MicroRow, type Suite, type SuiteOptions } from '../suite.js';
+import type { MicroRow, Suite, SuiteOptions } from '../suite.js';
+import { table } from '../table.js';
 
 const system = 'coterie, one peer in memory';
 const idleWatches = 100_000;

@@ -1,5 +1,6 @@
 import type { Worker } from '../load/worker.js';
-import { table, type Suite, type SuiteOptions } from '../suite.js';
+import type { Suite, SuiteOptions } from '../suite.js';
+import { table } from '../table.js';
 import { coterie } from '../systems/coterie.js';
 import type { Moments, RegistryOrder } from './registry-work.js';
 

@@ -4,7 +4,8 @@ import fs from 'node:fs';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { median } from '../row.js';
-import { inFolder, table, type MicroRow, type Suite, type SuiteOptions } from '../suite.js';
+import { inFolder, type MicroRow, type Suite, type SuiteOptions } from '../suite.js';
+import { table } from '../table.js';
 import type { StoreFigure, StoreTask } from './store-messages.js';
 
 const processFile = fileURLToPath(new URL('./store-process.js', import.meta.url));
