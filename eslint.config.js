@@ -1,6 +1,8 @@
 import js from '@eslint/js';
 import tseslint from 'typescript-eslint';
 import { deterministic, deterministicEdge, throughPorts } from './scripts/lint/determinism.mjs';
+import { importFromOwner } from './scripts/lint/import-from-owner.mjs';
+import { noImportCycles } from './scripts/lint/no-import-cycles.mjs';
 import { packageBorders } from './scripts/lint/package-borders.mjs';
 import { peerLayers } from './scripts/lint/peer-layers.mjs';
 
@@ -87,14 +89,23 @@ export default tseslint.config(
   },
   {
     files: ['{packages,examples,benchmarks}/**/*.ts'],
-    plugins: { coterie: { rules: { 'package-borders': packageBorders } } },
-    rules: { 'coterie/package-borders': 'error' },
+    plugins: {
+      coterie: {
+        rules: {
+          'package-borders': packageBorders,
+          'import-from-owner': importFromOwner,
+          'no-import-cycles': noImportCycles,
+        },
+      },
+    },
+    rules: { 'coterie/package-borders': 'error', 'coterie/import-from-owner': 'error' },
   },
   {
     files: ['packages/peer/src/**/*.ts'],
     plugins: { peer: { rules: { layers: peerLayers } } },
     rules: { 'peer/layers': 'error' },
   },
+  { files: ['{packages/*,examples,benchmarks}/src/**/*.ts'], rules: { 'coterie/no-import-cycles': 'error' } },
   { files: ['packages/*/src/**/*.ts'], ignores: ['packages/coterie/src/cli/**'], rules: { 'no-console': 'error' } },
   { files: ['packages/*/src/**/*.ts'], ignores: portImplementations, rules: throughPorts },
   // The state machine: its apply is deterministic, its snapshots and its close are promises.

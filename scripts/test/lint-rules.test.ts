@@ -28,10 +28,10 @@ describe('package borders', () => {
     [
       'raft knows no other package, not even its types',
       raftNode,
-      `import type { Kv } from '@coterie/mvcc'; export type K = Kv;`,
+      `import type { KvStore } from '@coterie/mvcc'; export type K = KvStore;`,
     ],
     ['raft has no third-party dependency', raftNode, `import { WebSocket } from 'ws'; new WebSocket('');`],
-    ['a type query is an import', raftNode, `export type K = import('@coterie/mvcc').Kv;`],
+    ['a type query is an import', raftNode, `export type K = import('@coterie/mvcc').KvStore;`],
     ['a dynamic import is an import', raftNode, `export const kv = () => import('@coterie/mvcc');`],
     ['a re-export is an import', raftNode, `export { openStore } from '@coterie/mvcc';`],
     ['mvcc may not use code of raft', mvcc, `import { RaftCore } from '@coterie/raft'; new RaftCore();`],
@@ -45,9 +45,9 @@ describe('package borders', () => {
     [
       'transport-ws knows nothing of mvcc',
       'packages/transport-ws/src/sample.ts',
-      `import type { Kv } from '@coterie/mvcc'; export type K = Kv;`,
+      `import type { KvStore } from '@coterie/mvcc'; export type K = KvStore;`,
     ],
-    ['recipes may not use code of mvcc', recipes, `import { cmp } from '@coterie/mvcc'; cmp();`],
+    ['recipes may not use code of mvcc', recipes, `import { openStore } from '@coterie/mvcc'; openStore();`],
     ['recipes knows nothing of raft', recipes, `import type { Entry } from '@coterie/raft'; export type E = Entry;`],
     ['nobody knows the assembly', recipes, `import type { Peer } from 'coterie'; export type P = Peer;`],
     [
@@ -98,6 +98,76 @@ describe('package borders', () => {
     ],
   ])('%s', async (_name, file, code) => {
     expect(await at(file, code)).toEqual([]);
+  });
+});
+
+describe('import cycles', () => {
+  // `core.ts` imports `state.ts`, which imports `messages.ts`. Each sample takes the place of `messages.ts`.
+  const messages = 'packages/raft/src/core/messages.ts';
+
+  it.each([
+    ['an import', `import { CoreState } from './state.js'; new CoreState();`],
+    ['a type import', `import type { CoreState } from './state.js'; export type S = CoreState;`],
+    ['a type query', `export type S = import('./state.js').CoreState;`],
+    ['a re-export', `export * from './state.js';`],
+    ['an import for side effects', `import './state.js';`],
+    ['a dynamic import', `export const load = () => import('./state.js');`],
+    ['a self-import', `import './messages.js';`],
+  ])('reports a cycle through %s', async (_name, code) => {
+    expect(await at(messages, code)).toContain('coterie/no-import-cycles');
+  });
+
+  it('shows the shortest chain of an indirect cycle, on the line of the import', async () => {
+    const [result] = await untyped.lintText(`\nimport './core.js';\n`, {
+      filePath: 'packages/raft/src/core/inflights.ts',
+    });
+    expect(result?.messages).toMatchObject([
+      { line: 2, message: expect.stringMatching(/inflights\.ts → core\.ts → (\S+ → )*progress\.ts → inflights\.ts/) },
+    ]);
+  });
+
+  it.each([
+    ['imports that run one way', core, `import './core.js'; import './state.js';`],
+    ['an import in a comment', messages, `// import { CoreState } from './state.js';`],
+    ['a missing file, which the compiler reports', messages, `import './missing.js';`],
+  ])('accepts %s', async (_name, file, code) => {
+    expect(await at(file, code)).toEqual([]);
+  });
+});
+
+describe('imports through mvcc', () => {
+  const peer = 'packages/peer/src/sample.ts';
+
+  it.each([
+    ['Kv from @coterie/kv', peer, `import type { Kv } from '@coterie/mvcc'; export type K = Kv;`],
+    ['Kv from @coterie/kv', peer, `export type K = import('@coterie/mvcc').Kv;`],
+    ['Wal from @coterie/wal', peer, `import { openStore, Wal as Log } from '@coterie/mvcc'; openStore(Log);`],
+    ['Proposer from @coterie/session', peer, `export { Proposer } from '@coterie/mvcc';`],
+    [
+      'levelOf from @coterie/kv/commands',
+      'packages/peer/test/sample.test.ts',
+      `export { levelOf } from '@coterie/mvcc';`,
+    ],
+    [
+      'openLevelStore from @coterie/store',
+      'benchmarks/src/sample.ts',
+      `export { openLevelStore } from '@coterie/mvcc';`,
+    ],
+  ])('asks to import %s in %s', async (advice, filePath, code) => {
+    const [result] = await untyped.lintText(code, { filePath });
+    expect(result?.messages).toMatchObject([
+      { ruleId: 'coterie/import-from-owner', message: `import ${advice}, not from @coterie/mvcc` },
+    ]);
+  });
+
+  it.each([
+    [
+      "mvcc's own names",
+      `import { openStore, type KvStore } from '@coterie/mvcc'; export const s: KvStore = openStore();`,
+    ],
+    ['a re-export of the whole package', `export * from '@coterie/mvcc';`],
+  ])('accepts %s', async (_name, code) => {
+    expect(await at(peer, code)).toEqual([]);
   });
 });
 
