@@ -1,14 +1,11 @@
 import type { RawBatch, RawEvent, WatchRequest } from '@coterie/kv';
-import { disjointRanges, type BinaryKey, type KeyRange } from '@coterie/kv/commands';
-import type { KeyedRecord, KeyRecord, StoreView } from '@coterie/store';
+import { disjointRanges, type KeyRange } from '@coterie/kv/commands';
+import type { KeyedRecord, StoreView } from '@coterie/store';
 import { initialEvent } from '../apply/watch/watch-events.js';
 
 const pageBytes = 256 * 1024;
 
-/**
- * Views of the state, one for all watches that begin at the same revision: a store has few of them, and very many
- * watches may begin at once.
- */
+/** Shares one view among the watches that start at the same revision: a store has few views, and many watches. */
 export class SharedViews {
   readonly #open: () => StoreView;
   #last: { readonly view: StoreView; users: number } | undefined;
@@ -17,44 +14,25 @@ export class SharedViews {
     this.#open = open;
   }
 
-  /** @param revision where the state stands */
+  /** Returns a view of the current revision. Its last user closes it. */
   at(revision: number): StoreView {
     let shared = this.#last;
     if (shared?.view.revision !== revision || shared.users === 0) {
       this.#last = shared = { view: this.#open(), users: 0 };
     }
-    return new SharedView(shared);
+    const { view } = shared;
+    shared.users++;
+    return {
+      revision: view.revision,
+      get: (key) => view.get(key),
+      scan: (what) => view.scan(what),
+      close: async () => (--shared.users === 0 ? view.close() : undefined),
+    };
   }
 
   /** A snapshot replaced the state: the next view is one of the new store. */
   reset(): void {
     this.#last = undefined;
-  }
-}
-
-/** One watch's part in a view; the last one closes it. */
-class SharedView implements StoreView {
-  readonly #shared: { readonly view: StoreView; users: number };
-
-  constructor(shared: { readonly view: StoreView; users: number }) {
-    this.#shared = shared;
-    shared.users++;
-  }
-
-  get revision(): number {
-    return this.#shared.view.revision;
-  }
-
-  get(key: BinaryKey): Promise<KeyRecord | undefined> {
-    return this.#shared.view.get(key);
-  }
-
-  scan(what: Parameters<StoreView['scan']>[0]): ReturnType<StoreView['scan']> {
-    return this.#shared.view.scan(what);
-  }
-
-  async close(): Promise<void> {
-    if (--this.#shared.users === 0) await this.#shared.view.close();
   }
 }
 

@@ -109,18 +109,18 @@ function endsLeases(command: EntryCommand): boolean {
 type KeysOfLease = (id: number) => Iterable<BinaryKey>;
 
 function readEntry(entry: CommittedEntry, keysOfLease: KeysOfLease): ReadEntry {
-  const wants = new ReadSet();
+  const readSet = new ReadSet();
   const commands = entry.commands.map((bytes) => {
     const command = readCommand(bytes);
     if (command?.kind === 'expireLeases') {
-      for (const { id } of command.leases) wants.endsLeases(keysOfLease(id));
+      for (const { id } of command.leases) readSet.endsLeases(keysOfLease(id));
     } else if (command?.kind === 'write') {
-      wants.add(command.request);
-      if (command.request.kind === 'revokeLease') wants.endsLeases(keysOfLease(command.request.id));
+      readSet.add(command.request);
+      if (command.request.kind === 'revokeLease') readSet.endsLeases(keysOfLease(command.request.id));
     }
     return command;
   });
-  return { commands, wanted: wants.finish() };
+  return { commands, wanted: readSet.finish() };
 }
 
 /**

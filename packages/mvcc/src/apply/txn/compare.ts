@@ -1,6 +1,6 @@
 import { type CompareSign, type Comparison, onlyKey, replicatedLimits } from '@coterie/kv/commands';
 import type { KeyRecord } from '@coterie/store';
-import { Refused, type TxnState } from './execution.js';
+import { tooLarge, type TxnState } from './execution.js';
 
 /**
  * Whether a compare holds: etcd's truth table, without its missing signs.
@@ -17,9 +17,7 @@ export function holds(comparison: Comparison, state: TxnState): boolean {
   const records = state.scan(comparison.range, limit);
   if (records.length === 0) return recordHolds(comparison, undefined);
   for (const { record } of records) if (!recordHolds(comparison, record)) return false;
-  if (records.length > replicatedLimits.txnRangeEntries) {
-    throw new Refused({ kind: 'refused', code: 'ERR_TOO_LARGE', limit: replicatedLimits.txnRangeEntries });
-  }
+  if (records.length > replicatedLimits.txnRangeEntries) throw tooLarge(replicatedLimits.txnRangeEntries);
   return true;
 }
 
