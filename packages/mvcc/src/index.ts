@@ -105,9 +105,11 @@ export {
   ownerOf,
   Proposer,
   refuseLater,
-  WriteLine,
+  /** @deprecated Use `WriteQueue` of `@coterie/session`. */
+  WriteQueue as WriteLine,
   type ProposerOptions,
-  type WriteLineOptions,
+  /** @deprecated Use `WriteQueueOptions` of `@coterie/session`. */
+  type WriteQueueOptions as WriteLineOptions,
 } from '@coterie/session';
 export { closeSession, type ClosingHost } from './session/close-session.js';
 export { awaitPhysicalCompaction } from './session/physical-compaction.js';
