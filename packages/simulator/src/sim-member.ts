@@ -50,7 +50,7 @@ export class SimMember implements ClientHost {
       onEvent(member: SimMember, event: RaftEvent): void;
       onCondemned(member: SimMember, reason: string): void;
       onRebuilt(member: SimMember): void;
-      onRenounced(member: SimMember, id: NodeId): void;
+      onIdentityReset(member: SimMember, id: NodeId): void;
     },
   ) {
     this.name = name;
@@ -70,7 +70,7 @@ export class SimMember implements ClientHost {
       limits: { checkpointBytes, checkpointBatchBytes, segmentBytes },
       watchLog: (log, identity) => checks.watchLog(this, log, identity),
       logErased: () => checks.logErased(this),
-      renounced: (id) => world.onRenounced(this, id),
+      identityReset: (id) => world.onIdentityReset(this, id),
       condemned: (reason) => world.onCondemned(this, reason),
       rebuilt: () => world.onRebuilt(this),
       checkpointed: (index) => checks.checkpointed(this, index),

@@ -42,10 +42,10 @@ export class SimMachine {
   /** That is in its store alone, which its process can build anew by itself. */
   healable = false;
   /**
-   * The disks went back in time: less may be on them than their member promised. `renounced` once the member has given
+   * The disks went back in time: less may be on them than their member promised. `reset` once the member has given
    * up its id for that.
    */
-  setBack: 'unnoticed' | 'renounced' | undefined;
+  setBack: 'unnoticed' | 'reset' | undefined;
   /** An operation of this process has failed, or was answered wrongly: it may stop with such an error. */
   readonly excuses = { storage: false, corrupt: false };
   /**
@@ -178,15 +178,15 @@ export class SimMachine {
   }
 
   /** Its member gives up its id, and begins with a new log. @returns whether a disk that went back explains it */
-  renounce(): boolean {
+  resetIdentity(): boolean {
     const explained = this.setBack === 'unnoticed';
-    this.setBack = 'renounced';
+    this.setBack = 'reset';
     return explained;
   }
 
   /** The log of an earlier member goes: what is written from now on is another one's. */
   logErased(): void {
-    if (this.setBack !== 'renounced') return;
+    if (this.setBack !== 'reset') return;
     this.setBack = undefined;
     this.incarnation++;
   }
@@ -255,7 +255,7 @@ interface Process {
   watchLog(log: MemberLog, identity: Identity): MemberLog;
   logErased(): void;
   /** The member gives up its id. */
-  renounced(id: NodeId): void;
+  identityReset(id: NodeId): void;
   /** The process has given up its stored state, or has a sound one again. */
   condemned(reason: string): void;
   rebuilt(): void;
@@ -339,7 +339,7 @@ class WatchedStorage extends PortStorage {
   override saveIdentity(identity: Identity): void {
     if (identity.memberId === undefined) {
       super.saveIdentity(identity);
-      if (this.#member !== undefined && !this.#process.dead()) this.#process.renounced(this.#member);
+      if (this.#member !== undefined && !this.#process.dead()) this.#process.identityReset(this.#member);
       this.#member = undefined;
     } else this.#machine.pass('member.identity', () => super.saveIdentity(identity));
   }

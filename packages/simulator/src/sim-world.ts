@@ -151,7 +151,7 @@ export class SimWorld {
       onEvent: (from, event) => this.#onEvent(from, event),
       onCondemned: (from, reason) => this.#onCondemned(from, reason),
       onRebuilt: (from) => this.#onRebuilt(from),
-      onRenounced: (from, id) => this.#onRenounced(from, id),
+      onIdentityReset: (from, id) => this.#onIdentityReset(from, id),
     });
     this.running.set(name, member);
     this.note(`boot ${name}`);
@@ -224,11 +224,11 @@ export class SimWorld {
   }
 
   /** A member gives up its id: right only where its disk lacks what it promised, or nobody counts on that id. */
-  #onRenounced(member: SimMember, id: NodeId): void {
+  #onIdentityReset(member: SimMember, id: NodeId): void {
     this.note(`${member.name} begins anew`);
     this.enrolled.delete(member.name);
     this.checks.beginsAnew(member);
-    const old = member.machine.renounce();
+    const old = member.machine.resetIdentity();
     this.counts.add(old ? 'member with an old disk began anew' : 'replaced member began anew');
     if (!old && this.#listed.has(id))
       this.report(`identity: ${member.name} gives up its id, and its disk has all that it promised`);
