@@ -1,3 +1,4 @@
+import { deepStrictEqual } from 'node:assert';
 import { once } from 'node:events';
 import { setImmediate as turn } from 'node:timers/promises';
 import { serialize } from 'node:v8';
@@ -423,7 +424,8 @@ describe('a large answer', () => {
   it('comes in parts, each in a turn of its own, and is whole at the other end', async () => {
     const sizes: number[] = [];
     const { engine } = joinSmall((bytes) => sizes.push(bytes));
-    await expect(engine.range(ask, {})).resolves.toEqual({ revision: 7, entries, more: true });
+    // `toEqual` compares the 10 MB byte by byte in JavaScript, which takes many seconds.
+    deepStrictEqual(await engine.range(ask, {}), { revision: 7, entries, more: true });
     expect(sizes.length).toBeGreaterThan(30);
     expect(Math.max(...sizes)).toBeLessThan(300_000);
   });
