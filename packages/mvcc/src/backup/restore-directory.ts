@@ -1,5 +1,6 @@
 import { CoterieError, invalid } from '@coterie/errors';
 import type { ClusterState, Random } from '@coterie/raft';
+import { systemRandom } from '@coterie/system';
 import type { DataDir } from '../data-dir/data-dir.js';
 import { storageError, type Wal } from '@coterie/wal';
 import { throwIfAborted } from '@coterie/kv';
@@ -39,7 +40,8 @@ export interface RestoreRequest {
   readonly dirArgument: string;
   readonly chunks: AsyncIterable<Uint8Array>;
   readonly bumpRevisions: number;
-  readonly random: Random;
+  /** Draws the gap before the new lease generations. Default: the system's randomness. */
+  readonly random?: Random;
   readonly signal: AbortSignal | undefined;
   owner(at: { readonly index: number; readonly term: number }): RestoreOwner;
 }
@@ -138,7 +140,7 @@ async function build(
 function restoredState(
   state: StoreState,
   at: { readonly index: number; readonly term: number },
-  { bumpRevisions, random }: RestoreRequest,
+  { bumpRevisions, random = systemRandom }: RestoreRequest,
   cluster: ClusterState | undefined,
 ): StoreState {
   const revision = state.revision + bumpRevisions;

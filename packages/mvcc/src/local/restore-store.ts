@@ -45,7 +45,6 @@ export async function restoreStoreAt(
     dirArgument: 'dir',
     chunks: readAll(from, control),
     bumpRevisions: checkedBump(options.bumpRevisions),
-    random: systemRandom,
     signal: control.signal,
     owner: () => ({
       identity: { ...identity, ready: true },
