@@ -10,20 +10,21 @@ export const clearTimeout = timers.clearTimeout;
 /** `clearInterval` of the running process. */
 export const clearInterval = timers.clearInterval;
 
+type Callback = (...args: unknown[]) => void;
+
 /** `setTimeout` of the running process, for any duration. `Infinity` never fires. */
-export function setTimeout(fn: (value?: undefined) => void, ms: number): NodeJS.Timeout {
-  if (!(ms > timerMsMax)) return nodeSetTimeout(fn, ms);
+export const setTimeout = ((fn: Callback, ms = 1, ...args: unknown[]): NodeJS.Timeout => {
+  if (!(ms > timerMsMax)) return nodeSetTimeout(fn, ms, ...args);
   const timer = setInterval(() => {
     clearInterval(timer);
-    fn();
+    fn(...args);
   }, ms);
   return timer;
-}
+}) as typeof timers.setTimeout;
 
 /** `setInterval` of the running process, for any duration. `Infinity` never fires. */
-export function setInterval(fn: () => void, ms: number): NodeJS.Timeout {
-  return startInterval<NodeJS.Timeout>(nodeSetInterval, fn, ms);
-}
+export const setInterval = ((fn: Callback, ms = 1, ...args: unknown[]): NodeJS.Timeout =>
+  startInterval<NodeJS.Timeout>(nodeSetInterval, () => fn(...args), ms)) as typeof timers.setInterval;
 
 /** `AbortSignal.timeout` for any duration, including fractions and `Infinity`. Does not keep the process alive. */
 export function timeoutSignal(ms: number): AbortSignal {

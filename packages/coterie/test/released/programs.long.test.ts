@@ -9,6 +9,11 @@ import { checkout, installRelease, releases } from './released-build.mjs';
 
 const today = path.join(checkout, 'node_modules');
 
+const sameBuildProgram = `
+import { ClientDesk, type PeerEngine, type Rights } from '@coterie/peer/parts';
+export const serve = (engine: PeerEngine, rights?: Rights) => [new ClientDesk(engine, rights), engine.replica?.line];
+`;
+
 describe.each(releases)('programs written for %s', (release) => {
   const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-programs-'));
   const released = path.join(folder, 'node_modules');
@@ -38,7 +43,11 @@ describe.each(releases)('programs written for %s', (release) => {
   });
 
   test('compile: every function, class and option takes what it took', () => {
-    expect(compileFaults(released, was, today)).toEqual([]);
+    // `ClientDesk` takes a `PeerEngine`, which has private fields: a program can only pass one of the same build.
+    const { ClientDesk, ...parts } = was['@coterie/peer/parts'] ?? {};
+    if (ClientDesk !== undefined) expect(programFaults(sameBuildProgram, today)).toEqual([]);
+    const compared = ClientDesk === undefined ? was : { ...was, '@coterie/peer/parts': parts };
+    expect(compileFaults(released, compared, today)).toEqual([]);
 
     // It would notice an option that takes less than it took.
     const changed = [...filesBelow(released)].filter(([file, text]) => {

@@ -56,10 +56,11 @@ describe.each(releasesWithClients)('recipes and remote clients of %s', (release)
     ['released', 'current', 'released'],
   ] as const)('on a %s member, what a %s client holds is seen by a %s client', async (member, holder, other) => {
     const served = await serve(builds[member]);
-    await using _peer = served.peer;
+    await using peer = served.peer;
     await using first = await builds[holder].connect(served.client);
     await using second = await builds[other].connect(served.client);
     const { runId } = await holdRecipes(builds[holder], first);
     expect(await seeRecipes(builds[other], second)).toEqual({ ...held, runId });
+    expect(await builds[member].createCounters(peer).counter('users').get()).toBe(held.users);
   });
 });

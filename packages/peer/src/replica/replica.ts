@@ -195,6 +195,11 @@ export class Replica implements MaintenanceHost {
     return this.node.submit(commands);
   }
 
+  /** @deprecated Use `queue`. */
+  get line(): WriteQueue {
+    return this.queue;
+  }
+
   /** The index of the last durable checkpoint. */
   get checkpointIndex(): number {
     return this.machine.checkpointIndex;
