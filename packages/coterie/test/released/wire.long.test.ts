@@ -59,7 +59,8 @@ class Said {
 
   #control(message: { readonly type: string; readonly state: string }): void {
     const kind = `${message.type} of a peer that is ${message.state}`;
-    const fields = Object.keys(message);
+    // Control messages are JSON objects: the order of their fields has no meaning.
+    const fields = Object.keys(message).sort();
     if (fields.length > (this.control.get(kind)?.length ?? 0)) this.control.set(kind, fields);
   }
 }
@@ -122,7 +123,7 @@ async function everythingSaid(openA: Open, openOthers: Open): Promise<Said> {
 }
 
 describe.each(releases)('to peers of %s', (release) => {
-  test('today’s build says what that one says, byte for byte', { timeout: 180_000 }, async () => {
+  test('the current build sends the same Raft frames and control message fields', { timeout: 180_000 }, async () => {
     const folder = path.join(root, release);
     installRelease(release, folder);
     const load = (name: string) =>

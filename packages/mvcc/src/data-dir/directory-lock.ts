@@ -31,7 +31,7 @@ const holderName = 'LOCK';
  * How long a lock is asked for again whose holder is not known to run, and how long that rests between: a process that
  * was killed keeps its locks until the system has taken its memory apart.
  */
-const patienceMs = 1000;
+const lockWaitMs = 1000;
 const restMs = 25;
 /**
  * How long opening waits for a close of the same directory in this process: `close()` resolves in its time, also where
@@ -87,10 +87,10 @@ export async function lockDataDir(dir: string): Promise<DataDirLock> {
  * @returns whether a former holder has left its name
  */
 async function takeLocks(real: string, held: (() => Promise<void> | void)[]): Promise<boolean> {
-  const system = await patiently(real, () => openLock(path.join(real, 'lock')));
+  const system = await retryWhileLocked(real, () => openLock(path.join(real, 'lock')));
   if (system === undefined) throw inUse(real, runningHolder(real));
   held.push(() => closed(system));
-  const hold = await patiently(real, async () => {
+  const hold = await retryWhileLocked(real, async () => {
     const found = await holdFile(path.join(real, 'lock', 'HELD'));
     return found === 'taken' ? undefined : found;
   });
@@ -110,8 +110,8 @@ async function takeLocks(real: string, held: (() => Promise<void> | void)[]): Pr
 }
 
 /** Takes a lock that is free, or will be in a moment. @returns undefined when it is not */
-async function patiently<T>(dir: string, take: () => Promise<T | undefined>): Promise<T | undefined> {
-  const end = systemClock.now() + patienceMs;
+async function retryWhileLocked<T>(dir: string, take: () => Promise<T | undefined>): Promise<T | undefined> {
+  const end = systemClock.now() + lockWaitMs;
   for (;;) {
     const taken = await take();
     if (taken !== undefined || systemClock.now() >= end || runningHolder(dir) !== undefined) return taken;
