@@ -28,7 +28,7 @@ test('what a member acknowledged or voted counts in its term, and no length of a
   expect(isRolledBack({ term: 3, vote: 1, lastIndex: 9 }, known)).toBe(true);
   expect(isRolledBack({ term: 3, vote: 3, lastIndex: 12 }, known)).toBe(true);
   expect(isRolledBack({ term: 2, vote: 1, lastIndex: 12 }, known)).toBe(true);
-  // Whoever leads term 4 may have cut it.
+  // The leader of term 4 may have truncated it.
   expect(isRolledBack({ term: 4, vote: 0, lastIndex: 2 }, known)).toBe(false);
   acks.note(2, 4, 0);
   acks.note(2, 3, 50);
@@ -49,7 +49,7 @@ test('nobody is elected without what is committed, or by a vote of a term that w
   expect(floor.mayReceive(vote('vote', 6, 2, 20))).toBe(true);
   expect(floor.mayReceive(vote('vote', 6, 3, 4))).toBe(true);
   expect(floor.mayReceive(vote('vote', 5, 2, 20))).toBe(false);
-  // A question promises nothing; refused, whoever is behind would never get to a later term.
+  // A request promises nothing. If it were refused, a lagging member would never reach a later term.
   expect(floor.mayReceive(vote('preVote', 5, 2, 20))).toBe(true);
   expect(floor.maySend(vote('vote', 5, 2, 20))).toBe(true);
   expect(floor.mayReceive({ ...head, type: 'timeoutNow', term: 1 })).toBe(true);

@@ -36,7 +36,7 @@ const checksumBytes = 4;
 /**
  * An in-memory snapshot store. It holds the latest local snapshot and one incoming snapshot.
  *
- * It stands in for a disk: pass it to a new {@link MemoryStateMachine} to simulate a restart. A complete snapshot is
+ * It replaces a disk: pass it to a new {@link MemoryStateMachine} to simulate a restart. A complete snapshot is
  * immutable, so a source needs no copy.
  */
 export class MemorySnapshotStore implements SnapshotStore {

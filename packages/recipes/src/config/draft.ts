@@ -85,7 +85,7 @@ type Edit = Item | { readonly clear: string } | null;
 /** What a draft starts from. */
 export interface DraftOrigin {
   readonly baseVersion: number;
-  /** Undefined if there is none. The main release stands in if retention removed the base of a saved draft. */
+  /** Undefined if there is none. The main release is used if retention removed the base of a saved draft. */
   readonly base: StoredRelease | undefined;
   /** The release that `base` replaced, if `base` is a rollback. */
   readonly rolledBack?: StoredRelease | undefined;

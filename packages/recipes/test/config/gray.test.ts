@@ -123,7 +123,7 @@ describe('overrides', () => {
 });
 
 describe('management', () => {
-  it('works from another process, under the name of whoever acts', async () => {
+  it('works from another process, under the name of the acting author', async () => {
     const { world, editor, follower } = scene();
     await publish(editor, { x: 1 });
     const original = await start(editor, 2, [{ percent: 0 }]);

@@ -30,8 +30,8 @@ export class DiskImage {
   #holders = 1;
 
   /**
-   * @param freed called when nobody holds the image any more
-   * @param damaged told of damage that a read has found, beside whoever reads
+   * @param freed called when the last holder releases the image
+   * @param damaged called when a read finds damage; the reader gets the error too
    */
   constructor(source: ImageSource, counters: StoreCounters, freed: () => void, damaged: (error: Error) => void) {
     this.#source = source;
@@ -48,7 +48,7 @@ export class DiskImage {
     if (--this.#holders === 0) this.#freed();
   }
 
-  /** For damage that only somebody sees who has read all of it. @returns the error */
+  /** Reports damage that only a full scan can detect. @returns the error */
   damaged(error: CoterieError): CoterieError {
     this.#onDamage(error);
     return error;
