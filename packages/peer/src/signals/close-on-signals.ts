@@ -1,3 +1,4 @@
+import { timerMsMax } from '@coterie/system';
 import { invalid } from '@coterie/errors';
 import { guardedLogger, nearestName, shown, type Logger } from '@coterie/kv';
 import { warnOfIgnored } from '../options/ignored-options.js';
@@ -20,8 +21,6 @@ export interface CloseOnSignalsOptions {
 
 const known: Readonly<Record<keyof CloseOnSignalsOptions, true>> = { signals: true, timeoutMs: true, logger: true };
 const defaultTimeoutMs = 10_000;
-/** The longest delay of a Node.js timer, almost 25 days. A longer one fires at once. */
-const timerMsMax = 2 ** 31 - 1;
 /** The share of the timeout for closing in order. After it, everything still open is closed at once. */
 const inOrderShare = 0.8;
 /**
