@@ -49,9 +49,12 @@ export class Rights {
   readonly #ranges: Readonly<Record<ClientRole, readonly KeyRange[]>>;
   readonly #allow: RightsOptions['allow'];
   readonly leases: ClientLeases;
+  /** Whether the account has `manage: true`. */
+  readonly manages: boolean;
 
-  constructor(client: string, { roles: granted = {}, allow }: RightsOptions) {
+  constructor(client: string, { roles: granted = {}, allow, manage }: RightsOptions) {
     this.#client = client;
+    this.manages = manage === true;
     this.leases = new ClientLeases(client);
     this.#allow = allow;
     const rangesOf = (role: ClientRole): readonly KeyRange[] => {
@@ -68,6 +71,18 @@ export class Rights {
   /** @throws CoterieError ERR_PERMISSION that names the client, the key and the client's grants */
   check(needs: Iterable<Need>): void {
     for (const need of needs) if (!this.#allows(need)) throw this.#refusal(need.role, rangeText(need.range));
+  }
+
+  /**
+   * Authorizes an operation on the cluster itself, such as a membership change.
+   *
+   * @param action completes "may not …", for example 'remove a member'
+   * @throws CoterieError ERR_PERMISSION unless the account has `manage: true`
+   */
+  checkManage(action: string): void {
+    if (this.manages) return;
+    const message = `the client '${this.#client}' may not ${action}: its account needs manage: true`;
+    throw new CoterieError('ERR_PERMISSION', { message, outcome: 'not-applied' });
   }
 
   /** The writable ranges. Undefined if all keys are writable, or if an `allow` function decides. */

@@ -26,6 +26,11 @@ export interface RightsOptions {
   readonly roles?: Readonly<Record<string, ClientRole>> | undefined;
   /** A custom authorization check, used instead of `roles`. If it throws, access is denied. */
   readonly allow?: ((access: Access) => boolean) | undefined;
+  /**
+   * Allows the client to change the membership and to transfer leadership. No role implies it, and it grants no access
+   * to keys. Default: false.
+   */
+  readonly manage?: boolean | undefined;
 }
 
 /** The credentials and permissions of a named remote client. */
@@ -37,7 +42,7 @@ export interface ClientAccount extends RightsOptions {
   readonly secret?: string | readonly string[] | undefined;
 }
 
-const fields = ['secret', 'roles', 'allow'];
+const fields = ['secret', 'roles', 'allow', 'manage'];
 /** A lease revocation carries all of a client's prefixes in one command. */
 const prefixBytesMax = 100_000;
 const shares = 2 ** 24;
@@ -86,7 +91,11 @@ function checkSecrets(argument: string, given: unknown, clusterSecret: unknown):
 }
 
 function checkRoles(argument: string, account: Readonly<Record<string, unknown>>): void {
-  const { roles: granted, allow } = account;
+  const { roles: granted, allow, manage } = account;
+  if (manage !== undefined && typeof manage !== 'boolean')
+    throw invalid(`${argument}.manage`, `must be true or false, not ${shown(manage)}`);
+  // An operator's account needs no access to keys.
+  if (manage === true && granted === undefined && allow === undefined) return;
   if ((granted === undefined) === (allow === undefined))
     throw invalid(argument, "needs either roles such as { 'billing/': 'write' }, or an allow function");
   if (allow !== undefined && typeof allow !== 'function')
