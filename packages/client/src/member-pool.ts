@@ -1,6 +1,7 @@
 import { CoterieError } from '@coterie/errors';
 import type { CallControl } from '@coterie/kv';
 import { type Deadlines, type MemberNews } from '@coterie/session';
+import { inRootContext } from '@coterie/system';
 import { AwaitedAnswers } from './awaited-answers.js';
 import { ClusterHistory } from './cluster-history.js';
 import { MemberFinder, type FoundMember } from './member-finder.js';
@@ -171,7 +172,7 @@ export class MemberPool {
   #seek(): void {
     if (this.#seeking || this.closed) return;
     this.#seeking = true;
-    void this.#seekOn().finally(() => (this.#seeking = false));
+    void inRootContext(() => this.#seekOn().finally(() => (this.#seeking = false)));
   }
 
   async #seekOn(): Promise<void> {

@@ -59,7 +59,7 @@ export class RemoteEngine implements KvEngine {
     this.#proposer = new Proposer({
       ...{ replica: session, clock, requestTimeoutMs, leaderKnown },
       random: { nextInt: (n) => Math.floor(random() * n) },
-      submit: (commands) => session.submit(commands),
+      submit: (commands, traces) => session.submit(commands, traces),
       errorOf: (sequence, code) => session.errorOf(sequence, code),
     });
     session.follow(this.#proposer);

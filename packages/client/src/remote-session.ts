@@ -11,6 +11,7 @@ import type {
   SessionNews,
   SessionReplica,
 } from '@coterie/session';
+import { inRootContext } from '@coterie/system';
 import type { MemberPool } from './member-pool.js';
 import type { ClientPorts, MemberLink } from './ports.js';
 
@@ -109,7 +110,7 @@ export class RemoteSession implements SessionReplica, SessionLookup {
     });
   }
 
-  submit(commands: readonly Uint8Array[]): SubmitResult {
+  submit(commands: readonly Uint8Array[], traces?: unknown): SubmitResult {
     const link = this.#attached;
     const proposer = this.#proposer!;
     if (this.#attaching !== undefined && this.#attaching === this.#pool.current && proposer.session === 0) {
@@ -119,7 +120,7 @@ export class RemoteSession implements SessionReplica, SessionLookup {
       return { ok: true };
     }
     if (link === undefined || link !== this.#pool.current) {
-      void this.#begin();
+      void inRootContext(() => this.#begin());
       return { ok: false, reason: 'noLeader' };
     }
     if (this.#refused !== undefined) {
@@ -129,7 +130,7 @@ export class RemoteSession implements SessionReplica, SessionLookup {
     if (this.#flightBytes >= flightBytesMax) return { ok: false, reason: 'overloaded' };
     this.#fly(commands);
     this.#offered = proposer.nonce;
-    link.engine.submit({ commands });
+    link.engine.submit(traces === undefined ? { commands } : { commands, traces });
     return { ok: true };
   }
 

@@ -88,3 +88,6 @@ export type {
   WatchOptions,
 } from '@coterie/kv';
 export type { BackupHeader, BackupOptions, BackupReport, ByteSink, ByteSource, RestoreReport } from '@coterie/mvcc';
+export { traceWithOpenTelemetry, type Tracing, type TracingOptions } from '@coterie/kv';
+export type { TracingApi, TracingProvider, TracingSpan, TracingSpanContext } from '@coterie/kv';
+export type { TraceContext, TracedCall, TracedCommit, TracedWrite } from '@coterie/kv';

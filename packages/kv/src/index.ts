@@ -91,3 +91,10 @@ export {
   type PortLimits,
   type Surface,
 } from './engine/surface.js';
+export { callChannel, commitChannel, traceCall } from './tracing/channels.js';
+export type { TracedCall, TracedCommit, TracedWrite } from './tracing/channels.js';
+export { handedOverTrace, handOverTrace } from './tracing/handover.js';
+export type { TracingApi, TracingProvider, TracingSpan, TracingSpanContext } from './tracing/open-telemetry-api.js';
+export { traceWithOpenTelemetry, type Tracing, type TracingOptions } from './tracing/open-telemetry.js';
+export { traceContextOf, type TraceContext, type WriteTrace } from './tracing/trace-context.js';
+export type { TracedRequest } from './tracing/traced-engine.js';

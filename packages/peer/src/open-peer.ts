@@ -2,7 +2,7 @@ import { CoterieError } from '@coterie/errors';
 import { guardedLogger, type Logger } from '@coterie/kv';
 import { heldLevel, newestFeatureLevel } from '@coterie/kv/commands';
 import type { Transport } from '@coterie/raft';
-import { SystemClock, systemRandom, systemTurns, systemWall } from '@coterie/system';
+import { inRootContext, SystemClock, systemRandom, systemTurns, systemWall } from '@coterie/system';
 import { WsTransport } from '@coterie/transport-ws';
 import type { Peer } from './api/peer.js';
 import { PeerEngine } from './calls/peer-engine.js';
@@ -22,7 +22,11 @@ import { asksForCertificates, checkPeerOptions, type PeerOptions } from './optio
  * @throws CoterieError ERR_INVALID_ARGUMENT before anything is opened; ERR_DATA_DIR_MISMATCH, ERR_DATA_DIR_IN_USE or
  *   ERR_LISTEN before anything is written; ERR_CORRUPT, ERR_STORAGE
  */
-export async function openPeer(options: PeerOptions): Promise<Peer> {
+export function openPeer(options: PeerOptions): Promise<Peer> {
+  return inRootContext(() => openPeerHandle(options));
+}
+
+async function openPeerHandle(options: PeerOptions): Promise<Peer> {
   const open = await openPeerEngine(options);
   const closeTimeoutMs = options.closeTimeoutMs ?? 5000;
   return new PeerHandle({

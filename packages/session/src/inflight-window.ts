@@ -1,5 +1,6 @@
 import { invariant } from '@coterie/errors';
-import { replicatedLimits } from '@coterie/kv/commands';
+import type { WriteTrace } from '@coterie/kv';
+import { commandTag, getU48, replicatedLimits } from '@coterie/kv/commands';
 import type { Call } from './call.js';
 
 /** The limits of one `submit` batch. The first command always fits. */
@@ -13,6 +14,7 @@ export interface InflightCommand {
   call: Call | undefined;
   /** Whether it was replaced by a no-op. */
   skipped: boolean;
+  readonly trace?: WriteTrace | undefined;
 }
 
 /**
@@ -27,6 +29,8 @@ export class InflightWindow {
   #unsent = 1;
   #next = 1;
   #bytes = 0;
+  /** No command from this sequence on has a trace. */
+  #tracedBelow = 0;
 
   get lowest(): number {
     return this.#lowest;
@@ -60,6 +64,7 @@ export class InflightWindow {
     invariant(this.count < this.#ring.length, 'the window has room');
     this.#ring[this.#next % this.#ring.length] = command;
     this.#next++;
+    if (command.trace !== undefined) this.#tracedBelow = this.#next;
     this.#bytes += command.bytes.length;
   }
 
@@ -73,6 +78,15 @@ export class InflightWindow {
       bytes += command.length;
     }
     return batch;
+  }
+
+  /** The trace of each command of a batch, or undefined if no command in flight is traced. */
+  tracesOf(batch: readonly Uint8Array[]): (WriteTrace | null)[] | undefined {
+    if (this.#tracedBelow <= this.#lowest) return undefined;
+    const traces: (WriteTrace | null)[] = [];
+    for (const bytes of batch)
+      traces.push(bytes[1] === commandTag.write ? (this.at(getU48(bytes, 8)).trace ?? null) : null);
+    return traces;
   }
 
   /** Removes the lowest command, whose outcome is known. */
@@ -118,6 +132,7 @@ export class InflightWindow {
     this.#lowest = 1;
     this.#unsent = 1;
     this.#next = 1;
+    this.#tracedBelow = 0;
     return commands;
   }
 }

@@ -87,8 +87,11 @@ export interface MemberEngine extends Omit<KvEngine, 'write' | 'iterate'> {
   news(request: null): EngineStream<MemberNews>;
   /** Follows the session with this nonce, and those that are opened through this connection. */
   session(request: { readonly nonce?: string }): EngineStream<SessionNews>;
-  /** Sends this client's commands to the leader. Their outcomes arrive on the `session` stream. */
-  submit(request: { readonly commands: readonly Uint8Array[] }): void;
+  /**
+   * Sends this client's commands to the leader. Their outcomes arrive on the `session` stream. `traces` has a
+   * `WriteTrace` or null for each command; releases up to 0.2.0 ignore it.
+   */
+  submit(request: { readonly commands: readonly Uint8Array[]; readonly traces?: unknown }): void;
   /** Reconstructs a write's result from history. See `SessionReplica.recall`. */
   recall(
     request: { readonly request: WriteRequest; readonly kept: WriteResult },

@@ -1,5 +1,6 @@
 import type { CoterieError, ErrorCode } from '@coterie/errors';
 import type { Clock, Random, SubmitResult } from '@coterie/raft';
+import type { WriteTrace } from '@coterie/kv';
 import type { MvccLimits } from '@coterie/kv/commands';
 import type { SessionReplica } from './replica.js';
 
@@ -17,9 +18,10 @@ export interface ProposerOptions {
   /**
    * Sends commands to the leader in order, best effort. Their bytes must not be modified afterwards.
    *
+   * @param traces the trace of each command, if any is traced
    * @returns whether all were accepted; otherwise none was, and the reason explains a later timeout
    */
-  readonly submit: (commands: readonly Uint8Array[]) => SubmitResult;
+  readonly submit: (commands: readonly Uint8Array[], traces?: readonly (WriteTrace | null)[]) => SubmitResult;
   /** Whether a leader is known. Without one, an unsent write times out with ERR_NO_LEADER. Default: always. */
   readonly leaderKnown?: () => boolean;
   /** Returns the error for a command that was replaced by a no-op on its way to the log. */

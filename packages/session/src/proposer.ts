@@ -12,7 +12,7 @@ import {
   resolveLimits,
 } from '@coterie/kv/commands';
 import type { MvccLimits, WriteRequest, WriteResult } from '@coterie/kv/commands';
-import type { CallControl } from '@coterie/kv';
+import type { CallControl, TracedRequest } from '@coterie/kv';
 import { Call } from './call.js';
 import { InflightWindow } from './inflight-window.js';
 import type { ProposerOptions } from './proposer-options.js';
@@ -98,7 +98,7 @@ export class Proposer implements SessionListener {
    * @throws CoterieError (as a rejection, with `outcome`) the errors of apply; ERR_OVERLOADED, ERR_TIMEOUT,
    *   ERR_NO_LEADER, ERR_ABORTED, ERR_CLOSED, ERR_SESSION_EXPIRED, ERR_RESULT_GONE
    */
-  write(request: WriteRequest, control: CallControl = {}): Promise<WriteResult> {
+  write(request: TracedRequest, control: CallControl = {}): Promise<WriteResult> {
     const { signal } = control;
     const closed = this.#closed ?? (this.#ending && refused.closedError());
     if (closed !== undefined) return Promise.reject(refused.withOutcome(closed, 'not-applied'));
@@ -120,7 +120,7 @@ export class Proposer implements SessionListener {
       const call = new Call(resolve, reject, this.#deadline(control.timeoutMs), signal, abandon);
       if (control.timeoutMs === undefined && this.#options.patient === true)
         call.stallTimeoutMs = this.#options.requestTimeoutMs;
-      window.push({ bytes, call, skipped: false });
+      window.push({ bytes, call, skipped: false, trace: request.trace });
       this.#awake();
       if (this.#session === 0) this.#openSession();
       else if (window.unsent === sequence && this.#submit([bytes])) window.sentBelow(sequence + 1);
@@ -366,7 +366,7 @@ export class Proposer implements SessionListener {
   }
 
   #submit(commands: readonly Uint8Array[]): boolean {
-    const result = this.#options.submit(commands);
+    const result = this.#options.submit(commands, this.#window.tracesOf(commands));
     this.#refused = result.ok ? undefined : result.reason;
     return result.ok;
   }

@@ -15,6 +15,7 @@
  * ```
  */
 export { startInterval, timerMsMax } from './long-timers.js';
+export { inRootContext } from './root-context.js';
 export { SystemClock, systemRandom, systemTurns, systemWall } from './system-ports.js';
 export {
   clearInterval,

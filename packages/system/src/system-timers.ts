@@ -1,9 +1,12 @@
 import timers from 'node:timers';
 import { startInterval, timerMsMax } from './long-timers.js';
+import { inRootContext } from './root-context.js';
 
 // Captured when Coterie is loaded. An application's test that fakes timers later affects only its own code: a timer of
 // ours that was started on the fake would never fire once the real timers are back.
-const { setTimeout: nodeSetTimeout, setInterval: nodeSetInterval } = timers;
+const { setTimeout: nodeSetTimeout, setInterval: nodeSetInterval, setImmediate: nodeSetImmediate } = timers;
+
+// Timers start in the root context. Most of them serve many calls, and outlive the one that happens to start them.
 
 /** `clearTimeout` of the running process. */
 export const clearTimeout = timers.clearTimeout;
@@ -14,7 +17,7 @@ type Callback = (...args: unknown[]) => void;
 
 /** `setTimeout` of the running process, for any duration. `Infinity` never fires. */
 export const setTimeout = ((fn: Callback, ms = 1, ...args: unknown[]): NodeJS.Timeout => {
-  if (!(ms > timerMsMax)) return nodeSetTimeout(fn, ms, ...args);
+  if (!(ms > timerMsMax)) return inRootContext(() => nodeSetTimeout(fn, ms, ...args));
   const timer = setInterval(() => {
     clearInterval(timer);
     fn(...args);
@@ -24,7 +27,9 @@ export const setTimeout = ((fn: Callback, ms = 1, ...args: unknown[]): NodeJS.Ti
 
 /** `setInterval` of the running process, for any duration. `Infinity` never fires. */
 export const setInterval = ((fn: Callback, ms = 1, ...args: unknown[]): NodeJS.Timeout =>
-  startInterval<NodeJS.Timeout>(nodeSetInterval, () => fn(...args), ms)) as typeof timers.setInterval;
+  inRootContext(() =>
+    startInterval<NodeJS.Timeout>(nodeSetInterval, () => fn(...args), ms),
+  )) as typeof timers.setInterval;
 
 /** `AbortSignal.timeout` for any duration, including fractions and `Infinity`. Does not keep the process alive. */
 export function timeoutSignal(ms: number): AbortSignal {
@@ -37,7 +42,8 @@ export function timeoutSignal(ms: number): AbortSignal {
 }
 
 /** `setImmediate` of the running process. */
-export const setImmediate = timers.setImmediate;
+export const setImmediate = ((fn: Callback, ...args: unknown[]): NodeJS.Immediate =>
+  inRootContext(() => nodeSetImmediate(fn, ...args))) as typeof timers.setImmediate;
 /** `performance.now` of the running process. */
 export const monotonicNow = performance.now.bind(performance);
 /** `Date.now` of the running process. */

@@ -8,6 +8,7 @@ import { Pacer } from './runtime/pacing.js';
 import { systemClock, systemRandom, systemScheduler, type KvClock, type KvScheduler } from './runtime/system-time.js';
 import { KvView, type SharedContext } from './kv-view.js';
 import { ViewCodec } from './encoding/view-codec.js';
+import { tracedEngine } from '../tracing/traced-engine.js';
 
 /** Options of `createKv`. */
 export interface CreateKvOptions {
@@ -39,11 +40,12 @@ class RootView extends KvView {
     const limits = resolveKvLimits(options.limits);
     const lifecycle = options.lifecycle ?? new KvLifecycle();
     const clock = options.clock ?? systemClock;
+    const traced = tracedEngine(engine, options.member);
     const core: SharedContext = {
-      engine,
+      engine: traced,
       lifecycle,
       pacer: new Pacer(clock, options.scheduler ?? systemScheduler),
-      leases: new LeaseKeeper(engine, clock, lifecycle),
+      leases: new LeaseKeeper(traced, clock, lifecycle),
       random: options.random ?? systemRandom,
       member: options.member,
     };

@@ -28,6 +28,8 @@ import { updateChoice } from './update/update-loop.js';
 import { ViewCodec } from './encoding/view-codec.js';
 import { WatchHandle } from './watch/watch-handle.js';
 import type { Watch, WatchOptions } from './watch/watch.js';
+import { handoverSymbol } from '../tracing/handover.js';
+import { lookUpHandover } from '../tracing/traced-engine.js';
 
 /** What all views of a store share. */
 export interface SharedContext {
@@ -60,6 +62,10 @@ export class KvView implements Placed {
   get [placeSymbol](): Place {
     const { store, namespace } = this.#codec;
     return { store, namespace, member: this.#core.member };
+  }
+
+  [handoverSymbol](key: string): Promise<unknown> {
+    return lookUpHandover(this.#core.engine, this.#codec.key(key, 'key'));
   }
 
   get op(): Ops<unknown, unknown> {

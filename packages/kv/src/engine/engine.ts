@@ -35,6 +35,8 @@ export interface ReadRequest {
 /** A read of one key. */
 export interface GetRequest extends ReadRequest {
   readonly key: BinaryKey;
+  /** Also asks for the trace context that was handed over with the key. An engine may ignore this. */
+  readonly handover?: boolean;
 }
 /** A read of a range, at once. */
 export interface RangeRequest extends ReadRequest {

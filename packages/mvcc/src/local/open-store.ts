@@ -18,7 +18,7 @@ import type { Durability } from './local-log.js';
 import { sortStoreLimits } from './local-limits.js';
 import { LocalStore, type KvStore } from './local-store.js';
 import { StoreEngine } from './store-engine.js';
-import { SystemClock, systemRandom, systemWall } from '@coterie/system';
+import { inRootContext, SystemClock, systemRandom, systemWall } from '@coterie/system';
 
 /** Options of {@link openStore}. `undefined` selects the default. */
 export interface OpenStoreOptions {
@@ -68,7 +68,7 @@ const known: Readonly<Record<keyof OpenStoreOptions, true>> = {
  *   for a peer's directory, before anything is written; ERR_CORRUPT, ERR_STORAGE
  */
 export async function openStore(options: OpenStoreOptions = {}): Promise<KvStore> {
-  const open = await openStoreEngine(options);
+  const open = await inRootContext(() => openStoreEngine(options));
   return new LocalStore({ ...open, closeTimeoutMs: options.closeTimeoutMs ?? 5000 });
 }
 

@@ -1,5 +1,12 @@
 import type { PlainError } from '@coterie/errors';
-import { kvSurface, type CallControl, type EngineStream, type KvEngine, type Surface } from '@coterie/kv';
+import {
+  kvSurface,
+  type CallControl,
+  type EngineStream,
+  type KvEngine,
+  type Surface,
+  type TracedCommit,
+} from '@coterie/kv';
 import type { BackupChunk, BackupRequest } from '@coterie/mvcc';
 import type { LinkFaultReason } from '@coterie/raft';
 import type { StoreStatistics } from '@coterie/store';
@@ -154,6 +161,8 @@ export interface Engine extends KvEngine {
   diagnostics(request: null, control: CallControl): Promise<PeerDiagnostics>;
   /** Streams the current status, then the latest one after each change. */
   statuses(request: null): EngineStream<PeerStatus>;
+  /** Streams the traced writes that this peer has committed as the leader. It has one reader. */
+  tracedCommits?(request: null): EngineStream<TracedCommit>;
   /** Settles with the reason when the engine has stopped serving. Never rejects. */
   stopped(request: null, control: CallControl): Promise<StopReason>;
   /** Transfers leadership, then stops. Always resolves within `closeTimeoutMs`. Idempotent. */
@@ -170,6 +179,7 @@ export const engineSurface: Surface<Engine> = {
   quotas: 'read',
   diagnostics: 'read',
   statuses: 'stream',
+  tracedCommits: 'stream',
   stopped: 'read',
   close: 'read',
 };

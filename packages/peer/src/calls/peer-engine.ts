@@ -9,6 +9,7 @@ import type {
   RangeRequest,
   RawBatch,
   RawLease,
+  TracedCommit,
   WatchRequest,
 } from '@coterie/kv';
 import { levelOf, type RawEntry, type RawRange, type WriteRequest, type WriteResult } from '@coterie/kv/commands';
@@ -26,6 +27,7 @@ import { deferredStream } from './deferred-stream.js';
 import { awaitFeatureLevel } from './feature-level-gate.js';
 import { withLeaseId } from './lease-ids.js';
 import { ReadGate, type Freshness } from './read-gate.js';
+import { handoverAnswer } from './trace-calls.js';
 
 const voterPollMs = 20;
 
@@ -100,6 +102,7 @@ export class PeerEngine implements Engine {
     control: CallControl,
   ): Promise<{ readonly revision: number; readonly entry?: RawEntry }> {
     const replica = await this.fresh('a get', request, control);
+    if (request.handover === true) return handoverAnswer(replica, request.key);
     return replica.machine.get(request.key, request.revision);
   }
 
@@ -197,6 +200,10 @@ export class PeerEngine implements Engine {
 
   statuses(_: null): EngineStream<PeerStatus> {
     return this.#lifecycle.status.stream();
+  }
+
+  tracedCommits(_: null): EngineStream<TracedCommit> {
+    return this.#lifecycle.tracedCommits;
   }
 
   stopped(_: null, _control: CallControl): Promise<StopReason> {

@@ -13,6 +13,7 @@ import { backUp, type BackupOptions, type BackupReport, type ByteSink } from '@c
 import type { Engine, PeerDiagnostics, PeerStatus } from '../api/engine.js';
 import type { Members, Peer, PeerClosed, Quotas } from '../api/peer.js';
 import { quotaCalls } from './quota-calls.js';
+import { publishCommits } from './trace-calls.js';
 
 /** The dependencies of a {@link PeerHandle}. */
 export interface HandleParts {
@@ -62,6 +63,7 @@ export class PeerHandle extends KvHandle implements Peer {
       quotas: (request, control) => this.hold.duringRead(engine.quotas(request, control)),
     });
     void this.#follow();
+    void publishCommits(engine);
   }
 
   async ready(opts?: CallOptions): Promise<void> {

@@ -144,12 +144,12 @@ export class ClientHandler implements MemberEngine {
     });
   }
 
-  submit(request: { readonly commands: readonly Uint8Array[] }): void {
+  submit(request: Parameters<MemberEngine['submit']>[0]): void {
     // Without a subscriber the error cannot be delivered. The client then resends.
     void this.#submit(request).catch((error: unknown) => this.#subscriber?.end(asError(error)));
   }
 
-  async #submit({ commands }: { readonly commands: readonly Uint8Array[] }): Promise<void> {
+  async #submit({ commands, traces }: Parameters<MemberEngine['submit']>[0]): Promise<void> {
     checkRead('submit', { commands });
     if (this.#subscriber === undefined && this.#subscribing !== undefined && !this.#early) {
       this.#early = true;
@@ -166,8 +166,9 @@ export class ClientHandler implements MemberEngine {
       const before = (this.#before = fresh.finally(() => (this.#before = undefined)));
       await before;
     }
-    const result = replica.node.submit(
+    const result = replica.submit(
       decoded.map((command, at) => this.#admit(command, commands[at]!, replica, subscriber)),
+      traces,
     );
     if (result.ok) return;
     const first = decoded.find((command) => 'sequence' in command);

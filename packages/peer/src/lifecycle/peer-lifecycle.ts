@@ -1,5 +1,5 @@
 import { CoterieError, toPlainError } from '@coterie/errors';
-import type { CallControl } from '@coterie/kv';
+import type { CallControl, EngineStream, TracedCommit } from '@coterie/kv';
 import type { Deadlines } from '@coterie/session';
 import type { PeerStatus, StopReason } from '../api/engine.js';
 import { drawUid, freshIdentity, type Identity } from '../data-dir/identity.js';
@@ -75,6 +75,10 @@ export class PeerLifecycle {
       damaged: (member, error) => ends(member, () => this.#rebuild(member.identity, error, member.replica)),
       rolledBack: (member, error) => ends(member, () => this.#resetIdentity(member.replica, error)),
     };
+  }
+
+  get tracedCommits(): EngineStream<TracedCommit> {
+    return this.#transport.traces.commits;
   }
 
   get stage(): Stage {
@@ -318,6 +322,7 @@ export class PeerLifecycle {
     this.#stage = { ...stopped, state: 'closed' };
     this.publish();
     this.status.close();
+    this.tracedCommits.close();
     deadlines.close(closed);
     this.#settleStopped({ reason: 'closed' });
     return null;

@@ -76,6 +76,7 @@ export class Running {
     const replica = await Replica.open({
       ...parts,
       ...{ transport, identity: this.identity, hashEvery: parts.integrity?.hashEvery },
+      traces: transport.traces,
       whyPaused: () => this.divergence,
       unreadable: (index, error) =>
         parts.logger.warn({ error: error.message, index }, 'a part of the log cannot be read back'),

@@ -14,6 +14,7 @@ import { decodeControl, encodeControl, type ControlMessage } from './control-mes
 import type { LinkDirectory } from './link-directory.js';
 import type { PeerProblems } from './peer-problems.js';
 import { VoteFloor } from './vote-floor.js';
+import { TraceChannel, tracesKind } from './trace-channel.js';
 
 /** Receives a peer's incoming traffic. Control messages are decoded, and their sender matches their link. */
 export interface MemberHandler {
@@ -45,6 +46,10 @@ export class MemberTransport implements Transport {
   readonly floor = new VoteFloor();
   /** Incoming Raft messages are dropped while `RollbackDetector` checks this member's disk after a restart. */
   held = false;
+  readonly traces = new TraceChannel((member, item) => {
+    const link = this.#directory.linkOfMember(member);
+    if (link !== undefined) this.#links.sendBytes(link, item);
+  });
   readonly #links: Transport;
   readonly #directory: LinkDirectory;
   readonly #clusterId: string;
@@ -111,6 +116,7 @@ export class MemberTransport implements Transport {
   sendBytes(to: NodeId, bytes: Uint8Array): void {
     const link = this.#directory.linkOfMember(to);
     if (link === undefined || this.#uid === undefined) return;
+    this.traces.flush(to);
     const framed = new Uint8Array(forwardedHeadBytes + bytes.length);
     framed[0] = forwardedKind;
     new DataView(framed.buffer).setFloat64(1, this.#uid, true);
@@ -164,6 +170,7 @@ export class MemberTransport implements Transport {
         this.#handler.onControl(link, message);
       return;
     }
+    if (bytes[0] === tracesKind) this.traces.receive(bytes);
     if (bytes[0] !== forwardedKind || bytes.length < forwardedHeadBytes) return;
     const uid = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength).getFloat64(1, true);
     if (uid === this.#uid) this.#handler.onForwarded(bytes.subarray(forwardedHeadBytes));

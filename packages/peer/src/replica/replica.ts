@@ -30,10 +30,12 @@ import type { LogToResume } from '@coterie/wal';
 import type { Identity } from '../data-dir/identity.js';
 import { wholeLog } from '../data-dir/member-log.js';
 import type { MemberLog, PeerStorage } from '../data-dir/storage.js';
+import type { TraceChannel } from '../network/trace-channel.js';
 import { ClientSessions } from './client-sessions.js';
 import { LogTimeSync } from './log-time-sync.js';
 import { DamagedStore, errorForCall } from './peer-errors.js';
 import { RestartBarrier } from './restart-barrier.js';
+import { WriteTracer } from './write-tracer.js';
 
 /** Clocks, the scheduler and randomness. */
 export interface SystemPorts {
@@ -47,6 +49,7 @@ export interface ReplicaParts {
   readonly ports: SystemPorts;
   readonly storage: PeerStorage;
   readonly transport: Transport;
+  readonly traces?: TraceChannel | undefined;
   readonly identity: Identity;
   readonly options: NodeOptions;
   readonly core?: Partial<CoreConfig> | undefined;
@@ -77,6 +80,7 @@ export class Replica implements MaintenanceHost {
   readonly before: RestartBarrier;
   /** Routes session events to remote clients. */
   readonly clients: ClientSessions;
+  readonly tracer: WriteTracer | undefined;
   readonly #wall: WallClock;
   readonly #logTime: LogTimeSync;
   readonly #storage: PeerStorage;
@@ -123,6 +127,8 @@ export class Replica implements MaintenanceHost {
     });
     // The core has the entries now. The node keeps its options, which would otherwise hold them in memory.
     lent.entries = [];
+    this.tracer =
+      parts.traces && new WriteTracer({ ...ports, identity, channel: parts.traces, node: this.node, machine });
     this.#logTime = new LogTimeSync(this.node, identity.memberId!, machine);
     const { limits, requestTimeoutMs, patient } = parts;
     const writes = { ...ports, limits, requestTimeoutMs, patient, leaderKnown: () => this.node.leader !== 0 };
@@ -130,7 +136,7 @@ export class Replica implements MaintenanceHost {
       ...writes,
       replica: machine,
       owner: ownerOf(identity.incarnation),
-      submit: (commands) => this.node.submit(commands),
+      submit: (commands, traces) => this.submit(commands, traces),
       resendMs: parts.options.electionTimeoutMs,
     });
     this.queue = new WriteQueue({
@@ -191,8 +197,11 @@ export class Replica implements MaintenanceHost {
     this.#logTime.tick();
   }
 
-  submit(commands: readonly Uint8Array[]): SubmitResult {
-    return this.node.submit(commands);
+  /** @param traces see {@link WriteTracer.submitted} */
+  submit(commands: readonly Uint8Array[], traces?: unknown): SubmitResult {
+    const result = this.node.submit(commands);
+    if (traces !== undefined && result.ok) this.tracer?.submitted(commands, traces);
+    return result;
   }
 
   /** @deprecated Use `queue`. */
