@@ -12,11 +12,13 @@ export const layers = [
   'replica',
   'membership',
   'integrity',
+  'metrics',
   'lifecycle',
   'calls',
   'clients',
   'offline',
   'signals',
+  'monitoring',
 ];
 
 /** @param {string} file @returns {string | undefined} its folder; undefined for the entry points above all layers */

@@ -344,6 +344,10 @@ export class MvccStateMachine implements Required<StateMachine>, SnapshotStore, 
     return this.#store.overloaded;
   }
 
+  get counts(): { readonly watches: number; readonly leases: number } {
+    return { watches: this.#hub.size, leases: this.#state.leases.count };
+  }
+
   get storeStatistics(): StoreStatistics {
     return this.#store.statistics;
   }

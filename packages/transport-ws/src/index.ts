@@ -46,3 +46,4 @@ export type { LinkState } from './links/peer-link.js';
 export type { LinkStatus } from './links/peer-links.js';
 export { normalizeSecret } from './auth/secret-text.js';
 export { WsTransport } from './ws-transport.js';
+export type { ConnectionStatistics } from './statistics.js';

@@ -13,6 +13,8 @@ export class WarningLimiter {
   readonly #logger: Logger;
   readonly #kinds = new Map<string, Set<string>>();
   #sinceMs = monotonicNow();
+  /** All warnings so far, including repeats. */
+  count = 0;
 
   constructor(logger: Logger) {
     this.#logger = logger;
@@ -24,6 +26,7 @@ export class WarningLimiter {
    * @param line the deduplication key
    */
   warn(kind: string, line: string, fields: object, message: string): void {
+    this.count++;
     if (monotonicNow() - this.#sinceMs > rememberedMs) {
       this.#kinds.clear();
       this.#sinceMs = monotonicNow();

@@ -25,6 +25,7 @@ import { completeOptions, type CompleteOptions, type TlsListenOptions, type WsTr
 import { ListenerMonitor } from './server/listener-monitor.js';
 import { LinkFaults } from './links/link-faults.js';
 import { PeerLinks, type LinkStatus } from './links/peer-links.js';
+import type { ConnectionStatistics } from './statistics.js';
 import { WarningLimiter } from './warning-limiter.js';
 import { PeerServer, type Admitted } from './server/server.js';
 import { SnapshotLane } from './snapshot/snapshot-lane.js';
@@ -96,6 +97,13 @@ export class WsTransport implements Transport {
   /** Returns the state of the link to each listed peer. */
   status(): readonly LinkStatus[] {
     return this.#running?.links.status() ?? [];
+  }
+
+  /** Returns figures for monitoring. */
+  connectionStatistics(): ConnectionStatistics {
+    const certificateExpiryMs = { listen: this.#serving?.expiryMs, dial: this.#dialling.expiryMs };
+    const running = this.#running;
+    return { clients: running?.clients?.size ?? 0, refused: running?.server.refusals ?? 0, certificateExpiryMs };
   }
 
   send(to: NodeId, messages: readonly Message[]): void {

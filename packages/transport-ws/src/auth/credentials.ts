@@ -83,6 +83,12 @@ export class Credentials<Given extends SecureContextOptions = SecureContextOptio
     }
   }
 
+  /** When the certificate expires, in ms since the epoch. Undefined without one. */
+  get expiryMs(): number | undefined {
+    const expiryMs = Date.parse(this.#checked.certificate?.validTo ?? '');
+    return Number.isNaN(expiryMs) ? undefined : expiryMs;
+  }
+
   /** Why the certificate needs renewal, or `undefined` if it does not. */
   whyRenew(wallMs: number): string | undefined {
     const { certificate } = this.#checked;

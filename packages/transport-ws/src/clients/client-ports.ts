@@ -21,6 +21,10 @@ export class ClientPorts {
     this.#max = max;
   }
 
+  get size(): number {
+    return this.#open.size;
+  }
+
   /** Also checks capacity before the welcome: a client that is accepted and then dropped would redial immediately. */
   async judge(hello: Hello, handshake: Handshake): Promise<Handshake | ClientRefusal> {
     const verdict = await this.#gate.judge(hello, handshake);

@@ -60,6 +60,7 @@ export class PeerServer {
   readonly #offers = new WeakMap<IncomingMessage, readonly [Offer, Offer]>();
   #detach: (() => void) | undefined;
   readonly #warnings: WarningLimiter;
+  #refusedPeers = 0;
 
   constructor(host: ServerHost) {
     this.#host = host;
@@ -124,6 +125,11 @@ export class PeerServer {
     const secure = 'server' in listen ? 'setSecureContext' in listen.server : listen.tls !== undefined;
     const path = 'server' in listen ? listen.path : (listen.path ?? '/');
     return `${secure ? 'wss' : 'ws'}://${hostOf(bound)}:${bound.port}${path === '/' ? '' : path}`;
+  }
+
+  /** The number of refused connections. Each was either a warning, or a fault of a listed peer. */
+  get refusals(): number {
+    return this.#warnings.count + this.#refusedPeers;
   }
 
   get listening(): boolean {
@@ -303,6 +309,7 @@ export class PeerServer {
   #refused(hello: Hello, refusal: Refusal, authentication: Authentication, remote?: string, reachedAt?: string): void {
     const { peer, fault } = callerFault(hello, refusal, this.#host.judge, reachedAt);
     const told = peer !== undefined && this.#host.refused(peer, fault, authentication.whyNot(peer) === undefined);
+    if (told) this.#refusedPeers++;
     const from = hello.from.name.slice(0, 128);
     const fields = { remote, peer: from, reason: fault.detail };
     if (told) this.#host.options.logger.debug(fields, 'connection refused');
