@@ -1,6 +1,6 @@
 import { invalid } from '@coterie/errors';
 import type { Action, CommandSpec, Request } from './command.js';
-import { commandTable } from './command-table.js';
+import { commandTable, findCommand } from './command-table.js';
 import { commonOptions, optionTable, takesValue, type OptionName, type Options } from './options.js';
 import { closest } from './suggestion.js';
 import { checkArgumentText } from './text-encoding.js';
@@ -14,6 +14,8 @@ export interface CommandLine {
   /** The program that `lock` runs. Its arguments are not parsed. */
   readonly program: readonly string[];
   readonly options: readonly GivenOption[];
+  /** All other arguments, if the command parses them itself. */
+  readonly ownArguments?: readonly string[];
 }
 
 interface GivenOption {
@@ -47,6 +49,10 @@ export function parseCommandLine(args: readonly string[]): CommandLine {
     if (!optionsEnded && arg.startsWith('-') && arg !== '-' && arg !== '--') {
       const option = parseOption(arg);
       options.push(!option.inline && takesValue(option.name) ? { ...option, value: args[++at] } : option);
+    } else if (positionals.length === 0 && findCommand(arg)?.ownOptions !== undefined) {
+      const ownArguments = args.toSpliced(at, 1);
+      const help = ownArguments.filter((each) => each === '-h' || each === '--help').map(parseOption);
+      return { command: arg, operands: [], program, options: help, ownArguments };
     } else if (positionals[0] === 'lock' && positionals.length === 2) {
       program = args.slice(arg === '--' ? at + 1 : at);
       break;
@@ -84,7 +90,8 @@ export function checkCommandLine(
   const known = [...(action.options ?? []), ...(action.ignoredOptions ?? []), ...commonOptions(spec.offline)];
   const options = checkOptions(name, known, line.options);
   checkOperands(name, action, operands);
-  return { action, request: { operands, program: line.program, options } };
+  const own = line.ownArguments === undefined ? {} : { ownArguments: line.ownArguments };
+  return { action, request: { operands, program: line.program, options, ...own } };
 }
 
 const dashHint = 'write -- before an argument that starts with a dash';
@@ -104,7 +111,7 @@ function checkOptions(command: string, known: readonly OptionName[], given: read
   const options: Partial<Record<OptionName, string | boolean>> = {};
   for (const { name, rawName, value, inline } of given) {
     const option = known.find((each) => each === name);
-    if (option === undefined) throw unknownOption(command, name, excerpt(rawName), known);
+    if (option === undefined) throw unknownOption(command, name, rawName, known);
     if (optionTable[option].type === 'boolean') {
       if (value !== undefined) throw invalid(rawName, 'takes no value');
       options[option] = true;
@@ -119,14 +126,22 @@ function checkOptions(command: string, known: readonly OptionName[], given: read
   return options as Options;
 }
 
-function unknownOption(command: string, name: string, rawName: string, known: readonly OptionName[]): Error {
+/** The error for an unknown option. @param otherwise the end of the message if no known option is similar */
+export function unknownOption(
+  command: string,
+  name: string,
+  typed: string,
+  known: readonly string[],
+  otherwise = `; ${dashHint}`,
+): Error {
+  const rawName = excerpt(typed);
   if (name === 'secret')
     return invalid(
       rawName,
       'is not supported, because other users can see arguments: use COTERIE_SECRET or --secret-file',
     );
   const suggestion = rawName.startsWith('--') ? closest(name, known) : undefined;
-  const hint = suggestion === undefined ? `; ${dashHint}` : `: did you mean --${suggestion}?`;
+  const hint = suggestion === undefined ? otherwise : `: did you mean --${suggestion}?`;
   return invalid(rawName, `is not an option of ${command}${hint}`);
 }
 

@@ -1,5 +1,6 @@
 import type { CommandSpec } from './command.js';
 import { configCommand } from './config/commands.js';
+import { serveCommand } from './serve/command.js';
 
 const keys = () => import('./keys.js');
 const leases = () => import('./leases.js');
@@ -142,6 +143,7 @@ Options go before COMMAND. The -- is required if ARGS contain --env-file, which 
     examples: ['coterie status', 'coterie status --urls ws://127.0.0.1:7001 --cluster orders'],
     load: async () => (await members()).status,
   },
+  serve: serveCommand,
   inspect: {
     summary: 'show what a data directory contains',
     offline: true,

@@ -10,6 +10,8 @@ export interface Request {
   /** The program that `lock` runs, with its arguments. */
   readonly program: readonly string[];
   readonly options: Options;
+  /** The unparsed arguments of a command that has `ownOptions`. */
+  readonly ownArguments?: readonly string[];
 }
 
 /** What a command's implementation receives. */
@@ -50,6 +52,8 @@ export type CommandSpec = {
   readonly description?: string;
   /** The overview shows the first one. */
   readonly examples: readonly [string, ...string[]];
-  /** Works on a data directory, and takes no connection options. */
+  /** Needs no running cluster, and takes no connection options. */
   readonly offline?: true;
+  /** Set if the command parses its options itself. @returns their help text */
+  readonly ownOptions?: () => string;
 } & (Action | { readonly subcommands: Readonly<Record<string, Action>> });

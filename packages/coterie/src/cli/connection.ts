@@ -1,12 +1,9 @@
 import { connect, type Client, type ClientOptions } from '@coterie/client';
 import { invalid } from '@coterie/errors';
-import { readInputFile } from './input.js';
+import { readSecretFile } from './input.js';
 import type { Options } from './options.js';
 import { requestTimeoutMs } from './quantities.js';
 import { environment } from './system-process.js';
-import { secretText } from './text-encoding.js';
-
-const secretFileLimit = { bytes: 2 ** 20, of: 'a secret file' };
 
 /**
  * Connects with the settings from options and environment variables. An option overrides its variable.
@@ -42,5 +39,5 @@ function tlsOf(options: Options): ClientOptions['tls'] {
 
 async function secretOf({ 'secret-file': file }: Options): Promise<string | undefined> {
   if (file === undefined) return variable('COTERIE_SECRET');
-  return secretText('--secret-file', await readInputFile('--secret-file', file, secretFileLimit));
+  return readSecretFile('--secret-file', file);
 }

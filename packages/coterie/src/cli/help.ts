@@ -15,7 +15,7 @@ export function overview(): string {
 
 Commands for a running cluster
 ${rows(undefined)}
-Commands for the data directory of a stopped peer
+Commands that need no running cluster
 ${rows(true)}
 Options for a running cluster
 ${describeOptions(commonOptions())}
@@ -39,5 +39,5 @@ export function helpPage(spec: CommandSpec): string {
 ${description === undefined ? '' : `${description}\n\n`}Examples
 ${examples.map((example) => `  ${example}\n`).join('')}
 Options
-${describeOptions([...options])}`;
+${spec.ownOptions?.() ?? describeOptions([...options])}`;
 }

@@ -1,5 +1,6 @@
 import { CoterieError, invalid } from '@coterie/errors';
 import { createReadStream, fstatSync } from 'node:fs';
+import { secretText } from './text-encoding.js';
 
 /** The largest input that a caller accepts. */
 export interface InputLimit {
@@ -24,6 +25,11 @@ export async function readStandardInput(limit: InputLimit): Promise<Uint8Array> 
 export async function readInputFile(argument: string, path: string, limit: InputLimit): Promise<Uint8Array> {
   // `end` is inclusive. Without it, a read-ahead could block on a pipe after the limit is exceeded.
   return readLimited(argument, createReadStream(path, { end: limit.bytes }), limit);
+}
+
+/** @throws CoterieError as `readInputFile` */
+export async function readSecretFile(argument: string, path: string): Promise<string> {
+  return secretText(argument, await readInputFile(argument, path, { bytes: 2 ** 20, of: 'a secret file' }));
 }
 
 async function readLimited(

@@ -1,0 +1,56 @@
+import { invalid } from '@coterie/errors';
+import { isLoopback } from '@coterie/transport-ws';
+import { isIPv6 } from 'node:net';
+
+/** Where a server listens. An IPv6 host has no brackets. */
+export interface Address {
+  readonly host: string;
+  readonly port: number;
+}
+
+/** The address of a URL, and whether it uses TLS. */
+export interface Endpoint extends Address {
+  readonly tls: boolean;
+}
+
+export const loopback = '127.0.0.1';
+export const allInterfaces = '0.0.0.0';
+
+export const isWildcard = (host: string): boolean => host === allInterfaces || host === '::';
+
+export const hostAndPort = ({ host, port }: Address): string => `${isIPv6(host) ? `[${host}]` : host}:${port}`;
+
+/** Node may resolve `localhost` to `::1`, where a client that dials 127.0.0.1 finds nothing. */
+const bindable = (host: string): string => (host === 'localhost' ? loopback : host.replace(/^\[|\]$/g, ''));
+
+/** Parses `HOST:PORT`, `:PORT` (all interfaces) or `PORT` (loopback). @throws CoterieError ERR_INVALID_ARGUMENT */
+export function parseAddress(origin: string, text: string): Address {
+  const [, host = loopback, port] = /^(?:(\[[\da-f:.]+\]|[\w.-]*):)?(\d{1,5})$/i.exec(text) ?? [];
+  if (port === undefined || Number(port) > 65_535)
+    throw invalid(origin, `must be HOST:PORT, such as 127.0.0.1:7001 or [::1]:7001, not '${text}'`);
+  return { host: host === '' ? allInterfaces : bindable(host), port: Number(port) };
+}
+
+/** Parses an `http`, `https`, `ws` or `wss` URL. @throws CoterieError ERR_INVALID_ARGUMENT */
+export function parseEndpoint(origin: string, text: string): Endpoint {
+  const url = /^(?:http|ws)s?:\/\//i.test(text) && URL.canParse(text) ? new URL(text) : undefined;
+  if (url === undefined) {
+    const example = /url|initial/i.test(origin) ? 'http://127.0.0.1:2380' : 'ws://127.0.0.1:7001';
+    const cause = /^unixs?:/i.test(text) ? ': Unix sockets are not supported' : '';
+    throw invalid(origin, `needs a URL such as ${example}, not '${text}'${cause}`);
+  }
+  const tls = url.protocol.endsWith('ss:') || url.protocol === 'https:';
+  return { host: bindable(url.hostname), port: url.port === '' ? (tls ? 443 : 80) : Number(url.port), tls };
+}
+
+/** A member's URL. `http://` means `ws://`, and `https://` means `wss://`. @throws CoterieError as `parseEndpoint` */
+export function memberUrl(origin: string, text: string): string {
+  if (isWildcard(parseEndpoint(origin, text).host))
+    throw invalid(origin, `has ${text}, which other members cannot dial: use this machine's address or host name`);
+  return text.replace(/^http/i, 'ws');
+}
+
+/** Where to listen so that this address reaches the member. A public name may not belong to a local interface. */
+export function listenAddressFor({ host, port }: Address): Address {
+  return { host: isLoopback(host) ? host : isIPv6(host) ? '::' : allInterfaces, port };
+}

@@ -1,0 +1,37 @@
+import type { PeerOptions } from '@coterie/peer';
+import { resolve } from 'node:path';
+import { invocation, shellWord } from '../invocation.js';
+import { escapeControls } from '../text-encoding.js';
+
+/** The addresses of a running member. */
+export interface Served {
+  readonly name: string;
+  readonly url: string | undefined;
+  readonly http: readonly string[];
+  readonly etcd: readonly string[];
+}
+
+/** What is printed once the member is ready. A single unsecured member is a first try, so it also shows commands. */
+export function greeting({ name, url, http, etcd }: Served, options: PeerOptions): string {
+  const { cluster, listen, dataDir = '' } = options;
+  const lines = [
+    `Member '${name}' of cluster '${cluster.id}' is ready.`,
+    ...(url === undefined ? [] : [`  address   ${url}`]),
+    `  data      ${resolve(dataDir)}`,
+    ...http.map((each) => `  metrics   ${each}/metrics`),
+    ...etcd.map((each) => `  etcd API  ${each}`),
+  ];
+  const alone = Object.keys(cluster.peers ?? {}).length === 1 && cluster.join === undefined;
+  if (alone && url !== undefined && cluster.secret === undefined && listen?.tls === undefined) {
+    const target = `--urls ${shellWord(url)} --cluster ${cluster.id}${cluster.insecure === true ? ' --insecure' : ''}`;
+    const coterie = invocation();
+    lines.push(
+      ...['', 'Try it in another terminal:'],
+      ...[`  ${coterie} put greeting hello ${target}`, `  ${coterie} get greeting ${target}`],
+      ...['', 'Or from a program:', "  import { connect } from 'coterie';"],
+      `  const client = await connect({ urls: ['${url}'], cluster: { id: '${cluster.id}'${cluster.insecure === true ? ', insecure: true' : ''} } });`,
+      ...['', 'Press Ctrl-C to stop.'],
+    );
+  }
+  return `${lines.map(escapeControls).join('\n')}\n`;
+}

@@ -1,0 +1,123 @@
+import { CoterieError, invalid } from '@coterie/errors';
+import type { PeerOptions } from '@coterie/peer';
+import { readSecretFile } from '../input.js';
+import type { Placement } from './placement.js';
+import { isMapping, type SettingName, type Settings } from './settings.js';
+
+/** The options of `openPeer`, which validates them. @throws CoterieError ERR_INVALID_ARGUMENT */
+export async function peerOptionsOf(settings: Settings, placement: Placement): Promise<PeerOptions> {
+  const { name, dataDir, clusterId: id, listen, tls, advertise, peers, join } = placement;
+  const cluster = defined({
+    ...{ id, peers, join, dns: settings.text('dns') },
+    expect: settings.number('expect'),
+    dnsServers: settings.list('dns-servers'),
+    learner: settings.boolean('learner'),
+    secret: await secretsOf(settings),
+    insecure: settings.boolean('insecure'),
+    lenient: settings.boolean('lenient'),
+  });
+  const options = defined({
+    ...{ name, dataDir, advertise, cluster },
+    listen: { ...listen, tls, origins: settings.list('origins') },
+    zone: settings.text('zone'),
+    autopilot: autopilotOf(settings),
+    clients: await clientsOf(settings),
+    limits: settings.raw('limits'),
+    electionTimeoutMs: settings.duration('election-timeout', 'ms'),
+    heartbeatMs: settings.duration('heartbeat-interval', 'ms'),
+    requestTimeoutMs: settings.duration('request-timeout-ms', 'ms'),
+    closeTimeoutMs: settings.duration('close-timeout-ms', 'ms'),
+    leaderPriority: settings.number('leader-priority'),
+    featureLevelMax: settings.number('feature-level-max'),
+    leaseReads: settings.boolean('lease-reads'),
+    leaseDriftPercent: settings.number('lease-drift-percent'),
+  });
+  return options as unknown as PeerOptions;
+}
+
+function defined(fields: Readonly<Record<string, unknown>>): Readonly<Record<string, unknown>> {
+  return Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined));
+}
+
+function autopilotOf(settings: Settings): unknown {
+  const given = settings.raw('autopilot');
+  const on = isMapping(given) ? given : settings.boolean('autopilot');
+  const tuning = defined({
+    voters: settings.number('voters'),
+    minVoters: settings.number('min-voters'),
+    deadAfterMs: settings.duration('dead-after'),
+  });
+  if (on === false || Object.keys(tuning).length === 0) return on;
+  return { ...(isMapping(on) ? on : {}), ...tuning };
+}
+
+async function secretsOf(settings: Settings): Promise<unknown> {
+  const read = async (file: SettingName, text: SettingName): Promise<unknown> =>
+    settings.first(file, text) === file
+      ? readSecretFile(settings.origin(file), settings.text(file)!)
+      : settings.raw(text);
+  const [secret, old] = [await read('secret-file', 'secret'), await read('old-secret-file', 'old-secret')];
+  if (old === undefined) return secret;
+  if (secret === undefined) throw invalid('--secret-file', 'or COTERIE_SECRET is required beside the old secret');
+  return [secret, old].flat();
+}
+
+/** Replaces each account's `secretFile` by its content, so that the configuration file needs no secrets. */
+async function clientsOf(settings: Settings): Promise<unknown> {
+  const clients = settings.raw('clients');
+  if (!isMapping(clients)) return clients;
+  const accounts = Object.entries(clients).map(async ([name, account]) => {
+    if (!isMapping(account) || !('secretFile' in account)) return [name, account] as const;
+    const { secretFile, ...rest } = account;
+    const argument = `clients.${name}.secretFile`;
+    if (typeof secretFile !== 'string' || 'secret' in rest) throw invalid(argument, 'must be a path, without secret');
+    return [name, { ...rest, secret: await readSecretFile(argument, secretFile) }] as const;
+  });
+  return Object.fromEntries(await Promise.all(accounts));
+}
+
+/** The settings behind each option of `openPeer`: Coterie's, then etcd's. */
+const settingsOfOption: Readonly<Record<string, readonly [SettingName, ...SettingName[]]>> = {
+  'cluster.id': ['cluster', 'initial-cluster-token'],
+  'cluster.peers': ['peers', 'initial-cluster'],
+  'cluster.join': ['join', 'initial-cluster'],
+  'cluster.dns': ['dns'],
+  'cluster.dnsServers': ['dns-servers'],
+  'cluster.expect': ['expect'],
+  'cluster.learner': ['learner'],
+  'cluster.secret': ['secret-file', 'secret'],
+  'cluster.insecure': ['insecure'],
+  'cluster.lenient': ['lenient'],
+  'listen.host': ['listen', 'listen-peer-urls'],
+  'listen.port': ['listen', 'listen-peer-urls'],
+  'listen.tls': ['cert-file', 'peer-cert-file'],
+  'autopilot.voters': ['voters', 'autopilot'],
+  'autopilot.minVoters': ['min-voters', 'autopilot'],
+  'autopilot.deadAfterMs': ['dead-after', 'autopilot'],
+  dataDir: ['data-dir'],
+  electionTimeoutMs: ['election-timeout'],
+  heartbeatMs: ['heartbeat-interval'],
+  leaderPriority: ['leader-priority'],
+  featureLevelMax: ['feature-level-max'],
+};
+
+/** Rewrites a message of the library, so that it names what the user has typed. */
+export function inTermsOfFlags(message: string, settings: Settings): string {
+  const options = Object.keys(settingsOfOption).join('|').replaceAll('.', '\\.');
+  return message
+    .replace(/^(name|advertise|zone) /, (_, name: SettingName) => `${settings.origin(name)} `)
+    .replace(
+      new RegExp(`(?<![\\w/.-])(${options})(?!\\w)(?:\\.([\\w.-]+))?`, 'g'),
+      (_, option: string, key?: string) => {
+        const names = settingsOfOption[option]!;
+        const origin = settings.origin(names.findLast((name) => settings.has(name)) ?? names[0]);
+        return key === undefined ? origin : `${origin} (${key})`;
+      },
+    );
+}
+
+/** The same error, with a message that names flags. */
+export function withFlagNames(error: unknown, settings: Settings): unknown {
+  if (error instanceof CoterieError) error.message = inTermsOfFlags(error.message, settings);
+  return error;
+}

@@ -1,0 +1,78 @@
+import type { Logger } from '@coterie/kv';
+import { openPeer, type Peer } from '@coterie/peer';
+import { monotonicNow } from '@coterie/system';
+import type { Command } from '../command.js';
+import { exitCodes, report } from '../errors.js';
+import { environment, exitCodeOfSignal } from '../system-process.js';
+import { hostAndPort, parseAddress } from './addresses.js';
+import { greeting } from './greeting.js';
+import { HttpListener, type HttpHandler } from './http-listener.js';
+import { createLogger } from './logger.js';
+import { peerOptionsOf, withFlagNames } from './peer-options.js';
+import { ownPlacement } from './placement.js';
+import type { Settings } from './settings.js';
+import { readSettings } from './sources.js';
+
+/** A terminal sends Ctrl-C to the whole process group, and `npx` forwards it once more. */
+const sameSignalMs = 1_000;
+
+export const serve: Command = async ({ ownArguments = [] }) => {
+  const warnings: string[] = [];
+  const settings = await readSettings(ownArguments, environment, (message) => warnings.push(message));
+  const logger = createLogger(settings);
+  for (const message of warnings) logger.warn({}, message);
+  const opened: { close(): Promise<void> }[] = [];
+  const stop = stopSignal(logger);
+  try {
+    const peer = await start(settings, logger, opened);
+    const ended = await Promise.race([peer.closed, stop]);
+    return ended?.error === undefined ? exitCodes.success : report(ended.error, 'serve');
+  } catch (error) {
+    throw withFlagNames(error, settings);
+  } finally {
+    for (const each of opened.toReversed()) await each.close();
+  }
+};
+
+/** Opens the member and its servers, and adds each to `opened`. Does not wait for a leader. */
+async function start(settings: Settings, logger: Logger, opened: { close(): Promise<void> }[]): Promise<Peer> {
+  const options = await peerOptionsOf(settings, await ownPlacement(settings));
+  const origin = settings.origin('http');
+  const listeners: HttpListener[] = [];
+  for (const address of settings.list('http')?.map((each) => parseAddress(origin, each)) ?? []) {
+    listeners.push(await HttpListener.open(origin, address));
+    opened.push(listeners.at(-1)!);
+  }
+  const peer = await openPeer({ ...options, logger });
+  opened.push(peer);
+  const handlers = httpHandlers(peer);
+  for (const listener of listeners) listener.mount(...handlers);
+  const http = listeners.map(({ address }) => `http://${hostAndPort(address)}`);
+  const served = { name: peer.name, url: options.advertise, http, etcd: [] };
+  logger.info(served, 'listening');
+  // `peer.closed` reports a failure, and the log says what the member is waiting for.
+  peer.ready().then(
+    () => process.stdout.write(greeting(served, options)),
+    () => undefined,
+  );
+  return peer;
+}
+
+/** The handlers on the `--http` address, in the order in which they are offered a request. */
+function httpHandlers(_peer: Peer): readonly HttpHandler[] {
+  return [(_request, _response, next) => next()];
+}
+
+/** Resolves at the first SIGTERM or SIGINT. A later one ends the process at once. */
+function stopSignal(logger: Logger): Promise<undefined> {
+  let firstMs: number | undefined;
+  return new Promise((resolve) => {
+    const onSignal = (signal: NodeJS.Signals): void => {
+      if (firstMs === undefined) logger.info({ signal }, 'shutting down');
+      firstMs ??= monotonicNow();
+      if (monotonicNow() - firstMs > sameSignalMs) process.exit(exitCodeOfSignal(signal));
+      resolve(undefined);
+    };
+    process.on('SIGTERM', onSignal).on('SIGINT', onSignal);
+  });
+}
