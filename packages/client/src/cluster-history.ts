@@ -2,17 +2,17 @@ import { CoterieError } from '@coterie/errors';
 import type { KvClock } from '@coterie/kv';
 import type { HistoryInfo, MemberNews } from '@coterie/session';
 
-/** The client returns to a history that it has left only after trying this long to reach the current one, in ms. */
-export const returnAfterMs = 60_000;
-/** Former histories that are remembered. */
-const formerMax = 16;
+/** Former histories that are remembered, so that the client never returns to one. */
+const formerMax = 1_024;
+/** The highest feature level of the releases that report no uid. */
+const levelWithoutUid = 4;
 
 /**
  * Tracks which history of the cluster a client follows.
  *
  * A restore, a forced recovery and a new bootstrap each start a history with a new uid under the same cluster id.
  * Revisions, sessions and leases of one history mean nothing in another. Members of releases up to 0.2.0 report no uid;
- * they are assumed to belong to the current history.
+ * they are assumed to belong to the current history, unless its feature level excludes them.
  */
 export class ClusterHistory {
   readonly #clock: KvClock;
@@ -20,8 +20,8 @@ export class ClusterHistory {
   #current: HistoryInfo | undefined;
   #former: number[] = [];
   #epoch = 0;
-  /** Since when only members of a former history have answered. */
-  #refusingSinceMs: number | undefined;
+  #featureLevel = 0;
+  #leaderlessSinceMs: number | undefined;
 
   constructor(clock: KvClock) {
     this.#clock = clock;
@@ -37,6 +37,11 @@ export class ClusterHistory {
     return this.#current !== undefined;
   }
 
+  /** How long the client has been looking for a leader of the current history, in ms. */
+  get leaderlessMs(): number {
+    return this.#leaderlessSinceMs === undefined ? 0 : this.#clock.now() - this.#leaderlessSinceMs;
+  }
+
   /** The listener runs after the last message from the old history and before the first call to the new one. */
   onReplaced(listener: () => void): void {
     this.#listeners.add(listener);
@@ -44,38 +49,36 @@ export class ClusterHistory {
 
   /** Whether the member is known not to belong to the current history. */
   differs({ history }: MemberNews): boolean {
-    return this.#current !== undefined && history !== undefined && history?.uid !== this.#current.uid;
+    if (this.#current === undefined) return false;
+    return history === undefined ? this.#featureLevel > levelWithoutUid : history?.uid !== this.#current.uid;
   }
 
   /** Why the client must not use this member; undefined if it may. */
   whyUnusable(news: MemberNews): string | undefined {
     if (!this.differs(news)) return undefined;
+    if (news.history === undefined) return 'it runs a release that is too old to be a member of this cluster';
     // Calls would wait there, and then run in whichever history the peer joins.
     const uid = news.history?.uid;
     if (uid === undefined) return 'it has not joined a cluster yet';
     // Typically a member of the old cluster that was left running.
     if (news.leader === undefined) return `it belongs to another cluster (uid ${uid}) that has no leader`;
-    if (!this.#former.includes(uid)) return undefined;
-    const now = this.#clock.now();
-    this.#refusingSinceMs ??= now;
-    // Not for ever: an operator may abandon a restore and start the original members again.
-    if (now - this.#refusingSinceMs >= returnAfterMs) return undefined;
-    return `it belongs to a cluster (uid ${uid}) that was replaced`;
+    return this.#former.includes(uid) ? `it belongs to a cluster (uid ${uid}) that was replaced` : undefined;
   }
 
-  /** A member of the current history was reachable until now. */
-  reached(): void {
-    this.#refusingSinceMs = undefined;
+  /** Reports whether the client is looking for a leader. An idle client is not. */
+  searching(searching: boolean): void {
+    this.#leaderlessSinceMs = searching ? (this.#leaderlessSinceMs ?? this.#clock.now()) : undefined;
   }
 
   /** Follows the history of the member in use, and notifies the listeners if that replaces another one. */
-  adopt({ history }: MemberNews): void {
-    this.reached();
+  adopt({ history, leader, featureLevel }: MemberNews): void {
+    this.searching(leader === undefined);
     if (history === undefined || history === null) return;
     const before = this.#current;
     this.#current = history;
+    this.#featureLevel = Math.max(featureLevel, before?.uid === history.uid ? this.#featureLevel : 0);
     if (before === undefined || before.uid === history.uid) return;
-    this.#former = [...this.#former.filter((uid) => uid !== history.uid), before.uid].slice(-formerMax);
+    this.#former = [...this.#former, before.uid].slice(-formerMax);
     this.#epoch++;
     for (const listener of this.#listeners) listener();
   }

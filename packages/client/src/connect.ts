@@ -11,6 +11,7 @@ import {
 import { memberPortLimits, memberSurface, type MemberEngine } from '@coterie/session';
 import { clearInterval, setInterval, SystemClock, systemRandom } from '@coterie/system';
 import { lastingFault, MemberDialler } from '@coterie/transport-ws';
+import { followPolicy } from './follow-policy.js';
 import { checkClientOptions, type ClientOptions } from './options.js';
 import type { ClientPorts } from './ports.js';
 import { RemoteEngine } from './remote-engine.js';
@@ -49,8 +50,8 @@ class ClientHandle extends KvHandle implements Client {
 /**
  * Connects to a cluster as a remote client, without becoming a member.
  *
- * Resolves once a member has accepted the client. The client then fails over automatically, and prefers the leader.
- * Calls wait during a failover, and writes are applied exactly once.
+ * Resolves once a member has accepted the client. The client then fails over automatically, prefers the leader and
+ * follows membership changes. Calls wait during a failover, and writes are applied exactly once.
  *
  * @throws CoterieError ERR_INVALID_ARGUMENT, also if `cluster.id` differs from the members'; ERR_UNAUTHENTICATED;
  *   ERR_NO_LEADER, with the cause for each member, if none responds within `requestTimeoutMs`
@@ -66,7 +67,9 @@ export async function connect(options: ClientOptions): Promise<Client> {
   });
   urls.forEach((url, at) => dialler.check(url, `urls[${at}]`));
   const clock = new SystemClock();
-  const engine = new RemoteEngine(portsOf(dialler, clock, cluster.id, logger), { urls: [...new Set(urls)], ...times });
+  const mayFollow = followPolicy(urls, cluster.insecure === true);
+  const ports = { ...portsOf(dialler, clock, cluster.id, logger), mayFollow };
+  const engine = new RemoteEngine(ports, { urls: [...new Set(urls)], ...times });
   const holder = setInterval(() => undefined, longestMs);
   const end = async (): Promise<void> => {
     await engine.close(closeTimeoutMs / 2);

@@ -1,19 +1,18 @@
 import { CoterieError } from '@coterie/errors';
-import { onceAborted } from '@coterie/kv';
 import type { MemberNews } from '@coterie/session';
+import { AddressBook } from './address-book.js';
 import { Breaker } from './breaker.js';
 import type { ClusterHistory } from './cluster-history.js';
-import type { ClientPorts, MemberLink } from './ports.js';
+import { firstNews } from './first-news.js';
+import type { ClientPorts, FoundMember, MemberLink } from './ports.js';
+import { ReplacementCheck } from './replacement-check.js';
 
 /** While a dial is under way, the next member is dialled after this many ms. */
 const staggerMs = 250;
-
-/** A new connection to a member that the client may use. */
-export interface FoundMember {
-  readonly link: MemberLink;
-  /** Undefined if the dial did not wait for it. */
-  readonly news: MemberNews | undefined;
-}
+/** How many addresses beyond the preferred ones a client tries while it still has a connection, or needs none. */
+const sampleSize = 4;
+/** The most addresses whose failures an error message lists. */
+const faultsNamed = 9;
 
 /** The lifetime of the pool that a finder dials for. */
 export interface FinderScope {
@@ -22,57 +21,117 @@ export interface FinderScope {
   pause(ms: number): Promise<void>;
 }
 
+/**
+ * What a dial is for. `use` waits for the member's news only if the client follows a history, so that the first
+ * connection saves a round trip. `compare` always waits for it. `refresh` also refuses any other history.
+ */
+export type Purpose = 'use' | 'compare' | 'refresh';
+
 /** Dials members, and remembers for each address whether and why it failed. */
 export class MemberFinder {
   readonly #ports: ClientPorts;
-  readonly #urls: readonly string[];
+  readonly #addresses: AddressBook;
+  readonly #replacement: ReplacementCheck;
   readonly #history: ClusterHistory;
   readonly #scope: FinderScope;
   readonly #breakers = new Map<string, Breaker>();
-  /** Addresses by the names of the members that have answered there. */
-  readonly #addresses = new Map<string, string>();
   readonly #faults = new Map<string, string>();
   /** Failures of the latest dials that a retry cannot fix, such as a wrong secret. */
   readonly #refusals = new Map<string, CoterieError>();
 
   constructor(ports: ClientPorts, urls: readonly string[], history: ClusterHistory, scope: FinderScope) {
     this.#ports = ports;
-    this.#urls = urls;
+    this.#addresses = new AddressBook(urls, ports.mayFollow);
+    this.#replacement = new ReplacementCheck(ports, this.#addresses, history);
     this.#history = history;
     this.#scope = scope;
+    history.onReplaced(() => this.#addresses.reset());
   }
 
   /** False while any member is merely down: it might accept this client. */
   get refusedByAll(): boolean {
-    return this.#urls.every((url) => this.#refusals.has(url));
+    return this.#addresses.expected.every((url) => this.#refusals.has(url));
   }
 
   /** The error for a call that got no connection. */
   whyNone(cause?: unknown): CoterieError {
-    const [refusal] = this.#refusals.values();
-    if (refusal !== undefined) return refusal;
-    const why = [...this.#faults].map(([url, fault]) => `${url}: ${fault}`).join('; ');
-    return new CoterieError('ERR_NO_LEADER', { message: `no member answers. ${why}`, cause });
+    const { expected, all } = this.#addresses;
+    // A former member's address may belong to anything by now, so its refusal says nothing about this client.
+    const refused = [...this.#refusals].find(([url]) => expected.includes(url));
+    if (refused !== undefined) return refused[1];
+    const failed = [...new Set([...expected, ...all])].filter((url) => this.#faults.has(url));
+    const why = failed.slice(0, faultsNamed).map((url) => `${url}: ${this.#faults.get(url)}`);
+    if (failed.length > faultsNamed) why.push(`and ${failed.length - faultsNamed} more`);
+    return new CoterieError('ERR_NO_LEADER', { message: `no member answers. ${why.join('; ')}`, cause });
   }
 
-  /** The addresses worth a try now: the leader's first, if it is known, then the others from a random start. */
-  candidates(news: MemberNews | undefined): readonly string[] {
-    const from = Math.floor(this.#ports.random() * this.#urls.length);
-    return this.#inOrder(news, from).filter((url) => this.isWorthTrying(url));
+  /** Records the addresses in the report of a member of the current history, which answered at `via`. */
+  learn(news: MemberNews, via: string): void {
+    this.#addresses.learn(news, via);
+    const known = new Set(this.#addresses.all);
+    for (const byUrl of [this.#breakers, this.#faults, this.#refusals])
+      for (const url of byUrl.keys()) if (!known.has(url)) byUrl.delete(url);
   }
 
-  /** When the next address becomes worth a try. */
-  nextTryMs(news: MemberNews | undefined): number {
-    return Math.min(...this.#inOrder(news, 0).map((url) => this.#breakerOf(url).untilMs));
+  /**
+   * A few addresses that are worth a try now: the preferred ones, then a sample of the others.
+   *
+   * @param last an address to put at the end of its group
+   */
+  candidates(last?: string): readonly string[] {
+    const { preferred, others } = this.#addresses.groups(this.#ports.random());
+    const usable = (urls: readonly string[]): readonly string[] =>
+      urls.filter((url) => this.isWorthTrying(url)).sort((a, b) => Number(a === last) - Number(b === last));
+    // Addresses that have failed go last, so that successive samples cover all of them.
+    const byAge = [...others].sort((a, b) => this.#breakerOf(a).untilMs - this.#breakerOf(b).untilMs);
+    return [...usable(preferred), ...usable(byAge).slice(0, sampleSize)];
+  }
+
+  /**
+   * Dials until a member answers. The two groups of addresses are dialled independently, so that dozens of unreachable
+   * advertised addresses never delay the next try of a load balancer.
+   *
+   * @returns undefined if all members refuse this client, or the scope has ended
+   */
+  search(): Promise<FoundMember | undefined> {
+    const end = new AbortController();
+    const signal = AbortSignal.any([end.signal, this.#scope.signal]);
+    const untried = new Set<'preferred' | 'others'>(['preferred', 'others']);
+    let othersStarted = false;
+    return new Promise((resolve) => {
+      const finish = (found: FoundMember | undefined): void => {
+        if (end.signal.aborted) found?.link.close();
+        else resolve(found);
+        end.abort();
+      };
+      const startOthers = (): void => {
+        if (!othersStarted) void dialGroup('others');
+      };
+      const dialGroup = async (group: 'preferred' | 'others'): Promise<void> => {
+        othersStarted ||= group === 'others';
+        while (!signal.aborted) {
+          const urls = this.#addresses.groups(this.#ports.random())[group];
+          const due = urls.filter((url) => this.isWorthTrying(url));
+          const found = await this.first(due, 'use', signal);
+          untried.delete(group);
+          if (found !== undefined || (untried.size === 0 && this.refusedByAll)) return finish(found);
+          startOthers();
+          await this.#scope.pause(this.#msUntilNextTry(urls));
+        }
+        finish(undefined);
+      };
+      void dialGroup('preferred');
+      if (this.#addresses.groups(0).others.length > 0) void this.#scope.pause(staggerMs).then(startOthers);
+      else othersStarted = untried.delete('others');
+    });
   }
 
   isWorthTrying(url: string): boolean {
     return this.#breakerOf(url).state(this.#ports.clock.now()) !== 'open';
   }
 
-  addressOf(member: string | undefined, news: MemberNews | undefined): string | undefined {
-    if (member === undefined) return undefined;
-    return this.#addresses.get(member) ?? news?.members.find(({ name }) => name === member)?.url;
+  addressOf(member: string): string | undefined {
+    return this.#addresses.addressOf(member);
   }
 
   /** Backs off from this address. */
@@ -81,10 +140,14 @@ export class MemberFinder {
   }
 
   /** The member that answers first. The next address is dialled when a dial is slow, and at once when one fails. */
-  first(urls: readonly string[]): Promise<FoundMember | undefined> {
+  first(
+    urls: readonly string[],
+    purpose: Purpose = 'use',
+    until = this.#scope.signal,
+  ): Promise<FoundMember | undefined> {
     if (urls.length === 0) return Promise.resolve(undefined);
     const abort = new AbortController();
-    const signal = AbortSignal.any([abort.signal, this.#scope.signal]);
+    const signal = AbortSignal.any([abort.signal, until]);
     return new Promise((resolve) => {
       let left = urls.length;
       let next = 0;
@@ -93,7 +156,7 @@ export class MemberFinder {
         if (url === undefined || abort.signal.aborted) return;
         const begun = next;
         void this.#scope.pause(staggerMs).then(() => begun === next && more());
-        void this.dial(url, signal).then((found) => {
+        void this.dial(url, signal, purpose).then((found) => {
           left--;
           if (abort.signal.aborted) found?.link.close();
           else if (found !== undefined) {
@@ -108,21 +171,30 @@ export class MemberFinder {
   }
 
   /**
-   * @param withNews whether to wait for the member's news. Once the client follows a history it must, so that no call
-   *   reaches another history unnoticed. The first connection saves that round trip.
-   * @returns undefined if the dial failed, or the member must not be used
+   * @returns undefined if the dial failed, or the member must not be used. If the address leads to another cluster, the
+   *   result may be a member of the client's own cluster at any address.
    */
-  async dial(url: string, signal: AbortSignal, withNews = false): Promise<FoundMember | undefined> {
+  async dial(url: string, signal: AbortSignal, purpose: Purpose = 'use'): Promise<FoundMember | undefined> {
     let link: MemberLink | undefined;
     try {
+      signal.throwIfAborted();
       link = await this.#ports.dial(url, signal);
-      const news = withNews || this.#history.known ? await firstNews(link, signal) : undefined;
-      const unusable = news && this.#history.whyUnusable(news);
-      if (unusable !== undefined) throw new Error(unusable);
+      const news = purpose !== 'use' || this.#history.known ? await firstNews(link, signal) : undefined;
+      if (news !== undefined && this.#history.differs(news)) {
+        const unusable = this.#history.whyUnusable(news);
+        if (unusable !== undefined || purpose === 'refresh')
+          throw new Error(unusable ?? 'it belongs to another cluster');
+        const own = await this.#replacement.check(url, news, signal);
+        if (own !== undefined) {
+          link.close();
+          this.failed(url);
+          return own;
+        }
+      }
       this.#breakerOf(url).succeeded();
       this.#refusals.delete(url);
       this.#faults.delete(url);
-      this.#addresses.set(link.member, url);
+      this.#addresses.answered(url, link.member);
       return { link, news };
     } catch (error) {
       link?.close();
@@ -136,30 +208,14 @@ export class MemberFinder {
     }
   }
 
-  #inOrder(news: MemberNews | undefined, from: number): readonly string[] {
-    const leader = this.addressOf(news?.leader, news);
-    const order = [...this.#urls.slice(from), ...this.#urls.slice(0, from)];
-    return leader === undefined ? order : [leader, ...order.filter((url) => url !== leader)];
+  #msUntilNextTry(urls: readonly string[]): number {
+    if (urls.length === 0) return staggerMs;
+    return Math.max(5, Math.min(...urls.map((url) => this.#breakerOf(url).untilMs)) - this.#ports.clock.now());
   }
 
   #breakerOf(url: string): Breaker {
     let breaker = this.#breakers.get(url);
     if (breaker === undefined) this.#breakers.set(url, (breaker = new Breaker(this.#ports.random)));
     return breaker;
-  }
-}
-
-/** If the member hangs, the connection's keep-alive ends the wait. */
-async function firstNews(link: MemberLink, signal: AbortSignal): Promise<MemberNews> {
-  signal.throwIfAborted();
-  const stream = link.engine.news(null);
-  const unlisten = onceAborted(signal, () => stream.close());
-  try {
-    const news = (await stream.next())?.at(-1);
-    if (news === undefined) throw new Error('it has stopped');
-    return news;
-  } finally {
-    unlisten();
-    stream.close();
   }
 }

@@ -4,9 +4,11 @@ import { type Deadlines, type MemberNews } from '@coterie/session';
 import { inRootContext } from '@coterie/system';
 import { AwaitedAnswers } from './awaited-answers.js';
 import { ClusterHistory } from './cluster-history.js';
-import { MemberFinder, type FoundMember } from './member-finder.js';
+import { hasStopped } from './first-news.js';
+import { IdleRefresh } from './idle-refresh.js';
+import { MemberFinder } from './member-finder.js';
 import { ResponseTimeout } from './response-timeout.js';
-import type { ClientPorts, MemberLink } from './ports.js';
+import type { ClientPorts, FoundMember, MemberLink } from './ports.js';
 import { tickMs, LivenessProbe } from './liveness-probe.js';
 
 /** The pool's addresses and timeouts, in ms. */
@@ -38,6 +40,7 @@ export class MemberPool {
   readonly #options: PoolOptions;
   readonly #deadlines: Deadlines;
   readonly #finder: MemberFinder;
+  readonly #idleRefresh: IdleRefresh;
   /** The connection in use, and earlier ones that still deliver answers. */
   readonly #open = new Set<MemberLink>();
   readonly #listeners = new Set<(link: MemberLink | undefined) => void>();
@@ -71,6 +74,7 @@ export class MemberPool {
       signal: this.#ending.signal,
       pause: (ms) => this.#pause(ms),
     });
+    this.#idleRefresh = new IdleRefresh(ports, this.#finder, options.idleTimeoutMs);
   }
 
   /** The current connection, if any. */
@@ -161,6 +165,7 @@ export class MemberPool {
     if (this.closed) return;
     this.#ending.abort();
     this.#stopTimer();
+    this.#idleRefresh.stop();
     this.#link?.close();
     this.#lost(this.#link);
     this.#wake();
@@ -172,18 +177,20 @@ export class MemberPool {
   #seek(): void {
     if (this.#seeking || this.closed) return;
     this.#seeking = true;
+    this.#idleRefresh.stop();
     void inRootContext(() => this.#seekOn().finally(() => (this.#seeking = false)));
   }
 
   async #seekOn(): Promise<void> {
-    const finder = this.#finder;
+    this.history.searching(true);
     while (this.#link === undefined && !this.closed) {
-      const found = await finder.first(finder.candidates(this.#news));
-      if (found !== undefined) this.#use(found);
-      else if (finder.refusedByAll) {
+      const found = await this.#finder.search();
+      if (found === undefined) {
+        this.history.searching(false);
         this.#wake();
         return;
-      } else await this.#pause(Math.max(5, finder.nextTryMs(this.#news) - this.#ports.clock.now()));
+      }
+      this.#use(found);
     }
   }
 
@@ -237,10 +244,14 @@ export class MemberPool {
   #lost(link: MemberLink | undefined): void {
     if (link === undefined || this.#link !== link) return;
     this.#link = undefined;
-    this.history.reached();
     this.#ports.logger.debug({ member: link.member, url: link.url }, 'connection lost');
     for (const listener of this.#listeners) listener(undefined);
     if (this.#used || this.#waiting.length > 0) this.#seek();
+    else if (!this.closed) {
+      this.history.searching(false);
+      this.#stopTimer();
+      this.#idleRefresh.start();
+    }
   }
 
   async #follow(link: MemberLink, probe: LivenessProbe): Promise<void> {
@@ -261,6 +272,7 @@ export class MemberPool {
           return;
         }
         this.history.adopt(news);
+        this.#finder.learn(news, link.url);
         probe.answered();
         const before = this.#news?.leader;
         this.#news = news;
@@ -268,7 +280,7 @@ export class MemberPool {
           for (const listener of this.#leaderListeners) listener();
         this.#leaderlessSinceMs =
           news.leader === undefined ? (this.#leaderlessSinceMs ?? this.#ports.clock.now()) : undefined;
-        if (['closed', 'failed', 'removed'].includes(news.state)) this.distrust(link);
+        if (hasStopped(news)) this.distrust(link);
         else if (news.leader !== undefined && news.leader !== link.member) void this.#moveSoon(link, news.leader);
       }
     } catch {
@@ -285,9 +297,9 @@ export class MemberPool {
 
   /** Switches to the leader, if it is reachable. */
   #moveTo(leader: string): void {
-    const url = this.#finder.addressOf(leader, this.#news);
+    const url = this.#finder.addressOf(leader);
     if (url === undefined || !this.#finder.isWorthTrying(url)) return;
-    void this.#finder.dial(url, this.#ending.signal).then((found) => {
+    void this.#finder.dial(url, this.#ending.signal, 'refresh').then((found) => {
       if (found === undefined) return;
       const isLeader = found.link.member === leader && (found.news === undefined || !this.history.differs(found.news));
       if (isLeader && this.#link !== undefined && this.#link.member !== leader) this.#use(found);
@@ -302,7 +314,6 @@ export class MemberPool {
     if (!this.#used && now - this.#usedMs >= this.#options.idleTimeoutMs) {
       link.close();
       this.#lost(link);
-      this.#stopTimer();
     } else if (this.#leaderlessSinceMs !== undefined && now - this.#leaderlessSinceMs >= leaderlessMs) {
       this.#leaderlessSinceMs = now;
       void this.#switchFromLeaderless(link);
@@ -323,7 +334,7 @@ export class MemberPool {
    */
   async #switchFromSilent(silent: MemberLink, probe: LivenessProbe): Promise<void> {
     this.#cooldownUntilMs = this.#ports.clock.now() + switchCooldownMs * (1 + this.#ports.random() / 2);
-    const found = await this.#finder.first(this.#finder.candidates(this.#news).filter((url) => url !== silent.url));
+    const found = await this.#finder.first(this.#finder.candidates().filter((url) => url !== silent.url));
     if (found === undefined) return;
     if (this.#link !== silent || !probe.silent) {
       found.link.close();
@@ -341,12 +352,11 @@ export class MemberPool {
 
   /**
    * Looks for a member that has a leader: this one may be partitioned from the others. Its own address is dialled too,
-   * and last, because a load balancer may route a new connection to another member.
+   * because a load balancer may route a new connection to another member.
    */
   async #switchFromLeaderless(from: MemberLink): Promise<void> {
-    const urls = this.#finder.candidates(this.#news);
-    for (const url of [...urls.filter((each) => each !== from.url), ...urls.filter((each) => each === from.url)]) {
-      const found = await this.#finder.dial(url, this.#ending.signal, true);
+    for (const url of this.#finder.candidates(from.url)) {
+      const found = await this.#finder.dial(url, this.#ending.signal, 'compare');
       const stranded = this.#link === from && this.#leaderless.has(from);
       if (stranded && found?.news?.leader !== undefined) {
         this.#use(found);

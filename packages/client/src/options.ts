@@ -5,7 +5,7 @@ import type { SecureContextOptions } from 'node:tls';
 
 /** Options of {@link connect}. `undefined` selects the default. */
 export interface ClientOptions {
-  /** The URLs of some or all members, as in a peer's `cluster.peers`. */
+  /** The URLs of some or all members, or of a load balancer. The client learns the other members' URLs. */
   urls: readonly string[];
   cluster: {
     id: string;
@@ -27,7 +27,8 @@ export interface ClientOptions {
   /** The client leaves a member that is silent for this long, in ms. Default 1,000. */
   keepAliveMs?: number | undefined;
   /**
-   * After this many ms without calls, watches or leases, the client disconnects until the next one. Default 300,000.
+   * After this many ms without calls, watches or leases, the client disconnects until the next one, except for a brief
+   * check of the member list at least every 30 s. Default 300,000.
    */
   idleTimeoutMs?: number | undefined;
   logger?: Logger | undefined;

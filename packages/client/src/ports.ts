@@ -1,6 +1,6 @@
 import type { CoterieError } from '@coterie/errors';
 import type { KvClock, KvScheduler, Logger } from '@coterie/kv';
-import type { MemberEngine } from '@coterie/session';
+import type { MemberEngine, MemberNews } from '@coterie/session';
 
 /** A connection to one member. */
 export interface MemberLink {
@@ -15,6 +15,13 @@ export interface MemberLink {
   close(): void;
 }
 
+/** A new connection to a member that the client may use. */
+export interface FoundMember {
+  readonly link: MemberLink;
+  /** Undefined if the dial did not wait for it. */
+  readonly news: MemberNews | undefined;
+}
+
 /** Time, chance and connections, so that a simulator can put its own in place. */
 export interface ClientPorts {
   readonly clock: KvClock;
@@ -23,6 +30,8 @@ export interface ClientPorts {
   readonly random: () => number;
   readonly logger: Logger;
   dial(url: string, signal: AbortSignal): Promise<MemberLink>;
+  /** Whether an address that a member advertises may be dialled. Left out: every address. */
+  readonly mayFollow?: (url: string) => boolean;
   /** What a failed dial means if no other try can do better: a wrong secret, another cluster. */
   lasting(error: unknown, url: string): CoterieError | undefined;
 }

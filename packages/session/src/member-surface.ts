@@ -17,6 +17,8 @@ export interface KnownMember {
   readonly name: string;
   /** The address at which other members reach it. */
   readonly url: string;
+  /** False for a learner. Releases up to 0.2.0 leave it out. */
+  readonly voter?: boolean;
 }
 
 /** The history that a member belongs to, and its revisions when it reported that. */

@@ -320,7 +320,7 @@ function newsOf(status: PeerStatus): { readonly news: MemberNews; readonly text:
   const news: MemberNews = {
     ...{ name, state, featureLevel },
     ...(leader === undefined ? {} : { leader }),
-    members: members.map((member) => ({ name: member.name, url: member.url })),
+    members: members.map((member) => ({ name: member.name, url: member.url, voter: member.voter })),
   };
   const made = { news, text: JSON.stringify(news) };
   newsOfStatus.set(status, made);

@@ -1,0 +1,88 @@
+import type { MemberNews } from '@coterie/session';
+import type { AddressBook } from './address-book.js';
+import type { ClusterHistory } from './cluster-history.js';
+import { firstNews, hasStopped } from './first-news.js';
+import type { ClientPorts, FoundMember, MemberLink } from './ports.js';
+
+/** How long the client's own cluster may be without a leader before another can replace it: an election or restart. */
+export const replaceAfterMs = 3_000;
+/** How often an address that may be a load balancer is dialled, to reach different members behind it. */
+const balancerDials = 8;
+
+/**
+ * Decides whether a cluster with the same id and another uid replaces the client's own, as after a restore. It may
+ * instead be a stray, such as a wiped founder that has bootstrapped again. The move is final, so the client first asks
+ * every address it knows.
+ */
+export class ReplacementCheck {
+  readonly #ports: ClientPorts;
+  readonly #addresses: AddressBook;
+  readonly #history: ClusterHistory;
+  #surveying = false;
+
+  constructor(ports: ClientPorts, addresses: AddressBook, history: ClusterHistory) {
+    this.#ports = ports;
+    this.#addresses = addresses;
+    this.#history = history;
+  }
+
+  /**
+   * @param other the report of the other cluster's member, which answered at `url`
+   * @returns undefined if the client may move there, or a member of its own cluster that has a leader
+   * @throws Error with the reason why the client must stay without such a member
+   */
+  async check(url: string, other: MemberNews, signal: AbortSignal): Promise<FoundMember | undefined> {
+    const refusal = (why: string): Error =>
+      new Error(`it belongs to another cluster (uid ${other.history?.uid}), ${why}`);
+    if (!this.#addresses.vouchesFor(url, other.name)) throw refusal('at the address of a former member');
+    const { voters } = this.#addresses;
+    const waited = (): boolean => this.#history.leaderlessMs >= replaceAfterMs;
+    // A cluster that has all the same voters has taken their place, so they are not about to return.
+    const inPlace = voters.length > 0 && voters.every((voter) => other.members.some(({ name }) => name === voter));
+    const tooEarly = "and this client's cluster may still elect a leader";
+    if (this.#surveying || (!inPlace && !waited())) throw refusal(tooEarly);
+    this.#surveying = true;
+    const { led, leaderless } = await this.#survey(signal).finally(() => (this.#surveying = false));
+    if (led !== undefined) return led;
+    signal.throwIfAborted();
+    const running = voters.filter((voter) => leaderless.has(voter));
+    if (2 * running.length > voters.length || (leaderless.size > 0 && !waited())) throw refusal(tooEarly);
+    return undefined;
+  }
+
+  /** Looks for the running members of the client's cluster, until one of them has a leader. */
+  async #survey(until: AbortSignal): Promise<{ led: FoundMember | undefined; leaderless: ReadonlySet<string> }> {
+    let led: FoundMember | undefined;
+    const leaderless = new Set<string>();
+    const end = new AbortController();
+    const signal = AbortSignal.any([end.signal, until]);
+    const ask = async (url: string): Promise<void> => {
+      for (let left = this.#addresses.mayBalance(url) ? balancerDials : 1; left > 0 && !signal.aborted; left--) {
+        const found = await this.#dial(url, signal);
+        if (found === undefined) return;
+        const { link, news } = found;
+        const own = !this.#history.differs(news) && !hasStopped(news);
+        if (own && news.leader !== undefined && led === undefined) {
+          led = found;
+          end.abort();
+          return;
+        }
+        if (own) leaderless.add(news.name);
+        link.close();
+      }
+    };
+    await Promise.all(this.#addresses.all.map(ask));
+    return { led, leaderless };
+  }
+
+  async #dial(url: string, signal: AbortSignal): Promise<{ link: MemberLink; news: MemberNews } | undefined> {
+    let link: MemberLink | undefined;
+    try {
+      link = await this.#ports.dial(url, signal);
+      return { link, news: await firstNews(link, signal) };
+    } catch {
+      link?.close();
+      return undefined;
+    }
+  }
+}
