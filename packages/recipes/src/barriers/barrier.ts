@@ -1,4 +1,5 @@
 import type { CallOptions, Kv } from '@coterie/kv';
+import { inRootContext } from '@coterie/system';
 import { callOptions, checkFlag } from '../kernel/arguments.js';
 import { Call } from '../kernel/call.js';
 import type { Session } from '../kernel/session.js';
@@ -53,7 +54,7 @@ export function barrierAt(kv: Kv, key: string, sessions: Sessions): Barrier {
       const session = await call.wait(sessions.open());
       const put = { ...call.rest(), ifRevision: 0, lease: session.lease };
       const { ok, revision } = await kv.put(key, sessions.member, put);
-      if (ok) void keep(kv, key, revision, session);
+      if (ok) void inRootContext(() => keep(kv, key, revision, session));
       return ok;
     },
     async release(opts) {

@@ -1,5 +1,6 @@
 import { CoterieError } from '@coterie/errors';
 import { type Kv, onceAborted } from '@coterie/kv';
+import { inRootContext } from '@coterie/system';
 import { Call } from '../kernel/call.js';
 import { storeIsClosed } from '../kernel/lasting-faults.js';
 import { Backoff } from '../kernel/backoff.js';
@@ -83,12 +84,14 @@ export class ScheduleKeeper {
     try {
       const { revision } = await kv.update(place.stateKey, stateOf, call.rest());
       const followed = { kv, place, clock: sessions.clock, signal: this.#closing.signal };
-      void followJob(followed, revision, (snapshot) => this.#see(snapshot)).then(() => this.#closing.abort());
+      void inRootContext(() =>
+        followJob(followed, revision, (snapshot) => this.#see(snapshot)).then(() => this.#closing.abort()),
+      );
     } catch (error) {
       this.#participation.withdraw();
       throw error;
     }
-    this.#keeping = this.#keep();
+    this.#keeping = inRootContext(() => this.#keep());
   }
 
   async close(): Promise<void> {

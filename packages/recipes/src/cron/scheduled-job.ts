@@ -1,5 +1,6 @@
 import { CoterieError } from '@coterie/errors';
 import type { AnyKv, CallOptions, Closable, EndlessOptions, Kv } from '@coterie/kv';
+import { inRootContext } from '@coterie/system';
 import { tryAcquire, type Wanted } from '../kernel/acquire.js';
 import { callOptions } from '../kernel/arguments.js';
 import { Call } from '../kernel/call.js';
@@ -107,7 +108,7 @@ export class ScheduledJob<T extends AnyKv> implements CronJob {
   /** Takes over the job: from here on it is due as this process says. @throws CoterieError as every write */
   async begin(call: Call): Promise<void> {
     await this.#keeper.begin(call);
-    this.#looking = this.#look();
+    this.#looking = inRootContext(() => this.#look());
   }
 
   next(): Date | undefined {

@@ -1,5 +1,6 @@
 import { CoterieError, invalidWrite } from '@coterie/errors';
 import type { CallOptions, Closable, Kv } from '@coterie/kv';
+import { inRootContext } from '@coterie/system';
 import { lenientOptions } from '../kernel/arguments.js';
 import type { RecipeClock } from '../kernel/system-clock.js';
 import { waitLimits, within } from '../kernel/waiting.js';
@@ -139,7 +140,7 @@ export class CounterIdBlock implements IdBlock {
   /** One at a time; who comes while one is under way waits for that one. */
   #fetch(): Promise<void> {
     if (this.#exhausted) return Promise.reject(this.#end());
-    this.#fetching ??= this.#fetchSpan().finally(() => (this.#fetching = undefined));
+    this.#fetching ??= inRootContext(() => this.#fetchSpan().finally(() => (this.#fetching = undefined)));
     return this.#fetching;
   }
 

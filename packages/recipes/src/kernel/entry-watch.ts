@@ -1,4 +1,5 @@
 import type { Kv, Range, WatchBatch } from '@coterie/kv';
+import { inRootContext } from '@coterie/system';
 import { isForbidden } from './lasting-faults.js';
 import { Backoff } from './backoff.js';
 import type { RecipeClock } from './system-clock.js';
@@ -38,7 +39,8 @@ export class EntryWatch {
     this.#kv = kv;
     this.#owner = owner;
     for (const entry of entries) for (const key of entry.keys) this.#byKey.set(key, entry);
-    void this.#follow(start === 'history' ? Math.min(...entries.map(({ revision }) => revision)) + 1 : undefined);
+    const from = start === 'history' ? Math.min(...entries.map(({ revision }) => revision)) + 1 : undefined;
+    void inRootContext(() => this.#follow(from));
   }
 
   /** The number of keys still watched. */

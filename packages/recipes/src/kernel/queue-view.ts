@@ -1,5 +1,6 @@
 import { CoterieError } from '@coterie/errors';
 import type { Kv, WatchBatch } from '@coterie/kv';
+import { inRootContext } from '@coterie/system';
 import { isForbidden } from './lasting-faults.js';
 import { Backoff } from './backoff.js';
 import { limitKey, type Queue, type QueueEntry, type Ticket } from './queue.js';
@@ -40,7 +41,7 @@ export class QueueView {
     this.#queue = queue;
     this.#clock = clock;
     this.#onIdle = onIdle;
-    void this.#follow();
+    void inRootContext(() => this.#follow());
   }
 
   /**

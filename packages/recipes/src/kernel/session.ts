@@ -1,4 +1,5 @@
 import type { AnyKv, AnyOp, Kv, Lease } from '@coterie/kv';
+import { inRootContext } from '@coterie/system';
 import { EntryGuard } from './entry-guard.js';
 import type { Guarded } from './entry-watch.js';
 import { keyOf } from './names.js';
@@ -130,7 +131,7 @@ export class Session {
   remove(...operations: AnyOp[]): void {
     if (this.lease.signal.aborted) return;
     this.#removals.push(...operations);
-    if (!this.#removing) void this.#removeAll();
+    if (!this.#removing) void inRootContext(() => this.#removeAll());
   }
 
   async #removeAll(): Promise<void> {
@@ -157,7 +158,7 @@ export class Session {
     const { namespace } = placeIn(view);
     if (this.#listened.has(namespace) || this.#listened.size >= listenedMax) return;
     this.#listened.add(namespace);
-    void this.#hear(unfenced(view).withEncoding({ key: 'utf8', value: 'utf8' }));
+    void inRootContext(() => this.#hear(unfenced(view).withEncoding({ key: 'utf8', value: 'utf8' })));
   }
 
   async #hear(kv: Kv): Promise<void> {

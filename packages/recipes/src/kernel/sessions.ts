@@ -1,5 +1,6 @@
 import { CoterieError, invalidWrite } from '@coterie/errors';
 import type { AnyKv, CallOptions, Kv, Logger } from '@coterie/kv';
+import { inRootContext } from '@coterie/system';
 import { checkKv, checkObject, optionsOf } from './arguments.js';
 import { Session } from './session.js';
 import { systemClock, type RecipeClock } from './system-clock.js';
@@ -55,7 +56,7 @@ export class Sessions {
         new CoterieError('ERR_CLOSED', { message: 'the store is closing', outcome: 'not-applied' }),
       );
     if (this.#current?.held === true) return Promise.resolve(this.#current);
-    this.#opening ??= this.#open().finally(() => (this.#opening = undefined));
+    this.#opening ??= inRootContext(() => this.#open().finally(() => (this.#opening = undefined)));
     return this.#opening;
   }
 

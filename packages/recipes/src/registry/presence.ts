@@ -1,5 +1,6 @@
 import type { CoterieError } from '@coterie/errors';
 import { type Kv, onceAborted } from '@coterie/kv';
+import { inRootContext } from '@coterie/system';
 import { isForbidden, storeIsClosed } from '../kernel/lasting-faults.js';
 import { keyOf } from '../kernel/names.js';
 import { Backoff } from '../kernel/backoff.js';
@@ -66,7 +67,7 @@ export class Presence implements SessionDependent {
     const name = member ?? `${sessions.member} ${systemRandom().toString(36).slice(2)}`;
     // `nth` keeps the pending removal of an earlier entry from deleting this one.
     this.key = keyOf('service-readers', `${name} ${sessions.ttlMs} ${nth}`);
-    void this.#be();
+    void inRootContext(() => this.#be());
   }
 
   /** For how long the cluster has not been heard of, at most; 0: it answers; `Infinity`: it has not yet. */

@@ -9,6 +9,7 @@ import {
   onceAborted,
   op as nested,
 } from '@coterie/kv';
+import { inRootContext } from '@coterie/system';
 import { callOptions, checkFlag, isDuration } from '../kernel/arguments.js';
 import { Call } from '../kernel/call.js';
 import { leaseIsGone } from '../kernel/lock-lost.js';
@@ -141,7 +142,7 @@ export class StoredRegistration implements Registration, SessionDependent {
       failed: (check, verdict, why) => this.#log(`has a ${verdict} ${check} check`, why),
     });
     this.gone = new Promise((resolve) => (this.#leave = resolve));
-    this.#kept = this.#keep();
+    this.#kept = inRootContext(() => this.#keep());
   }
 
   get status(): InstanceStatus | 'replaced' {

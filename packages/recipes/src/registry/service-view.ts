@@ -1,4 +1,5 @@
 import type { Entry, Kv, WatchBatch } from '@coterie/kv';
+import { inRootContext } from '@coterie/system';
 import { isForbidden, storeIsClosed } from '../kernel/lasting-faults.js';
 import { escaped } from '../kernel/names.js';
 import { Backoff } from '../kernel/backoff.js';
@@ -47,7 +48,7 @@ export class ServiceView implements Follower {
     this.#presence = presence;
     this.#clock = clock;
     presence.follow(name, this);
-    void this.#follow();
+    void inRootContext(() => this.#follow());
   }
 
   /** In the order of their keys, which is the same everywhere. */

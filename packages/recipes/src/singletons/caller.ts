@@ -1,4 +1,5 @@
 import { CoterieError } from '@coterie/errors';
+import { handOverTrace, type TraceContext } from '@coterie/kv';
 import type { Call } from '../kernel/call.js';
 import { leaseIsGone, mayBeApplied } from '../kernel/lock-lost.js';
 import type { Session, SessionDependent } from '../kernel/session.js';
@@ -37,9 +38,15 @@ class Waiting implements SessionDependent {
  * Calls a method through the store: puts a request there, and waits for what a leader makes of it. Nothing of it stays,
  * whatever ends the wait.
  *
+ * @param trace the caller's trace context. It reaches the leader without being stored.
  * @throws CoterieError ERR_LEADER_LOST, ERR_TIMEOUT, ERR_ABORTED, ERR_SESSION_EXPIRED, ERR_CLOSED; and as every write
  */
-export async function callLeader(service: Service, request: Request, call: Call): Promise<Answer> {
+export async function callLeader(
+  service: Service,
+  request: Request,
+  call: Call,
+  trace?: TraceContext,
+): Promise<Answer> {
   const { kv, sessions, name } = service;
   for (let attempt = 1; ; attempt++) {
     const session = await call.wait(sessions.open());
@@ -54,7 +61,9 @@ export async function callLeader(service: Service, request: Request, call: Call)
     session.enter(id, waiting);
     let sent = false;
     try {
-      const put = await kv.put(keysOf(service, id).request, request, { ...call.rest(), lease: session.lease });
+      const put = await handOverTrace(trace, () =>
+        kv.put(keysOf(service, id).request, request, { ...call.rest(), lease: session.lease }),
+      );
       sent = true;
       return await answered(service, id, request.method, { lost: waiting.end, minRevision: put.revision }, call);
     } catch (error) {

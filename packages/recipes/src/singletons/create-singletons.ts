@@ -52,7 +52,7 @@ export function createSingletons<T extends AnyKv>(kv: T, opts?: SessionOptions):
       if (methods !== undefined && typeof methods !== 'function') checkMethods(methods);
       const what = `service '${name}'`;
       const calls = kv.withEncoding<CallRecord>({ value: 'json' }).withEncoding({ key: 'utf8' });
-      const service = { kv: calls, sessions, name: what, prefix: `${base}/calls/` };
+      const service = { kv: calls, sessions, id: name, name: what, prefix: `${base}/calls/` };
       const queue = { name: what, prefix: `${base}/lead/`, rule: alone };
       const election = electionAt<T, unknown>({ kv, sessions, queue, logger: opts?.logger });
       const make = typeof methods === 'function' ? methods : methods && (() => methods);

@@ -1,6 +1,15 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { CoterieError } from '@coterie/errors';
-import { type AnyKv, type Entry, onceAborted, type WatchBatch } from '@coterie/kv';
+import {
+  type AnyKv,
+  callChannel,
+  type Entry,
+  handedOverTrace,
+  onceAborted,
+  traceCall,
+  type TraceContext,
+  type WatchBatch,
+} from '@coterie/kv';
 import { Backoff } from '../kernel/backoff.js';
 import { sleep } from '../kernel/waiting.js';
 import type { Lead } from '../elections/lead.js';
@@ -178,7 +187,8 @@ export class Server<T extends AnyKv> {
         forever,
       );
       if (!begun.succeeded) return;
-      const said = await this.#answer(method, args, by, gone);
+      const parent = callChannel.hasSubscribers ? await handedOverTrace(kv, key) : undefined;
+      const said = await this.#answer(method, args, by, gone, parent);
       // A leader that was replaced tells nothing: what it knows may be old.
       await kv.txn(
         {
@@ -195,13 +205,20 @@ export class Server<T extends AnyKv> {
     }
   }
 
-  #answer(method: string, args: unknown, by: string, gone: AbortController): Promise<Answer> {
+  #answer(method: string, args: unknown, by: string, gone: AbortController, parent?: TraceContext): Promise<Answer> {
     const { kv, token, signal } = this.#lead;
     const run = methodOf(this.#methods, method);
     const unlisten = onceAborted(signal, () => gone.abort(signal.reason));
     if (signal.aborted) gone.abort(signal.reason);
     const call = { kv, token, signal: gone.signal, by };
-    return inside.run(this, () => answerOf(run && (() => run(args, call)))).finally(unlisten);
+    const invoke = run && (() => run(args, call));
+    const traced = invoke && callChannel.hasSubscribers ? () => this.#traced(method, parent, invoke) : invoke;
+    return inside.run(this, () => answerOf(traced)).finally(unlisten);
+  }
+
+  #traced(method: string, parent: TraceContext | undefined, invoke: () => unknown): Promise<unknown> {
+    const { id, sessions } = this.#service;
+    return traceCall({ operation: 'singleton.serve', member: sessions.member, service: id, method, parent }, invoke);
   }
 
   /** Whether a call of this process is run here: from within another one also while that is waited for. */

@@ -25,6 +25,8 @@ export type CallRecord = Request | Answer | true;
 export interface Service {
   readonly kv: Kv<string, CallRecord>;
   readonly sessions: Sessions;
+  /** The name that the application gave it. */
+  readonly id: string;
   /** For messages. */
   readonly name: string;
   /** Of all its calls. */

@@ -1,5 +1,15 @@
 import { CoterieError } from '@coterie/errors';
-import { type AnyKv, type CallOptions, type Closable, type EndlessOptions, onceAborted } from '@coterie/kv';
+import {
+  type AnyKv,
+  callChannel,
+  type CallOptions,
+  type Closable,
+  type EndlessOptions,
+  onceAborted,
+  traceCall,
+  type TraceContext,
+} from '@coterie/kv';
+import { inRootContext } from '@coterie/system';
 import type { Election } from '../elections/election.js';
 import type { Lead } from '../elections/lead.js';
 import type { Leader } from '../elections/observe.js';
@@ -62,9 +72,9 @@ export class StoredSingleton<T extends AnyKv, M extends object> implements Singl
     this.#report = report;
     if (make === undefined) return;
     const { signal } = this.#closing;
-    this.#serving = election
-      .runWhileLeader((lead) => this.#lead(lead, make), { signal, onError: 'retry' })
-      .catch(report);
+    this.#serving = inRootContext(() =>
+      election.runWhileLeader((lead) => this.#lead(lead, make), { signal, onError: 'retry' }).catch(report),
+    );
   }
 
   async #lead(lead: Lead<T>, make: MethodsOf<T, M>): Promise<void> {
@@ -77,7 +87,23 @@ export class StoredSingleton<T extends AnyKv, M extends object> implements Singl
     }
   }
 
-  async call<N extends MethodName<M>>(method: N, args?: unknown, opts?: CallOptions): Promise<Method<M, N>['result']> {
+  call<N extends MethodName<M>>(method: N, args?: unknown, opts?: CallOptions): Promise<Method<M, N>['result']> {
+    return callChannel.hasSubscribers ? this.#tracedCall(method, args, opts) : this.#call(method, args, opts);
+  }
+
+  async #tracedCall<N extends MethodName<M>>(method: N, args: unknown, opts?: CallOptions) {
+    checkMethod(method);
+    const { id, sessions } = this.#service;
+    const traced = { operation: 'singleton.call', member: sessions.member, service: id, method };
+    return traceCall(traced, (trace) => this.#call(method, args, opts, trace));
+  }
+
+  async #call<N extends MethodName<M>>(
+    method: N,
+    args: unknown,
+    opts?: CallOptions,
+    trace?: TraceContext,
+  ): Promise<Method<M, N>['result']> {
     const { name, sessions } = this.#service;
     const call = new Call(callOptions(opts), sessions.clock);
     checkMethod(method);
@@ -92,7 +118,7 @@ export class StoredSingleton<T extends AnyKv, M extends object> implements Singl
     try {
       const answer = this.#server?.takes
         ? await this.#local(this.#server, method, sent, call)
-        : await callLeader(this.#service, { method, args: sent, by: sessions.member }, call);
+        : await callLeader(this.#service, { method, args: sent, by: sessions.member }, call, trace);
       return resultOf(answer, name, method);
     } finally {
       this.#waiting--;

@@ -1,5 +1,6 @@
 import { CoterieError } from '@coterie/errors';
 import type { WatchEvent } from '@coterie/kv';
+import { inRootContext } from '@coterie/system';
 import { storeIsClosed } from '../../kernel/lasting-faults.js';
 import { Backoff } from '../../kernel/backoff.js';
 import { sleep } from '../../kernel/waiting.js';
@@ -49,7 +50,7 @@ export class Feed {
     this.#context = context;
     this.#timer = context.clock.setInterval(() => void this.#probe(), probeIntervalMs);
     (this.#timer as { unref?: () => void } | undefined)?.unref?.();
-    void this.#run();
+    void inRootContext(() => this.#run());
   }
 
   get stopped(): boolean {

@@ -1,4 +1,5 @@
 import { onceAborted, type CallOptions, type Kv } from '@coterie/kv';
+import { inRootContext } from '@coterie/system';
 import { isForbidden, storeIsClosed } from '../../kernel/lasting-faults.js';
 import { Backoff } from '../../kernel/backoff.js';
 import { readRange } from '../../kernel/read-range.js';
@@ -56,7 +57,7 @@ export class InstanceReporter {
     this.#context = context;
     this.#kv = unfenced(context.kv) as Kv;
     this.#describe = describe;
-    this.attempted = new Promise((resolve) => void this.#run(resolve));
+    this.attempted = new Promise((resolve) => void inRootContext(() => this.#run(resolve)));
   }
 
   /** The description may have changed. */
