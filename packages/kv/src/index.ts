@@ -98,3 +98,6 @@ export type { TracingApi, TracingProvider, TracingSpan, TracingSpanContext } fro
 export { traceWithOpenTelemetry, type Tracing, type TracingOptions } from './tracing/open-telemetry.js';
 export { traceContextOf, type TraceContext, type WriteTrace } from './tracing/trace-context.js';
 export type { TracedRequest } from './tracing/traced-engine.js';
+export { Histogram, type HistogramValue } from './metrics/histogram.js';
+export { metricNamesMax, recipeMeterOf } from './metrics/recipe-meter.js';
+export type { ConfigReading, LockMeter, NamedMeters, OperationMeter, RecipeMeter } from './metrics/recipe-meter.js';

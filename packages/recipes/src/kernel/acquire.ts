@@ -3,6 +3,7 @@ import type { AnyOp, Compare, Entry, Kv, RangeResult } from '@coterie/kv';
 import type { Call } from './call.js';
 import { Holding, type Entries } from './holding.js';
 import { leaseIsGone, lockLost, mayBeApplied } from './lock-lost.js';
+import { lockMeterOf } from './meters.js';
 import { limitKey, readQueue, type Queue, type Ticket } from './queue.js';
 import { viewOf } from './queue-views.js';
 import type { Session, SessionDependent } from './session.js';
@@ -55,13 +56,22 @@ interface Entered {
  *   every write
  */
 export async function acquire(wanted: Wanted, call: Call): Promise<Holding> {
-  for (;;) {
-    const entered = (await enter(wanted, call, false))!;
-    const ready = (waiting: Waiting) => entered.alone || turn(wanted, entered, waiting, call);
-    const holding = await occupy(wanted, entered, call, ready);
-    if (holding !== undefined) return holding;
-    // Ends: each round somebody else has moved it, and was the leader then.
-    if (wanted.returns !== true) throw lockLost(wanted.name, 'its entry in the queue was removed');
+  const { clock } = wanted.sessions;
+  const meter = lockMeterOf(wanted.kv, wanted.queues[0]!.prefix);
+  const startedMs = clock.now();
+  let holding: Holding | undefined;
+  meter?.beginWait();
+  try {
+    for (;;) {
+      const entered = (await enter(wanted, call, false))!;
+      const ready = (waiting: Waiting) => entered.alone || turn(wanted, entered, waiting, call);
+      holding = await occupy(wanted, entered, call, ready);
+      if (holding !== undefined) return holding;
+      // Ends: each round somebody else has moved it, and was the leader then.
+      if (wanted.returns !== true) throw lockLost(wanted.name, 'its entry in the queue was removed');
+    }
+  } finally {
+    meter?.endWait(holding !== undefined, clock.now() - startedMs);
   }
 }
 

@@ -3,6 +3,7 @@ import type { CallOptions, Compare, DeleteOp, Kv } from '@coterie/kv';
 import type { Hold } from './hold.js';
 import { LazySignal } from './lazy-signal.js';
 import { lockLost, mayBeApplied } from './lock-lost.js';
+import { lockMeterOf } from './meters.js';
 import type { Ticket } from './queue.js';
 import type { Session, SessionDependent } from './session.js';
 import type { RecipeClock } from './system-clock.js';
@@ -96,6 +97,11 @@ export class Holding implements Hold, SessionDependent {
   }
 
   lost(why: string): void {
+    // A handover and the store's closing end it on purpose.
+    if (this.#over === undefined && !this.#giving && !this.session.closing) {
+      const meter = lockMeterOf(this.#kv, this.entries.keys[0]!);
+      if (meter !== undefined) meter.lost++;
+    }
     // If only some of its keys were deleted, the others would block their queues for as long as the session lives.
     if (this.#over === undefined && this.entries.keys.length > 1) this.#giveUp(why);
     else this.#end(why);

@@ -4,6 +4,7 @@ import { callOptions, checkObject, isDuration, optionsOf } from '../kernel/argum
 import { Call } from '../kernel/call.js';
 import { keyOf, wellFormed } from '../kernel/names.js';
 import { sessionsOf, type SessionOptions, type Sessions } from '../kernel/sessions.js';
+import { meterOf } from '../kernel/meters.js';
 import { placeIn } from '../kernel/unfenced.js';
 import type { Balancer } from './balancers/balancer.js';
 import { leastPending } from './balancers/load.js';
@@ -124,7 +125,13 @@ export function createRegistry(kv: AnyKv, opts?: SessionOptions): Registry {
       };
       const { presence } = shared;
       const parts = { view: followed.view, presence, clock: sessions.clock, balancer, panicThreshold, maxStaleMs };
-      return new PickedService<M>({ ...parts, resilience: settings, release, logger });
+      return new PickedService<M>({
+        ...parts,
+        resilience: settings,
+        release,
+        logger,
+        meters: meterOf(kv).registryCalls,
+      });
     },
   };
 }

@@ -1,5 +1,12 @@
 import { CoterieError, invalidWrite } from '@coterie/errors';
-import { type CallOptions, type Closable, type EndlessOptions, type Logger, onceAborted } from '@coterie/kv';
+import {
+  type CallOptions,
+  type Closable,
+  type EndlessOptions,
+  type Logger,
+  type NamedMeters,
+  onceAborted,
+} from '@coterie/kv';
 import { callOptions, checkFlag, checkFunction, isDuration, optionsOf } from '../kernel/arguments.js';
 import { Call } from '../kernel/call.js';
 import { endless } from '../kernel/observing.js';
@@ -73,6 +80,7 @@ export interface ServiceParts {
   readonly panicThreshold: number;
   readonly maxStaleMs: number;
   readonly resilience: Resilience;
+  readonly meters?: NamedMeters;
   readonly logger: Logger | undefined;
   /** Called when the handle closes. */
   readonly release: () => void;
@@ -95,7 +103,7 @@ export class PickedService<M> implements Service<M>, Callable<M> {
     this.#parts = parts;
     this.#outliers = new Outliers((id) => this.incarnationOf(id));
     this.#selector = new Selector(parts.panicThreshold);
-    this.#caller = new Caller(this, parts.resilience);
+    this.#caller = new Caller(this, parts.resilience, parts.meters);
     this.#unlisten = parts.view.listen(() => this.#changed());
   }
 

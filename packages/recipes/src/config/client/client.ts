@@ -1,6 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
-import { onceAborted, type Closable, type EndlessOptions } from '@coterie/kv';
+import { onceAborted, type Closable, type ConfigReading, type EndlessOptions } from '@coterie/kv';
 import { checkFunction } from '../../kernel/arguments.js';
+import { meterOf } from '../../kernel/meters.js';
 import { wellFormed } from '../../kernel/names.js';
 import { endless } from '../../kernel/observing.js';
 import type { Context } from '../context.js';
@@ -77,6 +78,7 @@ export class FeedClient<C> implements ConfigClient<C> {
     this.feed = feedOf();
     this.#unsubscribe = this.feed.subscribe(() => this.#update());
     this.#update();
+    if (!this.#closed.signal.aborted) meterOf(context.kv).configClients.add(this.#reading);
   }
 
   get release(): Release<C> | undefined {
@@ -147,6 +149,7 @@ export class FeedClient<C> implements ConfigClient<C> {
   async close(): Promise<void> {
     if (!this.#closed.signal.aborted) {
       this.#closed.abort();
+      meterOf(this.#context.kv).configClients.delete(this.#reading);
       this.#unsubscribe();
       this.#onStoreClose[Symbol.dispose]();
       this.#reporter?.close();
@@ -158,6 +161,12 @@ export class FeedClient<C> implements ConfigClient<C> {
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }
+
+  readonly #reading = (): ConfigReading => ({
+    namespace: this.#context.name,
+    version: this.release?.version ?? 0,
+    stale: this.stale,
+  });
 
   #update(): void {
     const { state, stopped } = this.feed;

@@ -1,6 +1,6 @@
 import { AsyncResource } from 'node:async_hooks';
 import { CoterieError } from '@coterie/errors';
-import type { CallOptions } from '@coterie/kv';
+import type { CallOptions, NamedMeters } from '@coterie/kv';
 import { Call } from '../../kernel/call.js';
 import type { RecipeClock } from '../../kernel/system-clock.js';
 import { sleep } from '../../kernel/waiting.js';
@@ -77,9 +77,11 @@ export class Caller<M> {
   readonly #settings: Resilience;
   readonly #budget: RetryBudget;
   readonly #breakers: Breakers;
+  readonly #meters: NamedMeters | undefined;
   #policies: Policies | undefined;
 
-  constructor(service: Callable<M>, settings: Resilience) {
+  constructor(service: Callable<M>, settings: Resilience, meters?: NamedMeters) {
+    this.#meters = meters;
     this.#service = service;
     this.#settings = settings;
     this.#budget = new RetryBudget(settings.retryShare);
@@ -92,6 +94,9 @@ export class Caller<M> {
   async call<R>(fn: Work<M, R>, { idempotent = false, hashKey, fallback, ...opts }: CallServiceOptions<R>): Promise<R> {
     const call = new Call(opts, this.#service.clock);
     const gone = new AbortController();
+    const { name, clock } = this.#service;
+    const startedMs = clock.now();
+    const meter = this.#meters?.of(name);
     try {
       await call.wait(this.#service.known());
       const { bulkhead, backoff } = await this.#load();
@@ -100,8 +105,12 @@ export class Caller<M> {
       // The bulkhead starts a queued call from the call that just ended, in that call's AsyncLocalStorage context.
       const context = new AsyncResource('coterie.call');
       // The bulkhead gets no signal: after an aborted call it would not start the calls queued behind it.
-      return await call.wait(bulkhead.execute(() => context.runInAsyncScope(() => this.#tryAll(fn, attempts))));
+      const result = await call.wait(bulkhead.execute(() => context.runInAsyncScope(() => this.#tryAll(fn, attempts))));
+      meter?.record(true, clock.now() - startedMs);
+      return result;
     } catch (error) {
+      // A call that its caller has cancelled says nothing about the service.
+      if (opts.signal?.aborted !== true) meter?.record(false, clock.now() - startedMs);
       // Ends the attempt that may still be running.
       gone.abort(isTimeout(error) ? new AttemptTimeout() : new CallAborted());
       const named = this.#named(error);

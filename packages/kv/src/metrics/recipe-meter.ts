@@ -1,0 +1,79 @@
+import { Histogram } from './histogram.js';
+
+/** The most job, service or namespace names that get series of their own, per store and metric. */
+export const metricNamesMax = 100;
+/** The label value that all further names share. */
+const overflowName = '(other)';
+
+const durationBounds = [0.001, 0.005, 0.01, 0.05, 0.1, 0.5, 1, 5, 10, 30, 60, 300];
+
+/** The number of operations by result, and their durations. */
+export class OperationMeter {
+  readonly results = { ok: 0, error: 0 };
+  readonly seconds = new Histogram(durationBounds);
+
+  record(ok: boolean, durationMs: number): void {
+    this.results[ok ? 'ok' : 'error']++;
+    this.seconds.record(durationMs / 1000);
+  }
+}
+
+/** Meters by a name that the application chooses. Names may be generated, so their number is limited. */
+export class NamedMeters {
+  readonly byName = new Map<string, OperationMeter>();
+
+  of(name: string): OperationMeter {
+    const key = this.byName.has(name) || this.byName.size < metricNamesMax ? name : overflowName;
+    let meter = this.byName.get(key);
+    if (meter === undefined) this.byName.set(key, (meter = new OperationMeter()));
+    return meter;
+  }
+}
+
+/** The waits and losses of one kind of lock. */
+export class LockMeter {
+  /** Finished waits. A failed one timed out, was aborted, or lost its session. */
+  readonly waits = new OperationMeter();
+  waiting = 0;
+  lost = 0;
+
+  beginWait(): void {
+    this.waiting++;
+  }
+
+  endWait(acquired: boolean, durationMs: number): void {
+    this.waiting--;
+    this.waits.record(acquired, durationMs);
+  }
+}
+
+/** The state of an open configuration client. */
+export interface ConfigReading {
+  readonly namespace: string;
+  /** 0 without a release. */
+  readonly version: number;
+  readonly stale: boolean;
+}
+
+/** What the recipes on one store have counted in this thread. Recipes write it, and the store's handle reports it. */
+export class RecipeMeter {
+  readonly locks = {
+    mutex: new LockMeter(),
+    rw: new LockMeter(),
+    semaphore: new LockMeter(),
+    election: new LockMeter(),
+  };
+  readonly cronRuns = new NamedMeters();
+  readonly registryCalls = new NamedMeters();
+  /** One entry per open configuration client. */
+  readonly configClients = new Set<() => ConfigReading>();
+}
+
+const meters = new WeakMap<object, RecipeMeter>();
+
+/** @param store `Place.store`, which all views of one store share */
+export function recipeMeterOf(store: object): RecipeMeter {
+  let meter = meters.get(store);
+  if (meter === undefined) meters.set(store, (meter = new RecipeMeter()));
+  return meter;
+}
