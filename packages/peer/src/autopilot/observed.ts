@@ -1,0 +1,39 @@
+import type { NodeId } from '@coterie/raft';
+
+/**
+ * A member's condition, as the leader sees it.
+ *
+ * - `stable`: it has responded without a gap for some time.
+ * - `up`: it responds now.
+ * - `silent`: it does not respond.
+ * - `dead`: it has been silent for `deadAfterMs`.
+ */
+export type Condition = 'stable' | 'up' | 'silent' | 'dead';
+
+/** What autopilot needs to know about one member. */
+export interface Observed {
+  readonly id: NodeId;
+  readonly voter: boolean;
+  readonly leader: boolean;
+  readonly zone?: string | undefined;
+  /** It is in a static `cluster.peers` list. */
+  readonly listed?: boolean | undefined;
+  /** The role that an operator (`voter`, `demoted`) or the member itself (`learner`) asked for. */
+  readonly wanted?: 'voter' | 'learner' | 'demoted' | undefined;
+  readonly condition: Condition;
+  /** It has announced that it is shutting down, and has not restarted since. */
+  readonly closing: boolean;
+  readonly caughtUp: boolean;
+}
+
+/** One configuration change. All its parts take effect together. */
+export interface Step {
+  readonly reason: 'dead' | 'closing' | 'too few voters' | 'too many voters' | 'listed' | 'zones';
+  readonly promote?: NodeId[];
+  readonly demote?: NodeId[];
+  readonly remove?: NodeId[];
+}
+
+export function responds({ condition }: Observed): boolean {
+  return condition === 'stable' || condition === 'up';
+}
