@@ -14,6 +14,7 @@ import { lastingFault, MemberDialler } from '@coterie/transport-ws';
 import { followPolicy } from './follow-policy.js';
 import { checkClientOptions, type ClientOptions } from './options.js';
 import type { ClientPorts } from './ports.js';
+import { remoteBackup, type RemoteBackupOptions } from './remote-backup.js';
 import { RemoteEngine } from './remote-engine.js';
 
 /** The status of the responding member, as returned by its `peer.status()`. */
@@ -82,7 +83,7 @@ export async function connect(options: ClientOptions): Promise<Client> {
     await end();
     throw error;
   }
-  return new ClientHandle(engine, {
+  const client = new ClientHandle(engine, {
     limits: {},
     member: name,
     closeTimeoutMs,
@@ -96,6 +97,23 @@ export async function connect(options: ClientOptions): Promise<Client> {
     },
     closeEngine: end,
   });
+  backupSources.set(client, async function* (backup) {
+    const { url } = await engine.pool.link('a backup', { signal: backup.signal });
+    yield* remoteBackup(ports, [url, ...urls], backup);
+  });
+  return client;
+}
+
+const backupSources = new WeakMap<Client, (options: RemoteBackupOptions) => AsyncIterable<Uint8Array>>();
+
+/**
+ * The bytes of a backup, for the command line. It is not a method of {@link Client}, because the caller must verify
+ * them with code that a client does not load.
+ *
+ * @param client returned by {@link connect}
+ */
+export function streamBackup(client: Client, options: RemoteBackupOptions): AsyncIterable<Uint8Array> {
+  return backupSources.get(client)!(options);
 }
 
 function portsOf(

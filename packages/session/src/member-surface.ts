@@ -3,6 +3,7 @@ import type { RawEntry, WriteRequest, WriteResult } from '@coterie/kv/commands';
 import {
   kvSurface,
   type CallControl,
+  type Consistency,
   type EngineStream,
   type IterateRequest,
   type KvEngine,
@@ -102,6 +103,8 @@ export interface MemberEngine extends Omit<KvEngine, 'write' | 'iterate'> {
   /** Resolves when the compacted history is deleted from this member's disk. */
   deleteCompacted(request: { readonly revision: number }, control: CallControl): Promise<null>;
   iterate(request: IterateRequest): EngineStream<IteratePage>;
+  /** The bytes of a backup. Members serve it from 0.3.0 on. */
+  backup(request: { readonly consistency: Consistency }): EngineStream<Uint8Array>;
   /** The member's `peer.status()`. */
   status(request: null, control: CallControl): Promise<Readonly<Record<string, unknown>>>;
 }
@@ -120,5 +123,6 @@ export const memberSurface: Surface<MemberEngine> = {
   recall: 'read',
   deleteCompacted: 'read',
   iterate: 'stream',
+  backup: 'stream',
   status: 'read',
 };

@@ -48,6 +48,7 @@ const requests = {
     progress: flag,
     overflow: oneOf('resume', 'error'),
   }),
+  backup: shape({ consistency: freshness.consistency }),
   lease: shape({ id: whole }),
   session: shape({ nonce: optional(text) }),
   submit: shape({ commands: listOf(isUint8Array, 1 << 16) }),

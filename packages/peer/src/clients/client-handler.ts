@@ -32,6 +32,7 @@ import { deferredStream } from '../calls/deferred-stream.js';
 import { withLeaseId } from '../calls/lease-ids.js';
 import type { Replica } from '../replica/replica.js';
 import type { PeerStatus } from '../api/engine.js';
+import { backupPieces } from './backup-pieces.js';
 import { checkRead } from './check-read.js';
 import type { SessionSubscriber } from '../replica/client-sessions.js';
 import { leasesOf, needsOf, type Rights } from './rights.js';
@@ -51,6 +52,7 @@ export class ClientHandler implements MemberEngine {
   #early = false;
   /** Set while commands wait for a read of lease keys. Later commands queue behind them. */
   #before: Promise<unknown> | undefined;
+  #backup: EngineStream<Uint8Array> | undefined;
 
   /** @param rights default: full client access */
   constructor(engine: PeerEngine, rights?: Rights) {
@@ -123,6 +125,14 @@ export class ClientHandler implements MemberEngine {
   leases(request: LeasesRequest | null): EngineStream<RawLease> {
     this.#authorizeRead([everything]);
     return this.#engine.leases(request);
+  }
+
+  backup(request: Parameters<MemberEngine['backup']>[0]): EngineStream<Uint8Array> {
+    checkRead('backup', request);
+    this.#authorizeRead([everything]);
+    // Each backup holds a view of the store, so a connection gets one at a time.
+    this.#backup?.close();
+    return (this.#backup = backupPieces(this.#engine.backup({ consistency: request.consistency })));
   }
 
   // ------------------------------------------------------------------------------------------------------------ writes
