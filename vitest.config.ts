@@ -2,8 +2,8 @@ import { defineConfig } from 'vitest/config';
 
 // Tests run from the sources: the packages of the workspace resolve through this export condition, so no build stands
 // between an edit and its test. Vitest resolves test files through the ssr environment, so the condition has to be
-// given twice.
-const conditions = ['@coterie/source', 'module', 'node', 'development|production'];
+// given twice. The bundlers' condition `module` is left out: with it, Node.js cannot load `@opentelemetry/api`.
+const conditions = ['@coterie/source', 'node', 'development|production'];
 
 const shared = ['errors', 'kv', 'raft', 'store', 'mvcc', 'wal', 'recipes'].map(
   (name) => `packages/${name}/test/**/*.test.ts`,

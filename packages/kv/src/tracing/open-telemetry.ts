@@ -1,5 +1,5 @@
 import { invalid } from '@coterie/errors';
-import { flag, options } from '../api/options/arguments.js';
+import { flag, kindOf } from '../api/options/arguments.js';
 import { checkOptionNames } from '../api/options/option-checks.js';
 import { callChannel, commitChannel, type TracedCall, type TracedCommit } from './channels.js';
 import type { TracingApi, TracingProvider, TracingSpan } from './open-telemetry-api.js';
@@ -166,17 +166,17 @@ function errorTypeOf(error: unknown): string {
  * @param api the application's own module: `import * as api from '@opentelemetry/api'`
  * @throws CoterieError ERR_INVALID_ARGUMENT
  */
-export function traceWithOpenTelemetry(api: TracingApi, opts?: TracingOptions): Tracing {
+export function traceWithOpenTelemetry(api: TracingApi, opts: TracingOptions = {}): Tracing {
   const module = api as Partial<TracingApi> | undefined;
   const isApi = typeof module?.trace?.getTracer === 'function' && typeof module.context?.with === 'function';
   if (!isApi || module.ROOT_CONTEXT === undefined)
     throw invalid('api', "must be the whole module: import * as api from '@opentelemetry/api'");
-  const given = options(opts) ?? {};
-  checkOptionNames('', given, { tracerProvider: true, keys: true, requireParentSpan: true });
-  const { tracerProvider } = given;
+  if (typeof opts !== 'object' || opts === null) throw invalid('options', `must be an object, not ${kindOf(opts)}`);
+  checkOptionNames('', opts, { tracerProvider: true, keys: true, requireParentSpan: true });
+  const { tracerProvider } = opts;
   if (tracerProvider !== undefined && typeof tracerProvider?.getTracer !== 'function')
     throw invalid('tracerProvider', 'must be a TracerProvider');
-  const keys = flag(given.keys, 'keys');
-  const requireParentSpan = flag(given.requireParentSpan, 'requireParentSpan');
+  const keys = flag(opts.keys, 'keys');
+  const requireParentSpan = flag(opts.requireParentSpan, 'requireParentSpan');
   return new Adapter(api, { tracerProvider, keys, requireParentSpan });
 }
