@@ -1,3 +1,4 @@
+import { backupCommand, restoreCommand, verifyCommand } from './backup/commands.js';
 import type { CommandSpec } from './command.js';
 import { configCommand } from './config/commands.js';
 import { serveCommand } from './serve/command.js';
@@ -143,7 +144,10 @@ Options go before COMMAND. The -- is required if ARGS contain --env-file, which 
     examples: ['coterie status', 'coterie status --urls ws://127.0.0.1:7001 --cluster orders'],
     load: async () => (await members()).status,
   },
+  backup: backupCommand,
   serve: serveCommand,
+  verify: verifyCommand,
+  restore: restoreCommand,
   inspect: {
     summary: 'show what a data directory contains',
     offline: true,

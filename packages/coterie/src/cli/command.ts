@@ -1,4 +1,4 @@
-import type { Client } from '@coterie/client';
+import type { Client, ClientOptions } from '@coterie/client';
 import type { Kv } from '@coterie/kv';
 import type { OptionName, Options } from './options.js';
 import type { Output } from './output.js';
@@ -18,8 +18,11 @@ export interface Request {
 export interface Call extends Request {
   readonly out: Output;
   /** Call it after validating all input. The connection is closed automatically. @throws CoterieError as `connect` */
-  readonly connect: () => Promise<Connection>;
+  readonly connect: (tuning?: Tuning) => Promise<Connection>;
 }
+
+/** The client options that a command may choose. */
+export type Tuning = Pick<ClientOptions, 'keepAliveMs'>;
 
 /** A connection that lasts until the command ends. */
 export interface Connection {
@@ -54,6 +57,8 @@ export type CommandSpec = {
   readonly examples: readonly [string, ...string[]];
   /** Needs no running cluster, and takes no connection options. */
   readonly offline?: true;
+  /** Replaces the help of options that have another meaning in this command. */
+  readonly optionHelp?: Readonly<Partial<Record<OptionName, string>>>;
   /** Set if the command parses its options itself. @returns their help text */
   readonly ownOptions?: () => string;
 } & (Action | { readonly subcommands: Readonly<Record<string, Action>> });

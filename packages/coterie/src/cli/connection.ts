@@ -1,5 +1,6 @@
 import { connect, type Client, type ClientOptions } from '@coterie/client';
 import { invalid } from '@coterie/errors';
+import type { Tuning } from './command.js';
 import { readSecretFile } from './input.js';
 import type { Options } from './options.js';
 import { requestTimeoutMs } from './quantities.js';
@@ -10,13 +11,14 @@ import { environment } from './system-process.js';
  *
  * @throws CoterieError as `connect`; ERR_INVALID_ARGUMENT that names the option and the variable
  */
-export async function connectWith(options: Options): Promise<Client> {
+export async function connectWith(options: Options, tuning?: Tuning): Promise<Client> {
   const urls = options.urls ?? variable('COTERIE_URLS') ?? '';
   const id = options.cluster ?? variable('COTERIE_CLUSTER') ?? '';
   if (urls === '')
     throw invalid('--urls', 'is missing: pass addresses such as ws://127.0.0.1:7001, or set COTERIE_URLS');
   if (id === '') throw invalid('--cluster', 'is missing: pass the cluster id, or set COTERIE_CLUSTER');
   return connect({
+    ...tuning,
     urls: urls.split(',').map((url) => url.trim()),
     cluster: { id, secret: await secretOf(options), insecure: options.insecure },
     name: options.name,

@@ -39,5 +39,5 @@ export function helpPage(spec: CommandSpec): string {
 ${description === undefined ? '' : `${description}\n\n`}Examples
 ${examples.map((example) => `  ${example}\n`).join('')}
 Options
-${spec.ownOptions?.() ?? describeOptions([...options])}`;
+${spec.ownOptions?.() ?? describeOptions([...options], spec.optionHelp)}`;
 }

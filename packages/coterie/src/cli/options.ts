@@ -57,6 +57,9 @@ export const optionTable = {
   percent: { type: 'string', takes: 'P', about: 'the share of instances that a gray selects' },
   verify: { type: 'boolean', about: 'verify the hash chain of the audit log' },
   'data-dir': { type: 'string', takes: 'DIR', about: 'data directory of a stopped peer' },
+  consistency: { type: 'string', takes: 'LEVEL', about: 'linearizable (default), or serializable without a quorum' },
+  peers: { type: 'string', takes: 'NAME=URL,…', about: 'the member list (default: the one it is first started with)' },
+  'bump-revisions': { type: 'string', takes: 'N', about: "added to the backup's revision (default: 1000000000)" },
   'allow-learner': { type: 'boolean', about: 'recover even if this member is a learner' },
   yes: { type: 'boolean', about: 'perform the recovery' },
 } as const satisfies Record<string, OptionSpec>;
@@ -82,10 +85,13 @@ export function takesValue(name: string): boolean {
 }
 
 /** One line of help for each option. */
-export function describeOptions(names: readonly OptionName[]): string {
+export function describeOptions(
+  names: readonly OptionName[],
+  replaced: Partial<Record<OptionName, string>> = {},
+): string {
   const lines = names.map((name) => {
     const { takes, about }: OptionSpec = optionTable[name];
-    return `  ${(takes === undefined ? `--${name}` : `--${name} ${takes}`).padEnd(20)} ${about}\n`;
+    return `  ${(takes === undefined ? `--${name}` : `--${name} ${takes}`).padEnd(20)} ${replaced[name] ?? about}\n`;
   });
   return lines.join('');
 }

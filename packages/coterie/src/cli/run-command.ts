@@ -1,4 +1,4 @@
-import type { Action, Connection, Request } from './command.js';
+import type { Action, Connection, Request, Tuning } from './command.js';
 import { Output } from './output.js';
 import { explainTimeout } from './quorum.js';
 
@@ -6,15 +6,15 @@ import { explainTimeout } from './quorum.js';
 export async function runCommand(action: Action, request: Request): Promise<number> {
   let connection: Promise<Connection> | undefined;
   let established: Connection | undefined;
-  const open = async (): Promise<Connection> => {
+  const open = async (tuning?: Tuning): Promise<Connection> => {
     const { connectWith } = await import('./connection.js');
-    const client = await connectWith(request.options);
+    const client = await connectWith(request.options, tuning);
     return (established = { client, kv: client.withEncoding({ key: 'bytes', value: 'bytes' }) });
   };
   const command = await action.load();
   const out = new Output(request.options.json === true);
   try {
-    return await command({ ...request, out, connect: () => (connection ??= open()) });
+    return await command({ ...request, out, connect: (tuning) => (connection ??= open(tuning)) });
   } catch (error) {
     throw established === undefined ? error : await explainTimeout(established.client, error);
   } finally {

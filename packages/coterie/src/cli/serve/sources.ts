@@ -65,7 +65,7 @@ function parseFlags(args: readonly string[]): Source {
 }
 
 /** Other commands and Kubernetes also set variables with this prefix, so only a likely typo is reported. */
-function coterieVariables(variables: Variables, warn: Warn): Source {
+export function coterieVariables(variables: Variables, warn: Warn): Source {
   const known = [...Object.keys(serveFlags), ...secretSettings, 'listen-client-urls', 'advertise-client-urls'];
   const source = new Map<string, Setting>();
   for (const [name, setting] of withPrefix('COTERIE_', variables)) {

@@ -1,0 +1,85 @@
+import { CoterieError, invalid } from '@coterie/errors';
+import { systemRandom } from '@coterie/system';
+import { rmSync } from 'node:fs';
+import { open, realpath, rename, stat, type FileHandle } from 'node:fs/promises';
+import { dirname, sep } from 'node:path';
+
+/** Where a backup is written. Disposal discards what was not committed. */
+export interface BackupTarget extends AsyncDisposable {
+  /** Whether the backup goes to standard output, so that nothing else may be printed there. */
+  readonly isStandardOutput: boolean;
+  /** @throws CoterieError ERR_STORAGE */
+  write(bytes: Uint8Array): Promise<void>;
+  /** Makes the backup durable and gives it its final name. @throws CoterieError ERR_STORAGE */
+  commit(): Promise<void>;
+}
+
+/** A backup contains all data, so only its owner can read a new one. */
+const newFileMode = 0o600;
+
+/** @throws CoterieError ERR_INVALID_ARGUMENT if the file cannot be created */
+export async function openTarget(path: string): Promise<BackupTarget> {
+  if (path === '-' || path === '/dev/stdout') return standardOutput();
+  const existing = await stat(path).catch(() => undefined);
+  if (path === '' || path.endsWith('/') || path.endsWith(sep) || existing?.isDirectory() === true)
+    throw invalid('FILE', `must name a file, not the directory '${path}'`);
+  try {
+    // A rename would replace a pipe or a device instead of writing to it.
+    if (existing !== undefined && !existing.isFile()) return device(path, await open(path, 'w'));
+    return await atomicFile(existing === undefined ? path : await realpath(path), existing?.mode ?? newFileMode);
+  } catch (error) {
+    const cause = (error as NodeJS.ErrnoException).code === 'ENOENT' ? 'its directory does not exist' : undefined;
+    throw invalid('FILE', `${path} cannot be created: ${cause ?? (error as Error).message}`, error);
+  }
+}
+
+/** Writes beside the file, so that an older backup stays intact until one rename replaces it. */
+async function atomicFile(path: string, mode: number): Promise<BackupTarget> {
+  const partial = `${path}.${systemRandom.nextInt(2 ** 30).toString(36)}.partial`;
+  const handle = await open(partial, 'wx', mode & 0o777);
+  return {
+    isStandardOutput: false,
+    write: (bytes) => storing(path, handle.writeFile(bytes)),
+    commit: async () => {
+      await storing(path, handle.sync());
+      await storing(path, handle.close());
+      await storing(path, rename(partial, path));
+      // Windows and some network file systems cannot sync a directory.
+      await using directory = await open(dirname(path), 'r').catch(() => undefined);
+      await directory?.sync().catch(() => undefined);
+    },
+    [Symbol.asyncDispose]: async () => {
+      await handle.close().catch(() => undefined);
+      rmSync(partial, { force: true });
+    },
+  };
+}
+
+function device(path: string, handle: FileHandle): BackupTarget {
+  return {
+    isStandardOutput: false,
+    write: (bytes) => storing(path, handle.writeFile(bytes)),
+    commit: () => storing(path, handle.close()),
+    [Symbol.asyncDispose]: () => handle.close(),
+  };
+}
+
+function standardOutput(): BackupTarget {
+  if (process.stdout.isTTY) throw invalid('FILE', 'is the terminal: redirect standard output, or pass a file name');
+  const written = (bytes: Uint8Array): Promise<void> =>
+    new Promise((resolve, reject) => void process.stdout.write(bytes, (error) => (error ? reject(error) : resolve())));
+  return {
+    isStandardOutput: true,
+    write: (bytes) => storing('standard output', written(bytes)),
+    commit: async () => undefined,
+    [Symbol.asyncDispose]: async () => undefined,
+  };
+}
+
+async function storing(path: string, step: Promise<void>): Promise<void> {
+  try {
+    await step;
+  } catch (cause) {
+    throw new CoterieError('ERR_STORAGE', { message: `${path} cannot be written: ${(cause as Error).message}`, cause });
+  }
+}
