@@ -10,6 +10,9 @@ import {
 import type { BackupChunk, BackupRequest } from '@coterie/mvcc';
 import type { LinkFaultReason } from '@coterie/raft';
 import type { StoreStatistics } from '@coterie/store';
+import type { MemberChange, MemberInfo } from './members.js';
+
+export type { MemberInfo };
 
 /** A member's Raft role. */
 export type PeerRole = 'leader' | 'follower' | 'candidate' | 'learner';
@@ -26,9 +29,10 @@ export type PeerState = 'starting' | 'ready' | 'no-quorum' | 'rebuilding' | 'rem
  * - `other-founding`: it belongs to a separately bootstrapped cluster with the same id.
  * - `wiped`: it returned with a new data directory, and there is no leader to admit it.
  * - `rolled-back`: its data directory is older than what it acknowledged, or has different committed entries.
+ * - `no-join`: it bootstrapped the cluster alone, and would bootstrap another one if it lost its disk.
  * - `unreachable`: messages to it are lost, and the transport reports no cause.
  */
-export type ProblemReason = LinkFaultReason | 'other-founding' | 'wiped' | 'rolled-back' | 'unreachable';
+export type ProblemReason = LinkFaultReason | 'other-founding' | 'wiped' | 'rolled-back' | 'no-join' | 'unreachable';
 
 /** Why a listed peer is not participating, as far as the local peer knows. */
 export interface PeerProblem {
@@ -38,23 +42,6 @@ export interface PeerProblem {
   readonly reason: ProblemReason;
   /** The cause and its remedy, in one sentence. */
   readonly message: string;
-}
-
-/** A member as this peer sees it. */
-export interface MemberInfo {
-  readonly name: string;
-  /**
-   * The address that this peer dials. It comes from `cluster.peers`, even if the member joined with another address.
-   */
-  readonly url: string;
-  readonly voter: boolean;
-  /**
-   * On the leader: the member responded within the last election timeout. On other peers: it was seen since this peer
-   * opened, and no problem was detected since.
-   */
-  readonly healthy: boolean;
-  /** The highest log index known to be replicated on the member. Set on the leader only. */
-  readonly matchIndex?: number;
 }
 
 /** A quota on the live bytes of the keys under `prefix`. An empty prefix covers the whole store. */
@@ -134,7 +121,7 @@ export interface PeerDiagnostics {
 
 /** Why an engine stopped serving. */
 export interface StopReason {
-  readonly reason: 'closed' | 'removed' | 'failed';
+  readonly reason: 'closed' | 'left' | 'removed' | 'failed';
   readonly error?: PlainError;
 }
 
@@ -149,6 +136,10 @@ export interface Engine extends KvEngine {
    */
   ready(request: null, control: CallControl): Promise<PeerStatus>;
   members(request: null, control: CallControl): Promise<readonly MemberInfo[]>;
+  /** Resolves once this peer has applied the change. It validates the request, which may come from a remote client. */
+  changeMembers(request: MemberChange, control: CallControl): Promise<null>;
+  /** Ends this peer's session and removes it from the cluster. The engine then stops with the reason `left`. */
+  leave(request: null, control: CallControl): Promise<null>;
   /**
    * Transfers leadership to the member named `to`, by default the most up-to-date voter. Resolves once another member
    * leads. Rejects with ERR_NO_LEADER, ERR_INVALID_ARGUMENT or ERR_TIMEOUT.
@@ -174,6 +165,8 @@ export const engineSurface: Surface<Engine> = {
   ...kvSurface,
   ready: 'read',
   members: 'read',
+  changeMembers: 'write',
+  leave: 'write',
   transferLeadership: 'write',
   backup: 'stream',
   quotas: 'read',

@@ -1,17 +1,15 @@
 import type { CoterieError } from '@coterie/errors';
 import type { CallOptions, EndlessOptions, Kv } from '@coterie/kv';
 import type { BackupOptions, BackupReport, ByteSink } from '@coterie/mvcc';
-import type { MemberInfo, PeerDiagnostics, PeerStatus, QuotaInfo } from './engine.js';
+import type { PeerDiagnostics, PeerStatus, QuotaInfo } from './engine.js';
+import type { Members } from './members.js';
+
+export type { Members };
 
 /** Why a peer has stopped serving. */
 export interface PeerClosed {
   readonly reason: 'closed' | 'left' | 'removed' | 'failed';
   readonly error?: CoterieError;
-}
-
-/** The members of the cluster, as this peer sees them. */
-export interface Members {
-  list(opts?: CallOptions): Promise<readonly MemberInfo[]>;
 }
 
 /**
@@ -62,7 +60,16 @@ export interface Peer extends Kv, AsyncDisposable {
    * when `signal` aborts or the peer closes.
    */
   statusChanges(opts?: EndlessOptions): AsyncIterableIterator<PeerStatus>;
+  /** Lists and changes the members of the cluster. */
   readonly members: Members;
+  /**
+   * Removes this member from the cluster, then closes. It gives up its vote, runs the `onClose` hooks while it still
+   * serves, and is then removed. Its data directory cannot be used again.
+   *
+   * @throws CoterieError ERR_CONFLICT if the cluster would lose its quorum, and the other errors of `members.demote`;
+   *   the peer then keeps running. If only the last step fails, the peer is closed and remains a learner.
+   */
+  leave(opts?: CallOptions): Promise<void>;
   /** Storage quotas for keys and values. */
   readonly quotas: Quotas;
   /**

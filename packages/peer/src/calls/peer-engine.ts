@@ -17,6 +17,7 @@ import { awaitPhysicalCompaction, failIfCutShort, type BackupChunk, type BackupR
 import type { Random } from '@coterie/raft';
 import { Deadlines, type HistoryInfo } from '@coterie/session';
 import type { Engine, MemberInfo, PeerDiagnostics, PeerStatus, QuotaInfo, StopReason } from '../api/engine.js';
+import type { MemberChange } from '../api/members.js';
 import { PeerLifecycle } from '../lifecycle/peer-lifecycle.js';
 import type { PeerParts } from '../lifecycle/peer-parts.js';
 import { diagnosticsOf, quotaInfos } from '../lifecycle/status.js';
@@ -178,6 +179,16 @@ export class PeerEngine implements Engine {
     await this.#awaitReplica('members', control);
     this.#lifecycle.publish();
     return this.status.members;
+  }
+
+  changeMembers(_request: MemberChange, _control: CallControl): Promise<null> {
+    const supported = this.status.featureLevel;
+    const message = `this needs feature level 5, the cluster is at ${supported}`;
+    return Promise.reject(new CoterieError('ERR_FEATURE_LEVEL', { message, level: 5, supported }));
+  }
+
+  leave(_: null, control: CallControl): Promise<null> {
+    return this.changeMembers({ kind: 'remove', name: this.#parts.name }, control);
   }
 
   async transferLeadership(request: { readonly to?: string }, control: CallControl): Promise<null> {

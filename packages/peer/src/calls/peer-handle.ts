@@ -5,6 +5,7 @@ import {
   onceAborted,
   options,
   signalOf,
+  type CallControl,
   type CallOptions,
   type EndlessOptions,
   type KvLimits,
@@ -12,6 +13,7 @@ import {
 import { backUp, type BackupOptions, type BackupReport, type ByteSink } from '@coterie/mvcc';
 import type { Engine, PeerDiagnostics, PeerStatus } from '../api/engine.js';
 import type { Members, Peer, PeerClosed, Quotas } from '../api/peer.js';
+import { memberCalls } from './member-calls.js';
 import { quotaCalls } from './quota-calls.js';
 import { publishCommits } from './trace-calls.js';
 
@@ -36,6 +38,9 @@ export class PeerHandle extends KvHandle implements Peer {
   readonly quotas: Quotas;
   readonly #parts: HandleParts;
   #status: PeerStatus;
+  /** Runs between the `onClose` hooks and the engine's close. Never rejects. */
+  #beforeStop: (() => Promise<void>) | undefined;
+  #leaving: Promise<void> | undefined;
 
   constructor(parts: HandleParts) {
     const { engine, limits, closeTimeoutMs, onHandlerError } = parts;
@@ -46,6 +51,7 @@ export class PeerHandle extends KvHandle implements Peer {
       onHandlerError,
       keepAlive: (on) => parts.keepAlive(on),
       closeEngine: async () => {
+        await this.#beforeStop?.();
         await engine.close(null, {});
         this.#status = { ...this.#status, state: 'closed' };
       },
@@ -57,7 +63,10 @@ export class PeerHandle extends KvHandle implements Peer {
       ({ reason, error }): PeerClosed => (error === undefined ? { reason } : { reason, error: fromPlainError(error) }),
       () => ({ reason: 'closed' as const }),
     );
-    this.members = { list: async (opts?: CallOptions) => parts.engine.members(null, callControl(opts)) };
+    this.members = memberCalls({
+      members: (request, control) => engine.members(request, control),
+      changeMembers: (request, control) => this.hold.during(engine.changeMembers(request, control)),
+    });
     this.quotas = quotaCalls({
       write: (request, control) => this.hold.during(engine.write(request, control)),
       quotas: (request, control) => this.hold.duringRead(engine.quotas(request, control)),
@@ -101,6 +110,17 @@ export class PeerHandle extends KvHandle implements Peer {
     await this.hold.during(this.#parts.engine.transferLeadership(to === undefined ? {} : { to }, control));
   }
 
+  async leave(opts?: CallOptions): Promise<void> {
+    const control = callControl(opts);
+    this.#leaving ??= this.hold.during(this.#leave(control));
+    try {
+      await this.#leaving;
+    } catch (error) {
+      this.#leaving = undefined;
+      throw error;
+    }
+  }
+
   async backup(to: ByteSink, opts?: BackupOptions): Promise<BackupReport> {
     this.lifecycle.assertOpen();
     return this.hold.during(backUp((request) => this.#parts.engine.backup(request), to, opts));
@@ -108,6 +128,25 @@ export class PeerHandle extends KvHandle implements Peer {
 
   async diagnostics(opts?: CallOptions): Promise<PeerDiagnostics> {
     return this.#parts.engine.diagnostics(null, callControl(opts));
+  }
+
+  /** Only the demotion can be refused, so it comes before the hooks, which cannot be undone. */
+  async #leave(control: CallControl): Promise<void> {
+    const { engine, name } = this.#parts;
+    try {
+      await engine.changeMembers({ kind: 'demote', name }, control);
+    } catch (error) {
+      if (error instanceof CoterieError && error.code === 'ERR_REMOVED') return this.close();
+      throw error;
+    }
+    let removal: Promise<null> | undefined;
+    this.#beforeStop = async () => {
+      removal = engine.leave(null, control);
+      await removal.catch(() => undefined);
+    };
+    await this.close();
+    // A concurrent `close()` may have passed that step already. The engine then rejects with ERR_CLOSED.
+    await (removal ?? engine.leave(null, control));
   }
 
   async #follow(): Promise<void> {

@@ -4,6 +4,7 @@ import type { HistoryLimits } from '@coterie/mvcc';
 import type { CoreConfig, NodeOptions, Observer, Transport } from '@coterie/raft';
 import type { PeerStorage } from '../data-dir/storage.js';
 import type { IntegrityOptions } from '../integrity/integrity-monitor.js';
+import type { MembershipPolicy } from '../membership/membership-policy.js';
 import type { SystemPorts } from '../replica/replica.js';
 
 /** The configuration and dependencies of a `PeerEngine`. */
@@ -12,8 +13,22 @@ export interface PeerParts {
   readonly clusterId: string;
   /** The address that others dial; empty for a solo peer. */
   readonly url: string;
-  /** The static list; a solo peer's has one name. */
+  /** The static list; a solo peer's has one name. Empty if there is none. */
   readonly peers: Readonly<Record<string, string>>;
+  /**
+   * Returns the current addresses at which members may be found. With it, an empty directory never bootstraps the
+   * cluster of the static list.
+   */
+  readonly join?: (() => readonly string[]) | undefined;
+  /** Joins as a learner, and stays one. */
+  readonly learner?: boolean | undefined;
+  readonly zone?: string | undefined;
+  /** A joining member is dropped after this long without progress. Default 60,000. */
+  readonly joinTimeoutMs?: number | undefined;
+  /** The names of remote clients, which must not become members. */
+  readonly clientNames?: readonly string[] | undefined;
+  /** Default: every learner that may vote is promoted. */
+  readonly policy?: MembershipPolicy | undefined;
   readonly ports: SystemPorts;
   readonly storage: PeerStorage;
   /** Carries messages between links. Omitted for a solo peer. */

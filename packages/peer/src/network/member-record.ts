@@ -1,16 +1,39 @@
 import { CoterieError } from '@coterie/errors';
 import type { MemberRecord, NodeId } from '@coterie/raft';
+import type { Removals } from './removals.js';
+
+/** The most members of a cluster, not counting previous ids of a name that are about to be removed. */
+export const membersMax = 64;
+/** More voters would slow every commit for no gain in safety (etcd advises at most 7). */
+export const votersMax = 9;
 
 /** A member's record in the cluster state. The id identifies the member; the name is only a label. */
 export interface Member {
   readonly id: NodeId;
   readonly name: string;
   readonly url: string;
+  /** Empty for a member that was added but has not started yet. */
   readonly incarnation: string;
+  /** The id of its link. Default: the position of its name among the founders. */
+  readonly link?: NodeId | undefined;
+  /** The log index at which this record was written. Absent in the format of feature levels 1 to 4. */
+  readonly rev?: number | undefined;
+  /** It is in the founders' static list. */
+  readonly listed?: boolean | undefined;
+  /** `voter` and `demoted` were set by `promote` and `demote`, and `learner` by the option of that name. */
+  readonly wanted?: 'voter' | 'learner' | 'demoted' | undefined;
+  readonly zone?: string | undefined;
+  /** It has not caught up yet since it was added. */
+  readonly joining?: true | undefined;
+  /** The cluster's removals. Only those in the record with the highest `rev` count. */
+  readonly removals?: Removals | undefined;
 }
 
+/** A record without `rev` is encoded in the format of feature levels 1 to 4. */
 export function encodeMember(member: Omit<Member, 'id'>): Uint8Array {
-  return Buffer.from(JSON.stringify([1, member.name, member.url, member.incarnation]), 'utf8');
+  const { name, url, incarnation, link, rev, listed, wanted, zone, joining, removals } = member;
+  const extension = rev === undefined ? [] : [{ link, rev, listed, wanted, zone, joining, removals }];
+  return Buffer.from(JSON.stringify([1, name, url, incarnation, ...extension]), 'utf8');
 }
 
 /** @throws CoterieError ERR_CORRUPT */
@@ -19,6 +42,6 @@ export function decodeMember(record: MemberRecord): Member {
   if (!Array.isArray(parsed) || parsed[0] !== 1 || parsed.length < 4) {
     throw new CoterieError('ERR_CORRUPT', { message: `the record of member ${record.id} has an unknown format` });
   }
-  const [, name, url, incarnation] = parsed as [number, string, string, string];
-  return { id: record.id, name, url, incarnation };
+  const [, name, url, incarnation, extension] = parsed as [number, string, string, string, Partial<Member>?];
+  return { ...extension, id: record.id, name, url, incarnation };
 }

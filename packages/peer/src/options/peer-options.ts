@@ -23,15 +23,22 @@ interface ClusterBase {
   lenient?: boolean | undefined;
   /** Allows non-loopback addresses without TLS or without a secret. Default false. */
   insecure?: boolean | undefined;
+  /** The same as {@link PeerOptions.learner}. */
+  learner?: boolean | undefined;
 }
 
 /**
- * The cluster to belong to: a static list (`peers`) or a single peer (`solo`). `join` and `dns` are reserved and
- * refused.
+ * The cluster to belong to: a static list (`peers`), the addresses of members to join through (`join`), or a single
+ * peer (`solo`). With `join`, also beside `peers`, an empty data directory never bootstraps a cluster.
  */
 export type ClusterOptions = ClusterBase &
   (
-    | { peers: Readonly<Record<string, string>>; join?: undefined; dns?: undefined; solo?: undefined }
+    | {
+        peers: Readonly<Record<string, string>>;
+        join?: readonly string[] | undefined;
+        dns?: undefined;
+        solo?: undefined;
+      }
     | { join: readonly string[]; peers?: undefined; dns?: undefined; solo?: undefined }
     | { dns: string; peers?: undefined; join?: undefined; solo?: undefined }
     | { solo: true; peers?: undefined; join?: undefined; dns?: undefined }
@@ -66,8 +73,12 @@ export interface PeerOptions {
   listen?: ListenOptions | undefined;
   /** A custom transport, used instead of `listen`. */
   transport?: Transport | undefined;
-  /** The address that other peers dial. Default: this peer's URL in `cluster.peers`. */
+  /** The address that other peers dial. Default: this peer's URL in `cluster.peers`, or else from `listen`. */
   advertise?: string | undefined;
+  /** Joins as a learner, and is not promoted automatically. A learner has all data but does not vote. Default false. */
+  learner?: boolean | undefined;
+  /** The member's failure domain, such as an availability zone. It is shown in `members.list()`. */
+  zone?: string | undefined;
   cluster: ClusterOptions;
   /**
    * Named remote clients and their permissions. Must be identical on all members. A client without a name authenticates
@@ -121,9 +132,12 @@ const known: {
     ...{ name: true, dataDir: true, listen: true, transport: true, advertise: true, cluster: true, clock: true },
     ...{ heartbeatMs: true, electionTimeoutMs: true, requestTimeoutMs: true, closeTimeoutMs: true, logger: true },
     ...{ leaseReads: true, leaseDriftPercent: true, leaderPriority: true, limits: true, autopilot: true },
-    ...{ featureLevelMax: true, clients: true },
+    ...{ featureLevelMax: true, clients: true, learner: true, zone: true },
   },
-  cluster: { id: true, secret: true, lenient: true, insecure: true, peers: true, join: true, dns: true, solo: true },
+  cluster: {
+    ...{ id: true, secret: true, lenient: true, insecure: true, learner: true },
+    ...{ peers: true, join: true, dns: true, solo: true },
+  },
   listen: { port: true, host: true, tls: true, origins: true, server: true, path: true },
 };
 

@@ -74,11 +74,26 @@ export interface LinkFault {
   readonly status?: number;
 }
 
+/** The sender of a request, as the transport has authenticated it. */
+export interface TransportCaller {
+  /** The name that the caller claims. */
+  readonly name: string;
+  /**
+   * What the caller has proven.
+   *
+   * - `cluster`: it may act as any member. It has the cluster secret, or the transport needs no authentication.
+   * - `name`: it has a certificate for its name.
+   * - `host`: it has a certificate for the host of the listed peer with its name.
+   * - `none`: it may only ask questions.
+   */
+  readonly credential: 'cluster' | 'name' | 'host' | 'none';
+}
+
 /**
  * The callbacks that a transport calls, on the driver's thread. They do not throw.
  *
  * Only `onUnreachable` may be called from inside a call to the transport. `from` must be the authenticated sender, not
- * an id from the payload. Deliver nothing from unlisted peers, and nothing after `close`.
+ * an id from the payload. Deliver nothing but requests from unlisted peers, and nothing after `close`.
  */
 export interface TransportHandler {
   readonly self: TransportPeer;
@@ -102,6 +117,8 @@ export interface TransportHandler {
    * fault. This is for diagnostics only, and a transport need not call it.
    */
   onLink?(id: NodeId, fault: LinkFault | undefined): void;
+  /** Answers a {@link Transport.request} of any caller with the same `clusterId`, listed or not. */
+  onRequest?(caller: TransportCaller, bytes: Uint8Array): Uint8Array;
 }
 
 /** Carries messages between members. `WsTransport` implements it over WebSockets, and `MemoryNetwork` in memory. */
@@ -139,8 +156,36 @@ export interface Transport {
     source: SnapshotSource,
     opts: { signal: AbortSignal },
   ): Promise<'ok' | 'failed'>;
-  /** Replaces the list of allowed peers. Connections to other peers are closed. */
+  /**
+   * Replaces the list of allowed peers. It is called again whenever the members or their addresses change. Connections
+   * to other peers are closed, and a peer with a new address is dialed there.
+   */
   setPeers(peers: readonly TransportPeer[]): void;
+  /**
+   * Sends one request to an address, which need not be listed, and resolves with the result of its handler's
+   * `onRequest`. Requests and responses have at most 512 KiB. It rejects with the cause if there is no response, and
+   * does so promptly when `signal` aborts.
+   *
+   * New members introduce themselves this way, so `cluster.join` needs this method and `setSelf`.
+   *
+   * @param to `name` is set if the caller knows which peer it expects there
+   */
+  request?(
+    to: { readonly address: string; readonly name?: string | undefined },
+    bytes: Uint8Array,
+    opts: { signal: AbortSignal },
+  ): Promise<Uint8Array>;
+  /**
+   * Replaces the local id of `handler.self` after `start`. A new member gets its id when it is admitted. Connections
+   * that were made under the previous id are closed.
+   */
+  setSelf?(self: TransportPeer): void;
+  /**
+   * Checks an address before it is stored in a member's record.
+   *
+   * @throws CoterieError ERR_INVALID_ARGUMENT if this transport would not dial it
+   */
+  checkAddress?(address: string): void;
   /** Stops all activity and frees the address. Idempotent. */
   close(): Promise<void>;
 }

@@ -1,0 +1,31 @@
+import type { NodeId } from '@coterie/raft';
+
+/**
+ * The names that were removed on request, with `members.remove` or `leave`. Their members must never come back. Any
+ * other member that is missing from the configuration was dropped automatically, and may rejoin under a new id.
+ */
+export interface Removals {
+  /** A name and the log index of its removal, oldest first. Member ids are log indexes, so later members are exempt. */
+  readonly names: readonly (readonly [name: string, index: number])[];
+  /** The index of the newest removal that is no longer in `names`. Every missing member up to it counts as removed. */
+  readonly horizon: number;
+}
+
+export const noRemovals: Removals = { names: [], horizon: 0 };
+
+/** The number of removals that are kept by name, besides those of the founders. */
+const namesMax = 128;
+
+/** @param founders their removals are kept for ever, because static lists keep naming them */
+export function withRemoval(removals: Removals, name: string, index: number, founders: readonly string[]): Removals {
+  const names = [...removals.names.filter(([each]) => each !== name), [name, index] as const];
+  const others = names.filter(([each]) => !founders.includes(each));
+  if (others.length <= namesMax) return { names, horizon: removals.horizon };
+  const oldest = others[0]!;
+  return { names: names.filter((each) => each !== oldest), horizon: oldest[1] };
+}
+
+/** Whether a member that is missing from the configuration was removed on request. */
+export function wasRemoved({ names, horizon }: Removals, name: string, id: NodeId): boolean {
+  return id <= horizon || names.some(([each, index]) => each === name && id <= index);
+}
