@@ -6,6 +6,7 @@ import { callOptions } from '../kernel/arguments.js';
 import { Call } from '../kernel/call.js';
 import { fencedKv, type FencedKv } from '../kernel/fenced-kv.js';
 import type { Holding } from '../kernel/holding.js';
+import { meterOf } from '../kernel/meters.js';
 import { endless } from '../kernel/observing.js';
 import { Backoff } from '../kernel/backoff.js';
 import { ticketsOf, type Ticket } from '../kernel/queue.js';
@@ -229,6 +230,7 @@ export class ScheduledJob<T extends AnyKv> implements CronJob {
     const { kv, run, report, sessions, policy } = this.#parts;
     const scheduledAt = new Date(at);
     const id = this.#idOf(at);
+    const startedMs = sessions.clock.now();
     let error: string | undefined;
     try {
       const { signal, token } = holding;
@@ -239,6 +241,8 @@ export class ScheduledJob<T extends AnyKv> implements CronJob {
       error = String(reason);
       report(reason);
     }
+    const meter = meterOf(kv).cronRuns.of(this.name);
+    meter.record(error === undefined, sessions.clock.now() - startedMs);
     try {
       const outcome = error === undefined ? { ok: true } : { ok: false, error };
       await this.#finish(holding, at, { id, at, by: sessions.member, ...outcome });
