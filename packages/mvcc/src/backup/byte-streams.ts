@@ -2,7 +2,7 @@ import { CoterieError, invalid } from '@coterie/errors';
 import type { Readable, Writable } from 'node:stream';
 import type { ReadableStream, WritableStream } from 'node:stream/web';
 import { isBytes, onceAborted, throwIfAborted } from '@coterie/kv';
-import { timeoutSignal } from '@coterie/system';
+import { clearTimeout, setTimeout, timeoutSignal } from '@coterie/system';
 
 /** How long a stream of the caller may take nothing or give nothing. */
 export const stallMs = 60_000;
@@ -172,12 +172,18 @@ class StepTimeouts {
       step.catch(() => undefined);
       throw this.#error();
     }
-    const stalled = limitMs === undefined ? undefined : AbortSignal.timeout(limitMs);
-    return new Promise<T>((resolve, reject) => {
-      this.#give = reject;
-      stalled?.addEventListener('abort', () => reject(timedOut(`the stream made no progress for ${limitMs} ms`)));
-      step.then(resolve, reject);
-    });
+    let timer: NodeJS.Timeout | undefined;
+    try {
+      return await new Promise<T>((resolve, reject) => {
+        this.#give = reject;
+        const stalled = (): void => reject(timedOut(`the stream made no progress for ${limitMs} ms`));
+        if (limitMs !== undefined) timer = setTimeout(stalled, limitMs).unref();
+        step.then(resolve, reject);
+      });
+    } finally {
+      // A pending timer would keep the step's chunk in memory.
+      clearTimeout(timer);
+    }
   }
 
   close(): void {
