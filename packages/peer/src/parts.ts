@@ -20,4 +20,6 @@ export {
 } from './clients/client-handler.js';
 export { Rights } from './clients/rights.js';
 export type { IntegrityOptions } from './integrity/integrity-monitor.js';
+export type { PeerParts } from './lifecycle/peer-parts.js';
 export { LinkDirectory } from './network/link-directory.js';
+export { decodeMember, type Member } from './network/member-record.js';
