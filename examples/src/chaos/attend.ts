@@ -1,7 +1,13 @@
-import type { Closable, Kv } from 'coterie';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { CoterieError, type Client, type Peer } from 'coterie';
 import { Workload, type Load } from './clients/workload.js';
 import type { Answers, Asked, ProcessOptions, Said, Stopping } from './process-contract.js';
 import { ProcessLog } from './process-log.js';
+
+/** A change is refused while another member is still starting, and may time out during an election. */
+const transient = ['ERR_CONFLICT', 'ERR_TIMEOUT', 'ERR_NO_LEADER'];
+const changeMsMax = 45_000;
+const retryMs = 200;
 
 /** To the run, if it is still there. */
 export function say(said: Said): void {
@@ -11,26 +17,36 @@ export function say(said: Said): void {
 /**
  * Does what the run asks of a process, and watches from the start on.
  *
- * @param state of its replica
  * @returns those who use the store, who have yet to begin
  */
 export function attend(
   { log, originNs, seed, clientsFrom, watchFrom }: ProcessOptions,
-  kv: Kv & Closable,
+  kv: Peer | Client,
   load: Load,
-  state: () => Promise<Answers['state']>,
 ): Workload {
   const clients = new Workload({
     ...{ kv, log: new ProcessLog(log, BigInt(originNs)), seed, clientsFrom, load },
     tell: (holds) => say({ holds }),
   });
-  const answers: { readonly [What in keyof Answers]: () => Promise<Answers[What]> } = {
+  const peer = (): Peer => {
+    if ('leave' in kv) return kv;
+    throw new Error('a remote client is not a member');
+  };
+  const answers: { readonly [What in keyof Answers]: (asked: Asked) => Promise<Answers[What]> } = {
     rest: () => clients.rest(),
     read: () => clients.read(),
     mark: () => clients.mark(),
     watched: () => clients.watched(),
     left: () => clients.left(),
-    state,
+    async state() {
+      if (!('diagnostics' in kv)) return null;
+      const { index, chain } = (await kv.diagnostics()).stateHash;
+      return { index, chain };
+    },
+    members: async () => (await kv.members.list()).map(({ name, voter }) => (voter ? name : `${name} (learner)`)).sort(),
+    change: ({ change }) => retried(() => kv.members[change!.kind](change!.name)),
+    leave: () => retried(() => peer().leave()),
+    stopped: async () => (await peer().closed).reason,
     async close() {
       await kv.close();
       return null;
@@ -43,7 +59,7 @@ export function attend(
       return;
     }
     const { id, what } = message;
-    answers[what]().then(
+    answers[what](message).then(
       (result) => {
         say({ id, result });
         // Everything is closed, so the process ends by itself: the run looks whether it does.
@@ -58,6 +74,17 @@ export function attend(
   });
   clients.watch(watchFrom);
   return clients;
+}
+
+async function retried(change: () => Promise<void>): Promise<null> {
+  for (const endMs = performance.now() + changeMsMax; ; await sleep(retryMs)) {
+    try {
+      await change();
+      return null;
+    } catch (error) {
+      if (!(error instanceof CoterieError && transient.includes(error.code)) || performance.now() > endMs) throw error;
+    }
+  }
 }
 
 function wakeUp(pid: number): void {

@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Certificates } from './certificates.js';
 import { disconnect, disturb, type LinkFault, type Rest } from './link-faults.js';
+import { changeMembers, isMemberFault, withinSize, type MemberFault } from './member-faults.js';
 import { ttlMs } from './process-contract.js';
 import type { Processes } from './processes.js';
 import type { Links } from './network/network.js';
@@ -13,7 +14,7 @@ type ProcessFault = 'killed' | 'stopped' | 'closed' | 'all killed';
 /** What is done to a process without a replica, or to the links of several. */
 type ClientFault = 'client killed' | 'client stopped' | 'client closed' | 'clients cut' | 'clients isolated';
 /** What is done to the cluster and to those who use it. */
-export type Fault = ProcessFault | ClientFault | LinkFault | 'certificates renewed';
+export type Fault = ProcessFault | ClientFault | LinkFault | MemberFault | 'certificates renewed';
 
 /** To whom and with what it is done. */
 export interface Target {
@@ -55,6 +56,15 @@ const others: readonly Card[] = [
   ['flapping', 'follower'],
   ['delayed', 'leader'],
   ['delayed', 'follower'],
+  ['joined', 'anybody'],
+  ['joined', 'anybody'],
+  ['join killed', 'anybody'],
+  ['left', 'leader'],
+  ['left', 'holder'],
+  ['removed', 'anybody'],
+  ['replaced', 'leader'],
+  ['replaced', 'follower'],
+  ['demoted', 'leader'],
   ['client killed', 'client'],
   ['client stopped', 'client'],
   ['client closed', 'client'],
@@ -79,19 +89,19 @@ export async function makeTrouble(
   say: (stage: string) => void,
 ): Promise<void> {
   const { processes, random } = target;
-  const { members } = processes;
   const rest: Rest = async ([from, to]) => {
     await sleep(random.between(from, to), undefined, { signal }).catch(() => undefined);
   };
-  const majority = Math.floor(members.length / 2) + 1;
   const possible = others.filter((card) => isPossible(card, target));
   let starting: Promise<void> = Promise.resolve();
   for (let plan = [...first, ...shuffled(possible, random)]; ;) {
-    if (processes.awake(members).length <= majority) await starting;
+    const { members } = processes;
+    if (processes.awake(members).length <= Math.floor(members.length / 2) + 1) await starting;
     await rest(quietMs);
     if (signal.aborted) break;
     if (plan.length === 0) plan = shuffled([...first, ...possible], random);
-    const [fault, aim] = plan.shift()!;
+    const [drawn, aim] = plan.shift()!;
+    const fault = isMemberFault(drawn) ? withinSize(drawn, processes) : drawn;
     if (fault === 'all killed' || (aim === 'client' && processes.awake(processes.clients).length === 0)) await starting;
     const started = await act(target, fault, aim, rest, (...names) => {
       done.push({ fault, names, from: processes.now() });
@@ -118,6 +128,7 @@ async function act(
   const { processes, random, links, certificates } = target;
   const { members } = processes;
   const victim = aimAt(processes, aim, random);
+  if (isMemberFault(fault)) return changeMembers(target, fault, victim, rest, tell);
   if (fault === 'certificates renewed') {
     tell();
     await certificates!.renew();
@@ -133,7 +144,7 @@ async function act(
   if (fault === 'clients cut' || fault === 'clients isolated') {
     const [place, leader] = [processes.placeOf(victim), aimAt(processes, 'leader', random)];
     tell(...(fault === 'clients cut' ? [place, leader] : [place]));
-    await disconnect(links!, place, fault === 'clients cut' ? leader : undefined, rest);
+    await disconnect(links!, place, fault === 'clients cut' ? processes.placeOf(leader) : undefined, rest);
     return [];
   }
   if (isOfProcess(fault)) {
@@ -149,8 +160,21 @@ async function act(
   const leader = aim === 'follower' ? aimAt(processes, 'leader', random) : victim;
   const other = leader === victim ? random.pick(rivals) : leader;
   tell(...(fault === 'cut' || fault === 'cut one way' ? [victim, other] : [victim]));
-  await disturb({ ...target, links: links! }, fault, { victim, other, others: rivals }, rest);
+  await disturb({ ...target, links: byName(links!, processes) }, fault, { victim, other, others: rivals }, rest);
   return [];
+}
+
+/** The same links, addressed by the names of members instead of their places. */
+function byName(links: Links, processes: Processes): Links {
+  const at = (name: string): string => processes.placeOf(name);
+  const { delay } = links;
+  return {
+    cut: (from, to) => links.cut(at(from), at(to)),
+    heal: (from, to) => links.heal(at(from), at(to)),
+    plug: (name, is) => links.plug(at(name), is),
+    delay:
+      typeof delay === 'string' ? delay : { begin: (name) => delay.begin(at(name)), end: (name) => delay.end(at(name)) },
+  };
 }
 
 const ofProcesses = ['killed', 'stopped', 'closed', 'all killed', 'client killed', 'client stopped', 'client closed'];
@@ -159,7 +183,7 @@ const isOfProcess = (fault: Fault): fault is Exclude<Fault, LinkFault> => ofProc
 function isPossible([fault, aim]: Card, { processes, links, certificates }: Target): boolean {
   if (aim === 'client' && processes.clients.length === 0) return false;
   if (fault === 'certificates renewed') return certificates !== undefined;
-  if (isOfProcess(fault)) return true;
+  if (isOfProcess(fault) || isMemberFault(fault)) return true;
   return links !== undefined && (fault !== 'delayed' || typeof links.delay !== 'string');
 }
 

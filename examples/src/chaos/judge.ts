@@ -28,10 +28,12 @@ const isOfHolders = ({ t }: Record): boolean => t === 'grant' || t === 'held' ||
 /**
  * @param members what the processes of each have written down
  * @param stops when they stood still
+ * @param former the members that left before the end
  */
 export function judge(
   members: ReadonlyMap<string, readonly Iterable<Record>[]>,
   stops: ReadonlyMap<string, readonly Span[]> = new Map(),
+  former: readonly string[] = [],
 ): Judgement {
   const faults: string[] = [];
   const report = (fault: string): void => {
@@ -43,7 +45,7 @@ export function judge(
   for (const log of logs) for (const record of log) if (isOfHolders(record)) records.push(record);
   for (const record of records) if (record.t === 'fault') report(record.text);
   const history = historyOf(logs);
-  const changes = changesOf(members, report);
+  const changes = changesOf(members, report, former);
   checkWrites(history, changes, report);
   checkHolders(records, changes, report);
   const slowestMs = checkAnswers(members, stops, report);

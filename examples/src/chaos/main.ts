@@ -7,6 +7,7 @@ import { randomBytes } from 'node:crypto';
 import { readArguments, usage, type ChaosArguments } from './arguments.js';
 import { Certificates } from './certificates.js';
 import { historyOf, lineOf, type History } from './history.js';
+import { sparePlaces } from './member-faults.js';
 import { Processes, type Setting } from './processes.js';
 import { openNetwork } from './network/open-network.js';
 import { describe } from './report.js';
@@ -60,7 +61,7 @@ async function main(args: ChaosArguments, interrupted: AbortSignal): Promise<num
     keep = true;
     processes.killAll();
     console.error(`\nFAILED: the run broke off: ${String(error)}\n${processes.printed()}${where(folder)}`);
-    writeHistory(args.out, historyOf(processes.names.flatMap((name) => processes.records(name))));
+    writeHistory(args.out, historyOf(processes.everyone.flatMap((name) => processes.records(name))));
     return 1;
   } finally {
     clearTimeout(timer);
@@ -75,14 +76,15 @@ async function main(args: ChaosArguments, interrupted: AbortSignal): Promise<num
  * @returns why there is no network as it was asked for
  */
 async function settingOf(args: ChaosArguments, folder: string): Promise<Setting | string> {
-  const members = Array.from({ length: args.peers }, (_, i) => String.fromCharCode('a'.charCodeAt(0) + i));
+  const letters = Array.from({ length: args.peers + sparePlaces }, (_, i) => String.fromCharCode('a'.charCodeAt(0) + i));
+  const [members, spares] = [letters.slice(0, args.peers), letters.slice(args.peers)];
   const clients = new Map(
     Array.from({ length: args.clients }, (_, i) => [`client-${i + 1}`, clientPlaces[i % clientPlaces.length]!]),
   );
-  const places = [...members, ...new Set(clients.values())];
+  const places = [...letters, ...new Set(clients.values())];
   const network = await openNetwork(args.network, places, folder, console.log).catch(String);
   if (typeof network === 'string') return network;
-  const setting = { network, members, clients };
+  const setting = { network, members, spares, clients };
   if (network.kind === 'loopback') return setting;
   const secret = randomBytes(32).toString('base64');
   try {

@@ -6,12 +6,13 @@ import { ofMembers } from './clients/workload.js';
 import type { ProcessOptions } from './process-contract.js';
 
 const options = JSON.parse(process.argv[2] ?? '{}') as ProcessOptions;
-const { name, replica, peers, tls, secret } = options;
+const { name, replica, peers, urls, tls, secret } = options;
 const { dataDir, ...address } = replica!;
 
 const peer: Peer = await openPeer({
   ...{ name, dataDir, listen: { ...address, tls } },
-  cluster: { id: 'chaos', peers, secret },
+  // A founder keeps its original list, however the membership changes.
+  cluster: { id: 'chaos', secret, ...(peers === undefined ? { join: urls } : { peers }) },
 });
 say({ open: true });
 
@@ -22,10 +23,7 @@ async function tellWhoLeads(): Promise<void> {
   }
 }
 
-const clients = attend(options, peer, ofMembers, async () => {
-  const { index, chain } = (await peer.diagnostics()).stateHash;
-  return { index, chain };
-});
+const clients = attend(options, peer, ofMembers);
 // What waits for its turn just ends with the peer; whoever would ask again has to hear that there is no use.
 void peer.closed.then(() => clients.stop());
 void tellWhoLeads();

@@ -5,8 +5,10 @@ export interface ProcessOptions {
   readonly name: string;
   /** Undefined: it has no replica, and is a client of the members. */
   readonly replica?: { readonly host: string; readonly port: number; readonly dataDir: string } | undefined;
-  /** Name and address of every member. */
-  readonly peers: Readonly<Record<string, string>>;
+  /** The founders' names and addresses. Undefined unless the process is a founder. */
+  readonly peers?: Readonly<Record<string, string>> | undefined;
+  /** The addresses of a few members, to join or connect through. */
+  readonly urls: readonly string[];
   readonly tls?: TlsFiles | undefined;
   /** Of the cluster; undefined: it has none, and all are on one machine. */
   readonly secret?: string | undefined;
@@ -27,6 +29,14 @@ export const ttlMs = 2_000;
 export interface Asked {
   readonly id: number;
   readonly what: keyof Answers;
+  /** Set for `change`. */
+  readonly change?: Change | undefined;
+}
+
+/** A call of `members`. */
+export interface Change {
+  readonly kind: 'promote' | 'demote' | 'remove';
+  readonly name: string;
 }
 
 /** What each question is answered with. */
@@ -43,6 +53,14 @@ export interface Answers {
   readonly left: readonly string[];
   /** Of its replica; null: it has none. */
   readonly state: { readonly index: number; readonly chain: number } | null;
+  /** The members' names, sorted. A learner's name ends with ' (learner)'. */
+  readonly members: readonly string[];
+  /** Changes the membership, and retries until that succeeds. */
+  readonly change: null;
+  /** Leaves the cluster, with the same retries. */
+  readonly leave: null;
+  /** Waits until the peer has stopped, and returns the reason. */
+  readonly stopped: string;
   readonly close: null;
 }
 

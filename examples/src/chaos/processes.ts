@@ -6,10 +6,11 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import type { Certificates } from './certificates.js';
 import { readLog, watchedTo } from './process-log.js';
-import type { Answers, Asked, ProcessOptions, Said, Stopping } from './process-contract.js';
-import type { Address, Network } from './network/network.js';
+import type { Answers, Asked, Change, ProcessOptions, Said, Stopping } from './process-contract.js';
+import type { Network } from './network/network.js';
 import { Reach } from './reach.js';
 import type { Record } from './record.js';
+import { Roster } from './roster.js';
 
 const programs = {
   member: fileURLToPath(new URL('./member.js', import.meta.url)),
@@ -22,14 +23,19 @@ const answerMsMax = 60_000;
 /** An orderly close takes at most closeTimeoutMs of the peer, 5 s, and leaves nothing that keeps the process. */
 const endMsMax = 15_000;
 
+/** A joiner or a remote client is given this many addresses, and has to learn the others. */
+const urlsGiven = 2;
+
 /** Numbers of clients in processes without a replica begin here. */
 export const remoteFrom = 1_000_000_000;
 
 /** Who there is, where they are, and what proves who they are. */
 export interface Setting {
   readonly network: Network;
-  /** Each is a place of the network. */
+  /** The founders. Each is a place of the network. */
   readonly members: readonly string[];
+  /** Further places, for members that join. */
+  readonly spares: readonly string[];
   /** Processes without a replica, each with its place, which some of them share. */
   readonly clients: ReadonlyMap<string, string>;
   /** Undefined: none, and no secret either; for members on the loopback interface. */
@@ -44,6 +50,7 @@ interface Running {
     number,
     { readonly resolve: (result: unknown) => void; readonly reject: (error: Error) => void }
   >;
+  readonly listening: Promise<void>;
   readonly ready: Promise<void>;
   isReady: boolean;
   leads: boolean;
@@ -51,18 +58,15 @@ interface Running {
   stopped: boolean;
 }
 
-/** The processes of the run: they come and go, their names, addresses and data stay. */
+/** The processes of the run: a restarted process keeps its name, address and data. */
 export class Processes {
-  /** Members first. */
-  readonly names: readonly string[];
-  readonly members: readonly string[];
   /** Those without a replica. */
   readonly clients: readonly string[];
   /** Of the members. */
   readonly reach: Reach;
   readonly #folder: string;
   readonly #setting: Setting;
-  readonly #peers: Readonly<{ [name: string]: string }>;
+  readonly #roster: Roster;
   readonly #originNs: bigint;
   readonly #seed: number;
   readonly #running = new Map<string, Running>();
@@ -70,23 +74,72 @@ export class Processes {
   readonly #children = new Set<ChildProcess>();
   /** Of each name, the oldest first. */
   readonly #logs = new Map<string, string[]>();
+  readonly #wasReady = new Set<string>();
   readonly #failed = new AbortController();
   #started = 0;
   #asked = 0;
 
   constructor(folder: string, setting: Setting, originNs: bigint, seed: number) {
-    const { addresses } = setting.network;
-    const scheme = setting.certificates === undefined ? 'ws' : 'wss';
-    this.members = setting.members;
+    this.#roster = new Roster(setting.members, setting.spares);
     this.clients = [...setting.clients.keys()];
-    this.names = [...this.members, ...this.clients];
     this.#folder = folder;
     this.#setting = setting;
-    const urlOf = ({ host, port }: Address): string => `${scheme}://${host}:${port}`;
-    this.#peers = Object.fromEntries(this.members.map((name) => [name, urlOf(addresses.get(name)!)]));
     this.#originNs = originNs;
     this.#seed = seed;
     this.reach = new Reach(this.members, () => this.now());
+  }
+
+  get founders(): readonly string[] {
+    return this.#roster.founders;
+  }
+
+  /** The current members. */
+  get members(): readonly string[] {
+    return this.#roster.current;
+  }
+
+  /** The members that have left or were removed. */
+  get former(): readonly string[] {
+    return this.#roster.former;
+  }
+
+  /** The current members, then the clients. */
+  get names(): readonly string[] {
+    return [...this.members, ...this.clients];
+  }
+
+  /** Every name that has had a process. */
+  get everyone(): readonly string[] {
+    return [...this.#logs.keys()];
+  }
+
+  /** Reserves a name and an address for a member that joins when it is started. */
+  addMember(): string {
+    return this.#roster.add();
+  }
+
+  /** Frees the address of a member that is no longer in the cluster, and whose process has ended. */
+  dropMember(name: string): void {
+    this.#roster.drop(name);
+    this.#countVoters();
+  }
+
+  /** A joiner counts towards the majority once it has been ready. */
+  #countVoters(): void {
+    this.reach.members(this.members.filter((name) => this.founders.includes(name) || this.#wasReady.has(name)));
+  }
+
+  #urlOf(member: string): string {
+    const { network, certificates } = this.#setting;
+    const { host, port } = network.addresses.get(this.placeOf(member))!;
+    return `${certificates === undefined ? 'ws' : 'wss'}://${host}:${port}`;
+  }
+
+  /** A few other members, the running ones first, and other ones at each start. */
+  #urlsFor(name: string, number: number): readonly string[] {
+    const awake = this.awake(this.members);
+    const others = (awake.length > urlsGiven ? awake : this.members).filter((member) => member !== name);
+    return Array.from({ length: urlsGiven }, (_, at) => this.#urlOf(others[(number + at) % others.length]!));
   }
 
   /** Fires, with the reason, when a process ends that nobody ended. */
@@ -112,20 +165,20 @@ export class Processes {
 
   /** Where it is in the network: those without a replica share their places. */
   placeOf(name: string): string {
-    return this.#setting.clients.get(name) ?? name;
+    return this.#setting.clients.get(name) ?? this.#roster.placeOf(name);
   }
 
-  start(name: string): void {
-    const logs = this.#logs.get(name) ?? [];
-    this.#logs.set(name, logs);
+  #optionsOf(name: string, logs: readonly string[]): ProcessOptions {
     const number = this.#started++;
     const { network, clients, certificates, secret } = this.#setting;
     const isRemote = clients.has(name);
     const place = this.placeOf(name);
-    const options: ProcessOptions = {
+    const peers = Object.fromEntries(this.founders.map((founder) => [founder, this.#urlOf(founder)]));
+    return {
       name,
       replica: isRemote ? undefined : { ...network.addresses.get(place)!, dataDir: path.join(this.#folder, name) },
-      peers: this.#peers,
+      peers: name in peers ? peers : undefined,
+      urls: this.#urlsFor(name, number),
       tls: certificates?.filesOf(place),
       secret,
       log: path.join(this.#folder, `${name}.${number}.jsonl`),
@@ -134,11 +187,17 @@ export class Processes {
       clientsFrom: (isRemote ? remoteFrom : 0) + number * clientsMax,
       watchFrom: watchedTo(logs),
     };
+  }
+
+  start(name: string): void {
+    const logs = this.#logs.get(name) ?? [];
+    this.#logs.set(name, logs);
+    const options = this.#optionsOf(name, logs);
     logs.push(options.log);
     const output = fs.openSync(this.#outputOf(name), 'a');
-    const [command, ...args] = network.at(place, [
+    const [command, ...args] = this.#setting.network.at(this.placeOf(name), [
       process.execPath,
-      programs[isRemote ? 'remote' : 'member'],
+      programs[options.replica === undefined ? 'remote' : 'member'],
       JSON.stringify(options),
     ]);
     const child = spawn(command!, args, {
@@ -150,15 +209,22 @@ export class Processes {
     this.#children.add(child);
     let tellReady!: () => void;
     const ready = new Promise<void>((resolve) => (tellReady = resolve));
+    let tellListening!: () => void;
+    const listening = new Promise<void>((resolve) => (tellListening = resolve));
     const not = { isReady: false, leads: false, holds: false, stopped: false };
-    const running: Running = { child, waiting: new Map(), ready, ...not };
+    const running: Running = { child, waiting: new Map(), listening, ready, ...not };
     this.#running.set(name, running);
-    void ready.then(() => (running.isReady = true));
+    void listening.then(() => this.reach.up(name, true));
+    void ready.then(() => {
+      running.isReady = true;
+      this.#wasReady.add(name);
+      this.#countVoters();
+    });
     child.on('message', (said: Said) => {
       if ('id' in said) this.#answered(running, said);
       // It was told to end.
       else if (this.#running.get(name) !== running) return;
-      else if ('open' in said) this.reach.up(name, true);
+      else if ('open' in said) tellListening();
       else if ('ready' in said) tellReady();
       else if ('leads' in said) running.leads = said.leads;
       else running.holds = said.holds;
@@ -178,14 +244,18 @@ export class Processes {
     else asked?.resolve(said.result);
   }
 
+  async listening(name: string): Promise<void> {
+    await inTime(`${name} listens`, this.#at(name).listening, answerMsMax, this.failed);
+  }
+
   async ready(name: string): Promise<void> {
     await inTime(`${name} is ready`, this.#at(name).ready, answerMsMax, this.failed);
   }
 
-  ask<What extends keyof Answers>(name: string, what: What): Promise<Answers[What]> {
+  ask<What extends keyof Answers>(name: string, what: What, change?: Change): Promise<Answers[What]> {
     const { child, waiting } = this.#at(name);
     const id = ++this.#asked;
-    const asked: Asked = { id, what };
+    const asked: Asked = { id, what, change };
     const answer = new Promise<unknown>((resolve, reject) => waiting.set(id, { resolve, reject }));
     child.send(asked, () => undefined);
     return inTime(`${name} answers '${what}'`, answer, answerMsMax, this.failed) as Promise<Answers[What]>;
@@ -245,7 +315,7 @@ export class Processes {
 
   /** What they printed, which is nothing unless something broke. */
   printed(): string {
-    return this.names
+    return this.everyone
       .filter((name) => fs.existsSync(this.#outputOf(name)) && fs.statSync(this.#outputOf(name)).size > 0)
       .map((name) => `--- ${name}\n${fs.readFileSync(this.#outputOf(name), 'utf8').slice(-4_000).trimEnd()}\n`)
       .join('');

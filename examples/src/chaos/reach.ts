@@ -6,7 +6,7 @@ export interface Span {
 
 /** Who runs and who reaches whom, and from that when there was no majority of members that all reach each other. */
 export class Reach {
-  readonly #names: readonly string[];
+  #names: readonly string[];
   readonly #now: () => number;
   readonly #up = new Set<string>();
   readonly #cut = new Set<string>();
@@ -21,6 +21,12 @@ export class Reach {
   /** Times without such a majority; the last one may go on for ever. */
   get outages(): readonly Span[] {
     return this.#outages;
+  }
+
+  /** The membership has changed. */
+  members(names: readonly string[]): void {
+    this.#names = names;
+    this.#look();
   }
 
   /** @param is whether the member runs, listens and is not stopped */

@@ -7,12 +7,12 @@ import type { ProcessOptions } from './process-contract.js';
 const options = JSON.parse(process.argv[2] ?? '{}') as ProcessOptions;
 
 /** Goes on while no member answers. @returns undefined: the run has ended */
-async function enter({ peers, tls, secret }: ProcessOptions): Promise<Client | undefined> {
+async function enter({ urls, tls, secret }: ProcessOptions): Promise<Client | undefined> {
   while (process.connected) {
     try {
       // Without certificates in the network of the run, its members speak ws: as well.
       const cluster = { id: 'chaos', secret, insecure: tls === undefined };
-      return await connect({ urls: Object.values(peers), cluster, tls });
+      return await connect({ urls, cluster, tls });
     } catch (error) {
       if (!(error instanceof CoterieError && error.retryable)) throw error;
     }
@@ -22,7 +22,7 @@ async function enter({ peers, tls, secret }: ProcessOptions): Promise<Client | u
 
 const client = await enter(options);
 if (client !== undefined) {
-  const clients = attend(options, client, ofRemote, () => Promise.resolve(null));
+  const clients = attend(options, client, ofRemote);
   client.onClose(() => clients.stop());
   say({ ready: true });
   clients.begin();

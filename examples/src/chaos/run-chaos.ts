@@ -41,10 +41,10 @@ export async function runChaos(
 ): Promise<Run> {
   const either = AbortSignal.any([signal, processes.failed]);
   const done: Done<Fault>[] = [];
-  const { names, members, clients, reach } = processes;
-  for (const name of names) processes.start(name);
-  await Promise.all(names.map((name) => processes.ready(name)));
-  say(`${names.length} processes are up; ${seconds} s of faults, seed ${seed}`);
+  const { clients, reach } = processes;
+  for (const name of processes.names) processes.start(name);
+  await Promise.all(processes.names.map((name) => processes.ready(name)));
+  say(`${processes.names.length} processes are up; ${seconds} s of faults, seed ${seed}`);
   // With a timer: nothing else holds on to an AbortSignal.timeout(), and one that is collected never fires (Node 20).
   const enough = new AbortController();
   const timer = setTimeout(() => enough.abort(), seconds * 1_000);
@@ -57,16 +57,18 @@ export async function runChaos(
   either.throwIfAborted();
 
   say('all are up again; their clients come to rest');
+  const { names, members, former, everyone } = processes;
   await all(processes, 'rest');
   await processes.ask(members[0]!, 'read');
   const end = await processes.ask(names.at(-1)!, 'mark');
-  const faults = [...(await stateFaults(processes, either)), ...(await leftFaults(processes, either))];
+  const faults: string[] = [];
+  for (const check of [memberFaults, stateFaults, leftFaults]) faults.push(...(await check(processes, either)));
   await watchedUntil(processes, end, either);
   // A client that closes has a session to end.
   for (const some of [clients, members]) await Promise.all(some.map((name) => processes.close(name)));
 
   say('comparing');
-  const judgement = judge(new Map(names.map((name) => [name, processes.records(name)])), stopsOf(done));
+  const judgement = judge(new Map(everyone.map((name) => [name, processes.records(name)])), stopsOf(done), former);
   return { ...judgement, faults: [...faults, ...judgement.faults], done, outages: reach.outages };
 }
 
@@ -81,7 +83,7 @@ function stopsOf(done: readonly Done<Fault>[]): ReadonlyMap<string, readonly Spa
   return stops;
 }
 
-const all = <What extends 'rest' | 'state' | 'watched'>(processes: Processes, what: What) =>
+const all = <What extends 'rest' | 'state' | 'watched' | 'members'>(processes: Processes, what: What) =>
   Promise.all(processes.names.map((name) => processes.ask(name, what)));
 
 /** Polls until there is nothing to complain of. @returns the last complaint */
@@ -93,6 +95,15 @@ async function settled(look: () => Promise<string | undefined>, signal: AbortSig
     await sleep(lookMs, undefined, { signal }).catch(() => signal.throwIfAborted());
   }
   return [complaint!];
+}
+
+/** Every process lists exactly the members that should be there, all as voters. */
+function memberFaults(processes: Processes, signal: AbortSignal): Promise<string[]> {
+  const expected = processes.members.toSorted().join(', ');
+  return settled(async () => {
+    const wrong = (await all(processes, 'members')).map((list) => list.join(', ')).find((list) => list !== expected);
+    return wrong === undefined ? undefined : `the members should be ${expected}, but are listed as ${wrong}`;
+  }, signal);
 }
 
 /** Equal states at an equal index. */

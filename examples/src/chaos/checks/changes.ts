@@ -14,8 +14,9 @@ function* inOrder(logs: readonly Iterable<Record>[]): Iterable<Record> {
  * each has to have seen the same: every change, once, in the order of the revisions.
  *
  * @param members the records of the processes of each
+ * @param former the members that left, and so missed the changes after the last one they saw
  */
-export function changesOf(members: ReadonlyMap<string, readonly Iterable<Record>[]>, report: Report): Changes {
+export function changesOf(members: ReadonlyMap<string, readonly Iterable<Record>[]>, report: Report, former: readonly string[] = []): Changes {
   const changes = new Map<number, readonly Change[]>();
   const seenBy = new Map<string, { from: number; readonly revisions: number[] }>();
   for (const [name, logs] of members) {
@@ -37,7 +38,8 @@ export function changesOf(members: ReadonlyMap<string, readonly Iterable<Record>
   const all = [...changes.keys()].sort((a, b) => a - b);
   for (const [name, { from, revisions }] of seenBy) {
     const had = new Set(revisions);
-    const missing = all.filter((revision) => revision >= from && !had.has(revision));
+    const to = former.includes(name) ? (revisions.at(-1) ?? 0) : Infinity;
+    const missing = all.filter((revision) => revision >= from && revision <= to && !had.has(revision));
     if (missing.length > 0) report(`watch of ${name}: ${missing.length} changes never came, first ${missing[0]}`);
   }
   return new Map(all.map((revision) => [revision, changes.get(revision)!]));

@@ -26,7 +26,7 @@ export async function watchAll(kv: Kv, log: ProcessLog, progress: Progress, from
       return;
     } catch (error) {
       const { code = String(error) } = error as Partial<CoterieError>;
-      if (code === 'ERR_CLOSED') return;
+      if (code === 'ERR_CLOSED' || code === 'ERR_REMOVED') return;
       if (!(error instanceof CoterieError && error.retryable)) {
         log.write({ t: 'fault', text: `a watch from ${fromRevision ?? 'now'} ended with ${code}` });
         return;
