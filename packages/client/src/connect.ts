@@ -11,7 +11,7 @@ import {
 import { memberPortLimits, memberSurface, type MemberEngine } from '@coterie/session';
 import { clearInterval, setInterval, SystemClock, systemRandom } from '@coterie/system';
 import { lastingFault, MemberDialler } from '@coterie/transport-ws';
-import { followPolicy } from './follow-policy.js';
+import { FollowPolicy } from './follow-policy.js';
 import { checkClientOptions, type ClientOptions } from './options.js';
 import type { ClientPorts } from './ports.js';
 import { remoteBackup, type RemoteBackupOptions } from './remote-backup.js';
@@ -62,14 +62,13 @@ export async function connect(options: ClientOptions): Promise<Client> {
   const { urls, cluster, name, tls } = options;
   const logger = guardedLogger(options.logger);
   const dialler = new MemberDialler({
-    ...{ clusterId: cluster.id, name, tls, logger, insecure: cluster.insecure === true },
+    ...{ clusterId: cluster.id, name, urls, tls, logger, insecure: cluster.insecure === true },
     secrets: cluster.secret === undefined ? [] : [cluster.secret],
     ...{ dialTimeoutMs: times.dialTimeoutMs, keepAliveMs: times.keepAliveMs },
   });
   urls.forEach((url, at) => dialler.check(url, `urls[${at}]`));
   const clock = new SystemClock();
-  const mayFollow = followPolicy(urls, cluster.insecure === true);
-  const ports = { ...portsOf(dialler, clock, cluster.id, logger), mayFollow };
+  const ports = portsOf(dialler, clock, options, logger);
   const engine = new RemoteEngine(ports, { urls: [...new Set(urls)], ...times });
   const holder = setInterval(() => undefined, longestMs);
   const end = async (): Promise<void> => {
@@ -119,16 +118,18 @@ export function streamBackup(client: Client, options: RemoteBackupOptions): Asyn
 function portsOf(
   dialler: MemberDialler,
   clock: SystemClock,
-  clusterId: string,
+  { urls, cluster }: ClientOptions,
   logger: ClientPorts['logger'],
 ): ClientPorts {
+  const policy = new FollowPolicy(urls, cluster.insecure === true);
   return {
     clock,
     scheduler: systemScheduler,
     random: () => systemRandom.nextInt(2 ** 30) / 2 ** 30,
     logger,
     dial: async (url, signal) => {
-      const { port, member } = await dialler.dial(url, signal);
+      const { port, member, local } = await dialler.dial(url, signal);
+      if (local) policy.connectedLocally();
       const connection = connectEngine<MemberEngine>(port, { surface: memberSurface, limits: memberPortLimits });
       const { engine, closed } = connection;
       return {
@@ -139,6 +140,7 @@ function portsOf(
         close: () => connection.close(),
       };
     },
-    lasting: (error, url) => lastingFault(error, url, clusterId),
+    mayFollow: (url) => policy.allows(url),
+    lasting: (error, url) => lastingFault(error, url, cluster.id),
   };
 }

@@ -18,8 +18,11 @@ export interface ClientOptions {
    * The client's name in the members' `clients` option, which sets its permissions. Unnamed clients have full access.
    */
   name?: string | undefined;
-  /** TLS settings for `wss:` URLs: options of `tls.connect`, or certificate files that can be renewed. */
-  tls?: (SecureContextOptions & CertificateFiles) | undefined;
+  /**
+   * TLS settings for `wss:` URLs: options of `tls.connect`, or certificate files that can be renewed. With
+   * `servername`, the members' certificates must be valid for that name instead of the hosts in `urls`.
+   */
+  tls?: (SecureContextOptions & CertificateFiles & { servername?: string | undefined }) | undefined;
   /** The connection timeout per member, in ms. Default 2,000. */
   dialTimeoutMs?: number | undefined;
   /** The default `timeoutMs` of reads and writes. Default 10,000. */
@@ -65,6 +68,8 @@ export function checkClientOptions(options: ClientOptions): Readonly<Record<keyo
     throw invalid('cluster.secret', 'must be a string of 16 characters or more');
   if (name !== undefined && (typeof name !== 'string' || name === ''))
     throw invalid('name', "must be a name in the members' clients option");
+  const servername: unknown = options.tls?.servername;
+  if (servername !== undefined && typeof servername !== 'string') throw invalid('tls.servername', 'must be a host name');
   checkMethods('logger', options.logger, ['debug', 'info', 'warn', 'error']);
   const complete: Partial<Record<keyof typeof times, number>> = {};
   for (const each of Object.keys(times) as (keyof typeof times)[]) {

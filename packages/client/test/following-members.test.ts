@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { AddressBook, advertisedMax } from '../src/address-book.js';
-import { followPolicy } from '../src/follow-policy.js';
+import { FollowPolicy } from '../src/follow-policy.js';
 import { World, type Member } from './pool-world.js';
 
 const member = (name: string, voters: readonly string[], more: Partial<Member> = {}): Member => ({
@@ -164,6 +164,8 @@ describe('an advertised address', () => {
     ['ws://localhost:1', true, 'http://localhost:2', false],
     ['ws://localhost:1', true, '', false],
   ])('given %s (insecure: %s), %s is followed: %s', (given, insecure, advertised, followed) => {
-    expect(followPolicy([given], insecure)(advertised)).toBe(followed);
+    const policy = new FollowPolicy([given], insecure);
+    if (!given.includes('example')) policy.connectedLocally();
+    expect(policy.allows(advertised)).toBe(followed);
   });
 });

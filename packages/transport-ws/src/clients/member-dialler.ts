@@ -1,9 +1,9 @@
 import { CoterieError } from '@coterie/errors';
 import { clearTimeout, setTimeout, wallNow } from '@coterie/system';
 import type { Socket } from 'node:net';
-import type { SecureContextOptions } from 'node:tls';
+import type { ConnectionOptions, SecureContextOptions } from 'node:tls';
 import { msgpackr, ws } from '#libraries';
-import { parsePeerAddress } from '../address.js';
+import { isLoopback, parsePeerAddress } from '../address.js';
 import { ClusterSecret } from '../auth/cluster-secret.js';
 import { Credentials, type CertificateFiles } from '../auth/credentials.js';
 import { dial, DialError } from '../connection/dial.js';
@@ -11,6 +11,7 @@ import { Keepalive } from '../connection/keepalive.js';
 import type { Logger } from '../logger.js';
 import { Sockets } from '../connection/sockets.js';
 import type { ClientPort } from './client-port.js';
+import { memberIdentityCheck } from './member-identity.js';
 import { SocketPort } from './socket-port.js';
 
 /** Options for a remote client's connections to members. */
@@ -21,7 +22,9 @@ export interface MemberDiallerOptions {
   /** Secrets for mutual authentication with the members. */
   readonly secrets: readonly string[];
   /** TLS settings for `wss:` URLs: options of `tls.connect`, or certificate files that can be renewed. */
-  readonly tls?: (SecureContextOptions & CertificateFiles) | undefined;
+  readonly tls?: (SecureContextOptions & CertificateFiles & { readonly servername?: string | undefined }) | undefined;
+  /** The URLs that the application gave. A member at another URL may have a certificate for one of their hosts. */
+  readonly urls?: readonly string[] | undefined;
   /** Allows `ws:` beyond loopback. */
   readonly insecure: boolean;
   /** The connection timeout in ms, including DNS lookup and authentication. */
@@ -38,6 +41,8 @@ interface Dialled {
     readonly bytesRead: number;
   };
   readonly member: string;
+  /** Whether the connection goes to a loopback address. */
+  readonly local: boolean;
 }
 
 /** The largest frame accepted from a member. A range response may have 64 MiB. */
@@ -93,7 +98,7 @@ export class MemberDialler {
         judge: { self: { id: 0, name }, clusterId, peer: nobody, peerNamed: nobody, admit: () => true },
         rules: { secret, lenient: false, mutual: false },
         // Loaded only for TLS: parsing the system's CAs would slow down short-lived programs.
-        tls: /^wss:/i.test(url) ? (this.#credentials ??= this.#read()).dialOptions : {},
+        tls: /^wss:/i.test(url) ? this.#tlsFor(url) : {},
         whyRejected: () => this.#credentials?.whyRejected(wallNow()),
         incarnation: new Uint8Array(),
         sockets: this.#sockets,
@@ -106,7 +111,14 @@ export class MemberDialler {
     const { socket, from = '' } = open;
     this.#connected.add(socket);
     socket.once('close', () => this.#connected.delete(socket));
-    return { port: new SocketPort(open, { backlogBytesMax, keepalive: this.#keepalive }), member: from };
+    const port = new SocketPort(open, { backlogBytesMax, keepalive: this.#keepalive });
+    return { port, member: from, local: isLoopback(socket.remoteAddress ?? '') };
+  }
+
+  #tlsFor(url: string): ConnectionOptions {
+    const { servername, ...options } = (this.#credentials ??= this.#read()).dialOptions as ConnectionOptions;
+    const check = memberIdentityCheck(url, this.#options.urls ?? [url]);
+    return { ...check, ...options, ...(servername === undefined ? {} : { servername }) };
   }
 
   #read(): Credentials {
