@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { CoterieError, type Client, type Peer } from 'coterie';
+import { CoterieError, type ClusterClient, type Peer } from 'coterie';
 import { Workload, type Load } from './clients/workload.js';
 import type { Answers, Asked, ProcessOptions, Said, Stopping } from './process-contract.js';
 import { ProcessLog } from './process-log.js';
@@ -21,7 +21,7 @@ export function say(said: Said): void {
  */
 export function attend(
   { log, originNs, seed, clientsFrom, watchFrom }: ProcessOptions,
-  kv: Peer | Client,
+  kv: Peer | ClusterClient,
   load: Load,
 ): Workload {
   const clients = new Workload({
@@ -43,7 +43,8 @@ export function attend(
       const { index, chain } = (await kv.diagnostics()).stateHash;
       return { index, chain };
     },
-    members: async () => (await kv.members.list()).map(({ name, voter }) => (voter ? name : `${name} (learner)`)).sort(),
+    members: async () =>
+      (await kv.members.list()).map(({ name, voter }) => (voter ? name : `${name} (learner)`)).sort(),
     change: ({ change }) => retried(() => kv.members[change!.kind](change!.name)),
     leave: () => retried(() => peer().leave()),
     stopped: async () => (await peer().closed).reason,

@@ -173,7 +173,9 @@ function byName(links: Links, processes: Processes): Links {
     heal: (from, to) => links.heal(at(from), at(to)),
     plug: (name, is) => links.plug(at(name), is),
     delay:
-      typeof delay === 'string' ? delay : { begin: (name) => delay.begin(at(name)), end: (name) => delay.end(at(name)) },
+      typeof delay === 'string'
+        ? delay
+        : { begin: (name) => delay.begin(at(name)), end: (name) => delay.end(at(name)) },
   };
 }
 

@@ -76,7 +76,9 @@ async function main(args: ChaosArguments, interrupted: AbortSignal): Promise<num
  * @returns why there is no network as it was asked for
  */
 async function settingOf(args: ChaosArguments, folder: string): Promise<Setting | string> {
-  const letters = Array.from({ length: args.peers + sparePlaces }, (_, i) => String.fromCharCode('a'.charCodeAt(0) + i));
+  const letters = Array.from({ length: args.peers + sparePlaces }, (_, i) =>
+    String.fromCharCode('a'.charCodeAt(0) + i),
+  );
   const [members, spares] = [letters.slice(0, args.peers), letters.slice(args.peers)];
   const clients = new Map(
     Array.from({ length: args.clients }, (_, i) => [`client-${i + 1}`, clientPlaces[i % clientPlaces.length]!]),

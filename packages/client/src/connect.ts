@@ -8,7 +8,14 @@ import {
   type Closable,
   type Kv,
 } from '@coterie/kv';
-import { memberPortLimits, memberSurface, type MemberEngine } from '@coterie/session';
+import {
+  memberCalls,
+  memberPortLimits,
+  memberSurface,
+  transferRequest,
+  type MemberEngine,
+  type Members,
+} from '@coterie/session';
 import { clearInterval, setInterval, SystemClock, systemRandom } from '@coterie/system';
 import { lastingFault, MemberDialler } from '@coterie/transport-ws';
 import { FollowPolicy } from './follow-policy.js';
@@ -30,16 +37,43 @@ export interface Client extends Kv, Closable {
   unref(): this;
 }
 
+/**
+ * What {@link connect} returns: a {@link Client} that can also manage the cluster. A named client needs `manage: true`
+ * in its account for that, and otherwise gets `ERR_PERMISSION`.
+ */
+export interface ClusterClient extends Client {
+  /** Lists and changes the members, like a peer's `members`. Every client may list them. */
+  readonly members: Members;
+  /**
+   * Transfers leadership to the voter named by `to`, by default the most up-to-date one. Resolves once another member
+   * leads.
+   *
+   * @throws CoterieError ERR_INVALID_ARGUMENT for an unknown name; ERR_NO_LEADER, ERR_TIMEOUT, ERR_PERMISSION;
+   *   ERR_FEATURE_LEVEL if the connected member runs release 0.2.0
+   */
+  transferLeadership(opts?: CallOptions & { to?: string | undefined }): Promise<void>;
+}
+
 /** A close waits so long for its handlers, leases and session. */
 const closeTimeoutMs = 5_000;
 const longestMs = 2 ** 31 - 1;
 
-class ClientHandle extends KvHandle implements Client {
+class ClientHandle extends KvHandle implements ClusterClient {
+  readonly members: Members;
   readonly #engine: RemoteEngine;
 
   constructor(engine: RemoteEngine, parts: ConstructorParameters<typeof KvHandle>[1]) {
     super(engine, parts);
     this.#engine = engine;
+    const { management } = engine;
+    this.members = memberCalls({
+      members: (request, control) => this.hold.duringRead(management.members(request, control)),
+      changeMembers: (change, control) => this.hold.during(management.changeMembers(change, control)),
+    });
+  }
+
+  async transferLeadership(opts?: CallOptions & { to?: string | undefined }): Promise<void> {
+    await this.hold.during(this.#engine.management.transferLeadership(transferRequest(opts), callControl(opts)));
   }
 
   // `async`, so that options which are wrong reject as in every call.
@@ -57,7 +91,7 @@ class ClientHandle extends KvHandle implements Client {
  * @throws CoterieError ERR_INVALID_ARGUMENT, also if `cluster.id` differs from the members'; ERR_UNAUTHENTICATED;
  *   ERR_NO_LEADER, with the cause for each member, if none responds within `requestTimeoutMs`
  */
-export async function connect(options: ClientOptions): Promise<Client> {
+export async function connect(options: ClientOptions): Promise<ClusterClient> {
   const times = checkClientOptions(options);
   const { urls, cluster, name, tls } = options;
   const logger = guardedLogger(options.logger);

@@ -69,7 +69,8 @@ export function checkClientOptions(options: ClientOptions): Readonly<Record<keyo
   if (name !== undefined && (typeof name !== 'string' || name === ''))
     throw invalid('name', "must be a name in the members' clients option");
   const servername: unknown = options.tls?.servername;
-  if (servername !== undefined && typeof servername !== 'string') throw invalid('tls.servername', 'must be a host name');
+  if (servername !== undefined && typeof servername !== 'string')
+    throw invalid('tls.servername', 'must be a host name');
   checkMethods('logger', options.logger, ['debug', 'info', 'warn', 'error']);
   const complete: Partial<Record<keyof typeof times, number>> = {};
   for (const each of Object.keys(times) as (keyof typeof times)[]) {

@@ -19,6 +19,7 @@ import { replacedText } from './cluster-history.js';
 import { isHistoryBound } from './history-bound.js';
 import { closedError, MemberPool, type PoolOptions, type Use } from './member-pool.js';
 import type { ClientPorts } from './ports.js';
+import { RemoteManagement } from './remote-management.js';
 import { RemoteSession } from './remote-session.js';
 import { InitialWatch, ResumingIterate, ResumingWatch, type StreamHost } from './resuming-streams.js';
 import { RetryBudget } from './retry-budget.js';
@@ -30,6 +31,7 @@ const longestPauseMs = 500;
 /** The engine of a `Kv` without a replica: reads ask a member, writes go through a session of their own. */
 export class RemoteEngine implements KvEngine {
   readonly pool: MemberPool;
+  readonly management: RemoteManagement;
   readonly #ports: ClientPorts;
   readonly #requestTimeoutMs: number;
   readonly #deadlines: Deadlines;
@@ -53,6 +55,7 @@ export class RemoteEngine implements KvEngine {
     this.#requestTimeoutMs = options.requestTimeoutMs;
     this.#deadlines = new Deadlines(clock);
     this.pool = new MemberPool(ports, options, this.#deadlines);
+    this.management = new RemoteManagement((...call) => this.#read(...call), this.pool.history);
     const session = (this.#session = new RemoteSession(this.pool, ports, (ask) => this.#recall(ask)));
     const leaderKnown = (): boolean => this.pool.news?.leader !== undefined;
     const { requestTimeoutMs } = options;

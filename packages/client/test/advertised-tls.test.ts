@@ -36,7 +36,11 @@ const tls = { certFile: caFile, keyFile: fixture('localhost-key.pem'), caFile };
 it.runIf(process.platform === 'linux')('a given IP address needs a certificate for it, or tls.servername', async () => {
   const options = { urls: [`wss://${hostAt(1)}:${ports[1]!}`], cluster, requestTimeoutMs: 1_000 };
   await expect(connect({ ...options, tls })).rejects.toThrow(/127\.0\.0\.2/);
-  await using client = await connect({ ...options, requestTimeoutMs: 10_000, tls: { ...tls, servername: 'localhost' } });
+  await using client = await connect({
+    ...options,
+    requestTimeoutMs: 10_000,
+    tls: { ...tls, servername: 'localhost' },
+  });
   expect((await client.status()).name).toBe('b');
 });
 

@@ -13,5 +13,5 @@
  * }
  * ```
  */
-export { connect, type Client, type ClientOptions, type MemberStatus } from '@coterie/client';
+export { connect, type Client, type ClientOptions, type ClusterClient, type MemberStatus } from '@coterie/client';
 export { CoterieError } from '@coterie/errors';

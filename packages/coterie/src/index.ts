@@ -21,7 +21,7 @@ export { inspectDataDir, recoverCluster, type RecoveredCluster, type RecoverOpti
 export type { RecoveryReport } from '@coterie/peer';
 export type { DataDirReport, SurveyedMember } from '@coterie/peer';
 export { restoreBackup, type RestoreOptions } from '@coterie/peer';
-export { connect, type Client, type ClientOptions, type MemberStatus } from '@coterie/client';
+export { connect, type Client, type ClientOptions, type ClusterClient, type MemberStatus } from '@coterie/client';
 export { closeOnSignals, type CloseOnSignalsOptions } from '@coterie/peer';
 export type {
   Access,

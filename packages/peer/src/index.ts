@@ -32,7 +32,7 @@ export { openPeer, openPeerEngine } from './open-peer.js';
 export type { ClusterOptions, ListenOptions, PeerOptions } from './options/peer-options.js';
 export type { Members, Peer, PeerClosed, Quotas } from './api/peer.js';
 export type { MemberChange } from './api/members.js';
-export { memberCalls } from './calls/member-calls.js';
+export { memberCalls } from '@coterie/session';
 export { PeerHandle } from './calls/peer-handle.js';
 export {
   inspectDataDir,

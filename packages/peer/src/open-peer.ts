@@ -64,7 +64,7 @@ export async function openPeerEngine(options: PeerOptions): Promise<OpenEngine> 
   const ownClock = new SystemClock();
   const logger = guardedLogger(options.logger);
   warnOfIgnoredOptions(options, logger);
-  const clients = new ClientServer(options.clients, logger);
+  const clients = new ClientServer(options.clients, logger, cluster.secret !== undefined);
   const transport = cluster.solo === true ? undefined : (options.transport ?? wsTransport(options, clients, logger));
   const storage =
     options.dataDir === undefined ? memoryStorage() : diskStorage(options.dataDir, limits.checkpointBytes);

@@ -24,6 +24,8 @@ export {
   type MemberNews,
   type SessionNews,
 } from './member-surface.js';
+export { memberCalls, transferRequest, type ManagementEngine } from './member-calls.js';
+export type { MemberChange, MemberInfo, Members } from './members.js';
 export { Proposer } from './proposer.js';
 export type { ProposerOptions } from './proposer-options.js';
 export { Deadlines } from './deadlines.js';

@@ -11,6 +11,7 @@ import {
   type Surface,
 } from '@coterie/kv';
 import type { SubmitRefusal } from '@coterie/raft';
+import type { ManagementEngine } from './member-calls.js';
 import type { KeptOutcome } from './replica.js';
 
 /** A member, as a remote client sees it. */
@@ -85,7 +86,7 @@ export interface IteratePage {
  * What a member serves to remote clients: the reads of a `KvEngine`, and a session for writes. The session lets a write
  * that was lost with one member continue through another.
  */
-export interface MemberEngine extends Omit<KvEngine, 'write' | 'iterate'> {
+export interface MemberEngine extends Omit<KvEngine, 'write' | 'iterate'>, ManagementEngine {
   /** Streams the current status, then the latest one after each change. */
   news(request: null): EngineStream<MemberNews>;
   /** Follows the session with this nonce, and those that are opened through this connection. */
@@ -125,4 +126,7 @@ export const memberSurface: Surface<MemberEngine> = {
   iterate: 'stream',
   backup: 'stream',
   status: 'read',
+  members: 'read',
+  changeMembers: 'write',
+  transferLeadership: 'write',
 };

@@ -16,7 +16,11 @@ function* inOrder(logs: readonly Iterable<Record>[]): Iterable<Record> {
  * @param members the records of the processes of each
  * @param former the members that left, and so missed the changes after the last one they saw
  */
-export function changesOf(members: ReadonlyMap<string, readonly Iterable<Record>[]>, report: Report, former: readonly string[] = []): Changes {
+export function changesOf(
+  members: ReadonlyMap<string, readonly Iterable<Record>[]>,
+  report: Report,
+  former: readonly string[] = [],
+): Changes {
   const changes = new Map<number, readonly Change[]>();
   const seenBy = new Map<string, { from: number; readonly revisions: number[] }>();
   for (const [name, logs] of members) {

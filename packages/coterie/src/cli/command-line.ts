@@ -1,5 +1,5 @@
 import { invalid } from '@coterie/errors';
-import type { Action, CommandSpec, Request } from './command.js';
+import type { Action, CommandSpec, Request, Subcommands } from './command.js';
 import { commandTable, findCommand } from './command-table.js';
 import { commonOptions, optionTable, takesValue, type OptionName, type Options } from './options.js';
 import { closest } from './suggestion.js';
@@ -31,7 +31,14 @@ interface GivenOption {
 const synonyms: ReadonlyMap<string, string> = new Map(
   Object.entries({
     ...{ set: 'put', delete: 'del', rm: 'del', ls: 'range', list: 'range', keys: 'range', scan: 'range' },
-    ...{ subscribe: 'watch', multi: 'txn', member: 'members', endpoint: 'status', info: 'status' },
+    ...{
+      subscribe: 'watch',
+      multi: 'txn',
+      member: 'members',
+      'move-leader': 'transfer',
+      endpoint: 'status',
+      info: 'status',
+    },
   }),
 );
 
@@ -86,7 +93,7 @@ export function checkCommandLine(
     // In `coterie put key "$value"`, the value may be `-h`. Exit code 0 would claim that it was stored.
     throw invalid(help.rawName, `cannot be combined with arguments; ${dashHint}`);
   }
-  const [name, action] = 'subcommands' in spec ? subcommandOf(command, spec.subcommands, line) : [command, spec];
+  const [name, action] = 'subcommands' in spec ? subcommandOf(command, spec, line) : [command, spec];
   const known = [...(action.options ?? []), ...(action.ignoredOptions ?? []), ...commonOptions(spec.offline)];
   const options = checkOptions(name, known, line.options);
   checkOperands(name, action, operands);
@@ -98,8 +105,8 @@ const dashHint = 'write -- before an argument that starts with a dash';
 
 function subcommandOf(
   command: string,
-  subcommands: Readonly<Record<string, Action>>,
-  { operands: [name] }: CommandLine,
+  { subcommands, defaultSubcommand }: Subcommands,
+  { operands: [name = defaultSubcommand] }: CommandLine,
 ): readonly [string, Action] {
   const names = Object.keys(subcommands);
   if (name === undefined) throw invalid(command, `needs a subcommand: ${names.join(', ')}`);

@@ -1,4 +1,5 @@
 import { backupCommand, restoreCommand, verifyCommand } from './backup/commands.js';
+import { membersCommand, transferCommand } from './members-command.js';
 import type { CommandSpec } from './command.js';
 import { configCommand } from './config/commands.js';
 import { serveCommand } from './serve/command.js';
@@ -128,15 +129,8 @@ Options go before COMMAND. The -- is required if ARGS contain --env-file, which 
     load: async () => (await import('./lock.js')).lock,
   },
   config: configCommand,
-  members: {
-    summary: 'list the cluster members',
-    usage: ['members'],
-    operands: [0, 0],
-    description:
-      'Prints name, role (leader, voter or learner), health (healthy or silent) and address, separated by tabs.',
-    examples: ['coterie members'],
-    load: async () => (await members()).members,
-  },
+  members: membersCommand,
+  transfer: transferCommand,
   status: {
     summary: 'show the status of the responding member',
     usage: ['status'],

@@ -1,4 +1,4 @@
-import type { Client, ClientOptions } from '@coterie/client';
+import type { ClientOptions, ClusterClient } from '@coterie/client';
 import type { Kv } from '@coterie/kv';
 import type { OptionName, Options } from './options.js';
 import type { Output } from './output.js';
@@ -26,7 +26,7 @@ export type Tuning = Pick<ClientOptions, 'keepAliveMs'>;
 
 /** A connection that lasts until the command ends. */
 export interface Connection {
-  readonly client: Client;
+  readonly client: ClusterClient;
   /** The same store with binary keys and values, because a shell has no encoding. */
   readonly kv: Kv<Uint8Array, Uint8Array>;
 }
@@ -61,4 +61,11 @@ export type CommandSpec = {
   readonly optionHelp?: Readonly<Partial<Record<OptionName, string>>>;
   /** Set if the command parses its options itself. @returns their help text */
   readonly ownOptions?: () => string;
-} & (Action | { readonly subcommands: Readonly<Record<string, Action>> });
+} & (Action | Subcommands);
+
+/** The actions of a command by their names. */
+export interface Subcommands {
+  readonly subcommands: Readonly<Record<string, Action>>;
+  /** Runs if no subcommand is named. */
+  readonly defaultSubcommand?: string;
+}

@@ -1,4 +1,4 @@
-import { connect, type Client, type ClientOptions } from '@coterie/client';
+import { connect, type ClientOptions, type ClusterClient } from '@coterie/client';
 import { invalid } from '@coterie/errors';
 import type { Tuning } from './command.js';
 import { readSecretFile } from './input.js';
@@ -11,7 +11,7 @@ import { environment } from './system-process.js';
  *
  * @throws CoterieError as `connect`; ERR_INVALID_ARGUMENT that names the option and the variable
  */
-export async function connectWith(options: Options, tuning?: Tuning): Promise<Client> {
+export async function connectWith(options: Options, tuning?: Tuning): Promise<ClusterClient> {
   const urls = options.urls ?? variable('COTERIE_URLS') ?? '';
   const id = options.cluster ?? variable('COTERIE_CLUSTER') ?? '';
   if (urls === '')

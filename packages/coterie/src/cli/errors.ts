@@ -31,6 +31,7 @@ const remedies: Partial<Record<ErrorCode, string>> = {
   ERR_PERMISSION: "grant access in the members' 'clients' option, or use another --name",
   ERR_NO_SPACE: 'delete keys, free disk space or raise the quota',
   ERR_NO_LEADER: 'check --urls, and that a majority of the members is running',
+  ERR_FEATURE_LEVEL: 'upgrade all members first',
   ERR_TIMEOUT: 'try a longer --timeout',
   ERR_LISTEN: 'stop the process that uses this address, or choose another one',
   ERR_LOCK_LOST: 'check what the command did before you run it again',

@@ -1,14 +1,44 @@
-import type { Command } from './command.js';
+import type { Members } from '@coterie/peer';
+import type { Call, Command } from './command.js';
 import { exitCodes } from './errors.js';
 import type { Status } from './quorum.js';
 
-export const members: Command = async ({ out, connect }) => {
+export const list: Command = async ({ out, connect }) => {
   const { client } = await connect();
-  const { members: all, leader } = (await client.status()) as unknown as Status;
-  for (const member of all) {
-    const role = member.name === leader ? 'leader' : member.voter ? 'voter' : 'learner';
-    await out.line([member.name, role, member.healthy ? 'healthy' : 'silent', member.url], { ...member, role });
+  for (const member of await client.members.list()) {
+    const { name, role = 'voter', healthy, url, lag } = member;
+    // Lag comes last, so that scripts written for four columns find theirs in the same places.
+    await out.line([name, role, healthy ? 'healthy' : 'silent', url, lag ?? '-'], member);
   }
+  return exitCodes.success;
+};
+
+/** A subcommand that changes one member, and then prints its name and the result. */
+function changing(result: string, change: (members: Members, name: string, call: Call) => Promise<void>): Command {
+  return async (call) => {
+    const name = call.operands[0]!;
+    const { client } = await call.connect();
+    await change(client.members, name, call);
+    await call.out.line([name, result], { name, result });
+    return exitCodes.success;
+  };
+}
+
+export const add: Command = changing('added', (members, name, { operands, options }) =>
+  members.add(name, operands[1]!, { learner: options.learner }),
+);
+export const remove: Command = changing('removed', (members, name) => members.remove(name));
+export const promote: Command = changing('promoted', (members, name) => members.promote(name));
+export const demote: Command = changing('demoted', (members, name) => members.demote(name));
+export const update: Command = changing('updated', (members, name, { operands }) =>
+  members.update(name, { url: operands[1]! }),
+);
+
+export const transfer: Command = async ({ operands: [to], out, connect }) => {
+  const { client } = await connect();
+  await client.transferLeadership({ to });
+  const leader = to ?? (await client.members.list()).find(({ role }) => role === 'leader')?.name;
+  await out.line([leader ?? '-'], { leader });
   return exitCodes.success;
 };
 

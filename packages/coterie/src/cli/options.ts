@@ -56,6 +56,7 @@ export const optionTable = {
   labels: { type: 'string', takes: 'K=V,K=V', about: 'the labels of an instance, or those that a gray selects' },
   percent: { type: 'string', takes: 'P', about: 'the share of instances that a gray selects' },
   verify: { type: 'boolean', about: 'verify the hash chain of the audit log' },
+  learner: { type: 'boolean', about: 'keep the new member a learner, which does not vote' },
   'data-dir': { type: 'string', takes: 'DIR', about: 'data directory of a stopped peer' },
   consistency: { type: 'string', takes: 'LEVEL', about: 'linearizable (default), or serializable without a quorum' },
   peers: { type: 'string', takes: 'NAME=URL,…', about: 'the member list (default: the one it is first started with)' },

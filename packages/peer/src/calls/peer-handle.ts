@@ -11,9 +11,9 @@ import {
   type KvLimits,
 } from '@coterie/kv';
 import { backUp, type BackupOptions, type BackupReport, type ByteSink } from '@coterie/mvcc';
+import { memberCalls, transferRequest } from '@coterie/session';
 import type { Engine, PeerDiagnostics, PeerStatus } from '../api/engine.js';
 import type { Members, Peer, PeerClosed, Quotas } from '../api/peer.js';
-import { memberCalls } from './member-calls.js';
 import { quotaCalls } from './quota-calls.js';
 import { publishCommits } from './trace-calls.js';
 
@@ -102,12 +102,9 @@ export class PeerHandle extends KvHandle implements Peer {
   }
 
   async transferLeadership(opts?: CallOptions & { to?: string | undefined }): Promise<void> {
-    const to: unknown = opts?.to;
-    if (to !== undefined && typeof to !== 'string') {
-      throw new CoterieError('ERR_INVALID_ARGUMENT', { message: 'to must be the name of a member', argument: 'to' });
-    }
+    const request = transferRequest(opts);
     const control = callControl(opts);
-    await this.hold.during(this.#parts.engine.transferLeadership(to === undefined ? {} : { to }, control));
+    await this.hold.during(this.#parts.engine.transferLeadership(request, control));
   }
 
   async leave(opts?: CallOptions): Promise<void> {

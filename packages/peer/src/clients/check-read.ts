@@ -49,6 +49,7 @@ const requests = {
     overflow: oneOf('resume', 'error'),
   }),
   backup: shape({ consistency: freshness.consistency }),
+  transferLeadership: shape({ to: optional(text) }),
   lease: shape({ id: whole }),
   session: shape({ nonce: optional(text) }),
   submit: shape({ commands: listOf(isUint8Array, 1 << 16) }),

@@ -34,6 +34,7 @@ import type { Replica } from '../replica/replica.js';
 import type { PeerStatus } from '../api/engine.js';
 import { backupPieces } from './backup-pieces.js';
 import { checkRead } from './check-read.js';
+import { ClientManagement, type PassesAsPeer } from './client-management.js';
 import type { SessionSubscriber } from '../replica/client-sessions.js';
 import { leasesOf, needsOf, type Rights } from './rights.js';
 
@@ -42,7 +43,7 @@ const everything: KeyRange = { start: '' };
 type Write = Extract<Command, { kind: 'write' }>;
 
 /** Serves one remote client's connection: validates and authorizes each request, then passes it to the engine. */
-export class ClientHandler implements MemberEngine {
+export class ClientHandler extends ClientManagement implements MemberEngine {
   readonly #engine: PeerEngine;
   readonly #rights: Rights | undefined;
   #subscriber: SessionSubscriber | undefined;
@@ -55,7 +56,8 @@ export class ClientHandler implements MemberEngine {
   #backup: EngineStream<Uint8Array> | undefined;
 
   /** @param rights default: full client access */
-  constructor(engine: PeerEngine, rights?: Rights) {
+  constructor(engine: PeerEngine, rights?: Rights, passesAsPeer?: PassesAsPeer) {
+    super(engine, rights, passesAsPeer);
     this.#engine = engine;
     this.#rights = rights;
   }

@@ -10,9 +10,12 @@ import { Rights } from './rights.js';
 export class ClientServer implements ClientService {
   readonly #accounts: ReadonlyMap<string, ClientAccount>;
   readonly #logger: Logger;
+  readonly #peersProveSecret: boolean;
   #engine: PeerEngine | undefined;
 
-  constructor(accounts: Readonly<Record<string, ClientAccount>> = {}, logger: Logger) {
+  /** @param peersProveSecret false if a certificate alone authenticates a peer */
+  constructor(accounts: Readonly<Record<string, ClientAccount>> = {}, logger: Logger, peersProveSecret = false) {
+    this.#peersProveSecret = peersProveSecret;
     this.#accounts = new Map(Object.entries(accounts));
     this.#logger = logger;
   }
@@ -28,14 +31,15 @@ export class ClientServer implements ClientService {
     return account.secret === undefined ? 'certificate' : [account.secret].flat();
   }
 
-  accept(port: ClientPort, { name, address }: RemoteClient): void {
+  accept(port: ClientPort, { name, address, isCertifiedFor }: RemoteClient): void {
     const engine = this.#engine;
     if (engine === undefined) {
       port.close();
       return;
     }
     const account = this.#accounts.get(name);
-    const handler = new ClientHandler(engine, account && new Rights(name, account));
+    const passesAsPeer = this.#peersProveSecret ? undefined : isCertifiedFor;
+    const handler = new ClientHandler(engine, account && new Rights(name, account), passesAsPeer);
     serveEngine<MemberEngine>(handler, port, { surface: memberSurface, limits: memberPortLimits });
     this.#logger.debug({ client: name, remote: address }, 'client connected');
     port.on('close', () => this.#logger.debug({ client: name, remote: address, why: port.whyClosed }, 'client gone'));

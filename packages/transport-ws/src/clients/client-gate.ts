@@ -9,6 +9,8 @@ export interface RemoteClient {
   /** Empty for an unnamed client, which authenticated like a peer. */
   readonly name: string;
   readonly address: string;
+  /** Whether the client presented a trusted certificate that is valid for this name or host. */
+  readonly isCertifiedFor?: (nameOrHost: string) => boolean;
 }
 
 /** Authenticates and serves remote clients. */

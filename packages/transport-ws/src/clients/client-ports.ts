@@ -1,3 +1,4 @@
+import { checkServerIdentity, TLSSocket } from 'node:tls';
 import type { OpenSocket } from '../connection/connection.js';
 import type { Handshake } from '../auth/handshake.js';
 import type { Keepalive } from '../connection/keepalive.js';
@@ -40,7 +41,13 @@ export class ClientPorts {
     const port = new SocketPort(socket, { backlogBytesMax, keepalive: this.#keepalive });
     this.#open.add(port);
     port.on('close', () => this.#open.delete(port));
-    this.#gate.accept(port, { name, address: socket.socket.remoteAddress ?? '' });
+    const tcp = socket.socket;
+    // Read now: a closed socket no longer has it, and the client's last requests may still be running.
+    const certificate =
+      name !== '' && tcp instanceof TLSSocket && tcp.authorized ? tcp.getPeerCertificate() : undefined;
+    const isCertifiedFor = (host: string): boolean =>
+      certificate !== undefined && checkServerIdentity(host, certificate) === undefined;
+    this.#gate.accept(port, { name, address: tcp.remoteAddress ?? '', isCertifiedFor });
   }
 
   #whyFull(): ClientRefusal | undefined {

@@ -1,0 +1,90 @@
+import { CoterieError } from '@coterie/errors';
+import type { CallControl } from '@coterie/kv';
+import {
+  withOutcome,
+  type ManagementEngine,
+  type MemberChange,
+  type MemberEngine,
+  type MemberInfo,
+} from '@coterie/session';
+import { replacedText, type ClusterHistory } from './cluster-history.js';
+
+/** Calls a member, and calls another one if the connection is lost before the response. */
+export type Failover = <T extends object | null>(
+  what: string,
+  control: CallControl,
+  ask: (engine: MemberEngine, control: CallControl) => Promise<T>,
+) => Promise<T>;
+
+/** A remote client's calls on the cluster itself: its membership and its leadership. */
+export class RemoteManagement implements ManagementEngine {
+  readonly #failover: Failover;
+  readonly #history: ClusterHistory;
+
+  constructor(failover: Failover, history: ClusterHistory) {
+    this.#failover = failover;
+    this.#history = history;
+  }
+
+  members(_: null, control: CallControl): Promise<readonly MemberInfo[]> {
+    return this.#failover('the member list', control, async (engine, left) => {
+      try {
+        return await engine.members(null, left);
+      } catch (error) {
+        if (!isUnknownCall(error)) throw error;
+        const status = await engine.status(null, left);
+        return (status['members'] as readonly MemberInfo[]).map((member) => ({
+          ...member,
+          role: member.name === status['leader'] ? 'leader' : member.voter ? 'voter' : 'learner',
+        }));
+      }
+    });
+  }
+
+  /** Changes are idempotent. Removing the connected member, for one, may complete through another member. */
+  changeMembers(change: MemberChange, control: CallControl): Promise<null> {
+    return this.#send('a membership change', true, control, (engine, left) => engine.changeMembers(change, left));
+  }
+
+  /** Without a target it is sent only once: a second transfer could hand leadership back. */
+  transferLeadership(request: { readonly to?: string }, control: CallControl): Promise<null> {
+    return this.#send('a leadership transfer', request.to !== undefined, control, (engine, left) =>
+      engine.transferLeadership(request, left),
+    );
+  }
+
+  async #send(
+    what: string,
+    idempotent: boolean,
+    control: CallControl,
+    ask: (engine: MemberEngine, control: CallControl) => Promise<null>,
+  ): Promise<null> {
+    const { epoch } = this.#history;
+    /** The attempts that were sent and not refused. */
+    let unsettled = 0;
+    try {
+      return await this.#failover(what, control, async (engine, left) => {
+        if (epoch !== this.#history.epoch)
+          throw new CoterieError('ERR_CONFLICT', { message: `${what} was abandoned: ${replacedText}` });
+        if (unsettled > 0 && !idempotent)
+          throw new CoterieError('ERR_NO_LEADER', { message: `the connection was lost during ${what}` });
+        unsettled++;
+        try {
+          return await ask(engine, left);
+        } catch (error) {
+          if (error instanceof CoterieError && error.outcome === 'not-applied') unsettled--;
+          if (!isUnknownCall(error)) throw error;
+          const message = `${what} through a client needs release 0.3.0 or newer on all members`;
+          throw new CoterieError('ERR_FEATURE_LEVEL', { message, cause: error });
+        }
+      });
+    } catch (error) {
+      throw error instanceof CoterieError ? withOutcome(error, unsettled > 0 ? 'unknown' : 'not-applied') : error;
+    }
+  }
+}
+
+/** How releases up to 0.2.0 answer these calls. */
+function isUnknownCall(error: unknown): boolean {
+  return error instanceof CoterieError && error.code === 'ERR_PROTOCOL';
+}
