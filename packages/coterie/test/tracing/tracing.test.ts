@@ -1,12 +1,12 @@
 import * as api from '@opentelemetry/api';
 import { InMemorySpanExporter, NodeTracerProvider, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-node';
 import { AsyncLocalStorage, createHook } from 'node:async_hooks';
-import { tracingChannel } from 'node:diagnostics_channel';
+import { subscribe, tracingChannel, unsubscribe } from 'node:diagnostics_channel';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import { until } from '../../../peer/test/e2e/processes/until.js';
 import { createLocks, createSingletons, openPeer, traceWithOpenTelemetry } from '../../src/index.js';
-import type { Peer, TracedCall } from '../../src/index.js';
+import type { Peer, TracedCall, TracingOptions } from '../../src/index.js';
 import { CutNetwork } from '../surface/cut-network.js';
 
 const exporter = new InMemorySpanExporter();
@@ -39,10 +39,15 @@ function request(work: () => Promise<unknown>): Promise<string> {
   });
 }
 
-function subscribe(event: (typeof events)[number], subscriber: (call: TracedCall) => void): void {
+function listen(event: (typeof events)[number], subscriber: (call: TracedCall) => void): void {
   const listener = (message: unknown) => subscriber(message as TracedCall);
-  channel[event].subscribe(listener);
-  onTestFinished(() => void channel[event].unsubscribe(listener));
+  subscribe(channel[event].name, listener);
+  onTestFinished(() => void unsubscribe(channel[event].name, listener));
+}
+
+function trace(options?: TracingOptions): void {
+  const tracing = traceWithOpenTelemetry(api, options);
+  onTestFinished(() => tracing.close());
 }
 
 describe('the tracing channel', () => {
@@ -50,7 +55,7 @@ describe('the tracing channel', () => {
     const seen: string[] = [];
     let text = '';
     for (const event of events)
-      subscribe(event, (call) => {
+      listen(event, (call) => {
         seen.push(`${call.operation} ${event}`);
         text += JSON.stringify(call);
       });
@@ -73,7 +78,7 @@ describe('the tracing channel', () => {
     ['sets a scope that never runs the call', (call) => (call.scope = () => undefined)],
     ['sets a scope that runs the call twice', (call) => (call.scope = (run) => [run, run].forEach((each) => each()))],
   ])('a write is applied once if a subscriber %s', async (key, subscriber) => {
-    subscribe('start', subscriber);
+    listen('start', subscriber);
     await follower().add(key, 1);
     expect(await follower().get(key)).toMatchObject({ value: '1' });
   });
@@ -82,7 +87,7 @@ describe('the tracing channel', () => {
     const uncaught: unknown[] = [];
     process.setUncaughtExceptionCaptureCallback((error) => uncaught.push(error));
     onTestFinished(() => process.setUncaughtExceptionCaptureCallback(null));
-    for (const event of events) subscribe(event, () => JSON.parse('{') as undefined);
+    for (const event of events) listen(event, () => JSON.parse('{') as undefined);
     await follower().put('thrown', 'v');
     expect(await follower().get('thrown')).toMatchObject({ value: 'v' });
     await until('the reports', async () => uncaught.length === 8 || undefined);
@@ -91,7 +96,7 @@ describe('the tracing channel', () => {
 
 describe('the OpenTelemetry adapter', () => {
   test('gives each write of a batch a span in its own trace, and links the batch', async () => {
-    using _ = traceWithOpenTelemetry(api);
+    trace();
     const peer = follower();
     const traceIds = await Promise.all(['x', 'y', 'z'].map((key) => request(() => peer.put(key, 'v'))));
     const spans = await commits(3);
@@ -106,14 +111,14 @@ describe('the OpenTelemetry adapter', () => {
   });
 
   test('follows writes that had to wait for capacity', async () => {
-    using _ = traceWithOpenTelemetry(api);
+    trace();
     await using peer = await openPeer({ name: 'q', cluster: { id: 'q', solo: true }, limits: { openOperations: 2 } });
     await request(() => Promise.all(Array.from({ length: 20 }, (_, i) => peer.put(`k${i}`, 'v'))));
     expect(new Set((await commits(20)).map((span) => span.parentSpanContext?.spanId)).size).toBe(20);
   });
 
   test.each([false, true])('records no value, and keys only on request: keys %s', async (keys) => {
-    using _ = traceWithOpenTelemetry(api, { keys });
+    trace({ keys });
     await solo.put('the key', 'the value');
     await solo.get('the key');
     await expect(solo.add('the key', 1)).rejects.toThrow();
@@ -132,7 +137,7 @@ describe('the OpenTelemetry adapter', () => {
   });
 
   test('keeps the sampling decision and the trace state of the caller', async () => {
-    using _ = traceWithOpenTelemetry(api, { requireParentSpan: true });
+    trace({ requireParentSpan: true });
     await using served = createSingletons(network.peers[0]!).singleton('sampled', {
       state: () => api.trace.getActiveSpan()?.spanContext().traceState?.get('vendor') ?? null,
     });
@@ -148,7 +153,7 @@ describe('the OpenTelemetry adapter', () => {
   test('survives a span processor that throws', async () => {
     const fail = () => JSON.parse('{') as never;
     const spanProcessors = [{ onStart: () => undefined, onEnd: fail, forceFlush: fail, shutdown: fail }];
-    using _ = traceWithOpenTelemetry(api, { tracerProvider: new NodeTracerProvider({ spanProcessors }) });
+    trace({ tracerProvider: new NodeTracerProvider({ spanProcessors }) });
     await follower().put('processor', 'v');
     expect(await follower().get('processor')).toMatchObject({ value: 'v' });
     expect(exporter.getFinishedSpans()).toEqual([]);
@@ -172,7 +177,7 @@ describe('the OpenTelemetry adapter', () => {
 });
 
 test.each([false, true])('background work does not run in the request that started it: traced %s', async (traced) => {
-  using _ = traced ? traceWithOpenTelemetry(api) : undefined;
+  if (traced) trace();
   const storage = new AsyncLocalStorage<string>();
   const peer = await storage.run('request', async () => {
     const opened = await openPeer({ name: 'b', cluster: { id: 'background', solo: true } });

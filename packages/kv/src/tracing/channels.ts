@@ -81,8 +81,7 @@ export function traceCall<T>(
       asyncEnd.publish(call);
     }
   };
-  // The declarations of Node.js 20 lose the function's return type.
-  return start.runStores(call, settle) as unknown as Promise<T>;
+  return start.runStores(call, settle);
 }
 
 /** Runs `run` exactly once and synchronously, whatever the subscriber's `scope` does. */

@@ -1,3 +1,4 @@
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { invalid } from '@coterie/errors';
 import { flag, kindOf } from '../api/options/arguments.js';
 import { checkOptionNames } from '../api/options/option-checks.js';
@@ -36,9 +37,9 @@ class Adapter implements Tracing {
   constructor(api: TracingApi, given: TracingOptions) {
     this.#api = api;
     this.#options = given;
-    callChannel.start.subscribe(this.#onStart);
-    callChannel.asyncEnd.subscribe(this.#onEnd);
-    commitChannel.subscribe(this.#onCommit);
+    subscribe(callChannel.start.name, this.#onStart);
+    subscribe(callChannel.asyncEnd.name, this.#onEnd);
+    subscribe(commitChannel.name, this.#onCommit);
   }
 
   readonly #onStart = this.#guarded((call: TracedCall) => this.#start(call));
@@ -47,9 +48,9 @@ class Adapter implements Tracing {
 
   close(): void {
     this.#closed = true;
-    callChannel.start.unsubscribe(this.#onStart);
-    commitChannel.unsubscribe(this.#onCommit);
-    if (this.#spans.size === 0) callChannel.asyncEnd.unsubscribe(this.#onEnd);
+    unsubscribe(callChannel.start.name, this.#onStart);
+    unsubscribe(commitChannel.name, this.#onCommit);
+    if (this.#spans.size === 0) unsubscribe(callChannel.asyncEnd.name, this.#onEnd);
   }
 
   [Symbol.dispose](): void {
