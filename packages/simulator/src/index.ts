@@ -10,7 +10,9 @@
  * console.log(report.problems, report.eventHash);
  * ```
  */
-export { runSeed, type SimReport } from './sim-run.js';
+export type { MembershipParameters } from './membership/membership-parameters.js';
+export type { SimReport } from './sim-report.js';
+export { runSeed } from './sim-run.js';
 export type { SimOptions, SimParameters } from './sim-swarm.js';
 export { drainMicrotasks } from './system-drain.js';
 export { through } from './through.js';

@@ -1,21 +1,24 @@
 import os from 'node:os';
 import { parseArgs } from 'node:util';
 import { runTasks, type SimOutcome } from './sim-jobs.js';
-import type { SimReport } from './sim-run.js';
+import type { SimReport } from './sim-report.js';
 import { SimSummary } from './sim-summary.js';
 import type { SimTask } from './sim-worker.js';
 
 /**
- * `npm run sim -- [--seeds N] [--seed S] [--minutes M | --seconds S] [--recipes] [--no-config] [--jobs J] [--twice]`
+ * `npm run sim -- [--world W] [--seeds N] [--seed S] [--minutes M | --seconds S] [--recipes] [--no-config]
+ * [--jobs J] [--twice]`
  */
 const { values } = parseArgs({
   options: {
+    /** `static` has a fixed member list. In `membership`, members join and leave. */
+    world: { type: 'string', default: 'static' },
     /** How many seeds; with `--seed` alone it is one. */
     seeds: { type: 'string' },
     /** The first one. Left out: by chance. */
     seed: { type: 'string' },
     /** Simulated minutes of faults, the mean over many seeds. */
-    minutes: { type: 'string', default: '4' },
+    minutes: { type: 'string' },
     /** Instead: simulated seconds of faults, the same for every seed. */
     seconds: { type: 'string' },
     /** In every world some clients use locks, elections, barriers and jobs. */
@@ -34,15 +37,23 @@ const { values } = parseArgs({
 const defaultSeeds = 20;
 /** One seed in so many is run twice. */
 const repeatEvery = 20;
+/** The membership world shows all its events within this many simulated hours. */
+const membershipBatchHours = 4;
 const say = (text: string): void => void process.stdout.write(`${text}\n`);
-const length = values.seconds === undefined ? `--minutes ${values.minutes}` : `--seconds ${values.seconds}`;
-const worlds = `${length}${values.recipes ? ' --recipes' : ''}${values['no-config'] ? ' --no-config' : ''}`;
+const membership = values.world === 'membership';
+const minutes = values.minutes ?? (membership ? '1' : '4');
+const length = values.seconds === undefined ? `--minutes ${minutes}` : `--seconds ${values.seconds}`;
+const worlds = membership
+  ? `--world membership ${length}`
+  : `${length}${values.recipes ? ' --recipes' : ''}${values['no-config'] ? ' --no-config' : ''}`;
 
 async function main(): Promise<number> {
-  const workloads = { recipes: values.recipes, config: !values['no-config'] };
+  if (!membership && values.world !== 'static') refuse(`--world must be static or membership, not '${values.world}'`);
+  if (membership && values.recipes) refuse('--recipes is not available with --world membership');
+  const workloads = membership ? { membership: {} } : { recipes: values.recipes, config: !values['no-config'] };
   const options =
     values.seconds === undefined
-      ? { ...workloads, meanMs: positive('minutes', values.minutes) * 60_000 }
+      ? { ...workloads, meanMs: positive('minutes', minutes) * 60_000 }
       : { ...workloads, simulatedMs: positive('seconds', values.seconds) * 1000 };
   const first = values.seed === undefined ? 1 + (Date.now() % 1_000_000_000) : positive('seed', values.seed);
   const count =
@@ -52,7 +63,7 @@ async function main(): Promise<number> {
   const tasks = Array.from({ length: count }, (_, i): SimTask => {
     return { seed: first + i, options, twice: values.twice || i % repeatEvery === 0 };
   });
-  const summary = new SimSummary();
+  const summary = new SimSummary(membership ? membershipBatchHours : undefined);
   const begun = process.hrtime.bigint();
   await runTasks(tasks, jobs, (outcome) => tell(outcome, summary));
   for (const line of summary.lines(Number(process.hrtime.bigint() - begun) / 1e9, jobs)) say(line);
@@ -92,11 +103,13 @@ function show(report: SimReport, ok: boolean): void {
 
 function positive(name: string, text: string): number {
   const value = Number(text);
-  if (!Number.isSafeInteger(value) || value < 1) {
-    say(`--${name} takes a positive whole number, not '${text}'`);
-    process.exit(2);
-  }
+  if (!Number.isSafeInteger(value) || value < 1) refuse(`--${name} takes a positive whole number, not '${text}'`);
   return value;
+}
+
+function refuse(reason: string): never {
+  say(reason);
+  process.exit(2);
 }
 
 process.exitCode = await main();

@@ -1,4 +1,4 @@
-import { LinkDirectory, PeerEngine, type Identity, type MemberLog } from '@coterie/peer/parts';
+import { LinkDirectory, PeerEngine, type Identity, type MemberLog, type PeerParts } from '@coterie/peer/parts';
 import { firstFeatureLevel, newestFeatureLevel } from '@coterie/kv/commands';
 import type { Logger } from '@coterie/peer';
 import type { MemoryNetwork, Message, NodeId, RaftEvent, Transport } from '@coterie/raft';
@@ -16,11 +16,19 @@ export const epochMs = 1_800_000_000_000;
 export type Death = 'kill' | 'power' | 'wipe';
 
 /** The hooks through which the safety checks observe a member. */
-interface MemberChecks {
+export interface MemberChecks {
   watchLog(member: SimMember, log: MemberLog, identity: Identity): MemberLog;
   watchTransport(member: SimMember, transport: Transport): Transport;
   logErased(member: SimMember): void;
   checkpointed(member: SimMember, index: number): void;
+}
+
+/** Replaces the static member list, for a world whose members change. */
+export interface Placement {
+  /** Creates the process's end of the network. */
+  transport(process: ProcessTime): Transport;
+  /** Overrides the peer's configuration. */
+  parts(process: ProcessTime): Partial<PeerParts>;
 }
 
 /** One run of one member's process, on the machine that outlives it. */
@@ -45,8 +53,9 @@ export class SimMember implements ClientHost {
       readonly peers: Readonly<Record<string, string>>;
       readonly parameters: SimParameters;
       readonly checks: MemberChecks;
+      readonly placement: Placement | undefined;
       /** A message has come over the network. */
-      onDelivered(message: Message): void;
+      onDelivered(member: SimMember, message: Message): void;
       onEvent(member: SimMember, event: RaftEvent): void;
       onCondemned(member: SimMember, reason: string): void;
       onRebuilt(member: SimMember): void;
@@ -78,9 +87,9 @@ export class SimMember implements ClientHost {
     this.#abandonDisks = () => {
       disks.abandon();
     };
-    const links = checks.watchTransport(this, world.network.transport());
+    const links = checks.watchTransport(this, world.placement?.transport(process) ?? world.network.transport());
     this.transport = new SimTransport(failingTransport(links, machine.pass), process, (message) =>
-      world.onDelivered(message),
+      world.onDelivered(this, message),
     );
     this.engine = new PeerEngine({
       name,
@@ -112,6 +121,7 @@ export class SimMember implements ClientHost {
           if (!this.#dead) world.onEvent(this, event);
         });
       },
+      ...world.placement?.parts(process),
     });
   }
 

@@ -11,49 +11,24 @@ import { SimLeases } from './clients/sim-leases.js';
 import { startQuotas } from './clients/sim-quotas.js';
 import { SimIterations } from './clients/sim-iterations.js';
 import { SimWatchers } from './clients/sim-watchers.js';
+import { writeAt } from './clients/write-at.js';
 import { SimConfig } from './config/sim-config.js';
 import { loadRecipes } from './recipes/recipe-process.js';
 import { SimRecipes } from './recipes/sim-recipes.js';
 import { states } from './member-states.js';
+import { runMembership } from './membership/run-membership.js';
+import { runUntil } from './run-until.js';
 import { checkLiveness } from './sim-liveness.js';
 import { SimNemesis } from './sim-nemesis.js';
-import { drawParameters, type SimOptions, type SimParameters } from './sim-swarm.js';
+import { reportOf, type SimReport } from './sim-report.js';
+import { drawParameters, type SimOptions } from './sim-swarm.js';
 import { SimWorld } from './sim-world.js';
-import { drainMicrotasks, eventLoopTurn } from './system-drain.js';
-
-/** What one seed did. */
-export interface SimReport {
-  readonly seed: number;
-  readonly parameters: SimParameters;
-  /** What was broken, in words; empty when all promises were kept. */
-  readonly problems: readonly string[];
-  /** Over all that happened, in order: the same seed gives the same one. */
-  readonly eventHash: string;
-  /** Virtual time in all, in ms. */
-  readonly simulatedMs: number;
-  /** Calls of clients, whatever came of them. */
-  readonly operations: number;
-  /** Writes that were acknowledged. */
-  readonly acked: number;
-  /** Writes whose clients never learnt what became of them. */
-  readonly unknown: number;
-  /** Linearizable reads that were answered. */
-  readonly reads: number;
-  readonly leaderChanges: number;
-  /** Entries of the log that were applied. */
-  readonly entries: number;
-  /** How often each fault and each event of the cluster happened. */
-  readonly counts: Readonly<Record<string, number>>;
-}
 
 /**
  * How long a healed cluster may take until it serves everywhere: many election timeouts, and the disks at their
  * slowest.
  */
 const convergeMs = 60_000;
-
-/** The event loop is given a turn after so many virtual tasks. */
-const stepsPerTurn = 10_000;
 
 /**
  * One seed: a cluster under load and faults, then without faults, then the checks.
@@ -63,6 +38,7 @@ const stepsPerTurn = 10_000;
  * the clients is held against what the cluster kept.
  */
 export async function runSeed(seed: number, options: SimOptions = {}): Promise<SimReport> {
+  if (options.membership !== undefined) return runMembership(seed, options);
   const parameters = drawParameters(seed, options);
   const { simulatedMs } = parameters;
   if (parameters.recipeClients > 0) await loadRecipes();
@@ -91,27 +67,13 @@ export async function runSeed(seed: number, options: SimOptions = {}): Promise<S
     checkWatches(watchers.sessions, world.recorder.log, report);
     iterations.check(world.recorder.log, report);
   }
-  const count = (state: string): number => history.writes.filter((write) => write.state === state).length;
   for (const machine of world.machines.values()) {
     world.counts.add('sector lost', machine.lostSectors);
     world.counts.add('log stalled for 5 s', machine.longStalls);
     world.counts.add('log read back', machine.pagesRead);
     world.counts.add('damaged entry read back', machine.pagesRefused);
   }
-  return {
-    seed,
-    parameters,
-    problems: world.problems,
-    eventHash: world.eventHash,
-    simulatedMs: world.time.now,
-    operations: history.operations,
-    acked: count('acked'),
-    unknown: count('unknown') + count('open'),
-    reads: history.reads,
-    leaderChanges: world.checks.leaderChanges,
-    entries: world.checks.appliedIndex,
-    counts: world.counts.all,
-  };
+  return reportOf(seed, world, history);
 }
 
 /** Some come late: nothing can be founded before. */
@@ -126,20 +88,6 @@ function bootAll(world: SimWorld): void {
       });
     }
   });
-}
-
-/** Steps the world until the condition holds. @returns whether it did before the time was over */
-async function runUntil(world: SimWorld, condition: () => boolean, ms: number): Promise<boolean> {
-  const until = world.time.now + ms;
-  // Also what brings the first drain into a promise reaction.
-  await eventLoopTurn();
-  for (let steps = 1; !condition(); steps++) {
-    if (world.problems.length > 0) return false;
-    if (!world.time.step(until)) return condition();
-    await drainMicrotasks();
-    if (steps % stepsPerTurn === 0) await eventLoopTurn();
-  }
-  return true;
 }
 
 /**
@@ -163,18 +111,7 @@ async function converge(
     return conf?.voters.length === world.names.length && conf.votersOutgoing.length === 0;
   };
   if (!(await settle('everybody a voter', whole))) return;
-  for (const member of world.clientHosts) {
-    let done = false;
-    const write = { kind: 'put', key: `last/${member.name}`, value: Buffer.from('x'), prev: false } as const;
-    const attempt = (): void => {
-      member.engine.write(write, { timeoutMs: 5000 }).then(
-        () => (done = true),
-        () => world.time.schedule(100, attempt),
-      );
-    };
-    attempt();
-    if (!(await settle(`a write at ${member.name}`, () => done))) return;
-  }
+  for (const member of world.clientHosts) if (!(await writeAt(world, member, `last/${member.name}`, settle))) return;
   for (const workload of workloads) await workload?.finish((condition, ms) => runUntil(world, condition, ms));
   await world.remotes.finish(
     (host) => history.open(host),

@@ -25,6 +25,7 @@ export interface DiskCopy {
   readonly ordered: ModelOrderedStores;
   /** Of which of the machine's disks. */
   readonly incarnation: number;
+  readonly identity: Identity | undefined;
 }
 
 /** One simulated computer's disks. They outlive the processes that run on it. */
@@ -35,6 +36,8 @@ export class SimMachine {
   ordered: ModelOrderedStores;
   /** Counts the disks this machine has had. */
   incarnation = 0;
+  /** The identity that was last saved on this disk. */
+  identity: Identity | undefined;
   /** Faults that wait for their moment; they stay over restarts and new disks. */
   readonly plannedFaults = new PlannedFaults(() => this.#wire());
   /** What the disk holds is not what was written, so that a process may refuse it with ERR_CORRUPT. */
@@ -153,6 +156,7 @@ export class SimMachine {
     this.ordered.kill();
     this.#lostBefore = this.lostSectors;
     this.incarnation++;
+    this.identity = undefined;
     this.damaged = this.healable = false;
     this.setBack = undefined;
     this.untraceable = 0;
@@ -162,14 +166,16 @@ export class SimMachine {
   }
 
   copyDisks(): DiskCopy {
-    const copy = { disk: this.#newDisk(), ordered: this.#newOrdered(), incarnation: this.incarnation };
+    const { incarnation, identity } = this;
+    const copy = { disk: this.#newDisk(), ordered: this.#newOrdered(), incarnation, identity };
     copy.disk.copyFrom(this.disk);
     copy.ordered.copyFrom(this.ordered);
     return copy;
   }
 
   /** Puts a copy in the place of what the disks of a machine hold on which nothing runs. */
-  goBack({ disk, ordered }: DiskCopy): void {
+  goBack({ disk, ordered, identity }: DiskCopy): void {
+    this.identity = identity;
     this.#lostBefore = this.lostSectors;
     this.setBack = 'unnoticed';
     this.disk = disk;
@@ -342,6 +348,7 @@ class WatchedStorage extends PortStorage {
       if (this.#member !== undefined && !this.#process.dead()) this.#process.identityReset(this.#member);
       this.#member = undefined;
     } else this.#machine.pass('member.identity', () => super.saveIdentity(identity));
+    this.#machine.identity = identity;
   }
 
   override openLog(identity: Identity): MemberLog {

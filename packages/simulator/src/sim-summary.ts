@@ -1,7 +1,7 @@
 import type { SimAnswer } from './sim-worker.js';
 
 /** Batches that simulate so much time must have shown everything: some faults need a store that has grown. */
-const batchHours = 10;
+const defaultBatchHours = 10;
 const hourMs = 3_600_000;
 
 /** Adds up what the seeds of a batch did. Reports themselves are not kept: a batch may be long. */
@@ -18,7 +18,12 @@ export class SimSummary {
   /** Of seeds that were run a second time. */
   #repeatedMs = 0;
   #cpuMs = 0;
+  readonly #batchHours: number;
   readonly failed: number[] = [];
+
+  constructor(batchHours = defaultBatchHours) {
+    this.#batchHours = batchHours;
+  }
 
   add({ report, cpuMs, again }: SimAnswer, ok: boolean): void {
     this.#seeds++;
@@ -57,7 +62,7 @@ export class SimSummary {
 
   /** What never happened in a batch that is long enough to show it. */
   get vacuous(): readonly string[] {
-    if (this.#simulatedMs < batchHours * hourMs) return [];
+    if (this.#simulatedMs < this.#batchHours * hourMs) return [];
     return [...this.#happened].filter(([, times]) => times === 0).map(([what]) => what);
   }
 

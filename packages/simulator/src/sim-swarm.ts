@@ -2,6 +2,7 @@ import { completeNodeOptions, type CoreConfig, type NodeOptions } from '@coterie
 import { SeededRandom } from '@coterie/raft/testing';
 import type { IntegrityOptions } from '@coterie/peer/parts';
 import { familyNames, type DrillName, type FamilyName } from './faults/fault-names.js';
+import type { MembershipParameters } from './membership/membership-parameters.js';
 import { recipeNames, type RecipeName } from './recipes/recipe-names.js';
 
 /** What one run is made of, all of it drawn from its seed unless the caller sets it. */
@@ -51,13 +52,15 @@ export interface SimParameters {
   readonly drills: readonly DrillName[];
   /** Mean time from the end of a drill to the next. */
   readonly drillEveryMs: number;
+  /** Set in the membership world. */
+  readonly membership?: MembershipParameters;
 }
 
 /**
  * What a run is made of; what is left out is drawn from the seed. Of options and core only what is named is set.
  * `meanMs`: the mean of `simulatedMs` over many seeds, where that is left out; default 60,000.
  */
-export interface SimOptions extends Partial<Omit<SimParameters, 'options' | 'core'>> {
+export interface SimOptions extends Partial<Omit<SimParameters, 'options' | 'core' | 'membership'>> {
   readonly meanMs?: number;
   /** Some clients use recipes. Left out: none do, unless `recipeClients` says how many. */
   readonly recipes?: boolean;
@@ -65,6 +68,8 @@ export interface SimOptions extends Partial<Omit<SimParameters, 'options' | 'cor
   readonly config?: boolean;
   readonly options?: Partial<NodeOptions>;
   readonly core?: Partial<CoreConfig>;
+  /** Runs the membership world, in which members join and leave. Omitted fields are drawn from the seed. */
+  readonly membership?: Partial<MembershipParameters>;
 }
 
 const defaultMeanMs = 60_000;
@@ -116,7 +121,7 @@ export function drawParameters(seed: number, choice: SimOptions = {}): SimParame
     drills: [],
     drillEveryMs: defaultDrillEveryMs,
   };
-  const { options, core, meanMs: _, recipes: _recipes, config: _config, ...given } = choice;
+  const { options, core, meanMs: _, recipes: _recipes, config: _config, membership: _membership, ...given } = choice;
   const chosen = Object.fromEntries(Object.entries(given).filter(([, value]) => value !== undefined));
   return {
     ...{ ...drawn, ...chosen },

@@ -1,4 +1,5 @@
-import { runSeed, type SimReport } from './sim-run.js';
+import type { SimReport } from './sim-report.js';
+import { runSeed } from './sim-run.js';
 import type { SimOptions } from './sim-swarm.js';
 
 /** What a worker is asked for: one seed, once or twice. */

@@ -8,7 +8,7 @@ import { SafetyChecks } from './checks/safety-checks.js';
 import type { ClientHost } from './clients/client-host.js';
 import { FaultAtlas } from './fault-atlas.js';
 import { RemoteHosts } from './remote/remote-hosts.js';
-import { linkIds, SimMember, type Death } from './sim-member.js';
+import { linkIds, SimMember, type Death, type MemberChecks, type Placement } from './sim-member.js';
 import { SimMachine, type DiskCopy } from './sim-storage.js';
 import { SimCounts } from './sim-counts.js';
 import type { SimParameters } from './sim-swarm.js';
@@ -22,7 +22,8 @@ export class SimWorld {
   readonly random: SeededRandom;
   readonly network: MemoryNetwork;
   readonly peers: Readonly<Record<string, string>>;
-  readonly links: ReadonlyMap<string, number>;
+  /** Each machine's id on the network. */
+  readonly links: Map<string, number>;
   readonly machines = new Map<string, SimMachine>();
   readonly running = new Map<string, SimMember>();
   readonly checks: SafetyChecks;
@@ -40,6 +41,8 @@ export class SimWorld {
   readonly #onDeath: ((member: SimMember, how: Death) => void)[] = [];
   readonly #onBoot: ((member: SimMember) => void)[] = [];
   readonly #onRevision: ((revision: number, events: readonly RawEvent[]) => void)[] = [];
+  readonly #onRaftEvent: ((member: SimMember, event: RaftEvent) => void)[] = [];
+  readonly #onMessage: ((member: SimMember, message: Message) => void)[] = [];
   #confIndex = 0;
   /** The members of the newest configuration that anybody has applied. */
   #listed: ReadonlySet<NodeId> = new Set();
@@ -70,7 +73,7 @@ export class SimWorld {
     });
     const names = Array.from({ length: parameters.members }, (_, i) => String.fromCharCode(97 + i));
     this.peers = Object.fromEntries(names.map((name) => [name, `memory://${name}`]));
-    this.links = linkIds(this.peers);
+    this.links = new Map(linkIds(this.peers));
     this.checks = new SafetyChecks(parameters.options, (problem) => this.report(problem), this.#mixed);
     const { leaseReads } = parameters.options;
     this.leases = new LeaseLedger((problem) => this.report(problem), this.counts, leaseReads);
@@ -124,6 +127,16 @@ export class SimWorld {
     this.#onRevision.push(fn);
   }
 
+  /** Calls `fn` for every event of every member's Raft node. */
+  onRaftEvent(fn: (member: SimMember, event: RaftEvent) => void): void {
+    this.#onRaftEvent.push(fn);
+  }
+
+  /** Calls `fn` for every Raft message that reaches a process, even a paused one. */
+  onMessage(fn: (member: SimMember, message: Message) => void): void {
+    this.#onMessage.push(fn);
+  }
+
   report(problem: string): void {
     if (this.problems.length < 20) this.problems.push(`at ${(this.time.now / 1000).toFixed(3)} s: ${problem}`);
   }
@@ -140,14 +153,21 @@ export class SimWorld {
   }
 
   boot(name: string): SimMember {
+    return this.start(name, this.checks);
+  }
+
+  protected start(name: string, checks: MemberChecks, placement?: Placement): SimMember {
     const member = new SimMember(name, this.machines.get(name)!, {
       time: this.time,
       random: this.random,
       network: this.network,
       peers: this.peers,
       parameters: this.parameters,
-      checks: this.checks,
-      onDelivered: (message) => this.#onDelivered(message),
+      ...{ checks, placement },
+      onDelivered: (to, message) => {
+        this.#onDelivered(message);
+        for (const fn of this.#onMessage) fn(to, message);
+      },
       onEvent: (from, event) => this.#onEvent(from, event),
       onCondemned: (from, reason) => this.#onCondemned(from, reason),
       onRebuilt: (from) => this.#onRebuilt(from),
@@ -253,6 +273,7 @@ export class SimWorld {
     if (event.type === 'conf') this.#onConf(member, event.index, event.conf);
     if (event.type === 'snapshot' && event.action === 'installed') this.counts.add('snapshot installed');
     this.checks.onEvent(member, event);
+    for (const fn of this.#onRaftEvent) fn(member, event);
   }
 
   /** Length and first letter tell the types of messages apart. */

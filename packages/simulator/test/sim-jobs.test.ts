@@ -4,7 +4,7 @@ import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { runTasks, type SimOutcome } from '../src/sim-jobs.js';
-import type { SimReport } from '../src/sim-run.js';
+import type { SimReport } from '../src/sim-report.js';
 import { SimSummary } from '../src/sim-summary.js';
 import { drawParameters } from '../src/sim-swarm.js';
 

@@ -1,0 +1,21 @@
+import type { VirtualTime } from '@coterie/raft/testing';
+import type { Settle } from '../run-until.js';
+import type { ClientHost } from './client-host.js';
+
+/** Writes a key through one process, with retries. @returns whether the write was acknowledged in time */
+export function writeAt(
+  { time }: { readonly time: VirtualTime },
+  host: ClientHost,
+  key: string,
+  settle: Settle,
+): Promise<boolean> {
+  let done = false;
+  const attempt = (): void => {
+    host.engine.write({ kind: 'put', key, value: Buffer.from('x'), prev: false }, { timeoutMs: 5000 }).then(
+      () => (done = true),
+      () => time.schedule(100, attempt),
+    );
+  };
+  attempt();
+  return settle(`a write at ${host.name}`, () => done);
+}

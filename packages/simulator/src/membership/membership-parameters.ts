@@ -1,0 +1,35 @@
+/** The configuration of one run of the membership world. */
+export interface MembershipParameters {
+  /** How the first members find each other: a static list, DNS, or a discovery service. */
+  readonly formation: 'static' | 'dns' | 'service';
+  /** The length of the static list, or `cluster.expect`. */
+  readonly founders: number;
+  /** Autopilot's settings. Undefined if it is off. */
+  readonly autopilot:
+    { readonly voters: number | undefined; readonly minVoters: number; readonly deadAfterMs: number } | undefined;
+  readonly joinTimeoutMs: number;
+  /** The operator starts no more processes than this. */
+  readonly hostsMax: number;
+  /** What the operator does. */
+  readonly actions: readonly (
+    | 'join'
+    | 'add'
+    | 'abandon'
+    | 'duplicate'
+    | 'promote'
+    | 'demote'
+    | 'remove'
+    | 'leave'
+    | 'replace'
+    | 'move'
+    | 'restart'
+    | 'transfer'
+    | 'badUrl'
+  )[];
+  /** The mean time between two actions. */
+  readonly actionEveryMs: number;
+  /** The faults of machines. Those of the network, clocks and disk latency are in `families`. */
+  readonly faults: readonly ('crash' | 'wipe' | 'destroy' | 'rollBack')[];
+  /** The mean time between two faults of machines. */
+  readonly faultEveryMs: number;
+}

@@ -1,0 +1,115 @@
+import type { Member } from '@coterie/peer/parts';
+import { isDialable } from './address-transport.js';
+import type { CallLedger } from './call-ledger.js';
+import type { Host } from './host.js';
+import type { Hosting } from './hosting.js';
+import type { MembershipWorld } from './membership-world.js';
+
+const repairEveryMs = 500;
+const callTimeoutMs = 3000;
+const votersMax = 9;
+
+/**
+ * What an operator has to do after the faults, and no more. It starts stopped processes, stops those that cannot join,
+ * corrects `join` lists that name no member, and removes dead members that the cluster does not remove by itself.
+ */
+export class Repairs {
+  readonly #world: MembershipWorld;
+  readonly #hosting: Hosting;
+  readonly #calls: CallLedger;
+  #removing = false;
+  #stopped = false;
+
+  constructor(world: MembershipWorld, hosting: Hosting, calls: CallLedger) {
+    this.#world = world;
+    this.#hosting = hosting;
+    this.#calls = calls;
+    world.onDeath(() => (this.#removing = false));
+  }
+
+  start(): void {
+    if (this.#stopped) return;
+    const world = this.#world;
+    for (const host of world.hosts) this.#repairHost(host);
+    this.#removeDead();
+    const { autopilot, founders } = world.membership;
+    const candidates = world.hosts.filter((host) => !host.learner && mayVote(world.recordOf(host)));
+    const needed = world.uid === undefined ? founders : (autopilot?.minVoters ?? 0);
+    if (candidates.length < needed && world.canProvision()) this.#hosting.provision({ url: world.newAddress() });
+    world.time.schedule(repairEveryMs, () => this.start());
+  }
+
+  stop(): void {
+    this.#stopped = true;
+  }
+
+  /** What the cluster still has to do. Undefined once hosts and members match, and the right members vote. */
+  get pending(): string | undefined {
+    const world = this.#world;
+    const { latest, proposed } = world.confs;
+    if (latest === undefined || world.leader === undefined) return 'a leader';
+    if (latest.conf.votersOutgoing.length > 0 || proposed.length > 0) return 'the end of a change';
+    for (const { id, name, url, joining } of latest.members) {
+      const host = world.holderOf(id);
+      if (host === undefined) return `the removal of ${name} (${id})`;
+      if (host.url !== url) return `the new address of ${name}`;
+      if (joining === true) return `the end of ${name}'s join`;
+    }
+    for (const host of world.hosts) {
+      if (world.recordOf(host) === undefined) return `that ${host.label} joins or stops`;
+      if (world.running.get(host.label)?.engine.status.state !== 'ready') return `that ${host.label} is ready`;
+    }
+    const { autopilot } = world.membership;
+    const wanted = autopilot === undefined ? votersMax : (autopilot.voters ?? (latest.members.length >= 7 ? 5 : 3));
+    const least = Math.min(wanted, latest.members.filter(mayVote).length);
+    return latest.conf.voters.length < least ? `${least} voters` : undefined;
+  }
+
+  #repairHost(host: Host): void {
+    const world = this.#world;
+    const member = world.running.get(host.label);
+    const record = world.recordOf(host);
+    if (record === undefined) {
+      const rival = world.hosts.find((each) => each !== host && each.name === host.name && world.recordOf(each));
+      const ends = member?.removed === true || rival !== undefined || !isDialable(host.url);
+      if (ends && this.#hosting.destroy(host)) return;
+    }
+    const holdsLevel = member?.holdsLevel === true;
+    if (member?.engine.status.state === 'closed' || holdsLevel) world.die(host.label, 'kill');
+    // The cluster does not know this host's address, so the host has to find the cluster.
+    if (record?.url !== host.url && world.membership.formation === 'static') {
+      const urls = world.memberUrls(host);
+      const known = host.join ?? Object.values(host.peers);
+      if (urls.length > 0 && !known.some((url) => urls.includes(url))) {
+        world.die(host.label, 'kill');
+        this.#hosting.updateJoin(host);
+      }
+    }
+    world.ensureRunning(host);
+  }
+
+  #removeDead(): void {
+    const world = this.#world;
+    const { autopilot } = world.membership;
+    const automatic = ({ joining, listed, wanted }: Member): boolean =>
+      joining === true || (autopilot !== undefined && listed !== true && wanted !== 'demoted');
+    const dead = world.confs.members.find(
+      (member) => !automatic(member) && !world.hosts.some((host) => replaces(host, member)),
+    );
+    const { leader } = world;
+    if (dead === undefined || leader === undefined || this.#removing) return;
+    this.#removing = true;
+    void this.#calls.call(leader, { kind: 'remove', name: dead.name }, callTimeoutMs).then(() => {
+      this.#removing = false;
+    });
+  }
+}
+
+function mayVote(member: Member | undefined): boolean {
+  return member?.wanted !== 'learner' && member?.wanted !== 'demoted';
+}
+
+/** Whether the host is this member, or will take its place. */
+function replaces(host: Host, member: Member): boolean {
+  return host.name === member.name;
+}

@@ -1,0 +1,105 @@
+import { SeededRandom } from '@coterie/raft/testing';
+import { checkFinalStates } from '../checks/final-checks.js';
+import { checkHistory } from '../checks/history-checks.js';
+import { isQuorum } from '../checks/quorums.js';
+import { ClientHistory } from '../clients/client-history.js';
+import { startClients } from '../clients/client-loop.js';
+import { writeAt } from '../clients/write-at.js';
+import { ClockFaults } from '../faults/clock-faults.js';
+import { DiskStallFaults } from '../faults/disk-stalls.js';
+import { NetworkFaults } from '../faults/network-faults.js';
+import { states } from '../member-states.js';
+import { runUntil } from '../run-until.js';
+import { reportOf, type SimReport } from '../sim-report.js';
+import type { SimOptions } from '../sim-swarm.js';
+import { CallLedger } from './call-ledger.js';
+import { drawMembership } from './draw-membership.js';
+import { HostFaults } from './host-faults.js';
+import { Hosting } from './hosting.js';
+import { isIntact } from './loss-rules.js';
+import { MembershipWorld } from './membership-world.js';
+import { Operator } from './operator.js';
+import { checkRecords, checkStops } from './record-checks.js';
+import { Repairs } from './repairs.js';
+import { checkSecondCluster } from './second-cluster.js';
+import { StepChecks } from './step-checks.js';
+
+/** How long the cluster may take for each step of its recovery, in addition to the deadline of an unused `add`. */
+const convergeMs = 60_000;
+/** The recovery is checked at this interval. */
+const lookEveryMs = 100;
+const sharedFamilies = { network: NetworkFaults, clocks: ClockFaults, disks: DiskStallFaults };
+
+/** One seed of the membership world: changes under faults, then recovery, then the clients' history. */
+export async function runMembership(seed: number, options: SimOptions): Promise<SimReport> {
+  const parameters = drawMembership(seed, options);
+  const chance = (stream: number): SeededRandom => new SeededRandom((seed ^ 0x3e3b) * 31 + stream);
+  const world = new MembershipWorld(seed, parameters);
+  const history = new ClientHistory();
+  const calls = new CallLedger(world);
+  const hosting = new Hosting(world, chance(0));
+  new StepChecks(world, calls);
+  checkRecords(world, calls);
+  checkStops(world, calls);
+  const own = [new Operator(world, hosting, calls, chance(1)), new HostFaults(world, hosting, chance(2))];
+  for (const family of own) world.counts.declare(family.counts);
+  const shared = (['network', 'clocks', 'disks'] as const).flatMap((name, i) =>
+    parameters.families.includes(name) ? [new sharedFamilies[name](world, chance(3 + i), parameters.simulatedMs)] : [],
+  );
+  let quorumLost = false;
+  // A disk can be lost just before a change that counts on it. `StepChecks` verifies that the leader could not know.
+  world.onConfiguration(({ conf }) =>
+    world.time.schedule(0, () => {
+      if (conf === world.confs.latest?.conf && !isQuorum(conf, (id) => isIntact(world, id))) quorumLost = true;
+    }),
+  );
+  for (const host of world.hosts) hosting.startWithin(host, world.random.pick([1, 1, 1, 3000]));
+  upgradeLater(world);
+  startClients(world, history, seed);
+  for (const family of [...shared, ...own]) family.start();
+  await runUntil(world, () => quorumLost, parameters.simulatedMs);
+  for (const family of [...shared, ...own]) family.stop();
+  const recovered = await recover(world, new Repairs(world, hosting, calls), () => quorumLost);
+  if (recovered) checkHistory(history, world.recorder.log, (problem) => world.report(problem));
+  else if (quorumLost) world.counts.add('run ended early: a disk was lost just before a change');
+  return reportOf(seed, world, history);
+}
+
+/** Restarts the founder that holds the feature level back. */
+function upgradeLater(world: MembershipWorld): void {
+  world.time.schedule(world.parameters.heldMs, () => {
+    for (const member of world.alive.filter(({ holdsLevel }) => holdsLevel)) {
+      world.die(member.name, 'kill');
+      world.boot(member.name);
+    }
+  });
+}
+
+/** Checks liveness: without faults, the members must match the hosts, accept writes and reach one state. */
+async function recover(world: MembershipWorld, repairs: Repairs, hopeless: () => boolean): Promise<boolean> {
+  const limitMs = convergeMs + 10 * world.membership.joinTimeoutMs;
+  const settle = async (what: string | (() => string), condition: () => boolean): Promise<boolean> => {
+    await runUntil(world, () => condition() || hopeless(), limitMs);
+    if (hopeless() || world.problems.length > 0) return false;
+    if (condition()) return true;
+    const missing = typeof what === 'string' ? what : what();
+    world.report(`convergence: not within ${limitMs} ms after the faults: ${missing} (${states(world)})`);
+    return false;
+  };
+  let pending = repairs.pending;
+  let stableLooks = 0;
+  const look = (): void => {
+    pending = repairs.pending;
+    stableLooks = pending === undefined ? stableLooks + 1 : 0;
+    world.time.schedule(lookEveryMs, look);
+  };
+  repairs.start();
+  look();
+  const stable = (): boolean => stableLooks * lookEveryMs > world.parameters.options.electionTimeoutMs;
+  if (!(await settle(() => pending ?? 'a stable configuration', stable))) return false;
+  repairs.stop();
+  for (const member of world.alive) if (!(await writeAt(world, member, `last/${member.name}`, settle))) return false;
+  await checkFinalStates(world, settle);
+  if (world.problems.length === 0) await checkSecondCluster(world, settle);
+  return world.problems.length === 0 && !hopeless();
+}
