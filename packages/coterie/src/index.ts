@@ -91,3 +91,8 @@ export type { BackupHeader, BackupOptions, BackupReport, ByteSink, ByteSource, R
 export { traceWithOpenTelemetry, type Tracing, type TracingOptions } from '@coterie/kv';
 export type { TracingApi, TracingProvider, TracingSpan, TracingSpanContext } from '@coterie/kv';
 export type { TraceContext, TracedCall, TracedCommit, TracedWrite } from '@coterie/kv';
+export { createHttpHandler, createMetricProducer, registerOpenTelemetry, registerPromClient } from '@coterie/peer';
+export { toPrometheusText, type HttpHandler, type HttpHandlerOptions, type MetricsRegistration } from '@coterie/peer';
+export type { OpenTelemetryMetricsOptions, PeerMetricProducer, PromClientRegistry } from '@coterie/peer';
+export type { HistogramMetric, Metric, MetricLabels, PeerMetrics, ValueMetric } from '@coterie/peer';
+export type { HistogramValue } from '@coterie/kv';

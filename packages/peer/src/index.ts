@@ -42,3 +42,10 @@ export {
 } from './offline/recover-cluster.js';
 export type { RecoveryReport } from './offline/recover-storage.js';
 export type { DataDirReport, SurveyedMember } from './offline/read-data-dir.js';
+export type { HistogramMetric, Metric, MetricLabels, PeerMetrics, ValueMetric } from './api/metrics.js';
+export { createHttpHandler, type HttpHandler, type HttpHandlerOptions } from './monitoring/http-handler.js';
+export { registerOpenTelemetry, type OpenTelemetryMetricsOptions } from './monitoring/otel-instruments.js';
+export { createMetricProducer, type PeerMetricProducer } from './monitoring/otel-producer.js';
+export { registerPromClient, type PromClientRegistry } from './monitoring/prom-client.js';
+export { toPrometheusText } from './monitoring/prometheus-text.js';
+export type { MetricsRegistration } from './monitoring/sources.js';

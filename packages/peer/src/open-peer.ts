@@ -9,6 +9,7 @@ import { PeerEngine } from './calls/peer-engine.js';
 import { PeerHandle } from './calls/peer-handle.js';
 import { ClientServer } from './clients/client-server.js';
 import { diskStorage, memoryStorage } from './data-dir/port-storage.js';
+import { EngineMeter } from './metrics/engine-meter.js';
 import { warnOfIgnoredOptions } from './options/ignored-options.js';
 import { resolvePeerLimits } from './options/peer-limits.js';
 import { asksForCertificates, checkPeerOptions, type PeerOptions } from './options/peer-options.js';
@@ -68,12 +69,15 @@ export async function openPeerEngine(options: PeerOptions): Promise<OpenEngine> 
   const transport = cluster.solo === true ? undefined : (options.transport ?? wsTransport(options, clients, logger));
   const storage =
     options.dataDir === undefined ? memoryStorage() : diskStorage(options.dataDir, limits.checkpointBytes);
+  const clock = options.clock ?? ownClock;
+  const { electionTimeoutMs } = limits.node;
+  const meter = new EngineMeter({ clock, logger, electionTimeoutMs, dataDir: options.dataDir, transport });
   const engine = new PeerEngine({
     name,
     clusterId: cluster.id,
     url: options.advertise ?? peers[name]!,
     peers: { ...peers },
-    ports: { clock: options.clock ?? ownClock, turns: systemTurns, wall: systemWall, random: systemRandom },
+    ports: { clock, turns: systemTurns, wall: systemWall, random: systemRandom },
     storage,
     ...(transport === undefined ? {} : { transport }),
     options: limits.node,
@@ -87,10 +91,13 @@ export async function openPeerEngine(options: PeerOptions): Promise<OpenEngine> 
     patient: options.requestTimeoutMs === undefined,
     closeTimeoutMs: options.closeTimeoutMs ?? 5000,
     logger,
+    meter,
+    observer: (event) => meter.raft.observe(event),
   });
   await storage.untilLeft();
   clients.open(engine);
   await engine.start();
+  meter.runUntil(engine.stopped(null, {}));
   const keepAlive = (on: boolean): void => {
     for (const each of holdsProcess(transport) ? [ownClock, transport] : [ownClock]) {
       if (on) each.ref();

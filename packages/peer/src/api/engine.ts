@@ -10,6 +10,7 @@ import {
 import type { BackupChunk, BackupRequest } from '@coterie/mvcc';
 import type { LinkFaultReason } from '@coterie/raft';
 import type { StoreStatistics } from '@coterie/store';
+import type { PeerMetrics } from './metrics.js';
 import type { MemberChange, MemberInfo } from './members.js';
 
 export type { MemberInfo };
@@ -150,6 +151,8 @@ export interface Engine extends KvEngine {
   /** A linearizable read of the quotas. */
   quotas(request: null, control: CallControl): Promise<readonly QuotaInfo[]>;
   diagnostics(request: null, control: CallControl): Promise<PeerDiagnostics>;
+  /** Answers in every state, without waiting for other members. */
+  metrics(request: null, control: CallControl): Promise<PeerMetrics>;
   /** Streams the current status, then the latest one after each change. */
   statuses(request: null): EngineStream<PeerStatus>;
   /** Streams the traced writes that this peer has committed as the leader. It has one reader. */
@@ -171,6 +174,7 @@ export const engineSurface: Surface<Engine> = {
   backup: 'stream',
   quotas: 'read',
   diagnostics: 'read',
+  metrics: 'read',
   statuses: 'stream',
   tracedCommits: 'stream',
   stopped: 'read',

@@ -2,6 +2,7 @@ import type { CoterieError } from '@coterie/errors';
 import type { CallOptions, EndlessOptions, Kv } from '@coterie/kv';
 import type { BackupOptions, BackupReport, ByteSink } from '@coterie/mvcc';
 import type { PeerDiagnostics, PeerStatus, QuotaInfo } from './engine.js';
+import type { PeerMetrics } from './metrics.js';
 import type { Members } from './members.js';
 
 export type { Members };
@@ -90,6 +91,11 @@ export interface Peer extends Kv, AsyncDisposable {
    *   ERR_OVERLOADED if writes during the backup retain too much memory; ERR_ABORTED, ERR_CORRUPT, ERR_CLOSED
    */
   backup(to: ByteSink, opts?: BackupOptions): Promise<BackupReport>;
+  /**
+   * Returns the counters, gauges and histograms of this peer and of the recipes that run on it. It needs no quorum, and
+   * works in every state. See `docs/monitoring.md`.
+   */
+  metrics(opts?: CallOptions): Promise<PeerMetrics>;
   /** Returns internal metrics for tests, benchmarks and support, such as the state hash, syncs and pending writes. */
   diagnostics(opts?: CallOptions): Promise<PeerDiagnostics>;
   /**

@@ -18,9 +18,12 @@ import type { Random } from '@coterie/raft';
 import { Deadlines, type HistoryInfo } from '@coterie/session';
 import type { Engine, MemberInfo, PeerDiagnostics, PeerStatus, QuotaInfo, StopReason } from '../api/engine.js';
 import type { MemberChange } from '../api/members.js';
+import type { PeerMetrics } from '../api/metrics.js';
 import { PeerLifecycle } from '../lifecycle/peer-lifecycle.js';
 import type { PeerParts } from '../lifecycle/peer-parts.js';
-import { diagnosticsOf, quotaInfos } from '../lifecycle/status.js';
+import { diagnosticsOf, quotaInfos, statusOf } from '../lifecycle/status.js';
+import type { CallMeter } from '../metrics/call-meter.js';
+import { collectMetrics } from '../metrics/engine-meter.js';
 import { transfer } from '../replica/leadership-transfer.js';
 import { errorForCall, noLeaderError } from '../replica/peer-errors.js';
 import type { Replica } from '../replica/replica.js';
@@ -37,6 +40,7 @@ const voterPollMs = 20;
  * {@link PeerLifecycle} cannot serve.
  */
 export class PeerEngine implements Engine {
+  readonly calls: CallMeter | undefined;
   readonly #parts: PeerParts;
   readonly #deadlines: Deadlines;
   readonly #lifecycle: PeerLifecycle;
@@ -45,6 +49,7 @@ export class PeerEngine implements Engine {
   constructor(parts: PeerParts) {
     const deadlines = new Deadlines(parts.ports.clock);
     const lifecycle = new PeerLifecycle(parts, deadlines);
+    this.calls = parts.meter?.calls;
     this.#parts = parts;
     this.#deadlines = deadlines;
     this.#lifecycle = lifecycle;
@@ -78,7 +83,13 @@ export class PeerEngine implements Engine {
     return { uid, revision, compactRevision };
   }
 
-  async write(request: WriteRequest, control: CallControl): Promise<WriteResult> {
+  write(request: WriteRequest, control: CallControl): Promise<WriteResult> {
+    const written = this.#write(request, control);
+    this.calls?.countWrite(written);
+    return written;
+  }
+
+  async #write(request: WriteRequest, control: CallControl): Promise<WriteResult> {
     const replica = this.replica ?? (await this.#awaitReplica('a write', control, 'not-applied'));
     const { stage } = this.#lifecycle;
     const { requestTimeoutMs } = this.#parts;
@@ -102,17 +113,20 @@ export class PeerEngine implements Engine {
     request: GetRequest,
     control: CallControl,
   ): Promise<{ readonly revision: number; readonly entry?: RawEntry }> {
+    if (this.calls !== undefined && request.handover !== true) this.calls.gets[request.consistency]++;
     const replica = await this.fresh('a get', request, control);
     if (request.handover === true) return handoverAnswer(replica, request.key);
     return replica.machine.get(request.key, request.revision);
   }
 
   async range(request: RangeRequest, control: CallControl): Promise<{ readonly revision: number } & RawRange> {
+    if (this.calls !== undefined) this.calls.ranges[request.consistency]++;
     const replica = await this.fresh('a range', request, control);
     return replica.machine.range(request);
   }
 
   iterate(request: IterateRequest): EngineStream<RawEntry> {
+    if (this.calls !== undefined) this.calls.iterations++;
     return deferredStream(async (signal) => {
       // Linearizable at its start, then pinned to that revision.
       const replica = await this.fresh('an iterate', { consistency: 'linearizable' }, { signal });
@@ -209,6 +223,12 @@ export class PeerEngine implements Engine {
     return diagnosticsOf(replica, stage.name === 'running' ? stage.scrubRounds : 0);
   }
 
+  async metrics(_: null, _control: CallControl): Promise<PeerMetrics> {
+    // The published status may be a heartbeat old.
+    const { stage, view } = this.#lifecycle;
+    return collectMetrics(this.#parts, statusOf(this.#parts.name, stage, view), stage.replica);
+  }
+
   statuses(_: null): EngineStream<PeerStatus> {
     return this.#lifecycle.status.stream();
   }
@@ -252,12 +272,17 @@ export class PeerEngine implements Engine {
 
   /** Returns the replica once it meets the read's consistency. */
   async fresh(what: string, request: Freshness, control: CallControl): Promise<Replica> {
-    const replica = this.replica ?? (await this.#awaitReplica(what, control));
-    if (this.#refusal !== undefined) throw errorForCall(this.#refusal, undefined);
-    await this.#explainNoLeader(this.#reads.pass(what, replica, request, control), control);
-    // Damage may have been found during the wait.
-    if (this.#refusal !== undefined) throw errorForCall(this.#refusal, undefined);
-    return replica;
+    try {
+      const replica = this.replica ?? (await this.#awaitReplica(what, control));
+      if (this.#refusal !== undefined) throw errorForCall(this.#refusal, undefined);
+      await this.#explainNoLeader(this.#reads.pass(what, replica, request, control), control);
+      // Damage may have been found during the wait.
+      if (this.#refusal !== undefined) throw errorForCall(this.#refusal, undefined);
+      return replica;
+    } catch (error) {
+      this.calls?.countReadFailure(error);
+      throw error;
+    }
   }
 
   /** Waits until this peer is a member. */

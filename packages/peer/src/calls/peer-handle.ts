@@ -4,6 +4,8 @@ import {
   KvHandle,
   onceAborted,
   options,
+  placeOf,
+  recipeMeterOf,
   signalOf,
   type CallControl,
   type CallOptions,
@@ -14,6 +16,9 @@ import { backUp, type BackupOptions, type BackupReport, type ByteSink } from '@c
 import { memberCalls, transferRequest } from '@coterie/session';
 import type { Engine, PeerDiagnostics, PeerStatus } from '../api/engine.js';
 import type { Members, Peer, PeerClosed, Quotas } from '../api/peer.js';
+import type { PeerMetrics } from '../api/metrics.js';
+import { describe } from '../metrics/catalog.js';
+import { recipeReadings } from '../metrics/recipe-readings.js';
 import { quotaCalls } from './quota-calls.js';
 import { publishCommits } from './trace-calls.js';
 
@@ -121,6 +126,11 @@ export class PeerHandle extends KvHandle implements Peer {
   async backup(to: ByteSink, opts?: BackupOptions): Promise<BackupReport> {
     this.lifecycle.assertOpen();
     return this.hold.during(backUp((request) => this.#parts.engine.backup(request), to, opts));
+  }
+
+  async metrics(opts?: CallOptions): Promise<PeerMetrics> {
+    const ofEngine = await this.hold.duringRead(this.#parts.engine.metrics(null, callControl(opts)));
+    return { ...ofEngine, metrics: describe(recipeReadings(recipeMeterOf(placeOf(this).store)), ofEngine.metrics) };
   }
 
   async diagnostics(opts?: CallOptions): Promise<PeerDiagnostics> {

@@ -149,11 +149,12 @@ export class ClientHandler extends ClientManagement implements MemberEngine {
       this.#subscriber = replica.clients.follow(nonce);
       return this.#subscriber;
     };
-    return deferredStream((signal) => {
+    const news = deferredStream((signal) => {
       const subscribing = follow(signal);
       this.#subscribing ??= subscribing.catch(() => undefined);
       return subscribing;
     });
+    return this.#engine.calls?.countOutcomes(news) ?? news;
   }
 
   submit(request: Parameters<MemberEngine['submit']>[0]): void {

@@ -112,6 +112,7 @@ export class PeerLifecycle {
 
   publish(): void {
     this.status.set(statusOf(this.#parts.name, this.#stage, this.view));
+    this.#parts.meter?.log.update(this.status.value);
   }
 
   // ------------------------------------------------------------------------------------------------------------- start

@@ -5,6 +5,7 @@ import type { CoreConfig, NodeOptions, Observer, Transport } from '@coterie/raft
 import type { PeerStorage } from '../data-dir/storage.js';
 import type { IntegrityOptions } from '../integrity/integrity-monitor.js';
 import type { MembershipPolicy } from '../membership/membership-policy.js';
+import type { EngineMeter } from '../metrics/engine-meter.js';
 import type { SystemPorts } from '../replica/replica.js';
 
 /** The configuration and dependencies of a `PeerEngine`. */
@@ -51,6 +52,8 @@ export interface PeerParts {
   readonly logger: Logger;
   /** Receives the Raft node's events, for tests and monitoring. Must not throw. */
   readonly observer?: Observer;
+  /** Counts calls and logs status changes. */
+  readonly meter?: EngineMeter;
 }
 
 /** The highest feature level that a member accepts: its build's, capped by `featureLevelMax`. */

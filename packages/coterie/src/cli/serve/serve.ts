@@ -1,5 +1,5 @@
 import type { Logger } from '@coterie/kv';
-import { openPeer, type Peer } from '@coterie/peer';
+import { createHttpHandler, openPeer, type Peer } from '@coterie/peer';
 import { monotonicNow } from '@coterie/system';
 import type { Command } from '../command.js';
 import { exitCodes, report } from '../errors.js';
@@ -60,8 +60,8 @@ async function start(settings: Settings, logger: Logger, opened: { close(): Prom
 }
 
 /** The handlers on the `--http` address, in the order in which they are offered a request. */
-function httpHandlers(_peer: Peer): readonly HttpHandler[] {
-  return [(_request, _response, next) => next()];
+function httpHandlers(peer: Peer): readonly HttpHandler[] {
+  return [createHttpHandler(peer)];
 }
 
 /** Resolves at the first SIGTERM or SIGINT. A later one ends the process at once. */

@@ -1,0 +1,93 @@
+import { CoterieError } from '@coterie/errors';
+import type { Consistency, EngineStream } from '@coterie/kv';
+import { replicatedLimits } from '@coterie/kv/commands';
+import type { SessionNews } from '@coterie/session';
+import { sample, type Readings } from './catalog.js';
+
+/** These series exist from the start, because `increase()` cannot see the first event of a new series. */
+const commonFailures = ['ERR_NO_LEADER', 'ERR_TIMEOUT', 'ERR_OVERLOADED', 'ERR_NO_SPACE'];
+
+const byConsistency = (): Record<Consistency, number> => ({ linearizable: 0, serializable: 0, lease: 0 });
+
+/** Counts the reads and writes that one peer serves. */
+export class CallMeter {
+  readonly gets = byConsistency();
+  readonly ranges = byConsistency();
+  iterations = 0;
+  #readFailures = 0;
+  #applied = 0;
+  /** By error code, of which there is a fixed set. */
+  readonly #failed = new Map(commonFailures.map((code) => [code, 0]));
+
+  /** Counts a write of this process when it settles. */
+  countWrite(write: Promise<unknown>): void {
+    write.then(this.#onApplied, this.#onFailed);
+  }
+
+  /** A read that its caller has cancelled is not a failure. */
+  countReadFailure(error: unknown): void {
+    if (!(error instanceof CoterieError && error.code === 'ERR_ABORTED')) this.#readFailures++;
+  }
+
+  /** Counts the writes of a remote client as their outcomes are sent to it. */
+  countOutcomes(stream: EngineStream<SessionNews>): EngineStream<SessionNews> {
+    let session = 0;
+    // A resent write is answered again, and a forbidden one is also settled as a no-op. Each counts once.
+    let settled = 0;
+    const forbidden = new Set<number>();
+    const count = (news: SessionNews): void => {
+      if (news.kind !== 'settled' && news.kind !== 'forbidden') return;
+      if (news.session !== session) {
+        [session, settled] = [news.session, 0];
+        forbidden.clear();
+      }
+      if (news.sequence <= settled) return;
+      if (news.kind === 'forbidden') {
+        if (!forbidden.has(news.sequence)) this.#fail(news.error.code);
+        if (forbidden.size < replicatedLimits.openOperations) forbidden.add(news.sequence);
+        return;
+      }
+      settled = news.sequence;
+      if (forbidden.delete(settled) || typeof news.outcome === 'string') return;
+      if ('code' in news.outcome) this.#fail(news.outcome.code);
+      else this.#applied++;
+    };
+    return {
+      next: async () => {
+        const batch = await stream.next();
+        batch?.forEach(count);
+        return batch;
+      },
+      close: () => stream.close(),
+    };
+  }
+
+  read(): Readings {
+    const reads = (operation: string, counts: Partial<Record<Consistency, number>>): ReturnType<typeof sample>[] =>
+      Object.entries(counts).map(([consistency, count]) => sample(count, { operation, consistency }));
+    return {
+      coterie_proposals_total: [
+        sample(this.#applied, { result: 'applied' }),
+        ...[...this.#failed].map(([code, count]) => sample(count, { result: code.replace(/^ERR_/, '').toLowerCase() })),
+      ],
+      coterie_reads_total: [
+        ...reads('get', this.gets),
+        ...reads('range', this.ranges),
+        ...reads('iterate', { linearizable: this.iterations }),
+      ],
+      coterie_read_failures_total: [sample(this.#readFailures)],
+    };
+  }
+
+  readonly #onApplied = (): void => {
+    this.#applied++;
+  };
+
+  readonly #onFailed = (error: unknown): void => {
+    this.#fail(error instanceof CoterieError ? error.code : 'other');
+  };
+
+  #fail(code: string): void {
+    this.#failed.set(code, (this.#failed.get(code) ?? 0) + 1);
+  }
+}

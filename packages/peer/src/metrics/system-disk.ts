@@ -1,0 +1,58 @@
+import { promises as fs } from 'node:fs';
+import { join } from 'node:path';
+import { clearTimeout, setTimeout } from '@coterie/system';
+import { sample, type Readings } from './catalog.js';
+
+/** A scrape waits this long for the file system, in ms. It then reports the previous values. */
+const diskWaitMs = 500;
+
+/** Measures the data directory and its file system on demand. */
+export class DiskMeter {
+  readonly #dataDir: string;
+  #last: Readings = {};
+  /** Only one measurement runs at a time, so that a hung disk cannot use up the thread pool. */
+  #measuring: Promise<void> | undefined;
+  #hung = false;
+
+  constructor(dataDir: string) {
+    this.#dataDir = dataDir;
+  }
+
+  /** Never rejects. */
+  async read(): Promise<Readings> {
+    if (this.#hung) return this.#last;
+    const measuring = (this.#measuring ??= this.#measure());
+    let timer: NodeJS.Timeout | undefined;
+    await Promise.race([measuring, new Promise((resolve) => (timer = setTimeout(resolve, diskWaitMs)))]);
+    clearTimeout(timer);
+    this.#hung = this.#measuring === measuring;
+    return this.#last;
+  }
+
+  async #measure(): Promise<void> {
+    try {
+      const { bavail, blocks, bsize } = await fs.statfs(this.#dataDir);
+      const space = {
+        coterie_disk_available_bytes: [sample(bavail * bsize)],
+        coterie_disk_size_bytes: [sample(blocks * bsize)],
+      };
+      // Free space is reported even if listing the files takes too long.
+      this.#last = { ...this.#last, ...space };
+      this.#last = { ...space, coterie_data_dir_bytes: [sample(await sizeOf(this.#dataDir))] };
+    } catch {
+      this.#last = {};
+    }
+    this.#measuring = undefined;
+    this.#hung = false;
+  }
+}
+
+/** The size of all files below a directory. Files that are deleted meanwhile, or are unreadable, count as empty. */
+async function sizeOf(directory: string): Promise<number> {
+  let bytes = 0;
+  for (const entry of await fs.readdir(directory, { withFileTypes: true }).catch(() => [])) {
+    const path = join(directory, entry.name);
+    bytes += entry.isDirectory() ? await sizeOf(path) : ((await fs.lstat(path).catch(() => undefined))?.size ?? 0);
+  }
+  return bytes;
+}

@@ -1,0 +1,123 @@
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import { CoterieError, invalid } from '@coterie/errors';
+import type { Peer } from '../api/peer.js';
+import { toPrometheusText } from './prometheus-text.js';
+import { optionsOf, peersOf } from './sources.js';
+
+/** Options of {@link createHttpHandler}. */
+export interface HttpHandlerOptions {
+  /** A path before the three routes, such as `/ops`. Not needed under an Express mount path. Default: none. */
+  prefix?: string | undefined;
+}
+
+/**
+ * A request listener for `node:http`, a middleware for Express, and an `onRequest` hook or route handler for Fastify.
+ * Requests for other paths go to `next`. Without `next`, they get a 404 response.
+ */
+export type HttpHandler = (
+  request: IncomingMessage | { readonly raw: IncomingMessage },
+  response: ServerResponse | { readonly raw: ServerResponse; hijack(): unknown },
+  next?: () => void,
+) => void;
+
+/** How long `/readyz` waits for a quorum to confirm the leader, in ms. Kubernetes waits 1 s for a probe by default. */
+const confirmMs = 800;
+
+const plainText = 'text/plain; charset=utf-8';
+
+interface Reply {
+  readonly status: number;
+  readonly body: string;
+  readonly headers?: Readonly<Record<string, string>>;
+}
+
+/**
+ * Creates an HTTP handler for monitoring one or several peers. It has no authentication and needs no closing.
+ *
+ * - `/metrics`: the Prometheus text format.
+ * - `/livez`: 503 once a peer has failed, was removed or is closed. A restart cannot restore a quorum, so it stays 200
+ *   without one.
+ * - `/readyz`: 200 only while a quorum confirms the leader and the peer has caught up.
+ *
+ * @throws CoterieError ERR_INVALID_ARGUMENT
+ */
+export function createHttpHandler(peer: Peer | readonly Peer[], opts?: HttpHandlerOptions): HttpHandler {
+  const peers = peersOf(peer);
+  const prefix = prefixOf(opts);
+  const routes = new Map<string, () => Promise<Reply>>([
+    [`${prefix}/metrics`, shared(() => scrape(peers))],
+    [`${prefix}/livez`, () => probe(peers, whyNotLive)],
+    [`${prefix}/readyz`, shared(() => probe(peers, whyNotReady))],
+  ]);
+  return (request, response, next) => {
+    const { url = '', method } = 'raw' in request && 'hijack' in response ? request.raw : (request as IncomingMessage);
+    const route = routes.get(url.split('?', 1)[0]!.replace(/\/$/, ''));
+    if (route === undefined && typeof next === 'function') {
+      next();
+      return;
+    }
+    if ('hijack' in response) response.hijack();
+    const raw = 'hijack' in response ? response.raw : response;
+    if (route === undefined) send(raw, { status: 404, body: `not found; try ${[...routes.keys()].join(', ')}\n` });
+    else if (method !== 'GET' && method !== 'HEAD')
+      send(raw, { status: 405, body: 'only GET and HEAD are allowed\n', headers: { allow: 'GET, HEAD' } });
+    else
+      route().then(
+        (reply) => send(raw, reply),
+        (error: unknown) => send(raw, { status: 500, body: `${codeOf(error)}\n` }),
+      );
+  };
+}
+
+function prefixOf(opts: HttpHandlerOptions | undefined): string {
+  const { prefix = '' } = optionsOf(opts, { prefix: true });
+  if (typeof prefix !== 'string' || !/^(\/[^?#\s]*)?$/.test(prefix))
+    throw invalid('prefix', "must be a path such as '/ops'");
+  return prefix.replace(/\/$/, '');
+}
+
+/** Concurrent requests share one result, so that their number does not add work for the peer. */
+function shared(route: () => Promise<Reply>): () => Promise<Reply> {
+  let pending: Promise<Reply> | undefined;
+  return () => (pending ??= route().finally(() => (pending = undefined)));
+}
+
+async function scrape(peers: readonly Peer[]): Promise<Reply> {
+  const body = toPrometheusText(await Promise.all(peers.map((peer) => peer.metrics())));
+  return { status: 200, body, headers: { 'content-type': 'text/plain; version=0.0.4; charset=utf-8' } };
+}
+
+async function probe(peers: readonly Peer[], whyNot: (peer: Peer) => Promise<string | undefined>): Promise<Reply> {
+  const reasons = await Promise.all(peers.map(whyNot));
+  const body = reasons.map((reason, at) => (reason === undefined ? '' : `${peers[at]!.name}: ${reason}\n`)).join('');
+  return body === '' ? { status: 200, body: 'ok\n' } : { status: 503, body };
+}
+
+async function whyNotLive(peer: Peer): Promise<string | undefined> {
+  const { state } = peer.status();
+  return state === 'failed' || state === 'removed' || state === 'closed' ? state : undefined;
+}
+
+async function whyNotReady(peer: Peer): Promise<string | undefined> {
+  const { state, catchingUp } = peer.status();
+  if (state !== 'ready') return state;
+  if (catchingUp !== undefined) return `catching up, ${catchingUp.entries} entries behind`;
+  // The status alone is not enough: a partitioned leader keeps its role until the election timeout.
+  return peer.ready({ timeoutMs: confirmMs }).then(
+    () => undefined,
+    (error: unknown) => `not confirmed by a quorum (${codeOf(error)})`,
+  );
+}
+
+/** Error messages contain addresses and paths, which an unauthenticated caller must not see. */
+function codeOf(error: unknown): string {
+  return error instanceof CoterieError ? error.code : 'internal error';
+}
+
+function send(response: ServerResponse, { status, body, headers }: Reply): void {
+  // A timeout middleware may have answered meanwhile.
+  if (response.headersSent) return;
+  const common = { 'content-type': plainText, 'cache-control': 'no-store', 'x-content-type-options': 'nosniff' };
+  response.writeHead(status, { ...common, 'content-length': Buffer.byteLength(body), ...headers });
+  response.end(response.req.method === 'HEAD' ? undefined : body);
+}

@@ -1,0 +1,68 @@
+import { invalid } from '@coterie/errors';
+import { checkMethods } from '@coterie/kv';
+import type { Metric } from '../api/metrics.js';
+import type { Peer } from '../api/peer.js';
+import { catalog } from '../metrics/catalog.js';
+import { seriesOf } from './prometheus-text.js';
+import { collectAll, enroll, peersOf, type MetricsRegistration } from './sources.js';
+
+/** The methods of a `prom-client` `Registry` that {@link registerPromClient} uses. */
+export interface PromClientRegistry {
+  registerMetric(metric: never): void;
+  getSingleMetric(name: string): unknown;
+  removeSingleMetric(name: string): void;
+}
+
+/** The peers of one registry. A registry accepts each name once, so they share its metric objects. */
+class Collector {
+  readonly peers = new Set<Peer>();
+  readonly metrics = new Map(Object.entries(catalog).map(([name, about]) => [name, this.#metric(name, about)]));
+  #collecting: Promise<ReadonlyMap<string, Metric>> | undefined;
+
+  /** A registry asks all metrics at once, and they share one collection. */
+  #collect(): Promise<ReadonlyMap<string, Metric>> {
+    return (this.#collecting ??= collectAll(this.peers).finally(() => (this.#collecting = undefined)));
+  }
+
+  #metric(name: string, { type, help }: Pick<Metric, 'type' | 'help'>): object {
+    const metric = {
+      ...{ name, type, help, aggregator: 'first' },
+      reset: (): void => undefined,
+      get: async (): Promise<object> => {
+        const collected = (await this.#collect()).get(name);
+        const values = (collected === undefined ? [] : seriesOf(collected)).map(({ suffix, labels, value }) =>
+          suffix === '' ? { labels, value } : { metricName: name + suffix, labels, value },
+        );
+        // An OpenMetrics registry removes `_total` from `metric.name`, and appends it to each series.
+        return { name: metric.name, type, help, aggregator: metric.aggregator, values };
+      },
+    };
+    return metric;
+  }
+}
+
+const collectors = new WeakMap<PromClientRegistry, Collector>();
+
+/**
+ * Adds the metrics of one or several peers to the application's `prom-client` registry. They are collected at each
+ * scrape. It can be called again with the same registry for further peers.
+ *
+ * @throws CoterieError ERR_INVALID_ARGUMENT, also if other code has registered one of the names; ERR_CLOSED
+ */
+export function registerPromClient(peer: Peer | readonly Peer[], registry: PromClientRegistry): MetricsRegistration {
+  const peers = peersOf(peer);
+  checkMethods('registry', registry ?? null, ['registerMetric', 'getSingleMetric', 'removeSingleMetric']);
+  const collector = collectors.get(registry) ?? new Collector();
+  collectors.set(registry, collector);
+  const { metrics } = collector;
+  for (const [name, metric] of metrics)
+    if ((registry.getSingleMetric(name) ?? metric) !== metric)
+      throw invalid('registry', `already has a metric named ${name}`);
+  const registration = enroll(collector.peers, peers, () => {
+    for (const [name, metric] of metrics)
+      if (registry.getSingleMetric(name) === metric) registry.removeSingleMetric(name);
+  });
+  for (const [name, metric] of metrics)
+    if (registry.getSingleMetric(name) === undefined) registry.registerMetric(Object.assign(metric, { name }) as never);
+  return registration;
+}

@@ -1,0 +1,80 @@
+import { invalid } from '@coterie/errors';
+import { checkOptionNames, kindOf } from '@coterie/kv';
+import type { Metric, PeerMetrics } from '../api/metrics.js';
+import type { Peer } from '../api/peer.js';
+
+/**
+ * Validates the first argument of an exporter.
+ * @throws CoterieError ERR_INVALID_ARGUMENT
+ */
+export function peersOf(given: Peer | readonly Peer[]): readonly Peer[] {
+  const peers = [...new Set([given].flat())];
+  if (peers.length === 0 || peers.some((peer) => typeof (peer as Partial<Peer> | null)?.metrics !== 'function'))
+    throw invalid('peer', 'must be a peer that openPeer() has resolved with, or an array of such peers');
+  return peers;
+}
+
+/**
+ * Validates an exporter's options.
+ * @throws CoterieError ERR_INVALID_ARGUMENT
+ */
+export function optionsOf<T extends object>(given: T | undefined, known: Record<keyof T, true>): Partial<T> {
+  if (given === undefined) return {};
+  if (typeof given !== 'object' || given === null) throw invalid('options', `must be an object, not ${kindOf(given)}`);
+  checkOptionNames('', given, known);
+  return given;
+}
+
+/** Collects the metrics of several peers, and merges them as {@link mergeMetrics} does. */
+export async function collectAll(peers: Iterable<Peer>): Promise<ReadonlyMap<string, Metric>> {
+  return mergeMetrics(await Promise.all([...peers].map((peer) => peer.metrics())));
+}
+
+/**
+ * Merges the metrics of several peers, with the labels `cluster_id` and `peer` on every series. Of peers with equal
+ * labels, such as a failed one and its replacement, the last counts: duplicate series would fail the whole scrape.
+ */
+export function mergeMetrics(snapshots: readonly PeerMetrics[]): ReadonlyMap<string, Metric> {
+  const distinct = new Map(snapshots.map((each) => [JSON.stringify([each.clusterId, each.peer]), each]));
+  const merged = new Map<string, Metric>();
+  for (const { clusterId, peer, metrics } of distinct.values()) {
+    for (const [name, metric] of Object.entries(metrics)) {
+      const own = metric.samples.map((each) => ({ ...each, labels: { cluster_id: clusterId, peer, ...each.labels } }));
+      merged.set(name, { ...metric, samples: [...(merged.get(name)?.samples ?? []), ...own] } as Metric);
+    }
+  }
+  return merged;
+}
+
+/** An exporter's hold on its peers. */
+export interface MetricsRegistration extends Disposable {
+  /** Stops exporting. It happens automatically for each peer that closes. Idempotent. */
+  close(): void;
+}
+
+/**
+ * Adds peers to an exporter's set until they close, or the registration does.
+ *
+ * @param onEmpty called when the last peer has left the set
+ * @throws CoterieError ERR_CLOSED if a peer is closed
+ */
+export function enroll(exported: Set<Peer>, peers: readonly Peer[], onEmpty: () => void): MetricsRegistration {
+  const hooks = new Map<Peer, Disposable>();
+  const remove = (peer: Peer): void => {
+    hooks.get(peer)?.[Symbol.dispose]();
+    if (hooks.delete(peer) && exported.delete(peer) && exported.size === 0) onEmpty();
+  };
+  const close = (): void => peers.forEach(remove);
+  try {
+    for (const peer of peers)
+      hooks.set(
+        peer,
+        peer.onClose(() => remove(peer)),
+      );
+  } catch (error) {
+    for (const hook of hooks.values()) hook[Symbol.dispose]();
+    throw error;
+  }
+  for (const peer of peers) exported.add(peer);
+  return { close, [Symbol.dispose]: close };
+}

@@ -1,0 +1,26 @@
+import { expect, test } from 'vitest';
+import { RaftMeter } from '../../src/metrics/raft-meter.js';
+
+test('batches are timed until they are synced and committed, unless a new leader overwrites them', () => {
+  let nowMs = 0;
+  const meter = new RaftMeter({ now: () => nowMs });
+  const append = (atMs: number, action: 'started' | 'durable', seq: number, first: number, last: number): void => {
+    nowMs = atMs;
+    meter.observe({ type: 'append', action, seq, first, last, term: 1, mustSync: true });
+  };
+  append(0, 'started', 1, 1, 2);
+  append(0, 'started', 2, 3, 4);
+  append(250, 'durable', 1, 1, 2);
+  append(500, 'durable', 2, 3, 4);
+  append(1000, 'started', 3, 3, 5);
+  nowMs = 2000;
+  meter.observe({ type: 'commit', index: 5, term: 2 });
+  // The node is replaced while batch 3 is still being synced.
+  append(3000, 'started', 1, 6, 6);
+  append(3250, 'durable', 1, 6, 6);
+
+  const { coterie_wal_fsync_duration_seconds: syncs, coterie_commit_duration_seconds: commits } = meter.read();
+  expect(syncs).toMatchObject([{ count: 3, sum: 0.25 + 0.5 + 0.25 }]);
+  expect(syncs![0]!.buckets).toContainEqual({ le: 0.25, count: 2 });
+  expect(commits).toMatchObject([{ count: 2, sum: 2 + 1 }]);
+});
