@@ -1,5 +1,6 @@
 import type { Server as HttpServer } from 'node:http';
 import type { Server as HttpsServer, ServerOptions as TlsServerOptions } from 'node:https';
+import type { LookupFunction } from 'node:net';
 import type { ConnectionOptions as TlsClientOptions } from 'node:tls';
 import { CoterieError } from '@coterie/errors';
 import type { Random, TransportPeer } from '@coterie/raft';
@@ -109,6 +110,8 @@ export interface WsTransportOptions {
   readonly admit?: ((peer: TransportPeer, incarnation: Uint8Array) => boolean) | undefined;
   /** Serves remote clients on the same port. By default, clients are refused. */
   readonly clients?: ClientService | undefined;
+  /** Resolves a host name, at every dial. Default `dns.lookup`. */
+  readonly lookup?: LookupFunction | undefined;
   /** The source of reconnect jitter. Default `Math.random`. */
   readonly random?: Random | undefined;
   /** Default: silent. */
@@ -131,6 +134,7 @@ export interface CompleteOptions {
   readonly incarnation: Uint8Array;
   readonly admit: (peer: TransportPeer, incarnation: Uint8Array) => boolean;
   readonly clients: ClientService | undefined;
+  readonly lookup: LookupFunction | undefined;
   readonly random: Random;
   readonly logger: Logger;
   readonly limits: WsTransportLimits;
@@ -183,6 +187,7 @@ export function completeOptions(options: WsTransportOptions): CompleteOptions {
     incarnation: new Uint8Array(incarnation),
     admit: options.admit ?? (() => true),
     clients: options.clients,
+    lookup: options.lookup,
     random: options.random ?? { nextInt: (n) => Math.floor(Math.random() * n) },
     logger: options.logger ?? silentLogger,
     limits: completeLimits(options.limits ?? {}),

@@ -16,7 +16,8 @@ import type { OpenSocket } from './connection/connection.js';
 import { ClusterSecret } from './auth/cluster-secret.js';
 import { Credentials, ofSameFiles } from './auth/credentials.js';
 import { dialEitherWay } from './connection/dial-either-way.js';
-import { dial, type DialHost } from './connection/dial.js';
+import { dial, DialError, type DialHost } from './connection/dial.js';
+import { exchange } from './connection/request.js';
 import type { HandshakeRules } from './auth/handshake.js';
 import { Keepalive } from './connection/keepalive.js';
 import { closeCodes, maxNameBytes, type HelloContext, type Lane } from './wire/hello.js';
@@ -34,6 +35,7 @@ import { clearTimeout, setTimeout } from '@coterie/system';
 
 /** The components that exist between `start` and `close`. */
 interface Running {
+  readonly rules: HandshakeRules;
   readonly keepalive: Keepalive;
   readonly links: PeerLinks;
   readonly lane: SnapshotLane;
@@ -54,6 +56,7 @@ export class WsTransport implements Transport {
   readonly #sockets = new Sockets();
   #peers: ReadonlyMap<NodeId, TransportPeer> = new Map();
   #handler: TransportHandler | undefined;
+  #self: TransportPeer | undefined;
   #running: Running | undefined;
   #starting: Promise<void> | undefined;
   #closing: Promise<void> | undefined;
@@ -139,14 +142,44 @@ export class WsTransport implements Transport {
     const next = new Map<NodeId, TransportPeer>();
     for (const { id, name, address } of peers) {
       checkName('peer.name', name);
-      const { insecure, lenient, proves } = this.#options;
-      parsePeerAddress(address, insecure || lenient || (proves && /^wss:/i.test(address)), 'peer.address');
+      this.#checkAddress(address, 'peer.address');
       next.set(id, { id, name, address });
     }
     const before = this.#peers;
     this.#peers = next;
     this.#usePeers();
     for (const [id, { name }] of before) if (next.get(id)?.name !== name) this.#running?.lane.drop(id);
+  }
+
+  /** Sends one request on a connection of its own. The dial and the response each have `limits.connectTimeoutMs`. */
+  async request(
+    { address, name = '' }: { readonly address: string; readonly name?: string | undefined },
+    bytes: Uint8Array,
+    { signal }: { signal: AbortSignal },
+  ): Promise<Uint8Array> {
+    if (this.#running === undefined) throw new CoterieError('ERR_CLOSED', { message: 'the transport is not running' });
+    this.checkAddress(address);
+    const socket = await this.#dial(
+      this.#handler!,
+      this.#running.rules,
+      { id: 0, name, address },
+      'request',
+      signal,
+    ).catch((error: unknown) => Promise.reject(requestFailure(error)));
+    return exchange(socket, bytes, this.#options.limits.connectTimeoutMs, signal);
+  }
+
+  /** Changes the local id, and reconnects all links. */
+  setSelf(self: TransportPeer): void {
+    const peers = [...this.#peers.values()];
+    this.setPeers([]);
+    this.#self = self;
+    this.setPeers(peers);
+  }
+
+  /** @throws CoterieError ERR_INVALID_ARGUMENT for an address that `setPeers` would refuse */
+  checkAddress(address: string): void {
+    this.#checkAddress(address, 'url');
   }
 
   /** Lets the process exit while the transport is open. */
@@ -169,9 +202,15 @@ export class WsTransport implements Transport {
     return this.#closing;
   }
 
+  #checkAddress(address: string, argument: string): void {
+    const { insecure, lenient, proves } = this.#options;
+    parsePeerAddress(address, insecure || lenient || (proves && /^wss:/i.test(address)), argument);
+  }
+
   async #start(handler: TransportHandler): Promise<void> {
     const { limits, secrets, lenient, mutual } = this.#options;
     this.#handler = handler;
+    this.#self = handler.self;
     const serving = this.#serving;
     const rules: HandshakeRules = {
       ...{ lenient, mutual },
@@ -196,6 +235,13 @@ export class WsTransport implements Transport {
       options: this.#options,
       sockets: this.#sockets,
       judge: this.#judge(handler),
+      hasPeers: () => this.#peers.size > 0,
+      peersNamed: (name) => [...this.#peers.values()].filter((peer) => peer.name === name),
+      respond: (caller, request) => {
+        let response: Uint8Array | undefined;
+        this.#guard(() => (response = handler.onRequest?.(caller, request)));
+        return response;
+      },
       rules,
       tls: this.#served(),
       accepted: (socket, admitted) => this.#accepted(socket, admitted),
@@ -205,7 +251,7 @@ export class WsTransport implements Transport {
       ...{ server, serving, dialling: this.#dialling },
       ...{ tickMs: limits.pingIntervalMs, refreshMs: limits.certificateRefreshMs },
       renewed: () => server.renew(this.#served()!),
-      tell: (fault) => this.#guard(() => handler.onLink?.(handler.self.id, fault)),
+      tell: (fault) => this.#guard(() => handler.onLink?.(this.#self!.id, fault)),
     });
     try {
       await server.start();
@@ -213,7 +259,7 @@ export class WsTransport implements Transport {
       keepalive.stop();
       throw error;
     }
-    this.#running = { keepalive, links, lane, server, clients };
+    this.#running = { rules, keepalive, links, lane, server, clients };
     this.#usePeers();
   }
 
@@ -265,11 +311,14 @@ export class WsTransport implements Transport {
   }
 
   #judge(handler: TransportHandler): HelloContext {
+    const self = (): TransportPeer => this.#self!;
     return {
-      self: { id: handler.self.id, name: handler.self.name },
+      get self() {
+        return self();
+      },
       clusterId: handler.clusterId,
       peer: (id) => this.#peers.get(id),
-      peerNamed: (name) => [...this.#peers.values()].find((peer) => peer.name === name && peer.id !== handler.self.id),
+      peerNamed: (name) => [...this.#peers.values()].find((peer) => peer.name === name && peer.id !== self().id),
       admit: (peer, incarnation) => {
         try {
           return this.#options.admit(peer, incarnation);
@@ -288,11 +337,11 @@ export class WsTransport implements Transport {
     lane: Lane,
     signal: AbortSignal,
   ): Promise<OpenSocket> {
-    const { limits, incarnation, lenient } = this.#options;
+    const { limits, incarnation, lenient, lookup } = this.#options;
     const tls = this.#dialling.dialOptions;
     const whyRejected = (): string | undefined => this.#dialling.whyRejected(wallNow());
     const judge = this.#judge(handler);
-    const host: DialHost = { ...limits, judge, rules, tls, whyRejected, incarnation, sockets: this.#sockets };
+    const host: DialHost = { ...limits, judge, rules, tls, lookup, whyRejected, incarnation, sockets: this.#sockets };
     const dialAt = (address: string): Promise<OpenSocket> => dial(host, { ...peer, address }, lane, signal);
     if (!lenient) return dialAt(peer.address);
     return dialEitherWay(peer.address, dialAt, ({ detail }) => {
@@ -311,7 +360,7 @@ export class WsTransport implements Transport {
 
   #usePeers(): void {
     if (this.#closing !== undefined || this.#running === undefined) return;
-    const self = this.#handler?.self.id;
+    const self = this.#self?.id;
     const others = new Map([...this.#peers].filter(([id]) => id !== self));
     this.#running.links.setPeers(others);
   }
@@ -352,6 +401,14 @@ export class WsTransport implements Transport {
     await Promise.race([work, enough]);
     clearTimeout(timer);
   }
+}
+
+/** Describes a failed dial as a link fault does. Builds without requests close the connection on their hello. */
+function requestFailure(error: unknown): Error {
+  if (!(error instanceof DialError)) return new Error(String(error));
+  const old = error.message.startsWith(`refused: ${closeCodes.malformed} `);
+  const message = old ? 'it runs a build that does not support joins' : (error.fault?.detail ?? error.message);
+  return new Error(message, { cause: error });
 }
 
 function checkName(argument: string, name: string): void {

@@ -217,6 +217,27 @@ export class MemoryNetwork {
     }
   }
 
+  /** @internal Unlike links, requests are routed by address. Cuts and latency apply to them. */
+  async request(node: MemoryNode, address: string, bytes: Uint8Array, signal: AbortSignal): Promise<Uint8Array> {
+    const receiver = [...this.#nodes.values()].find(({ handler }) => handler.self.address === address);
+    if (receiver === undefined) throw new Error('nothing listens there');
+    const { self, clusterId } = node.handler;
+    if (receiver.handler.clusterId !== clusterId) throw new Error('it belongs to another cluster');
+    await this.#travel(node, receiver, signal);
+    const response = receiver.handler.onRequest?.({ name: self.name, credential: 'cluster' }, bytes.slice());
+    if (response === undefined) throw new Error('it does not answer requests');
+    await this.#travel(receiver, node, signal);
+    return response.slice();
+  }
+
+  /** One direction of a request. @throws Error if it does not arrive */
+  async #travel(sender: MemoryNode, receiver: MemoryNode, signal: AbortSignal): Promise<void> {
+    const [from, to] = [sender.handler.self.id, receiver.handler.self.id];
+    const open = (): boolean => !signal.aborted && !this.#cuts.has(from, to) && this.#nodes.get(to) === receiver;
+    if (open()) await new Promise<void>((resolve) => this.#schedule(drawLatency(this.#random, this.#faults), resolve));
+    if (!open()) throw new Error('there is no answer');
+  }
+
   /** One step of a transfer. @returns whether both ends and both ways still stand */
   #hop(sender: MemoryNode, receiver: MemoryNode): Promise<boolean> {
     const [from, to] = [sender.handler.self.id, receiver.handler.self.id];

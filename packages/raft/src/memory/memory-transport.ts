@@ -24,6 +24,7 @@ interface Network {
   join(node: MemoryNode): void;
   leave(node: MemoryNode): void;
   send(node: MemoryNode, to: NodeId, frame: Frame): void;
+  request(node: MemoryNode, address: string, bytes: Uint8Array, signal: AbortSignal): Promise<Uint8Array>;
   sendSnapshot(
     node: MemoryNode,
     to: NodeId,
@@ -61,6 +62,32 @@ export class MemoryTransport implements Transport {
 
   setPeers(peers: readonly TransportPeer[]): void {
     this.#peers = new Set(peers.map((peer) => peer.id));
+  }
+
+  /** @throws CoterieError ERR_LISTEN when another transport holds the id */
+  setSelf(self: TransportPeer): void {
+    const past = this.#node;
+    if (past === undefined) return;
+    // The methods of the original handler stay reachable, whatever its class.
+    const handler = new Proxy(past.handler, {
+      get: (target, key): unknown => {
+        const value: unknown = key === 'self' ? self : Reflect.get(target, key);
+        return typeof value === 'function' ? value.bind(target) : value;
+      },
+    });
+    const node: MemoryNode = { handler, lists: (id) => this.#peers.has(id), links: new Map() };
+    this.#network.leave(past);
+    this.#network.join(node);
+    this.#node = node;
+  }
+
+  async request(
+    { address }: { readonly address: string },
+    bytes: Uint8Array,
+    opts: { signal: AbortSignal },
+  ): Promise<Uint8Array> {
+    if (this.#node === undefined) throw new CoterieError('ERR_CLOSED', { message: 'the transport is not running' });
+    return this.#network.request(this.#node, address, bytes, opts.signal);
   }
 
   send(to: NodeId, messages: readonly Message[]): void {

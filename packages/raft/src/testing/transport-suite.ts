@@ -2,6 +2,7 @@ import type { Transport, TransportPeer } from '../ports/transport.js';
 import { suiteOf, type Register, type Suite } from './suite.js';
 import { TransportEnds } from './transport-ends.js';
 import * as faults from './transport-faults.js';
+import * as members from './transport-members.js';
 import * as messages from './transport-messages.js';
 import * as snapshots from './transport-snapshots.js';
 
@@ -30,6 +31,10 @@ const cases: readonly (readonly [string, Body])[] = [
   ['bounds what waits for a peer that does not read, and says so', messages.boundsWhatWaits],
   ['neither hears nor serves those who are not listed', messages.ignoresStrangers],
   ['obeys setPeers: removed is silent, added again is heard', messages.obeysSetPeers],
+  ['reaches a peer that is added while it runs', members.reachesAddedPeers],
+  ['dials a peer at its new address', members.followsMovedPeers],
+  ['answers requests from unlisted callers, if it supports requests', members.answersRequests],
+  ['changes its own id, if it supports requests', members.changesItsId],
   ['send never throws: before start, to nobody, after close', faults.sendNeverThrows],
   ['reports a peer that cannot be reached', faults.reportsUnreachable],
   ['finds a peer that starts later', faults.findsLateStarters],

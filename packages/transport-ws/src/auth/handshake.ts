@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net';
 import { checkServerIdentity, TLSSocket } from 'node:tls';
-import type { TransportPeer } from '@coterie/raft';
+import type { TransportCaller, TransportPeer } from '@coterie/raft';
 import { hostOf } from '../address.js';
 import { channelOf, type ClusterSecret, type Prover, type Transcript } from './cluster-secret.js';
 import {
@@ -74,6 +74,35 @@ export class Handshake {
       version: this.version,
       whyNot: (peer) => this.#whyUnproven(hello.proof, 'dialler', messages) ?? this.#whyUncertified(peer),
     };
+  }
+
+  /** The sender of a request needs the secret and a trusted certificate like a peer, but no particular name. */
+  ofRequest(hello: Hello): Authentication {
+    const { mutual, lenient } = this.#rules;
+    const untrusted = mutual && !lenient && !this.#isTrusted;
+    const whyNot = (): string | undefined =>
+      this.#whyUnproven(hello.proof, 'dialler', [withoutProof(hello)]) ??
+      (untrusted ? 'a certificate that is trusted here is missing' : undefined);
+    return { version: this.version, whyNot };
+  }
+
+  /**
+   * What the sender of a request has proven, once {@link ofRequest} has passed. Its own address never counts: the
+   * certificate authority may have issued certificates for any number of hosts.
+   *
+   * @param listed the listed peers with the sender's name
+   */
+  credentialOf(hello: Hello, listed: readonly TransportPeer[]): TransportCaller['credential'] {
+    const { secret, mutual, lenient } = this.#rules;
+    if (secret.isSet ? this.#matched !== undefined : !mutual && !lenient) return 'cluster';
+    if (!mutual || !this.#isTrusted) return 'none';
+    const socket = this.#socket as TLSSocket;
+    if (isNamed(socket, { id: 0, name: hello.from.name, address: '' })) return 'name';
+    return listed.some((peer) => isNamed(socket, peer)) ? 'host' : 'none';
+  }
+
+  get #isTrusted(): boolean {
+    return this.#socket instanceof TLSSocket && this.#socket.authorized;
   }
 
   /**

@@ -1,5 +1,5 @@
 import type { IncomingMessage } from 'node:http';
-import { isIP, connect as connectTcp, type Socket } from 'node:net';
+import { isIP, connect as connectTcp, type LookupFunction, type Socket } from 'node:net';
 import { checkServerIdentity, connect as connectTls, type ConnectionOptions as TlsClientOptions } from 'node:tls';
 import type { LinkFault, TransportPeer, UnreachableReason } from '@coterie/raft';
 import type { ClientOptions, RawData } from 'ws';
@@ -17,6 +17,7 @@ export interface DialHost {
   readonly judge: HelloContext;
   readonly rules: HandshakeRules;
   readonly tls: TlsClientOptions;
+  readonly lookup?: LookupFunction | undefined;
   /** Why a listener is likely to reject the certificate in `tls`, if a reason is known. */
   whyRejected(): string | undefined;
   readonly incarnation: Uint8Array;
@@ -198,12 +199,13 @@ function socketFailure(given: Error, peer: TransportPeer, host: DialHost, before
   );
 }
 
-function openSocket({ tls, sockets }: DialHost, peer: TransportPeer): Socket {
+function openSocket({ tls, sockets, lookup }: DialHost, peer: TransportPeer): Socket {
   const url = new URL(peer.address);
   const host = hostOf(url);
   const secure = url.protocol === 'wss:';
   const port = url.port === '' ? (secure ? 443 : 80) : Number(url.port);
   const servername = isIP(host) === 0 ? host : '';
+  const resolver = lookup === undefined ? {} : { lookup };
   const socket = secure
     ? connectTls({
         // The certificate may name the host or the peer: under the cluster's own CA, both identify the peer.
@@ -212,9 +214,9 @@ function openSocket({ tls, sockets }: DialHost, peer: TransportPeer): Socket {
           // Clients know the addresses of members, and not their names.
           return fault === undefined || peer.name === '' ? fault : checkServerIdentity(peer.name, certificate);
         },
-        ...{ servername, ...tls, host, port, ALPNProtocols: ['http/1.1'] },
+        ...{ servername, ...tls, ...resolver, host, port, ALPNProtocols: ['http/1.1'] },
       })
-    : connectTcp({ host, port });
+    : connectTcp({ ...resolver, host, port });
   sockets.track(socket);
   return socket;
 }

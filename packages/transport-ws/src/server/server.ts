@@ -11,13 +11,14 @@ import { callerFault } from './caller-fault.js';
 import type { ClientPorts } from '../clients/client-ports.js';
 import { pendingPongsMax, type OpenSocket } from '../connection/connection.js';
 import { Handshake, type HandshakeRules } from '../auth/handshake.js';
-import { closeCodes, decodeHello, checkHello, maxHelloBytes } from '../wire/hello.js';
-import type { Authentication, Hello, HelloContext, Verdict } from '../wire/hello.js';
+import { closeCodes, decodeHello, checkHello, maxHelloBytes, maxRequestBytes } from '../wire/hello.js';
+import type { Authentication, Hello, Verdict } from '../wire/hello.js';
 import { PendingConnections } from './pending-connections.js';
 import type { CompleteOptions, ListenOnPort, TlsListenOptions } from '../options.js';
 import { PortServer } from './port-server.js';
 import { agree, formatOffer, parseOffer, protocolHeader, type Offer } from '../wire/protocol-header.js';
 import { refuseUpgrade } from './refuse-upgrade.js';
+import { serveRequest, type RequestHost } from './request-lane.js';
 import { WarningLimiter } from '../warning-limiter.js';
 import type { Sockets } from '../connection/sockets.js';
 import { attachUpgradeGate, upgradePath } from './upgrade-gate.js';
@@ -25,10 +26,11 @@ import { attachUpgradeGate, upgradePath } from './upgrade-gate.js';
 export type Admitted = Extract<Verdict, { ok: true }>;
 type Refusal = Extract<Verdict, { ok: false }>;
 
-export interface ServerHost {
+export interface ServerHost extends RequestHost {
   readonly options: CompleteOptions;
   readonly sockets: Sockets;
-  readonly judge: HelloContext;
+  /** Whether any peer is listed. */
+  hasPeers(): boolean;
   readonly rules: HandshakeRules;
   /** Undefined if remote clients are not served. */
   readonly clients: Pick<ClientPorts, 'judge'> | undefined;
@@ -236,10 +238,11 @@ export class PeerServer {
 
   #awaitHello(ws: WebSocket, socket: Socket, handshake: Handshake, reachedAt: string | undefined): void {
     let received = 0;
+    let allowed = maxHelloBytes + helloSlackBytes;
     const count = (chunk: Buffer): void => {
       received += chunk.length;
       // maxPayload is sized for Raft frames. An unauthenticated client must not make us buffer that much.
-      if (received > maxHelloBytes + helloSlackBytes) ws.terminate();
+      if (received > allowed) ws.terminate();
     };
     socket.on('data', count);
     ws.on('error', (error) => this.#host.options.logger.debug({ error: error.message }, 'connection fault'));
@@ -254,6 +257,11 @@ export class PeerServer {
         if (ws.readyState !== ws.OPEN) return;
         if (verdict === 'client') {
           void this.#awaitClient(decodeHello(hello), ws, socket, handshake, accept);
+        } else if (verdict === 'request') {
+          this.#serveRequest(decodeHello(hello), ws, socket, handshake, () => {
+            allowed += maxRequestBytes;
+            ws.send(this.#welcome(handshake, hello));
+          });
         } else if (verdict.ok) {
           accept(handshake);
           this.#host.accepted({ ws, socket }, verdict);
@@ -263,6 +271,18 @@ export class PeerServer {
         }
       });
     });
+  }
+
+  #serveRequest(hello: Hello, ws: WebSocket, socket: Socket, handshake: Handshake, welcome: () => void): void {
+    const refusal = serveRequest(this.#host, hello, handshake, ws, welcome);
+    if (refusal === undefined) return;
+    const { code, reason } = refusal;
+    const peer = hello.from.name.slice(0, 128);
+    const fields = { remote: socket.remoteAddress, peer, reason };
+    // The link of a listed peer reports the same fault.
+    if (this.#host.peersNamed(peer).length > 0) this.#host.options.logger.debug(fields, 'request refused');
+    else this.#warnings.warn('request', `${peer} ${reason}`, fields, 'connection refused');
+    ws.close(code, reason);
   }
 
   /** Asynchronous because the key of the client's secret may have to be derived first. */
@@ -288,12 +308,18 @@ export class PeerServer {
     this.#host.acceptedClient({ ws, socket }, hello.from.name);
   }
 
-  async #judge(data: Buffer, handshake: Handshake, remote?: string, reachedAt?: string): Promise<Verdict | 'client'> {
+  async #judge(
+    data: Buffer,
+    handshake: Handshake,
+    remote?: string,
+    reachedAt?: string,
+  ): Promise<Verdict | 'client' | 'request'> {
     const { judge, options } = this.#host;
     try {
       const hello = decodeHello(data);
       if (hello.lane === 'client') return 'client';
       await handshake.prepareFor(hello);
+      if (hello.lane === 'request') return 'request';
       const authentication = handshake.ofHello(hello);
       const verdict = checkHello(hello, judge, authentication);
       if (!verdict.ok) this.#refused(hello, verdict, authentication, remote, reachedAt);
@@ -309,7 +335,9 @@ export class PeerServer {
   #refused(hello: Hello, refusal: Refusal, authentication: Authentication, remote?: string, reachedAt?: string): void {
     const { peer, fault } = callerFault(hello, refusal, this.#host.judge, reachedAt);
     const told = peer !== undefined && this.#host.refused(peer, fault, authentication.whyNot(peer) === undefined);
-    if (told) this.#refusedPeers++;
+    // Members dial a new member a moment before it learns who they are.
+    const early = !this.#host.hasPeers() && refusal.code === closeCodes.stranger;
+    if (told || early) this.#refusedPeers++;
     const from = hello.from.name.slice(0, 128);
     const fields = { remote, peer: from, reason: fault.detail };
     if (told) this.#host.options.logger.debug(fields, 'connection refused');

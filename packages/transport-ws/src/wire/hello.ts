@@ -12,12 +12,14 @@ export const maxHelloBytes = 4 << 10;
 /** Longest name or cluster id, in bytes of UTF-8, so that a hello always fits. */
 export const maxNameBytes = 512;
 export const maxIncarnationBytes = 256;
+/** The maximum size of a request or its response. */
+export const maxRequestBytes = 512 << 10;
 
 const magic = 'coterie';
 
-/** A connection's purpose: Raft messages and bytes, one snapshot, or a remote client's calls. */
-export type Lane = 'raft' | 'snapshot' | 'client';
-const lanes = ['raft', 'snapshot', 'client'] as const satisfies readonly Lane[];
+/** A connection's purpose: Raft messages and bytes, one snapshot, a remote client's calls, or one request. */
+export type Lane = 'raft' | 'snapshot' | 'client' | 'request';
+const lanes = ['raft', 'snapshot', 'client', 'request'] as const satisfies readonly Lane[];
 
 /** The dialler's first message. */
 export interface Hello {
@@ -140,6 +142,19 @@ export function checkHello(hello: Hello, judge: HelloContext, authentication: Au
   return { ok: true, peer, lane: hello.lane };
 }
 
+/** Decides whether to accept the hello of a request. Its sender need not be listed. */
+export function checkRequestHello(
+  hello: Hello,
+  judge: HelloContext,
+  authentication: Authentication,
+): Extract<Verdict, { ok: false }> | undefined {
+  // The sender knows no ids, and perhaps not the local name.
+  const to = { id: judge.self.id, name: hello.to.name === '' ? judge.self.name : hello.to.name };
+  const caller = { ...hello.from, address: '' };
+  const verdict = checkHello({ ...hello, to }, { ...judge, peer: () => caller }, authentication);
+  return verdict.ok ? undefined : verdict;
+}
+
 /** Checks that the listener is the peer that was dialled. Returns the fault if not. */
 export function checkWelcome(
   welcome: Welcome,
@@ -149,7 +164,7 @@ export function checkWelcome(
 ): LinkFault | undefined {
   if (welcome.version !== authentication.version)
     return { reason: 'other-version', detail: `protocol ${welcome.version} is spoken there` };
-  // A client dials an address, and accepts whichever member answers.
+  // A client or a request dials an address, and accepts whichever member answers.
   if (peer.id !== 0 && (welcome.from.id !== peer.id || welcome.from.name !== peer.name))
     return { reason: 'misdirected', detail: 'somebody else lives there' };
   const authFailure = authentication.whyNot(peer);
