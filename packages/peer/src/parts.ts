@@ -23,3 +23,7 @@ export type { IntegrityOptions } from './integrity/integrity-monitor.js';
 export type { PeerParts } from './lifecycle/peer-parts.js';
 export { LinkDirectory } from './network/link-directory.js';
 export { decodeMember, type Member } from './network/member-record.js';
+export type { DiscoveryParts } from './discovery/discovery.js';
+export { DnsSource, type DnsResolver } from './discovery/dns-source.js';
+export { ServiceSource } from './discovery/service-source.js';
+export type { DiscoverySource, Listing } from './discovery/source.js';

@@ -1,5 +1,6 @@
 import { type Random } from '@coterie/raft';
 import { CoterieError } from '@coterie/errors';
+import type { BootstrapRecord } from './bootstrap-record.js';
 
 /** A founder of a cluster, bound to one incarnation of its data directory. */
 export interface Founder {
@@ -19,6 +20,8 @@ export interface Identity {
   readonly clusterId: string;
   readonly name: string;
   readonly incarnation: string;
+  /** The progress of a bootstrap through DNS or a discovery service. Absent on members. */
+  readonly bootstrap?: BootstrapRecord;
   /** The cluster that this directory promised to join, or is a member of. */
   readonly uid?: number;
   /** Present once it is a member. */

@@ -1,0 +1,89 @@
+import type { Clock } from '@coterie/raft';
+import type { DiscoverySource, Listing } from './source.js';
+import type { TimedCalls } from './timed-calls.js';
+
+/** The timeout of one call to the source. */
+const callTimeoutMs = 5000;
+/** Failed lookups are tolerated for this long before the last listing counts as out of date. */
+const listingTtlMs = 5000;
+/** The pause after an attempt to record the cluster's uid. */
+const recordRetryMs = 500;
+
+/** Polls a {@link DiscoverySource}, one call at a time, and keeps its last answer. */
+export class SourcePoller {
+  /** The last successful answer. */
+  listing: Listing | undefined;
+  /** Why the last call failed, if it did. */
+  failure: string | undefined;
+  /** The uid that the source has recorded. */
+  recordedUid: number | undefined;
+  readonly #source: DiscoverySource;
+  readonly #clock: Clock;
+  readonly #calls: TimedCalls;
+  readonly #changed: (listing: Listing | undefined) => void;
+  #busy = false;
+  #listedAtMs = -Infinity;
+  #polledAtMs = -Infinity;
+  #recordedAtMs = -Infinity;
+
+  /** @param changed called after each call to the source, with the listing if it returned one */
+  constructor(source: DiscoverySource, clock: Clock, calls: TimedCalls, changed: (listing?: Listing) => void) {
+    this.#source = source;
+    this.#clock = clock;
+    this.#calls = calls;
+    this.#changed = changed;
+  }
+
+  /** Whether a lookup has succeeded lately. */
+  get isCurrent(): boolean {
+    return this.#clock.now() - this.#listedAtMs <= listingTtlMs;
+  }
+
+  /** Starts a lookup if the last one ended at least `intervalMs` ago. */
+  poll(self: Parameters<DiscoverySource['list']>[0], intervalMs: number): void {
+    if (this.#busy || this.#clock.now() - this.#polledAtMs < intervalMs) return;
+    const list = (signal: AbortSignal): Promise<Listing> => this.#source.list(self, signal);
+    this.#call(list, (listing) => {
+      this.#polledAtMs = this.#clock.now();
+      if (listing !== undefined) {
+        this.#listedAtMs = this.#polledAtMs;
+        this.listing = listing;
+        this.recordedUid = listing.uid;
+      }
+      this.#changed(listing);
+    });
+  }
+
+  /**
+   * Records `uid` in the source, unless it holds one. Call it until it returns true.
+   *
+   * @returns whether the source holds this uid, or is of a kind that stores none
+   */
+  record(uid: number): boolean {
+    const record = this.#source.record?.bind(this.#source, uid);
+    if (record === undefined) return true;
+    if (this.recordedUid !== undefined) return this.recordedUid === uid;
+    if (this.#busy || this.#clock.now() - this.#recordedAtMs < recordRetryMs) return false;
+    this.#call(record, (recorded) => {
+      this.#recordedAtMs = this.#clock.now();
+      this.recordedUid = recorded;
+      this.#changed(undefined);
+    });
+    return false;
+  }
+
+  #call<T>(call: (signal: AbortSignal) => Promise<T>, done: (value: T | undefined) => void): void {
+    this.#busy = true;
+    this.#calls.run(callTimeoutMs, call, (result) => {
+      this.#busy = false;
+      this.failure = 'error' in result ? messageOf(result.error) : undefined;
+      done('value' in result ? result.value : undefined);
+    });
+  }
+}
+
+/** The message of anything that was thrown. */
+export function messageOf(error: unknown): string {
+  const { message } = (error ?? {}) as { readonly message?: unknown };
+  return typeof message === 'string' ? message : String(error);
+}

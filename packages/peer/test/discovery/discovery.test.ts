@@ -1,0 +1,252 @@
+import { openStore } from '@coterie/mvcc';
+import { describe, expect, test } from 'vitest';
+import { encodeAnnouncement } from '../../src/discovery/announcement.js';
+import { DnsSource } from '../../src/discovery/dns-source.js';
+import { ServiceSource } from '../../src/discovery/service-source.js';
+import { problemsOf, Replicas, type Replica } from './replicas.js';
+
+/** SRV records for one-letter hosts. */
+function srv(hosts: () => string | Promise<string>): DnsSource {
+  return new DnsSource('_c._tcp.orders.test', {
+    srv: async () => (await hosts()).split('').map((name) => ({ name, port: 1 })),
+    addresses: async () => [],
+  });
+}
+
+function startAll(world: Replicas, names: string, hosts: () => string | Promise<string>, expected = 3): Replica[] {
+  return names.split('').map((name) => world.start(name, { source: srv(hosts), expect: expected }));
+}
+
+describe('discovery through DNS', () => {
+  test('the first three of five found the cluster, and the others are sent to them', async () => {
+    const world = new Replicas();
+    const [e] = startAll(world, 'edcba', () => 'abcde');
+    await world.run(3000);
+    expect(world.clusters()).toEqual(['abc']);
+    expect(e!.discovery.joinUrls()).toContain('ws://a:1');
+    expect([...world.byUrl.values()].map(problemsOf)).toEqual(Array(5).fill(''));
+    expect(world.logged).toEqual([]);
+  });
+
+  test('failed, hanging, empty and partial answers are retried, and each is reported', async () => {
+    const world = new Replicas();
+    let hosts: () => Promise<string> = () => Promise.reject(new Error('ESERVFAIL'));
+    const [a, , c] = startAll(world, 'abc', () => hosts());
+    const after = async (ms: number, replica = a!): Promise<string> => (await world.run(ms), problemsOf(replica));
+    expect(await after(1000)).toContain("cluster.dns '_c._tcp.orders.test' cannot be read (ESERVFAIL)");
+    hosts = () => new Promise(() => undefined);
+    expect(await after(6000)).toContain('no answer within 5000 ms');
+    hosts = async () => '';
+    expect(await after(6000)).toMatch(/lists no addresses yet.*publishNotReadyAddresses/);
+    hosts = async () => 'ab';
+    expect(await after(3000)).toContain('found 2 (a, b), cluster.expect is 3');
+    expect(problemsOf(c!)).toContain('does not list this peer (ws://c:1) yet');
+    hosts = async () => 'abc';
+    expect(await after(4000)).toBe('');
+    expect(world.clusters()).toEqual(['abc']);
+  });
+
+  test('a silent address blocks the bootstrap until its record expires, even if some answers omit it', async () => {
+    const world = new Replicas();
+    let expired = false;
+    const hosts = (): string => (expired || Math.floor(world.time.now / 700) % 2 === 1 ? 'abc' : 'abcz');
+    const [a] = startAll(world, 'abc', hosts);
+    await world.run(10_000);
+    expect(world.clusters()).toEqual([]);
+    expect(a!.problems).toMatchObject([{ url: 'ws://z:1', reason: 'refused' }]);
+    expired = true;
+    await world.run(6000);
+    expect(world.clusters()).toEqual(['abc']);
+  });
+
+  test('views that only touch merge into one', async () => {
+    const world = new Replicas();
+    startAll(world, 'abc', () => 'abcd');
+    startAll(world, 'defg', () => 'defg');
+    await world.run(6000);
+    expect(world.clusters()).toHaveLength(1);
+  });
+
+  test('empty replacements join the one survivor, and do not bootstrap once it is gone too', async () => {
+    const world = new Replicas();
+    let hosts = 'abc';
+    const [a, b, c] = startAll(world, 'abc', () => hosts);
+    await world.run(3000);
+    world.kill(a!);
+    world.kill(b!);
+    hosts = 'abcd';
+    const [d] = startAll(world, 'dab', () => hosts);
+    await world.run(3000);
+    expect(d!.discovery.joinUrls()).toEqual(['ws://c:1']);
+    world.kill(c!);
+    hosts = 'abd';
+    await world.run(15_000);
+    expect(world.clusters()).toEqual([]);
+    expect(problemsOf(d!)).toContain('already bootstrapped');
+  });
+
+  test('a member that has given up its id does not bootstrap', async () => {
+    const world = new Replicas();
+    const [a] = startAll(world, 'a', () => 'a', 1);
+    await world.run(1000);
+    expect(world.clusters()).toEqual(['a']);
+    a!.identity = { format: 1, clusterId: 'orders', name: 'a', incarnation: 'second' };
+    a!.discovery.follow(a!.identity);
+    await world.run(5000);
+    expect(world.clusters()).toEqual([]);
+  });
+
+  test('two clusters from disjoint views are reported on both sides until one is gone', async () => {
+    const world = new Replicas();
+    let merged = false;
+    const [a] = startAll(world, 'abc', () => (merged ? 'abcdef' : 'abc'));
+    const rivals = startAll(world, 'def', () => 'def');
+    await world.run(3000);
+    expect(world.clusters()).toEqual(['abc', 'def']);
+    merged = true;
+    await world.run(30_000);
+    expect(a!.problems.map(({ name, reason }) => `${name} ${reason}`)).toContain('d other-founding');
+    expect(problemsOf(rivals[0]!)).toContain('two clusters share cluster.dns');
+    expect(world.logged).toContain('a: discovery has found a second cluster');
+    for (const rival of rivals) world.kill(rival);
+    await world.run(16_000);
+    expect(a!.problems).toEqual([]);
+  });
+
+  test('a peer recognises itself and the others under the addresses that DNS gives', async () => {
+    const world = new Replicas();
+    const addresses = ['10.0.0.1', '10.0.0.2', '10.0.0.3'];
+    const source = new DnsSource('orders.test:1', { srv: async () => [], addresses: async () => addresses });
+    const [a] = ['a', 'b', 'c'].map((name, i) =>
+      world.start(name, { source, expect: 3, aliases: [`ws://${addresses[i]!}:1`] }),
+    );
+    await world.run(3000);
+    expect(a!.identity.founders?.map(({ url }) => url)).toEqual(['ws://a:1', 'ws://b:1', 'ws://c:1']);
+  });
+
+  test.each([
+    ['no expect', { expect: undefined }, { expect: undefined }, 'set cluster.expect'],
+    ['different expects', { expect: 2 }, { expect: 3 }, 'cluster.expect is 2 on'],
+    ['a learner', { expect: 2 }, { expect: 2, mayFound: false }, 'found 1 (a)'],
+    ['a shared advertise', { expect: 2, url: 'ws://b:1', aliases: ['ws://a:1'] }, { expect: 2 }, 'its own advertise'],
+    ['an unreachable advertise', { expect: 2 }, { expect: 2, url: 'ws://x:1', aliases: ['ws://b:1'] }, 'ws://x:1'],
+  ])('%s prevents the bootstrap and is named', async (_, first, second, text) => {
+    const world = new Replicas();
+    const a = world.start('a', { source: srv(() => 'ab'), ...first });
+    world.start('b', { source: srv(() => 'ab'), ...second });
+    world.byUrl.delete('ws://x:1');
+    await world.run(6000);
+    expect(world.clusters()).toEqual([]);
+    expect(problemsOf(a)).toContain(text);
+    expect(world.logged).toContain('a: discovery needs attention');
+  });
+
+  test('two processes with one name are named', async () => {
+    const world = new Replicas();
+    const a = world.start('a', { source: srv(() => 'ab'), expect: 2 });
+    world.start('a', { source: srv(() => 'ab'), expect: 2, url: 'ws://b:1' });
+    await world.run(3000);
+    expect(problemsOf(a)).toContain("both use the name 'a'");
+  });
+
+  test('a caller without the right to join changes nothing', async () => {
+    const world = new Replicas();
+    const [a] = startAll(world, 'a', () => 'a', 1);
+    const claim = encodeAnnouncement({ name: 'x', incarnation: 'x', url: 'ws://x:1', epoch: 0, memberOf: 5 });
+    a!.discovery.answer(claim, false);
+    await world.run(1000);
+    expect(world.clusters()).toEqual(['a']);
+  });
+
+  test('thirty peers form one cluster with far fewer probes than all pairs at every tick', async () => {
+    const world = new Replicas();
+    const names = 'abcdefghijklmnopqrstuvwxyz____'.split('').map((letter, i) => `${letter === '_' ? 'z' : letter}${i}`);
+    const resolver = { srv: async () => names.map((name) => ({ name, port: 1 })), addresses: async () => [] };
+    for (const name of names) world.start(name, { source: new DnsSource('orders.test', resolver), expect: 3 });
+    while (world.clusters()[0] !== 'a0b1c2' && world.time.now < 20_000) await world.run(100);
+    expect(world.clusters()).toEqual(['a0b1c2']);
+    expect(world.probes).toBeLessThan(3 * 30 * 30);
+  });
+});
+
+describe('discovery through a service', () => {
+  test('the first to register are the founders, and the token records their cluster', async () => {
+    await using kv = await openStore({});
+    const world = new Replicas();
+    const replicas: Replica[] = [];
+    for (const name of 'edcba') {
+      replicas.push(world.start(name, { source: new ServiceSource(kv, 't'), expect: 3 }));
+      await world.run(100);
+    }
+    await world.run(5000);
+    expect(world.clusters()).toEqual(['cde']);
+    expect((await kv.get('coterie/discovery/t/uid'))?.value).toBe(String(replicas[0]!.identity.uid));
+  });
+
+  test('a token does not bootstrap again after all members are lost', async () => {
+    await using kv = await openStore({});
+    const world = new Replicas();
+    const first = world.start('a', { source: new ServiceSource(kv, 't'), expect: 1 });
+    await world.run(2000);
+    expect(world.clusters()).toEqual(['a']);
+    world.kill(first);
+    const second = world.start('a', { source: new ServiceSource(kv, 't'), expect: 1 });
+    await world.run(5000);
+    expect(world.clusters()).toEqual([]);
+    expect(problemsOf(second)).toContain('use a new cluster.discovery.token');
+  });
+
+  test('of two groups that cannot see each other, only one gets the token', async () => {
+    await using kv = await openStore({});
+    const world = new Replicas();
+    for (const name of 'ab') {
+      const source = new ServiceSource(kv, 't');
+      source.list = async ({ url }) => ({ urls: [url], rank: 0 });
+      world.start(name, { source, expect: 1 });
+    }
+    await world.run(3000);
+    expect(world.clusters()).toHaveLength(1);
+  });
+
+  test('registering again keeps the position, through any encoding, and an expired lease is replaced', async () => {
+    await using kv = await openStore({});
+    const { signal } = new AbortController();
+    const first = await new ServiceSource(kv, 't').list({ name: 'a', url: 'ws://old:1' }, signal);
+    const again = new ServiceSource(kv.withEncoding({ key: 'bytes', value: 'json' }), 't');
+    expect(await again.list({ name: 'a', url: 'ws://a:1' }, signal)).toEqual({ urls: ['ws://a:1'], rank: first.rank });
+    for (const { id } of await kv.leases()) await (await kv.attachLease(id)).revoke();
+    await again.list({ name: 'a', url: 'ws://a:1' }, signal).catch(() => undefined);
+    expect((await again.list({ name: 'a', url: 'ws://a:1' }, signal)).urls).toEqual(['ws://a:1']);
+    await again.close(signal);
+    expect((await kv.range({ all: true })).entries).toEqual([]);
+  });
+
+  test('a function that opens the store is retried, and its result is closed', async () => {
+    const kv = await openStore({});
+    const attempts = [Promise.reject.bind(Promise, new Error('down')), () => Promise.resolve(kv)];
+    const source = new ServiceSource(() => attempts.shift()!() as Promise<typeof kv>, 't');
+    const world = new Replicas();
+    world.start('a', { source, expect: 1 });
+    await world.run(3000);
+    expect(world.clusters()).toEqual(['a']);
+    await source.close(new AbortController().signal);
+    await expect(kv.get('k')).rejects.toMatchObject({ code: 'ERR_CLOSED' });
+  });
+
+  test('a member logs an outage once, and reports a token of another cluster', async () => {
+    const kv = await openStore({});
+    const world = new Replicas();
+    const a = world.start('a', { source: new ServiceSource(kv, 't'), expect: 1 });
+    await world.run(2000);
+    await kv.put('coterie/discovery/t/uid', '5');
+    await world.run(3000);
+    expect(problemsOf(a)).toContain("the token 't' belongs to another cluster (uid 5");
+    await kv.delete('coterie/discovery/t/uid');
+    await world.run(3000);
+    expect((await kv.get('coterie/discovery/t/uid'))?.value).toBe(String(a.identity.uid));
+    await kv.close();
+    await world.run(20_000);
+    expect(a.problems).toEqual([]);
+    expect(world.logged).toEqual([expect.stringContaining('the discovery source cannot be read')]);
+  });
+});
