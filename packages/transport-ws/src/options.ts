@@ -112,6 +112,8 @@ export interface WsTransportOptions {
   readonly clients?: ClientService | undefined;
   /** Resolves a host name, at every dial. Default `dns.lookup`. */
   readonly lookup?: LookupFunction | undefined;
+  /** A certificate for this DNS name identifies any peer. Replicas with changing addresses can share one. */
+  readonly serviceName?: string | undefined;
   /** The source of reconnect jitter. Default `Math.random`. */
   readonly random?: Random | undefined;
   /** Default: silent. */
@@ -135,6 +137,7 @@ export interface CompleteOptions {
   readonly admit: (peer: TransportPeer, incarnation: Uint8Array) => boolean;
   readonly clients: ClientService | undefined;
   readonly lookup: LookupFunction | undefined;
+  readonly serviceName: string | undefined;
   readonly random: Random;
   readonly logger: Logger;
   readonly limits: WsTransportLimits;
@@ -188,6 +191,7 @@ export function completeOptions(options: WsTransportOptions): CompleteOptions {
     admit: options.admit ?? (() => true),
     clients: options.clients,
     lookup: options.lookup,
+    serviceName: options.serviceName,
     random: options.random ?? { nextInt: (n) => Math.floor(Math.random() * n) },
     logger: options.logger ?? silentLogger,
     limits: completeLimits(options.limits ?? {}),

@@ -213,7 +213,7 @@ export class WsTransport implements Transport {
     this.#self = handler.self;
     const serving = this.#serving;
     const rules: HandshakeRules = {
-      ...{ lenient, mutual },
+      ...{ lenient, mutual, serviceName: this.#options.serviceName },
       secret: await ClusterSecret.of(secrets, handler.clusterId),
     };
     const keepalive: Keepalive = new Keepalive(limits.pingIntervalMs, limits.missedPings, () => {

@@ -129,6 +129,12 @@ describe('certificates', () => {
     await refuse(await pair(certified('n1'), certified(name)), why);
   });
 
+  it('for the service name identify every peer, and those for other names still do not', async () => {
+    const shared = { serviceName: 'n3' };
+    await talk(await pair(certified('n3', shared), certified('n3', shared)));
+    await refuse(await pair(certified('n3', shared), certified('n1', shared)), /another name|ALTNAME_INVALID|altnames/);
+  });
+
   it('are asked of whoever dials', async () => {
     const { tls: _, ...silent } = certified('n2');
     const [a, b] = await pair(certified('n1'), { ...silent, tls: { caFile: file('ca.crt') } });

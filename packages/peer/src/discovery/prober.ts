@@ -4,7 +4,7 @@ import type { Contact, Contacts } from './contacts.js';
 import { messageOf } from './source-poller.js';
 import type { TimedCalls } from './timed-calls.js';
 
-/** Sends a request to the peer at a URL and returns its answer. A rejection may carry a `fault`. */
+/** Sends a request to the peer at a URL and returns its answer. A rejection, or its cause, may carry a `fault`. */
 export type Ask = (url: string, request: Uint8Array, signal: AbortSignal) => Promise<Uint8Array>;
 
 /** The dependencies of a {@link Prober}. */
@@ -64,7 +64,6 @@ export class Prober {
 const unintelligible: LinkFault = { reason: 'foreign', detail: 'its answer is not a discovery announcement' };
 
 function faultOf(error: unknown): LinkFault {
-  return (
-    (error as { readonly fault?: LinkFault } | undefined)?.fault ?? { reason: 'no-answer', detail: messageOf(error) }
-  );
+  const { fault, cause } = (error ?? {}) as { readonly fault?: LinkFault; readonly cause?: { fault?: LinkFault } };
+  return { reason: (fault ?? cause?.fault)?.reason ?? 'no-answer', detail: messageOf(error) };
 }

@@ -20,6 +20,8 @@ export interface HandshakeRules {
   readonly lenient: boolean;
   /** The dialler must present a trusted certificate with its name. */
   readonly mutual: boolean;
+  /** A certificate for this name identifies any listed peer. It gives no right to join. */
+  readonly serviceName?: string | undefined;
 }
 
 /** The close reason of release 0.2.0 for a wrong proof. Such a listener compares secrets exactly as they were given. */
@@ -149,11 +151,12 @@ export class Handshake {
   }
 
   #whyUncertified(peer: TransportPeer): string | undefined {
-    const { mutual, lenient } = this.#rules;
+    const { mutual, lenient, serviceName } = this.#rules;
     if (!mutual || lenient) return undefined;
     const socket = this.#socket;
     if (!(socket instanceof TLSSocket) || !socket.authorized) return 'a certificate that is trusted here is missing';
-    return isNamed(socket, peer) ? undefined : 'the certificate is for another name';
+    const shared = serviceName !== undefined && isNamed(socket, { id: 0, name: serviceName, address: '' });
+    return shared || isNamed(socket, peer) ? undefined : 'the certificate is for another name';
   }
 }
 

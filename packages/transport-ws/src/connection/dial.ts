@@ -199,7 +199,7 @@ function socketFailure(given: Error, peer: TransportPeer, host: DialHost, before
   );
 }
 
-function openSocket({ tls, sockets, lookup }: DialHost, peer: TransportPeer): Socket {
+function openSocket({ tls, sockets, lookup, rules }: DialHost, peer: TransportPeer): Socket {
   const url = new URL(peer.address);
   const host = hostOf(url);
   const secure = url.protocol === 'wss:';
@@ -211,6 +211,9 @@ function openSocket({ tls, sockets, lookup }: DialHost, peer: TransportPeer): So
         // The certificate may name the host or the peer: under the cluster's own CA, both identify the peer.
         checkServerIdentity: (expected, certificate) => {
           const fault = checkServerIdentity(expected, certificate);
+          const { serviceName } = rules;
+          if (serviceName !== undefined && checkServerIdentity(serviceName, certificate) === undefined)
+            return undefined;
           // Clients know the addresses of members, and not their names.
           return fault === undefined || peer.name === '' ? fault : checkServerIdentity(peer.name, certificate);
         },
