@@ -28,7 +28,7 @@ export async function* remoteBackup(
     const unlisten = onceAborted(signal, () => link?.close());
     try {
       link = await ports.dial(url, signal);
-      const stream = link.engine.backup({ consistency });
+      const stream = link.engine.backup!({ consistency });
       for (let pieces = await stream.next(); pieces !== undefined; pieces = await stream.next()) {
         started = true;
         yield* pieces;

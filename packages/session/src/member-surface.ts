@@ -104,8 +104,8 @@ export interface MemberEngine extends Omit<KvEngine, 'write' | 'iterate'>, Manag
   /** Resolves when the compacted history is deleted from this member's disk. */
   deleteCompacted(request: { readonly revision: number }, control: CallControl): Promise<null>;
   iterate(request: IterateRequest): EngineStream<IteratePage>;
-  /** The bytes of a backup. Members serve it from 0.3.0 on. */
-  backup(request: { readonly consistency: Consistency }): EngineStream<Uint8Array>;
+  /** The bytes of a backup. Optional, because members serve it only from 0.3.0 on. */
+  backup?(request: { readonly consistency: Consistency }): EngineStream<Uint8Array>;
   /** The member's `peer.status()`. */
   status(request: null, control: CallControl): Promise<Readonly<Record<string, unknown>>>;
 }

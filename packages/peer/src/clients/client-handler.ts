@@ -129,7 +129,7 @@ export class ClientHandler extends ClientManagement implements MemberEngine {
     return this.#engine.leases(request);
   }
 
-  backup(request: Parameters<MemberEngine['backup']>[0]): EngineStream<Uint8Array> {
+  backup(request: Parameters<NonNullable<MemberEngine['backup']>>[0]): EngineStream<Uint8Array> {
     checkRead('backup', request);
     this.#authorizeRead([everything]);
     // Each backup holds a view of the store, so a connection gets one at a time.

@@ -10,7 +10,7 @@ export function sizeText(bytes: number): string {
 }
 
 /**
- * Passes chunks through, and shows their progress on standard error if that is a terminal. The bar is erased at the end.
+ * Passes chunks through. If standard error is a terminal, shows their progress there until they end.
  *
  * @param totalBytes an estimate, if there is one
  */

@@ -11,7 +11,7 @@ export type HttpHandler = (request: IncomingMessage, response: ServerResponse, n
 const connectionsMax = 512;
 
 /** Offers a request to each handler in turn, and answers 404 if none takes it. */
-export function dispatch(handlers: readonly HttpHandler[], request: IncomingMessage, response: ServerResponse): void {
+function dispatch(handlers: readonly HttpHandler[], request: IncomingMessage, response: ServerResponse): void {
   const [handler, ...rest] = handlers;
   if (handler === undefined) response.writeHead(404, { 'content-type': 'text/plain' }).end('not found\n');
   else handler(request, response, () => dispatch(rest, request, response));

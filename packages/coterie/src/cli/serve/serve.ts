@@ -1,18 +1,22 @@
+import { invalid } from '@coterie/errors';
 import type { Logger } from '@coterie/kv';
 import { createHttpHandler, openPeer, type Peer } from '@coterie/peer';
 import { monotonicNow } from '@coterie/system';
 import type { Command } from '../command.js';
 import { exitCodes, report } from '../errors.js';
 import { environment, exitCodeOfSignal } from '../system-process.js';
-import { hostAndPort, parseAddress } from './addresses.js';
-import { withFlagNames } from './flag-names.js';
+import { hostAndPort } from './addresses.js';
+import { applyQuota } from './etcd-tuning.js';
+import { inTermsOfFlags, withFlagNames } from './flag-names.js';
 import { greeting } from './greeting.js';
 import { HttpListener, type HttpHandler } from './http-listener.js';
 import { createLogger } from './logger.js';
-import { peerOptionsOf } from './peer-options.js';
-import { ownPlacement } from './placement.js';
+import { planOf } from './plan.js';
 import type { Settings } from './settings.js';
 import { readSettings } from './sources.js';
+
+/** What must be closed, in the order in which it was opened. */
+type Opened = { close(): Promise<void> }[];
 
 /** A terminal sends Ctrl-C to the whole process group, and `npx` forwards it once more. */
 const sameSignalMs = 1_000;
@@ -22,7 +26,7 @@ export const serve: Command = async ({ ownArguments = [] }) => {
   const settings = await readSettings(ownArguments, environment, (message) => warnings.push(message));
   const logger = createLogger(settings);
   for (const message of warnings) logger.warn({}, message);
-  const opened: { close(): Promise<void> }[] = [];
+  const opened: Opened = [];
   const stop = stopSignal(logger);
   try {
     const peer = await start(settings, logger, opened);
@@ -36,25 +40,32 @@ export const serve: Command = async ({ ownArguments = [] }) => {
 };
 
 /** Opens the member and its servers, and adds each to `opened`. Does not wait for a leader. */
-async function start(settings: Settings, logger: Logger, opened: { close(): Promise<void> }[]): Promise<Peer> {
-  const options = await peerOptionsOf(settings, await ownPlacement(settings));
-  const origin = settings.origin('http');
+async function start(settings: Settings, logger: Logger, opened: Opened): Promise<Peer> {
+  const plan = await planOf(settings, logger);
+  if (plan.gateways.length > 0) throw invalid('--listen-client-urls', 'needs the etcd gateway, which this build lacks');
   const listeners: HttpListener[] = [];
-  for (const address of settings.list('http')?.map((each) => parseAddress(origin, each)) ?? []) {
+  for (const { origin, address } of plan.http) {
     listeners.push(await HttpListener.open(origin, address));
     opened.push(listeners.at(-1)!);
   }
-  const peer = await openPeer({ ...options, logger });
+  const peer = await openPeer({ ...plan.peer, logger });
   opened.push(peer);
   const handlers = httpHandlers(peer);
   for (const listener of listeners) listener.mount(...handlers);
   const http = listeners.map(({ address }) => `http://${hostAndPort(address)}`);
-  const served = { name: peer.name, url: options.advertise, http, etcd: [] };
+  const served = { name: peer.name, url: plan.peer.advertise, http, etcd: [] };
   logger.info(served, 'listening');
-  // `peer.closed` reports a failure, and the log says what the member is waiting for.
   peer.ready().then(
-    () => process.stdout.write(greeting(served, options)),
-    () => undefined,
+    async () => {
+      await applyQuota(peer, plan.quotaBytes).catch((error: unknown) => {
+        logger.error({ error }, `${settings.origin('quota-backend-bytes')} could not be applied`);
+      });
+      process.stdout.write(greeting(served, plan.peer));
+    },
+    // The member keeps running: `peer.closed` reports a failure that it cannot recover from.
+    (error: unknown) => {
+      if (peer.status().state !== 'closed') logger.warn({}, inTermsOfFlags(String(error), settings));
+    },
   );
   return peer;
 }

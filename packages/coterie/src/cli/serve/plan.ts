@@ -1,0 +1,43 @@
+import { invalid } from '@coterie/errors';
+import type { Logger } from '@coterie/kv';
+import type { PeerOptions } from '@coterie/peer';
+import { parseAddress, parseEndpoint, type Address } from './addresses.js';
+import { planGateways, type GatewayOptions } from './etcd-gateways.js';
+import { checkToken, etcdPlacement } from './etcd-placement.js';
+import { checkEtcdFlags, isEtcdCommand, refuseEtcdData, withEtcdTuning } from './etcd-tuning.js';
+import { peerOptionsOf } from './peer-options.js';
+import { ownPlacement } from './placement.js';
+import type { Settings } from './settings.js';
+
+/** Everything that `serve` starts. */
+export interface Plan {
+  readonly peer: PeerOptions;
+  readonly http: readonly { readonly origin: string; readonly address: Address }[];
+  readonly gateways: readonly GatewayOptions[];
+  /** The store-wide quota. 0 leaves it unchanged. */
+  readonly quotaBytes: number;
+}
+
+/** Turns settings into options, before anything is created. @throws CoterieError ERR_INVALID_ARGUMENT */
+export async function planOf(settings: Settings, logger: Logger): Promise<Plan> {
+  checkEtcdFlags(settings, logger);
+  const etcd = isEtcdCommand(settings);
+  const placement = await (etcd ? etcdPlacement(settings, logger) : ownPlacement(settings));
+  refuseEtcdData(settings, placement.dataDir);
+  const peer = withEtcdTuning(settings, await peerOptionsOf(settings, placement));
+  const gateways = await planGateways(settings, peer, logger);
+  const plan = { peer, gateways, http: httpOf(settings), quotaBytes: settings.number('quota-backend-bytes') ?? 0 };
+  if (etcd) await checkToken(settings, peer);
+  return plan;
+}
+
+function httpOf(settings: Settings): Plan['http'] {
+  const [origin, etcdOrigin] = [settings.origin('http'), settings.origin('listen-metrics-urls')];
+  const own = settings.list('http')?.map((each) => ({ origin, address: parseAddress(origin, each) }));
+  const ofEtcd = settings.list('listen-metrics-urls')?.map((url) => {
+    const { tls, ...address } = parseEndpoint(etcdOrigin, url);
+    if (tls) throw invalid(etcdOrigin, 'must use http://; an https:// client URL also serves /metrics');
+    return { origin: etcdOrigin, address };
+  });
+  return [...(own ?? []), ...(ofEtcd ?? [])];
+}
