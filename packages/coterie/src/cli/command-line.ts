@@ -1,4 +1,5 @@
 import { invalid } from '@coterie/errors';
+import { dashHint, excerpt, unknownOption } from './argument-errors.js';
 import type { Action, CommandSpec, Request, Subcommands } from './command.js';
 import { commandTable, findCommand } from './command-table.js';
 import { commonOptions, optionTable, takesValue, type OptionName, type Options } from './options.js';
@@ -101,8 +102,6 @@ export function checkCommandLine(
   return { action, request: { operands, program: line.program, options, ...own } };
 }
 
-const dashHint = 'write -- before an argument that starts with a dash';
-
 function subcommandOf(
   command: string,
   { subcommands, defaultSubcommand }: Subcommands,
@@ -133,25 +132,6 @@ function checkOptions(command: string, known: readonly OptionName[], given: read
   return options as Options;
 }
 
-/** The error for an unknown option. @param otherwise the end of the message if no known option is similar */
-export function unknownOption(
-  command: string,
-  name: string,
-  typed: string,
-  known: readonly string[],
-  otherwise = `; ${dashHint}`,
-): Error {
-  const rawName = excerpt(typed);
-  if (name === 'secret')
-    return invalid(
-      rawName,
-      'is not supported, because other users can see arguments: use COTERIE_SECRET or --secret-file',
-    );
-  const suggestion = rawName.startsWith('--') ? closest(name, known) : undefined;
-  const hint = suggestion === undefined ? otherwise : `: did you mean --${suggestion}?`;
-  return invalid(rawName, `is not an option of ${command}${hint}`);
-}
-
 function checkOperands(command: string, action: Action, operands: readonly string[]): void {
   for (const operand of operands) checkArgumentText(command, operand);
   const [min, max] = action.operands;
@@ -159,12 +139,6 @@ function checkOperands(command: string, action: Action, operands: readonly strin
   const problem =
     operands.length < min ? 'is missing an argument' : `has an extra argument '${excerpt(operands[max]!)}'`;
   throw invalid(command, `${problem}; usage: ${action.usage.map((line) => `coterie ${line}`).join(', or ')}`);
-}
-
-/** The start of an argument, for a message. A misplaced value can be long or confidential, such as a PEM key. */
-function excerpt(text: string): string {
-  const [start] = /^.{0,40}/u.exec(text)!;
-  return start === text ? text : `${start}…`;
 }
 
 /** The error for an unknown command, and the command that was probably meant. */

@@ -71,7 +71,8 @@ test.each([
   });
   await once(proxy.listen(0, '127.0.0.1'), 'listening');
   const cut = (): void => sockets.forEach((socket) => socket.destroy());
-  onTestFinished(() => void proxy.close(cut()!));
+  onTestFinished(() => void proxy.close());
+  onTestFinished(cut);
   const urls = `ws://127.0.0.1:${(proxy.address() as AddressInfo).port}`;
   const backup = start(env, ['backup', file, '--urls', urls]);
   await once(halfway.signal, 'abort');
@@ -133,7 +134,8 @@ test('a released member is reported as too old', async () => {
   const oldPort = await freePort();
   const url = `ws://127.0.0.1:${oldPort}`;
   const cluster = { id: 'shop', secret, peers: { old: url } };
-  await using _old = await released.openPeer({ name: 'old', listen: { port: oldPort }, cluster });
+  await using old = await released.openPeer({ name: 'old', listen: { port: oldPort }, cluster });
+  await old.ready();
   const { code, err } = await run(env, ['backup', path.join(folder, 'b'), '--urls', url]);
   expect([code, err]).toEqual([4, expect.stringMatching(/member 'old' .* 0\.3\.0: upgrade it/)]);
   expect(fs.readdirSync(folder)).toEqual(['node_modules']);

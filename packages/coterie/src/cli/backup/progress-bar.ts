@@ -20,13 +20,12 @@ export async function* withProgress(
   chunks: AsyncIterable<Uint8Array>,
 ): AsyncGenerator<Uint8Array, void, undefined> {
   const { stderr } = process;
-  if (!stderr.isTTY) return yield* chunks;
   const startMs = monotonicNow();
   let [bytes, drawnMs, drawnColumns] = [0, -Infinity, 0];
   try {
     for await (const chunk of chunks) {
       bytes += chunk.length;
-      if (monotonicNow() - drawnMs >= redrawMs) {
+      if (stderr.isTTY && monotonicNow() - drawnMs >= redrawMs) {
         drawnMs = monotonicNow();
         const rate =
           drawnMs - startMs < 1_000 ? '' : `, ${sizeText(Math.round((1_000 * bytes) / (drawnMs - startMs)))}/s`;
@@ -39,7 +38,7 @@ export async function* withProgress(
       yield chunk;
     }
   } finally {
-    stderr.write(`\r${' '.repeat(drawnColumns)}\r`);
+    if (drawnColumns > 0) stderr.write(`\r${' '.repeat(drawnColumns)}\r`);
   }
 }
 

@@ -1,5 +1,5 @@
 import { invalid } from '@coterie/errors';
-import { unknownOption } from '../command-line.js';
+import { unknownOption } from '../argument-errors.js';
 import { closest } from '../suggestion.js';
 import { checkArgumentText } from '../text-encoding.js';
 import { etcdFlags, sharedFlags, unsupported, unsupportedFlags } from './etcd-flags.js';
