@@ -115,7 +115,7 @@ test('cron runs are counted by result', async () => {
   const peer = await openSolo();
   const cron = createCron(peer);
   const runs = { good: 0, bad: 0 };
-  const good = await cron.schedule('good', '* * * * * *', () => void runs.good++);
+  const good = await cron.schedule('good', '* * * * * *', () => runs.good++);
   const bad = await cron.schedule('bad', '* * * * * *', () => Promise.reject(new Error(`run ${runs.bad++}`)));
   await expect.poll(() => Math.min(runs.good, runs.bad), patiently).toBeGreaterThan(0);
   await Promise.all([good.close(), bad.close()]);

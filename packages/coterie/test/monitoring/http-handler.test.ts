@@ -12,7 +12,7 @@ import { openSolo, patiently, read } from './readings.js';
 async function serve(listener: http.RequestListener): Promise<(path: string, method?: string) => Promise<string>> {
   const server = http.createServer(listener).listen(0, '127.0.0.1');
   await once(server, 'listening');
-  onTestFinished(() => void server.close().closeAllConnections());
+  onTestFinished(() => server.close().closeAllConnections());
   return async (path, method = 'GET') => {
     const response = await fetch(`http://127.0.0.1:${(server.address() as AddressInfo).port}${path}`, { method });
     return `${response.status} ${await response.text()}`;

@@ -14,7 +14,9 @@ test('each member logs each leader once, through pino', async () => {
   const open = (name: string) =>
     openPeer({ name, cluster, logger, transport: network.transport(), electionTimeoutMs: 500 });
   const peers = await Promise.all(['a', 'b', 'c'].map(open));
-  onTestFinished(async () => void (await Promise.all(peers.map((peer) => peer.close()))));
+  onTestFinished(async () => {
+    await Promise.all(peers.map((peer) => peer.close()));
+  });
   await Promise.all(peers.map((peer) => peer.ready()));
   const next = peers.find((peer) => peer.status().role !== 'leader')!;
   await next.transferLeadership({ to: next.name });
@@ -44,7 +46,12 @@ test('each member logs each leader once, through pino', async () => {
 
 test('a console prints the fields and the message', async () => {
   let text = '';
-  const stream = new Writable({ write: (chunk, _encoding, done) => ((text += String(chunk)), done()) });
+  const stream = new Writable({
+    write: (chunk, _encoding, done) => {
+      text += String(chunk);
+      done();
+    },
+  });
   await openSolo('a', { logger: new Console(stream) });
   expect(text).toMatch(/event: 'leader-changed',\s+peer: 'a',\s+leader: 'a',[^}]+\} a new leader was elected/);
 });

@@ -39,7 +39,10 @@ async function startPrometheus(directory: string, targets: readonly string[]): P
   const args = [`--config.file=${config}`, `--storage.tsdb.path=${directory}/tsdb`, `--web.listen-address=${address}`];
   const child = spawn('prometheus', args, { stdio: 'ignore' });
   const exited = once(child, 'exit');
-  onTestFinished(async () => void (child.kill('SIGKILL'), await exited));
+  onTestFinished(async () => {
+    child.kill('SIGKILL');
+    await exited;
+  });
   await expect.poll(async () => (await fetch(`http://${address}/-/ready`)).status, eventually).toBe(200);
   return async (query) => {
     const response = await fetch(`http://${address}/api/v1/query?${new URLSearchParams({ query }).toString()}`);
@@ -71,7 +74,10 @@ test.skipIf(!installed)(
     const serve = ({ name, listen, http }: (typeof members)[number]): Running => {
       const flags = { name, listen, http, peers, cluster: 'shop', 'data-dir': path.join(directory, name) };
       const running = start({}, ['serve', ...Object.entries(flags).flatMap(([flag, value]) => [`--${flag}`, value])]);
-      onTestFinished(async () => void (running.child.kill('SIGKILL'), await running.ended));
+      onTestFinished(async () => {
+        running.child.kill('SIGKILL');
+        await running.ended;
+      });
       return running;
     };
     const running = members.map(serve);

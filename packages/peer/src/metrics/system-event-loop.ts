@@ -3,7 +3,7 @@ import { clearInterval, monotonicNow, setInterval } from '@coterie/system';
 import type { Readings } from './catalog.js';
 import { latencyBounds } from './raft-meter.js';
 
-/** `monitorEventLoopDelay` has no fixed buckets, and at its default resolution wakes an idle process ten times as often. */
+/** `monitorEventLoopDelay` has no fixed buckets, and by default wakes an idle process ten times as often. */
 const probeMs = 100;
 
 /** Measures how late a periodic timer fires. The timer does not keep the process alive. */

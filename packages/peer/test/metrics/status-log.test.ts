@@ -3,8 +3,13 @@ import { expect, test } from 'vitest';
 import type { MemberInfo, PeerStatus } from '../../src/index.js';
 import { StatusLog } from '../../src/metrics/status-log.js';
 
-const member = (name: string, change: Partial<MemberInfo> = {}) =>
-  ({ name, url: `ws://${name}`, voter: true, healthy: true, ...change }) as MemberInfo;
+const member = (name: string, change: Partial<MemberInfo> = {}): MemberInfo => ({
+  name,
+  url: `ws://${name}`,
+  voter: true,
+  healthy: true,
+  ...change,
+});
 
 /** A log that has seen a healthy follower. `after` applies a change twice, and returns what was logged. */
 function follower(): { after(change: Partial<PeerStatus>): string[]; wait(ms: number): string[] } {
