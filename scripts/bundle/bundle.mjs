@@ -145,6 +145,8 @@ async function bundleCode(order) {
         { name: 'command-line', test: /[\\/]coterie[\\/]build[\\/]cli[\\/]/, minShareCount: 2, priority: 3 },
         { name: 'common', test: (id) => ofClient.has(id), minShareCount: 2, priority: 2 },
         { name: 'recipe-code', test: (id) => ofRecipes.has(id), minShareCount: 2, priority: 1 },
+        // Both `coterie/etcd` and `coterie serve` use the gateway, but `import 'coterie'` must not load it.
+        { name: 'etcd-gateway', test: /[\\/]etcd-gateway[\\/]build[\\/]/, minShareCount: 2, priority: 1 },
         { name: 'shared', minShareCount: 2 },
       ],
     },

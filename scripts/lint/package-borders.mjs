@@ -57,6 +57,11 @@ const borders = {
     ],
   },
   peer: { values: [...below, '@coterie/raft', '@coterie/mvcc', '@coterie/transport-ws'], types: [], external: [] },
+  'etcd-gateway': {
+    values: ['errors', 'system', 'kv', 'mvcc', 'transport-ws', 'peer'].map((name) => `@coterie/${name}`),
+    types: [],
+    external: ['@grpc/grpc-js', 'protobufjs'],
+  },
   simulator: {
     values: [
       ...below,
@@ -78,6 +83,7 @@ const borders = {
       '@coterie/transport-ws',
       '@coterie/recipes',
       '@coterie/peer',
+      '@coterie/etcd-gateway',
       '@coterie/simulator',
       '@coterie/client',
     ],

@@ -144,3 +144,5 @@ export {
   /** @deprecated Use `MaintenanceHost`. */
   type MaintenanceHost as UpkeepHost,
 } from './maintenance/maintenance.js';
+export type { ProgressWatch } from './watch/watch.js';
+export { recordHolds } from './apply/txn/compare.js';

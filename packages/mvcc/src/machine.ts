@@ -22,7 +22,7 @@ import {
   type WriteRequest,
   type WriteResult,
 } from '@coterie/kv/commands';
-import type { CallControl, EngineStream, IterateRequest, RawBatch, RawLease, WatchRequest } from '@coterie/kv';
+import type { CallControl, EngineStream, IterateRequest, RawLease, WatchRequest } from '@coterie/kv';
 import type { MvccStateMachineOptions } from './machine-options.js';
 import { LeaseReads } from './read/lease-reads.js';
 import type { DueLease } from './apply/lease/lease-table.js';
@@ -41,6 +41,7 @@ import { ReplicatedState } from './apply/state/replicated-state.js';
 import type { StateHash } from './apply/state/hash-chain.js';
 import type { Store, StoreStatistics } from '@coterie/store';
 import { WatchHub } from './apply/watch/watch-hub.js';
+import type { ProgressWatch } from './watch/watch.js';
 
 /**
  * The multi-version store as a replicated state machine: what committed entries do to keys, sessions and watches, and
@@ -432,7 +433,7 @@ export class MvccStateMachine implements Required<StateMachine>, SnapshotStore, 
    * @throws CoterieError ERR_INVALID_ARGUMENT, ERR_TOO_MANY_OPS, ERR_OVERLOADED, ERR_CLOSED; the rest comes from the
    *   stream
    */
-  watch(request: WatchRequest): EngineStream<RawBatch> {
+  watch(request: WatchRequest): ProgressWatch {
     return this.#hub.watch(request);
   }
 

@@ -5,10 +5,20 @@ import type { SizedBatch } from './fan-out.js';
 import { type InitialState } from './initial-state.js';
 import { batchBytes } from '../apply/watch/watch-events.js';
 
+/** A watch whose progress can be requested. */
+export interface ProgressWatch extends EngineStream<RawBatch> {
+  /** Whether every applied change has been queued or delivered. */
+  readonly caughtUp: boolean;
+  /** Queues a `progress` batch for the latest revision, behind the queued events. Does nothing unless `caughtUp`. */
+  requestProgress(): void;
+}
+
 /** What a watch needs of its hub. */
 export interface WatchSource {
   /** The last revision that live watches have been offered, or are being offered. */
   readonly offering: number;
+  /** Whether live watches have been offered every applied revision. */
+  readonly idle: boolean;
   /** Bytes that a watch holds for a slow reader. */
   readonly watchBytes: number;
   /** Revisions without an event after which a watch with `progress` is told where it stands. */
@@ -31,7 +41,7 @@ export interface WatchSource {
  * only grows, and whatever comes from either side below it is passed over, so that nothing is repeated, reordered or
  * left out.
  */
-export class Watch implements EngineStream<RawBatch>, LateWatch {
+export class Watch implements ProgressWatch, LateWatch {
   readonly request: WatchRequest;
   readonly #source: WatchSource;
   #queue: RawBatch[] | undefined;
@@ -61,6 +71,16 @@ export class Watch implements EngineStream<RawBatch>, LateWatch {
 
   get position(): number {
     return this.#next;
+  }
+
+  get caughtUp(): boolean {
+    return this.#live && this.#source.idle;
+  }
+
+  requestProgress(): void {
+    if (!this.caughtUp) return;
+    this.#bookmark(this.#source.offering);
+    this.flush();
   }
 
   next(): Promise<readonly RawBatch[] | undefined> {
@@ -201,7 +221,7 @@ export class Watch implements EngineStream<RawBatch>, LateWatch {
   }
 
   #bookmark(revision: number): void {
-    this.#told = revision;
+    this.#told = Math.max(this.#told, revision);
     this.#push({ kind: 'progress', revision, events: [] });
   }
 

@@ -1,5 +1,4 @@
-import { type CompareSign, type Comparison, onlyKey, replicatedLimits } from '@coterie/kv/commands';
-import type { KeyRecord } from '@coterie/store';
+import { type CompareSign, type Comparison, onlyKey, type RawEntry, replicatedLimits } from '@coterie/kv/commands';
 import { tooLarge, type TxnState } from './execution.js';
 
 /**
@@ -36,7 +35,8 @@ function failsOnAnyKey(comparison: Comparison): boolean {
   return (operand === 0 && (sign === '==' || sign === '<=' || sign === '<')) || (operand === 1 && sign === '<');
 }
 
-function recordHolds(comparison: Comparison, record: KeyRecord | undefined): boolean {
+/** Whether one key passes a comparison. `undefined` is a missing key. */
+export function recordHolds(comparison: Comparison, record: Omit<RawEntry, 'key'> | undefined): boolean {
   if (comparison.target === 'value') {
     return record !== undefined && signHolds(comparison.sign, Buffer.compare(record.value, comparison.operand));
   }

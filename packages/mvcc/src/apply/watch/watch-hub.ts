@@ -1,6 +1,6 @@
 import { CoterieError } from '@coterie/errors';
 import type { TurnScheduler } from '@coterie/raft';
-import type { EngineStream, RawBatch, WatchRequest } from '@coterie/kv';
+import type { WatchRequest } from '@coterie/kv';
 import type { MvccLimits } from '@coterie/kv/commands';
 import type { EntryEffects } from '../state/entry-apply.js';
 import type { RevisionEvents, Store } from '@coterie/store';
@@ -8,7 +8,7 @@ import { CatchUp } from '../../watch/catch-up.js';
 import { fanOut } from '../../watch/fan-out.js';
 import { InitialState, SharedViews } from '../../watch/initial-state.js';
 import { SlicedWork, type Steps } from '../../watch/sliced-work.js';
-import { Watch, type WatchSource } from '../../watch/watch.js';
+import { Watch, type ProgressWatch, type WatchSource } from '../../watch/watch.js';
 import { WatcherIndex } from './watcher-index.js';
 
 export interface WatchHubOptions {
@@ -79,6 +79,10 @@ export class WatchHub implements WatchSource {
     return this.#offering;
   }
 
+  get idle(): boolean {
+    return this.#stage === 'idle';
+  }
+
   get watchBytes(): number {
     return this.#limits.watchBytes;
   }
@@ -98,7 +102,7 @@ export class WatchHub implements WatchSource {
    * @throws CoterieError ERR_INVALID_ARGUMENT, ERR_TOO_MANY_OPS (ranges), ERR_OVERLOADED (watches), ERR_CLOSED.
    *   ERR_COMPACTED and ERR_WATCH_OVERFLOW come from the stream
    */
-  watch(request: WatchRequest): EngineStream<RawBatch> {
+  watch(request: WatchRequest): ProgressWatch {
     this.#check(request);
     const initial = request.initial ? new InitialState(this.#views.at(this.#revision), request.ranges) : undefined;
     const next = initial === undefined ? (request.fromRevision ?? this.#revision + 1) : initial.revision + 1;

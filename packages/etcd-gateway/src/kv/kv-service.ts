@@ -1,0 +1,123 @@
+import type { WriteResult } from '@coterie/kv/commands';
+import type { GatewayEngine, Positioned } from '@coterie/peer/gateway';
+import { setTimeout, systemRandom } from '@coterie/system';
+import { defaultControl, type User } from '../access/user.js';
+import type { EtcdLimits } from '../options.js';
+import { headerOf, numberOf } from '../wire/messages.js';
+import type { DeleteRangeRequest, Int64, PutRequest, RangeRequest, TxnRequest } from '../wire/messages.js';
+import { etcdError, gatewayError } from '../wire/status.js';
+import { queryOf } from './range-query.js';
+import { despiteCompaction, RangeReader } from './range-reader.js';
+import { checkWrite, deleteOperation, leavesOf, needsPreview, planOf, putStep, txnOperation } from './txn-plan.js';
+import type { TxnPlan } from './txn-plan.js';
+import { TxnPreview } from './txn-preview.js';
+import { deleteResponse, putResponse, txnResponse, type TxnResult } from './txn-response.js';
+
+type Done<Kind> = Exclude<Extract<WriteResult, { kind: Kind }>, { ok: false }>;
+
+/** How often a previewed write is proposed while other writes keep changing its keys. */
+const previewsMax = 100;
+
+/** The KV service. */
+export class KvService {
+  readonly #engine: GatewayEngine;
+  readonly #reader: RangeReader;
+
+  constructor(engine: GatewayEngine, limits: EtcdLimits) {
+    this.#engine = engine;
+    this.#reader = new RangeReader(engine, limits);
+  }
+
+  async range(request: RangeRequest, user: User): Promise<object> {
+    const query = queryOf(request);
+    user.rights?.check([{ role: 'read', range: query.range }]);
+    const consistency = request.serializable ? 'serializable' : 'linearizable';
+    const read = (): ReturnType<RangeReader['read']> => this.#reader.read(query, consistency, this.#reader.newBudget());
+    const latest = query.revision === undefined;
+    const { result, position } = await (latest ? despiteCompaction(read) : read());
+    // Clients watch from the header's revision, so it must not be later than what was read.
+    return { header: headerOf(position, latest ? result.revision : position.revision), ...result.body };
+  }
+
+  async put(request: PutRequest, user: User): Promise<object> {
+    const step = putStep(request);
+    checkWrite(step.operation);
+    if (!needsPreview(step)) {
+      const { result, position } = await user.write(step.operation);
+      return putResponse(headerOf(position, result.revision), result as Done<'put'>);
+    }
+    await user.authorize(step.operation);
+    const { result, position } = await this.#previewAndWrite(
+      { kind: 'txn', compare: [], success: [step], failure: [] },
+      user,
+    );
+    return putResponse(headerOf(position, result.revision), result.txn.results[0] as Done<'put'>);
+  }
+
+  async deleteRange(request: DeleteRangeRequest, user: User): Promise<object> {
+    const operation = deleteOperation(request);
+    checkWrite(operation);
+    const { result, position } = await user.write(operation);
+    return deleteResponse(headerOf(position, result.revision), result as Done<'delete'>);
+  }
+
+  async txn(request: TxnRequest, user: User): Promise<object> {
+    const plan = planOf(request);
+    const operation = txnOperation(plan);
+    checkWrite(operation);
+    const steps = [...leavesOf([plan])];
+    const readOnly = steps.every((step) => step.kind === 'range');
+    if (!readOnly && !steps.some(needsPreview)) {
+      const { result, position } = await user.write(operation);
+      return txnResponse(headerOf(position, result.revision), plan, result as Done<'txn'>);
+    }
+    await user.authorize(operation);
+    if (readOnly) {
+      // Unlike in etcd, a transaction of compares alone is linearizable.
+      const ops = [...request.success, ...request.failure];
+      const serializable = ops.length > 0 && ops.every((op) => op.request_range?.serializable === true);
+      const { result: preview, position } = await this.#preview(plan, true, serializable);
+      return txnResponse(headerOf(position), plan, undefined, preview);
+    }
+    const { result, position } = await this.#previewAndWrite(plan, user);
+    return txnResponse(headerOf(position, result.revision), plan, result.txn, result.preview);
+  }
+
+  async compact(request: { readonly revision: Int64; readonly physical: boolean }, user: User): Promise<object> {
+    const write = { kind: 'compact', revision: numberOf(request.revision), physical: request.physical } as const;
+    if (write.revision > 0) {
+      const { result, position } = await user.write(write);
+      return { header: headerOf(position, result.revision) };
+    }
+    await user.authorize(write);
+    // etcd accepts revision 0 until the first compaction.
+    const position = await this.#engine.position({ consistency: 'linearizable' }, defaultControl);
+    if (write.revision < 0 || position.compactRevision > 0) throw etcdError('compacted');
+    return { header: headerOf(position) };
+  }
+
+  #preview(plan: TxnPlan, readOnly: boolean, serializable: boolean): Promise<Positioned<TxnPreview>> {
+    return despiteCompaction(async () => {
+      const consistency = serializable ? 'serializable' : 'linearizable';
+      const position = await this.#engine.position({ consistency }, defaultControl);
+      const preview = new TxnPreview(this.#engine, this.#reader, position.revision);
+      await preview.run(plan, readOnly);
+      return { result: preview, position };
+    });
+  }
+
+  async #previewAndWrite(
+    plan: TxnPlan,
+    user: User,
+  ): Promise<Positioned<{ readonly revision: number; readonly txn: TxnResult; readonly preview: TxnPreview }>> {
+    for (let attempt = 0; attempt < previewsMax; attempt++) {
+      const { result: preview } = await this.#preview(plan, false, false);
+      const { result, position } = await user.write(preview.guarded(plan));
+      const { succeeded, results, revision } = result as Done<'txn'>;
+      if (succeeded) return { result: { revision, txn: results[0] as TxnResult, preview }, position };
+      // Random pauses separate writers that would otherwise collide again.
+      await new Promise((resolve) => setTimeout(resolve, systemRandom.nextInt(attempt + 1)));
+    }
+    throw gatewayError('Aborted', `other writes changed the request's keys ${previewsMax} times; nothing was written`);
+  }
+}

@@ -1,0 +1,134 @@
+import type { Consistency } from '@coterie/kv';
+import type { KeyRange, RawRange } from '@coterie/kv/commands';
+import type { GatewayEngine, Positioned } from '@coterie/peer/gateway';
+import { defaultControl } from '../access/user.js';
+import type { EtcdLimits } from '../options.js';
+import { gatewayError, hasCode } from '../wire/status.js';
+import { Selection, type RangeBody, type RangeQuery } from './range-query.js';
+
+type Page = Positioned<{ readonly revision: number } & RawRange>;
+
+/** The first page, or any later one. */
+interface PageRequest {
+  readonly range: KeyRange;
+  readonly revision: number | undefined;
+  readonly consistency: Consistency;
+  readonly limit: number;
+  readonly reverse: boolean;
+  readonly keysOnly: boolean;
+}
+
+/** The bytes that one response may still use. */
+export interface Budget {
+  bytes: number;
+}
+
+const pageEntries = 10_000;
+/** Paged listings whose counts are remembered. */
+const listingsMax = 256;
+/** How often a read of the latest revision starts, if a compaction keeps overtaking it. */
+const attemptsMax = 5;
+
+/** Repeats a read of the latest revision if that revision is compacted between two of its steps. */
+export async function despiteCompaction<T>(read: () => Promise<T>): Promise<T> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await read();
+    } catch (error) {
+      if (attempt === attemptsMax || !hasCode(error, 'ERR_COMPACTED')) throw error;
+    }
+  }
+}
+
+/** Reads ranges of any size in pages of one revision. The caller has authorized the read. */
+export class RangeReader {
+  readonly #engine: GatewayEngine;
+  readonly #limits: EtcdLimits;
+  /** The latest count of each listing, by its revision and end key, oldest first. */
+  readonly #counts = new Map<string, { readonly start: string; readonly count: number }>();
+
+  constructor(engine: GatewayEngine, limits: EtcdLimits) {
+    this.#engine = engine;
+    this.#limits = limits;
+  }
+
+  newBudget(): Budget {
+    return { bytes: this.#limits.responseBytes };
+  }
+
+  /** The result's `revision` is the one that was read. */
+  async read(
+    query: RangeQuery,
+    consistency: Consistency,
+    budget: Budget,
+  ): Promise<Positioned<{ readonly revision: number; readonly body: RangeBody }>> {
+    const { range, revision, reverse } = query;
+    if (query.countOnly) {
+      const { result, position } = await this.#count(range, revision, consistency);
+      return { result: { revision: result.revision, body: { kvs: [], more: false, count: result.count! } }, position };
+    }
+    const plain = query.order === undefined && query.filter === undefined;
+    // One entry beyond the limit shows that there are more.
+    const limit = plain ? Math.min(query.limit + 1, pageEntries) : pageEntries;
+    const selection = new Selection(query);
+    let seen = 0;
+    let page!: Page;
+    for await (page of this.pages({ range, revision, consistency, limit, reverse, keysOnly: !query.needsValues })) {
+      seen += page.result.entries.length;
+      selection.add(page.result.entries);
+      this.#checkBounds(query, selection, budget);
+      if (selection.complete) break;
+    }
+    budget.bytes -= selection.bytes;
+    const count = page.result.more ? await this.#total(range, page) : seen;
+    return { result: { revision: page.result.revision, body: selection.body(count) }, position: page.position };
+  }
+
+  /** Yields at least one page. */
+  async *pages({ range, revision, consistency, ...shape }: PageRequest): AsyncGenerator<Page, void> {
+    for (;;) {
+      const at = revision === undefined ? undefined : { revision };
+      const page = await this.#engine.range({ range, consistency, countOnly: false, ...shape, ...at }, defaultControl);
+      yield page;
+      const last = page.result.entries.at(-1)?.key;
+      if (!page.result.more || last === undefined) return;
+      range = shape.reverse ? { start: range.start, end: last } : { ...range, start: `${last}\0` };
+      revision = page.result.revision;
+      consistency = 'serializable';
+    }
+  }
+
+  #checkBounds(query: RangeQuery, selection: Selection, budget: Budget): void {
+    const { sortEntries, responseBytes } = this.#limits;
+    const exceeded =
+      query.order !== undefined && selection.size > sortEntries
+        ? `sorts more than ${sortEntries} entries (limit sortEntries)`
+        : selection.bytes > budget.bytes && `has more than ${responseBytes} bytes (limit responseBytes)`;
+    if (exceeded !== false) throw gatewayError('OutOfRange', `the range ${exceeded}: read it in pages, with a limit`);
+  }
+
+  /**
+   * Counts the keys of a range. Each page of a listing reports the count from its first key to the end. Subtracting the
+   * keys since the previous page makes the whole listing linear instead of quadratic.
+   */
+  async #total(range: KeyRange, { result: { revision }, position }: Page): Promise<number> {
+    const count = async (part: KeyRange): Promise<number> =>
+      (await this.#count(part, revision, 'serializable')).result.count!;
+    const listing = `${position.clusterUid} ${revision} ${range.end ?? ''}`;
+    const known = this.#counts.get(listing);
+    const total =
+      known !== undefined && known.start <= range.start
+        ? known.count - (await count({ start: known.start, end: range.start }))
+        : await count(range);
+    this.#counts.delete(listing);
+    this.#counts.set(listing, { start: range.start, count: total });
+    if (this.#counts.size > listingsMax) this.#counts.delete(this.#counts.keys().next().value!);
+    return total;
+  }
+
+  #count(range: KeyRange, revision: number | undefined, consistency: Consistency): Promise<Page> {
+    const at = revision === undefined ? undefined : { revision };
+    const request = { range, consistency, limit: 0, reverse: false, keysOnly: true, countOnly: true, ...at };
+    return this.#engine.range(request, defaultControl);
+  }
+}

@@ -1,0 +1,113 @@
+import { createServer, type AddressInfo, type Server, type Socket } from 'node:net';
+import { createServer as createTlsServer, TLSSocket, type TlsOptions } from 'node:tls';
+import { CoterieError } from '@coterie/errors';
+import type { Logger } from '@coterie/kv';
+import { clearInterval, clearTimeout, setInterval, setTimeout } from '@coterie/system';
+import { Credentials } from '@coterie/transport-ws';
+import type { Connection } from '../call.js';
+import type { EtcdTlsOptions, Settings } from '../options.js';
+import { sniff } from './sniff.js';
+
+/** Serves one protocol on accepted connections. */
+export interface ConnectionSink {
+  accept(socket: Socket, connection: Connection): void;
+}
+
+const handshakeMs = 10_000;
+/** The idle time after which TCP probes a client, so that the watches of a vanished host are released. */
+const tcpKeepAliveMs = 30_000;
+const reloadMs = 10_000;
+
+/** Listens on one port, terminates TLS, and passes each connection to gRPC or JSON by its first bytes. */
+export class Listener {
+  readonly #server: Server;
+  readonly #settings: Settings;
+  readonly #logger: Logger;
+  readonly #sinks: { readonly http2: ConnectionSink; readonly http1: ConnectionSink };
+  readonly #sockets = new Set<Socket>();
+  /** Connections whose protocol is not known yet. */
+  readonly #undecided = new Set<Socket>();
+  #reload: (() => void) | undefined;
+  #reloadTimer: NodeJS.Timeout | undefined;
+
+  /** @throws CoterieError ERR_INVALID_ARGUMENT for an unusable certificate or key */
+  constructor(
+    settings: Settings,
+    sinks: { readonly http2: ConnectionSink; readonly http1: ConnectionSink },
+    logger: Logger,
+  ) {
+    this.#settings = settings;
+    this.#sinks = sinks;
+    this.#logger = logger;
+    const { tls } = settings;
+    this.#server = tls === undefined ? createServer((socket) => this.#accept(socket)) : this.#tlsServer(tls);
+    this.#server.maxConnections = settings.limits.connections;
+    this.#server.on('connection', (socket: Socket) => {
+      socket.setNoDelay(true).setKeepAlive(true, tcpKeepAliveMs);
+      this.#sockets.add(socket);
+      socket.once('close', () => this.#sockets.delete(socket));
+    });
+  }
+
+  /** @throws CoterieError ERR_LISTEN */
+  async listen(): Promise<AddressInfo> {
+    const { host, port } = this.#settings;
+    const server = this.#server;
+    await new Promise<void>((resolve, reject) => {
+      server.once('error', (cause) => {
+        const message = `the etcd gateway cannot listen on ${host}:${port}: ${cause.message}`;
+        reject(new CoterieError('ERR_LISTEN', { message, cause }));
+      });
+      server.listen(port, host, resolve);
+    });
+    server.on('error', (error) =>
+      this.#logger.warn({ error: error.message }, 'the etcd gateway cannot accept a connection'),
+    );
+    if (this.#reload !== undefined) this.#reloadTimer = setInterval(this.#reload, reloadMs);
+    return server.address() as AddressInfo;
+  }
+
+  /** Stops listening, and destroys the connections that are still open after `graceMs`. */
+  async close(graceMs: number): Promise<void> {
+    clearInterval(this.#reloadTimer);
+    const closed = new Promise((resolve) => this.#server.close(resolve));
+    for (const socket of this.#undecided) socket.destroy();
+    const timer = setTimeout(() => this.#sockets.forEach((socket) => socket.destroy()), graceMs);
+    await closed;
+    clearTimeout(timer);
+  }
+
+  #tlsServer({ requireClientCert = false, ...given }: EtcdTlsOptions): Server {
+    const credentials = new Credentials<TlsOptions>(given, 'tls', this.#logger);
+    const server = createTlsServer({
+      ...credentials.options,
+      requestCert: credentials.options.ca !== undefined,
+      rejectUnauthorized: requireClientCert,
+      // gRPC clients offer only h2. curl and browsers offer both, and must get HTTP/1.1 for the JSON API.
+      ALPNProtocols: ['http/1.1', 'h2'],
+      handshakeTimeout: handshakeMs,
+    });
+    server.on('secureConnection', (socket) => this.#accept(socket));
+    server.on('tlsClientError', (error, socket) => {
+      this.#logger.debug({ error: error.message }, 'the TLS handshake of an etcd client failed');
+      socket.destroy();
+    });
+    this.#reload = () => {
+      if (credentials.refresh()) server.setSecureContext(credentials.options);
+    };
+    return server;
+  }
+
+  #accept(socket: Socket): void {
+    this.#undecided.add(socket);
+    socket.once('close', () => this.#undecided.delete(socket));
+    sniff(socket, (protocol) => {
+      this.#undecided.delete(socket);
+      const trusted = socket instanceof TLSSocket && socket.authorized;
+      this.#sinks[protocol].accept(socket, {
+        certificate: trusted ? socket.getPeerCertificate() : undefined,
+        watches: 0,
+      });
+    });
+  }
+}

@@ -1,0 +1,115 @@
+import { createHash } from 'node:crypto';
+import type { Peer } from '@coterie/peer';
+import type { GatewayEngine, RosterMember } from '@coterie/peer/gateway';
+import { defaultControl, type User } from '../access/user.js';
+import { headerOf, numberOf, type Header, type Int64 } from '../wire/messages.js';
+import { etcdError, gatewayError, hasCode } from '../wire/status.js';
+
+interface ById {
+  readonly ID: Int64;
+}
+
+interface WithUrls {
+  readonly peerURLs: readonly string[];
+}
+
+interface MemberList {
+  readonly header: Header;
+  readonly members: readonly ReturnType<typeof memberOf>[];
+}
+
+/** The Cluster service, on the peer's membership calls. etcd addresses members by id, and Coterie by name. */
+export class ClusterService {
+  readonly #engine: GatewayEngine;
+  readonly #peer: Peer;
+
+  constructor(engine: GatewayEngine, peer: Peer) {
+    this.#engine = engine;
+    this.#peer = peer;
+  }
+
+  async list(linearizable: boolean): Promise<MemberList> {
+    const consistency = linearizable ? 'linearizable' : 'serializable';
+    const { result, position } = await this.#engine.roster({ consistency, poll: true }, defaultControl);
+    // As in etcd, the header of a Cluster call has no revision.
+    return { header: headerOf(position, 0), members: result.members.map(memberOf) };
+  }
+
+  async add(request: WithUrls & { readonly isLearner: boolean }, { rights }: User): Promise<object> {
+    rights?.checkManage('add a member');
+    const url = peerUrlOf(request);
+    if ((await this.#members()).some((member) => isSameUrl(member.url, url))) throw etcdError('peerUrlExists');
+    // The request has no name. The member takes its real name when it joins with this URL.
+    const name = `unnamed-${createHash('sha256').update(url).digest('hex').slice(0, 8)}`;
+    await this.#peer.members.add(name, url, { learner: request.isLearner });
+    const list = await this.list(true);
+    return { ...list, member: list.members.find(({ peerURLs }) => peerURLs[0] === asHttp(url)) };
+  }
+
+  async remove({ ID }: ById, { rights }: User): Promise<MemberList> {
+    rights?.checkManage('remove a member');
+    const { id, name } = find(await this.#members(), ID);
+    // Read first, because a member that removes itself cannot answer afterwards.
+    const { header, members } = await this.list(false);
+    await this.#peer.members.remove(name);
+    return { header, members: members.filter((member) => member.ID !== id) };
+  }
+
+  async update(request: ById & WithUrls, { rights }: User): Promise<MemberList> {
+    rights?.checkManage('update a member');
+    const url = peerUrlOf(request);
+    const members = await this.#members();
+    const { id, name } = find(members, request.ID);
+    if (members.some((other) => other.id !== id && isSameUrl(other.url, url))) throw etcdError('peerUrlExists');
+    await this.#peer.members.update(name, { url });
+    return this.list(true);
+  }
+
+  async promote({ ID }: ById, { rights }: User): Promise<MemberList> {
+    rights?.checkManage('promote a member');
+    const { name, voter } = find(await this.#members(), ID);
+    if (voter) throw etcdError('notLearner');
+    try {
+      await this.#peer.members.promote(name);
+    } catch (error) {
+      // Tools repeat the call for as long as they receive this error.
+      throw hasCode(error, 'ERR_CONFLICT') ? etcdError('learnerNotReady') : error;
+    }
+    return this.list(true);
+  }
+
+  async #members(): Promise<readonly RosterMember[]> {
+    const { result } = await this.#engine.roster({ consistency: 'linearizable', poll: false }, defaultControl);
+    return result.members;
+  }
+}
+
+function find(members: readonly RosterMember[], id: Int64): RosterMember {
+  const member = members.find((each) => each.id === numberOf(id));
+  // Changes go by name, which means the newest id. The id of a wiped disk is listed until its successor votes.
+  if (member === undefined || members.some((each) => each.name === member.name && each.id > member.id))
+    throw etcdError('memberNotFound');
+  return member;
+}
+
+function memberOf({ id, name, url, voter, started, clientUrls }: RosterMember) {
+  // Clients recognize a member that has not started by its empty name.
+  const peerURLs = url === '' ? [] : [asHttp(url)];
+  return { ID: id, name: started ? name : '', peerURLs, clientURLs: clientUrls, isLearner: !voter };
+}
+
+function asHttp(url: string): string {
+  return url.replace(/^ws(s?):/, 'http$1:');
+}
+
+function isSameUrl(a: string, b: string): boolean {
+  return URL.canParse(a) && new URL(a).href === new URL(b).href;
+}
+
+/** An `http://` peer URL means `ws://`, and `https://` means `wss://`. */
+function peerUrlOf({ peerURLs }: WithUrls): string {
+  if (peerURLs.length > 1) throw gatewayError('InvalidArgument', `a member has one peer URL, not ${peerURLs.length}`);
+  const url = peerURLs[0]?.replace(/^http(s?):/, 'ws$1:') ?? '';
+  if (!/^wss?:\/\//.test(url) || !URL.canParse(url)) throw etcdError('badMemberUrls');
+  return url;
+}

@@ -1,0 +1,55 @@
+import type { Peer, PeerStatus } from '@coterie/peer';
+import type { GatewayEngine } from '@coterie/peer/gateway';
+import type { MessageStream } from '../call.js';
+import { gatewayError } from '../wire/status.js';
+import { alarmsOf } from './maintenance-service.js';
+
+interface HealthRequest {
+  readonly service: string;
+}
+
+const [serving, notServing, serviceUnknown] = [1, 2, 3];
+/** How long `/health` waits for its read. */
+const probeTimeoutMs = 3_000;
+
+const servingStatusOf = ({ state }: PeerStatus): number => (state === 'ready' ? serving : notServing);
+
+/** The gRPC health service and `/health`. Both work without credentials, for load balancers. */
+export class HealthService {
+  readonly #engine: GatewayEngine;
+  readonly #peer: Peer;
+
+  constructor(engine: GatewayEngine, peer: Peer) {
+    this.#engine = engine;
+    this.#peer = peer;
+  }
+
+  async check({ service }: HealthRequest): Promise<object> {
+    if (service !== '') throw gatewayError('NotFound', 'unknown service: use the empty name');
+    return { status: servingStatusOf(this.#peer.status()) };
+  }
+
+  async watch(stream: MessageStream<HealthRequest>): Promise<void> {
+    for await (const { service } of stream.requests) {
+      let sent: number | undefined;
+      for await (const current of this.#peer.statusChanges({ signal: stream.signal })) {
+        const status = service === '' ? servingStatusOf(current) : serviceUnknown;
+        if (status !== sent) await stream.send({ status });
+        sent = status;
+      }
+    }
+  }
+
+  /** Returns why `/health` fails, or undefined. The query takes etcd's `serializable` and `exclude`. */
+  async whyUnhealthy(query: URLSearchParams): Promise<string | undefined> {
+    const status = this.#peer.status();
+    const alarm = alarmsOf(status).find((each) => !query.getAll('exclude').includes(each));
+    if (alarm !== undefined) return `ALARM ${alarm}`;
+    const consistency = query.get('serializable') === 'true' ? 'serializable' : 'linearizable';
+    if (consistency === 'linearizable' && status.leader === undefined) return 'RAFT NO LEADER';
+    return this.#engine.position({ consistency }, { timeoutMs: probeTimeoutMs }).then(
+      () => undefined,
+      () => 'RANGE ERROR',
+    );
+  }
+}

@@ -1,0 +1,115 @@
+import type { RawLease } from '@coterie/kv';
+import { replicatedLimits, type WriteResult } from '@coterie/kv/commands';
+import type { GatewayEngine, Position } from '@coterie/peer/gateway';
+import { defaultControl, type User } from '../access/user.js';
+import type { MessageStream } from '../call.js';
+import { noSuchLease } from '../kv/txn-plan.js';
+import { headerOf, keyBytes, leaseIdOf, numberOf, type Int64 } from '../wire/messages.js';
+import { etcdError, gatewayError, hasCode } from '../wire/status.js';
+
+interface ById {
+  readonly ID: Int64;
+}
+
+/** etcd raises a shorter TTL to this with its default timeouts, so that a lease outlives an election. */
+const ttlSecondsMin = 2;
+/** The renewals of one stream that are in progress at a time. They share log entries. */
+const renewalsMax = 256;
+/** How often a new id is drawn if it happens to be in use. */
+const drawsMax = 5;
+
+/** The Lease service. The gateway keeps no state for a lease, so a client can use it through any member. */
+export class LeaseService {
+  readonly #engine: GatewayEngine;
+
+  constructor(engine: GatewayEngine) {
+    this.#engine = engine;
+  }
+
+  async grant(request: ById & { readonly TTL: Int64 }, user: User): Promise<object> {
+    const TTL = Math.max(numberOf(request.TTL), ttlSecondsMin);
+    if (TTL * 1000 > replicatedLimits.leaseTtlMsMax) throw etcdError('leaseTtlTooLarge');
+    const id = numberOf(request.ID);
+    if (id < 0 || id >= noSuchLease) {
+      const text = `a lease ID must be from 1 to ${noSuchLease - 1}, not ${request.ID.toString()}; 0 lets the server choose`;
+      throw gatewayError('InvalidArgument', text);
+    }
+    for (let draws = 1; ; draws++) {
+      try {
+        const { result, position } = await user.write({ kind: 'grantLease', id, ttlMs: TTL * 1000 });
+        const granted = result as Extract<WriteResult, { kind: 'grantLease' }>;
+        return { header: headerOf(position, granted.revision), ID: granted.id, TTL };
+      } catch (error) {
+        if (id !== 0 || draws === drawsMax || !hasCode(error, 'ERR_LEASE_EXISTS')) throw error;
+      }
+    }
+  }
+
+  async revoke({ ID }: ById, user: User): Promise<object> {
+    const id = leaseIdOf(ID) ?? noSuchLease;
+    const { result, position } = await user.write({ kind: 'revokeLease', id, generation: 0 });
+    return { header: headerOf(position, result.revision) };
+  }
+
+  /** Renews concurrently, and responds in the order of the requests. */
+  async keepAlive(stream: MessageStream<ById>, user: User): Promise<void> {
+    const pending: Promise<void>[] = [];
+    let fail!: (error: unknown) => void;
+    const failure = new Promise<never>((_, reject) => (fail = reject));
+    const serve = async (): Promise<void> => {
+      for await (const request of stream.requests) {
+        const renewal = Promise.all([this.#renew(request, user), pending.at(-1)]);
+        pending.push(renewal.then(([response]) => stream.send(response)));
+        pending.at(-1)!.catch(fail);
+        if (pending.length >= renewalsMax) await pending.shift();
+      }
+      await pending.at(-1);
+    };
+    await Promise.race([serve(), failure]);
+  }
+
+  async #renew({ ID }: ById, user: User): Promise<object> {
+    try {
+      const { result, position } = await user.write({
+        kind: 'attachLease',
+        id: leaseIdOf(ID) ?? noSuchLease,
+        renew: true,
+      });
+      const { ttlMs, revision } = result as Extract<WriteResult, { kind: 'attachLease' }>;
+      // Rounded up, because TTL 0 means that the lease is gone.
+      return { header: headerOf(position, revision), ID, TTL: Math.ceil(ttlMs / 1000) };
+    } catch (error) {
+      if (!hasCode(error, 'ERR_LEASE_NOT_FOUND')) throw error;
+      return { header: headerOf(await this.#position()), ID };
+    }
+  }
+
+  async timeToLive({ ID, keys: withKeys }: ById & { readonly keys: boolean }, { rights }: User): Promise<object> {
+    const id = leaseIdOf(ID) ?? noSuchLease;
+    const { result: lease, position } = await this.#engine.lease({ id }, defaultControl);
+    const header = headerOf(position);
+    if (lease === undefined) return { header, ID, TTL: -1 };
+    rights?.checkLease({ id, use: 'see' }, () => lease.keys);
+    const keys = withKeys ? lease.keys.filter((key) => rights?.reaches(key) !== false).map(keyBytes) : [];
+    // The lease expires in less than TTL + 1 seconds. The engine has rounded its milliseconds up.
+    const TTL = Math.floor(Math.max(0, lease.remainingMs - 1) / 1000);
+    return { header, ID, TTL, grantedTTL: Math.ceil(lease.ttlMs / 1000), keys };
+  }
+
+  async list({ rights }: User): Promise<object> {
+    rights?.check([{ role: 'read', range: { start: '' } }]);
+    const leases: RawLease[] = [];
+    const pages = this.#engine.leases(null);
+    try {
+      for (let page = await pages.next(); page !== undefined; page = await pages.next()) leases.push(...page);
+    } finally {
+      pages.close();
+    }
+    leases.sort((a, b) => a.remainingMs - b.remainingMs);
+    return { header: headerOf(await this.#position()), leases: leases.map(({ id }) => ({ ID: id })) };
+  }
+
+  #position(): Promise<Position> {
+    return this.#engine.position({ consistency: 'serializable' }, defaultControl);
+  }
+}

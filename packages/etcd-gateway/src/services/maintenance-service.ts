@@ -1,0 +1,71 @@
+import type { Peer, PeerStatus } from '@coterie/peer';
+import type { GatewayEngine } from '@coterie/peer/gateway';
+import { defaultControl, type User } from '../access/user.js';
+import { headerOf, numberOf, type Header, type Int64 } from '../wire/messages.js';
+import { etcdError, gatewayError } from '../wire/status.js';
+
+/** The etcd release whose behavior the gateway offers. Kubernetes requests watch progress only from this one on. */
+export const etcdVersion = '3.5.13';
+
+const alarmTypes = { NOSPACE: 1, CORRUPT: 2 } as const;
+const [getAlarms, deactivateAlarm] = [0, 2];
+
+/** The alarms of this member. Each lasts as long as its cause. */
+export function alarmsOf({ noSpace, doubt }: PeerStatus): (keyof typeof alarmTypes)[] {
+  return [...(noSpace === undefined ? [] : ['NOSPACE' as const]), ...(doubt === undefined ? [] : ['CORRUPT' as const])];
+}
+
+/** The Maintenance service. */
+export class MaintenanceService {
+  readonly #engine: GatewayEngine;
+  readonly #peer: Peer;
+
+  constructor(engine: GatewayEngine, peer: Peer) {
+    this.#engine = engine;
+    this.#peer = peer;
+  }
+
+  async header(): Promise<Header> {
+    return headerOf(await this.#engine.position({ consistency: 'serializable' }, defaultControl));
+  }
+
+  async status({ rights }: User): Promise<object> {
+    const { result, position } = await this.#engine.roster(
+      { consistency: 'serializable', poll: false },
+      defaultControl,
+    );
+    const { memberId, term } = position;
+    const alarms = alarmsOf(this.#peer.status()).map((alarm) => `memberID:${memberId} alarm:${alarm} `);
+    // As with quotas in `status()`, the size is shown only to a client that may read all keys.
+    const size = rights?.sees('') === false ? 0 : result.liveBytes;
+    return {
+      ...{ header: headerOf(position), version: etcdVersion, dbSize: size, dbSizeInUse: size, leader: result.leader },
+      ...{ raftIndex: result.commitIndex, raftTerm: term, raftAppliedIndex: result.appliedIndex },
+      errors: result.leader === 0 ? [etcdError('noLeader').message, ...alarms] : alarms,
+      isLearner: result.members.some(({ id, voter }) => id === memberId && !voter),
+    };
+  }
+
+  async alarm(request: { readonly action: number; readonly alarm: number }): Promise<object> {
+    if (request.action !== getAlarms && request.action !== deactivateAlarm)
+      throw gatewayError('Unimplemented', 'alarms cannot be raised by hand: each one lasts as long as its cause');
+    const header = await this.header();
+    const alarms = (request.action === getAlarms ? alarmsOf(this.#peer.status()) : [])
+      .map((name) => ({ memberID: header.member_id, alarm: alarmTypes[name] }))
+      .filter(({ alarm }) => request.alarm === 0 || request.alarm === alarm);
+    return { header, alarms };
+  }
+
+  async moveLeader({ targetID }: { readonly targetID: Int64 }, { rights }: User): Promise<object> {
+    rights?.checkManage('transfer leadership');
+    const { result, position } = await this.#engine.roster(
+      { consistency: 'serializable', poll: false },
+      defaultControl,
+    );
+    if (result.leader !== position.memberId) throw etcdError('notLeader');
+    const target = result.members.find(({ id, voter }) => voter && id === numberOf(targetID));
+    if (target === undefined) throw etcdError('badTransferee');
+    await this.#peer.transferLeadership({ to: target.name });
+    return {};
+  }
+}

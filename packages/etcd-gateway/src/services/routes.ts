@@ -1,0 +1,87 @@
+import type { Peer } from '@coterie/peer';
+import type { GatewayEngine } from '@coterie/peer/gateway';
+import type { Authenticator } from '../access/authenticator.js';
+import type { User } from '../access/user.js';
+import type { Method } from '../call.js';
+import { KvService } from '../kv/kv-service.js';
+import type { EtcdLimits } from '../options.js';
+import { WatchStream } from '../watch/watch-stream.js';
+import { ClusterService } from './cluster-service.js';
+import type { HealthService } from './health-service.js';
+import { LeaseService } from './lease-service.js';
+import { MaintenanceService } from './maintenance-service.js';
+
+/** A call: its gRPC name, its JSON paths below `/v3/`, and its implementation. */
+export type Route = Method & { readonly name: string; readonly paths: readonly string[] };
+
+export interface RouteParts {
+  readonly peer: Peer;
+  readonly engine: GatewayEngine;
+  readonly authenticator: Authenticator;
+  readonly health: HealthService;
+  readonly limits: EtcdLimits;
+}
+
+function route(name: string, paths: string | readonly string[], method: Method): Route {
+  return { name: `etcdserverpb.${name}`, paths: [paths].flat(), ...method };
+}
+
+/** A unary call that needs an authenticated user. */
+function unary(
+  name: string,
+  paths: string | readonly string[],
+  run: (request: never, user: User) => Promise<object>,
+): Route {
+  return route(name, paths, { unary: (request, call) => run(request, call.user()) });
+}
+
+/** All calls that the gateway serves. */
+export function routesOf({ peer, engine, authenticator, health, limits }: RouteParts): readonly Route[] {
+  const kv = new KvService(engine, limits);
+  const leases = new LeaseService(engine);
+  const cluster = new ClusterService(engine, peer);
+  const maintenance = new MaintenanceService(engine, peer);
+  const watchParts = { engine, limits, term: () => peer.status().term };
+  const leasePaths = (name: string): string[] => [`lease/${name}`, `kv/lease/${name}`];
+  return [
+    unary('KV/Range', 'kv/range', (request, user) => kv.range(request, user)),
+    unary('KV/Put', 'kv/put', (request, user) => kv.put(request, user)),
+    unary('KV/DeleteRange', 'kv/deleterange', (request, user) => kv.deleteRange(request, user)),
+    unary('KV/Txn', 'kv/txn', (request, user) => kv.txn(request, user)),
+    unary('KV/Compact', 'kv/compaction', (request, user) => kv.compact(request, user)),
+    // As in etcd, a watch stream authenticates when it creates a watch.
+    route('Watch/Watch', 'watch', { stream: (stream, call) => new WatchStream(watchParts, stream, call).run() }),
+    unary('Lease/LeaseGrant', 'lease/grant', (request, user) => leases.grant(request, user)),
+    unary('Lease/LeaseRevoke', leasePaths('revoke'), (request, user) => leases.revoke(request, user)),
+    route('Lease/LeaseKeepAlive', 'lease/keepalive', {
+      stream: (stream, call) => leases.keepAlive(stream, call.user()),
+    }),
+    unary('Lease/LeaseTimeToLive', leasePaths('timetolive'), (request, user) => leases.timeToLive(request, user)),
+    unary('Lease/LeaseLeases', leasePaths('leases'), (_, user) => leases.list(user)),
+    unary('Cluster/MemberList', 'cluster/member/list', (request: { linearizable: boolean }) =>
+      cluster.list(request.linearizable),
+    ),
+    unary('Cluster/MemberAdd', 'cluster/member/add', (request, user) => cluster.add(request, user)),
+    unary('Cluster/MemberRemove', 'cluster/member/remove', (request, user) => cluster.remove(request, user)),
+    unary('Cluster/MemberUpdate', 'cluster/member/update', (request, user) => cluster.update(request, user)),
+    unary('Cluster/MemberPromote', 'cluster/member/promote', (request, user) => cluster.promote(request, user)),
+    unary('Maintenance/Status', 'maintenance/status', (_, user) => maintenance.status(user)),
+    unary('Maintenance/Alarm', 'maintenance/alarm', (request) => maintenance.alarm(request)),
+    // The store reclaims space in the background, so there is nothing to do.
+    unary('Maintenance/Defragment', 'maintenance/defragment', async () => ({})),
+    unary('Maintenance/MoveLeader', 'maintenance/transfer-leadership', (request, user) =>
+      maintenance.moveLeader(request, user),
+    ),
+    route('Auth/AuthStatus', 'auth/status', {
+      unary: async () => ({ header: await maintenance.header(), enabled: authenticator.enabled, authRevision: 1 }),
+    }),
+    route('Auth/Authenticate', 'auth/authenticate', {
+      unary: async ({ name, password }: { name: string; password: string }) => {
+        const token = authenticator.login(name, password);
+        return { header: await maintenance.header(), token };
+      },
+    }),
+    { name: 'grpc.health.v1.Health/Check', paths: [], unary: (request) => health.check(request) },
+    { name: 'grpc.health.v1.Health/Watch', paths: [], stream: (stream) => health.watch(stream) },
+  ];
+}

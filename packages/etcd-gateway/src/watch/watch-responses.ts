@@ -1,0 +1,55 @@
+import type { RawBatch, RawEvent } from '@coterie/kv';
+import { keyBytes, keyValueOf, sizeOf, type KeyValue } from '../wire/messages.js';
+
+interface Event {
+  readonly type?: number;
+  readonly kv: KeyValue;
+  readonly prev_kv: KeyValue | undefined;
+}
+
+/** The events of one response, and the revision of the last one. */
+export interface EventGroup {
+  readonly revision: number;
+  readonly events: readonly RawEvent[];
+}
+
+/** Well below the 4 MiB that gRPC clients accept by default. */
+const responseBytes = 1 << 20;
+const deleteType = 1;
+
+function bytesOf(event: RawEvent): number {
+  const own = event.type === 'put' ? sizeOf(event.entry) : event.key.length + 32;
+  return own + (event.prev === undefined ? 0 : sizeOf(event.prev));
+}
+
+/** Splits items into runs of about `responseBytes`. A run has at least one item. */
+function* runsOf<T>(items: readonly T[], size: (item: T) => number): Generator<readonly T[], void> {
+  let [start, bytes] = [0, 0];
+  for (const [at, item] of items.entries()) {
+    const more = size(item);
+    if (at > start && bytes + more > responseBytes) {
+      yield items.slice(start, at);
+      [start, bytes] = [at, 0];
+    }
+    bytes += more;
+  }
+  if (start < items.length) yield items.slice(start);
+}
+
+/** Groups revisions into responses. A revision is never split. */
+export function* groupsOf(batches: readonly RawBatch[]): Generator<EventGroup, void> {
+  for (const run of runsOf(batches, ({ events }) => events.reduce((sum, event) => sum + bytesOf(event), 0)))
+    yield { revision: run.at(-1)!.revision, events: run.flatMap(({ events }) => events) };
+}
+
+/** The `events` and `fragment` fields of a group's responses. There is one response unless the client asked for fragments. */
+export function fragmentsOf({ events }: EventGroup, fragment: boolean): readonly object[] {
+  const parts = fragment ? [...runsOf(events, bytesOf)] : [events];
+  return parts.map((part, at) => ({ events: part.map(eventOf), fragment: at < parts.length - 1 }));
+}
+
+function eventOf(event: RawEvent): Event {
+  const prev_kv = event.prev && keyValueOf(event.prev);
+  if (event.type === 'put') return { kv: keyValueOf(event.entry), prev_kv };
+  return { type: deleteType, kv: { key: keyBytes(event.key), mod_revision: event.modRevision }, prev_kv };
+}

@@ -1,0 +1,103 @@
+import { CoterieError } from '@coterie/errors';
+import type { CallControl, Consistency, EngineStream, RangeRequest, RawBatch, RawLease } from '@coterie/kv';
+import { onlyKey, type WriteRequest, type WriteResult } from '@coterie/kv/commands';
+import type { ProgressWatch } from '@coterie/mvcc';
+import type { GatewayEngine, Position, Positioned, ProgressRequest, Roster } from '../api/gateway-engine.js';
+import { decodeMember } from '../network/member-record.js';
+import type { Replica } from '../replica/replica.js';
+import { deferredStream } from './deferred-stream.js';
+import type { PeerEngine } from './peer-engine.js';
+
+const local = { consistency: 'serializable' } as const;
+
+/** Serves the calls of protocol gateways from a peer's engine. */
+export class PeerGatewayEngine implements GatewayEngine {
+  readonly #engine: PeerEngine;
+  readonly #watches = new Map<number, ProgressWatch>();
+  #clientUrls: readonly string[] = [];
+
+  constructor(engine: PeerEngine) {
+    this.#engine = engine;
+  }
+
+  async position(request: { readonly consistency: Consistency }, control: CallControl): Promise<Position> {
+    return positionOf(await this.#engine.fresh('a read', request, control));
+  }
+
+  async write(request: WriteRequest, control: CallControl): Promise<Positioned<WriteResult>> {
+    const before = this.#engine.replica;
+    const result = await this.#engine.write(request, control);
+    // A rebuild may discard the replica right after it has applied the write.
+    const replica = before ?? this.#engine.replica;
+    if (replica !== undefined) return { result, position: positionOf(replica) };
+    throw new CoterieError('ERR_RESULT_GONE', { message: 'the member is rebuilding its state', outcome: 'applied' });
+  }
+
+  async range(request: RangeRequest, control: CallControl): ReturnType<GatewayEngine['range']> {
+    const replica = await this.#engine.fresh('a range', request, control);
+    const key = request.countOnly || request.keysOnly ? undefined : onlyKey(request.range);
+    if (key === undefined) return { result: await replica.machine.range(request), position: positionOf(replica) };
+    // A point read opens no view.
+    const { revision, entry } = await replica.machine.get(key, request.revision);
+    const entries = entry === undefined ? [] : [entry];
+    return { result: { revision, entries, more: false }, position: positionOf(replica) };
+  }
+
+  async lease({ id }: { readonly id: number }, control: CallControl): ReturnType<GatewayEngine['lease']> {
+    const replica = await this.#engine.fresh('a lease', { consistency: 'linearizable' }, control);
+    return { result: replica.machine.lease(id), position: positionOf(replica) };
+  }
+
+  leases(_: null): EngineStream<RawLease> {
+    return this.#engine.leases(null);
+  }
+
+  watch({ id, ...request }: Parameters<GatewayEngine['watch']>[0]): EngineStream<RawBatch> {
+    return deferredStream(async (signal) => {
+      const { machine } = await this.#engine.fresh('a watch', local, { signal });
+      const watch = machine.watch(request);
+      this.#watches.set(id, watch);
+      return {
+        next: () => watch.next(),
+        close: () => {
+          this.#watches.delete(id);
+          watch.close();
+        },
+      };
+    });
+  }
+
+  async requestProgress(request: ProgressRequest, control: CallControl): Promise<Positioned<readonly number[]>> {
+    const replica = await this.#engine.fresh('watch progress', local, control);
+    // Nothing is applied between these lines, so every batch has the revision of the position.
+    const caughtUp = request.watches.filter((id) => this.#watches.get(id)?.caughtUp === true);
+    const result = request.all && caughtUp.length < request.watches.length ? [] : caughtUp;
+    for (const id of result) this.#watches.get(id)!.requestProgress();
+    return { result, position: positionOf(replica) };
+  }
+
+  async roster(request: Parameters<GatewayEngine['roster']>[0], control: CallControl): Promise<Positioned<Roster>> {
+    const replica = await this.#engine.fresh('the member list', request, control);
+    const { node, machine } = replica;
+    const { conf, leader, commit, id: self } = node.status();
+    const members = (node.cluster?.members ?? []).map(decodeMember).map(({ id, name, url, incarnation }) => ({
+      ...{ id, name, url },
+      voter: conf.voters.includes(id) || conf.votersOutgoing.includes(id),
+      started: incarnation !== '',
+      clientUrls: id === self ? this.#clientUrls : [],
+    }));
+    const sizes = { liveBytes: machine.liveBytes, quotaBytes: machine.quotas()[0]?.bytes ?? 0 };
+    const result = { members, leader, commitIndex: commit, appliedIndex: node.appliedIndex, ...sizes };
+    return { result, position: positionOf(replica) };
+  }
+
+  async advertise({ urls }: { readonly urls: readonly string[] }): Promise<null> {
+    this.#clientUrls = urls;
+    return null;
+  }
+}
+
+function positionOf({ identity, node, machine }: Replica): Position {
+  const { revision, compactRevision } = machine;
+  return { clusterUid: identity.uid!, memberId: identity.memberId!, term: node.term, revision, compactRevision };
+}
