@@ -15,13 +15,15 @@ export const featureLevels = {
   endings: 3,
   /** A lease ends only if all its keys are where its ender may write. */
   reach: 4,
+  /** Members are added and removed at run time. Their records store a link id, a wanted role, a zone and removals. */
+  membership: 5,
 } as const;
 
 /** The level that a new cluster begins at. */
 export const firstFeatureLevel: number = featureLevels.base;
 
 /** The highest level that this build knows. */
-export const newestFeatureLevel: number = featureLevels.reach;
+export const newestFeatureLevel: number = featureLevels.membership;
 
 /** The level from which on a request means something. Below it, it is bytes that nobody can read. */
 export function levelOf(request: WriteRequest): number {

@@ -11,6 +11,7 @@ import { ClientServer } from './clients/client-server.js';
 import { diskStorage, memoryStorage } from './data-dir/port-storage.js';
 import { EngineMeter } from './metrics/engine-meter.js';
 import { warnOfIgnoredOptions } from './options/ignored-options.js';
+import { advertisedUrl } from './options/join-options.js';
 import { resolvePeerLimits } from './options/peer-limits.js';
 import { asksForCertificates, checkPeerOptions, type PeerOptions } from './options/peer-options.js';
 
@@ -58,9 +59,11 @@ export interface OpenEngine {
 export async function openPeerEngine(options: PeerOptions): Promise<OpenEngine> {
   checkPeerOptions(options);
   const { name, cluster } = options;
-  const peers = cluster.peers ?? { [name]: '' };
+  const peers = cluster.peers ?? (cluster.solo === true ? { [name]: '' } : {});
+  const url = advertisedUrl(options);
+  const join = cluster.join && [...cluster.join];
   // A single peer grants no leader leases. With the option on, it would still wait for them to expire.
-  const leaseReads = Object.keys(peers).length > 1 && options.leaseReads === true;
+  const leaseReads = (Object.keys(peers).length > 1 || join !== undefined) && options.leaseReads === true;
   const limits = resolvePeerLimits(options.limits, { ...options, leaseReads });
   const ownClock = new SystemClock();
   const logger = guardedLogger(options.logger);
@@ -75,8 +78,9 @@ export async function openPeerEngine(options: PeerOptions): Promise<OpenEngine> 
   const engine = new PeerEngine({
     name,
     clusterId: cluster.id,
-    url: options.advertise ?? peers[name]!,
-    peers: { ...peers },
+    ...{ url, peers: { ...peers }, join: join && (() => join) },
+    ...{ learner: options.learner ?? cluster.learner, zone: options.zone },
+    ...{ joinTimeoutMs: options.limits?.['joinTimeoutMs'], clientNames: Object.keys(options.clients ?? {}) },
     ports: { clock, turns: systemTurns, wall: systemWall, random: systemRandom },
     storage,
     ...(transport === undefined ? {} : { transport }),

@@ -235,7 +235,7 @@ export class WsTransport implements Transport {
       options: this.#options,
       sockets: this.#sockets,
       judge: this.#judge(handler),
-      hasPeers: () => this.#peers.size > 0,
+      dynamic: handler.onRequest !== undefined,
       peersNamed: (name) => [...this.#peers.values()].filter((peer) => peer.name === name),
       respond: (caller, request) => {
         let response: Uint8Array | undefined;

@@ -30,10 +30,9 @@ import type { Replica } from '../replica/replica.js';
 import { deferredStream } from './deferred-stream.js';
 import { awaitFeatureLevel } from './feature-level-gate.js';
 import { withLeaseId } from './lease-ids.js';
+import { MembershipCalls } from './membership-calls.js';
 import { ReadGate, type Freshness } from './read-gate.js';
 import { handoverAnswer } from './trace-calls.js';
-
-const voterPollMs = 20;
 
 /**
  * Serves the calls of one peer. They wait for the first replica, and are refused while the current stage of the
@@ -45,6 +44,7 @@ export class PeerEngine implements Engine {
   readonly #deadlines: Deadlines;
   readonly #lifecycle: PeerLifecycle;
   readonly #reads: ReadGate;
+  readonly #membership: MembershipCalls;
 
   constructor(parts: PeerParts) {
     const deadlines = new Deadlines(parts.ports.clock);
@@ -54,6 +54,9 @@ export class PeerEngine implements Engine {
     this.#deadlines = deadlines;
     this.#lifecycle = lifecycle;
     this.#reads = new ReadGate(lifecycle, deadlines, parts.requestTimeoutMs);
+    this.#membership = new MembershipCalls(parts, lifecycle, deadlines, (what, control) =>
+      this.fresh(what, { consistency: 'linearizable' }, control),
+    );
   }
 
   get random(): Random {
@@ -184,25 +187,22 @@ export class PeerEngine implements Engine {
       if (lifecycle.stage.name !== 'resetting') throw error;
       return this.ready(null, rest());
     }
-    if (lifecycle.rejoined) await this.#untilVoter(rest());
+    await this.#membership.untilSettled(rest());
+    if (lifecycle.stage.replica !== replica || this.#refusal !== undefined) return this.ready(null, rest());
     lifecycle.publish();
     return this.status;
   }
 
   async members(_: null, control: CallControl): Promise<readonly MemberInfo[]> {
-    await this.#awaitReplica('members', control);
-    this.#lifecycle.publish();
-    return this.status.members;
+    return this.#membership.list(await this.#awaitReplica('members', control), control);
   }
 
-  changeMembers(_request: MemberChange, _control: CallControl): Promise<null> {
-    const supported = this.status.featureLevel;
-    const message = `this needs feature level 5, the cluster is at ${supported}`;
-    return Promise.reject(new CoterieError('ERR_FEATURE_LEVEL', { message, level: 5, supported }));
+  changeMembers(request: MemberChange, control: CallControl): Promise<null> {
+    return this.#membership.change(request, control);
   }
 
   leave(_: null, control: CallControl): Promise<null> {
-    return this.changeMembers({ kind: 'remove', name: this.#parts.name }, control);
+    return this.#membership.leave(control);
   }
 
   async transferLeadership(request: { readonly to?: string }, control: CallControl): Promise<null> {
@@ -243,15 +243,6 @@ export class PeerEngine implements Engine {
 
   close(_: null = null): Promise<null> {
     return this.#lifecycle.close();
-  }
-
-  /** Waits until this member votes, and the previous id of its name has left the configuration. */
-  async #untilVoter(control: CallControl): Promise<void> {
-    const votes = (): boolean => {
-      const status = this.replica?.node.status();
-      return status?.conf.voters.includes(status.id) === true && status.conf.votersOutgoing.length === 0;
-    };
-    if (!votes()) await this.#deadlines.until('a vote in the cluster', control, 0, voterPollMs, votes);
   }
 
   /** The reason why calls are refused, if they are. */
@@ -316,7 +307,7 @@ export class PeerEngine implements Engine {
           error,
           timeoutMs ?? this.#parts.requestTimeoutMs,
           outcome,
-          replica !== undefined,
+          replica !== undefined || this.#parts.join !== undefined,
         );
       throw outcome === undefined || error.outcome !== undefined ? error : errorForCall(error, outcome);
     }

@@ -1,12 +1,16 @@
 import { type Random } from '@coterie/raft';
 import { CoterieError } from '@coterie/errors';
 import type { BootstrapRecord } from './bootstrap-record.js';
+import type { AddressBook } from './address-book.js';
 
 /** A founder of a cluster, bound to one incarnation of its data directory. */
 export interface Founder {
   readonly name: string;
   readonly url: string;
   readonly incarnation: string;
+  /** Set if the founders had no static list. Default: the position among the founders. */
+  readonly link?: number;
+  readonly zone?: string;
 }
 
 /**
@@ -33,6 +37,16 @@ export interface Identity {
    * activates it here, so that the log and the cluster change atomically.
    */
   readonly log?: number;
+  /** The id of this peer's link. Default: the position of its name among the founders. */
+  readonly link?: number;
+  /** The address that this member advertised when its record was last up to date. Default: its address as a founder. */
+  readonly url?: string;
+  /**
+   * Present once the members have changed. A directory that gave up its id keeps the book, to find the cluster again.
+   */
+  readonly book?: AddressBook;
+  /** The member was removed on request, and never takes part again. */
+  readonly removed?: true;
 }
 
 /** @throws CoterieError ERR_DATA_DIR_MISMATCH for the directory of a store without a cluster; ERR_CORRUPT */

@@ -12,7 +12,7 @@ import type { Store } from '@coterie/store';
 import type { Identity } from '../data-dir/identity.js';
 import { append, termAt } from '../data-dir/member-log.js';
 import type { MemberLog, PeerStorage } from '../data-dir/storage.js';
-import { replacement } from '../membership/replacement.js';
+import { departure } from '../membership/replacement.js';
 import { senderOf, type ControlMessage, type ControlMessageOf, type Sender } from '../network/control-message.js';
 import type { LinkDirectory } from '../network/link-directory.js';
 
@@ -29,7 +29,9 @@ export interface RebuildHost {
   /** A snapshot was requested again. */
   asked(attempts: number): void;
   /** The others have a configuration without this member. */
-  removed(): void;
+  removed(permanently: boolean): void;
+  /** Asks for the members at addresses without a link. The answers arrive through `onControl`. */
+  search?(): void;
 }
 
 /** The snapshot that was received, or the reason why this member's id was replaced meanwhile. */
@@ -196,8 +198,9 @@ export class Rebuild {
     for (const link of directory.others) {
       this.#host.send(link.id, { ...this.#me(), type: 'rebuild', memberId: memberId!, minIndex: this.#minIndex });
       // A member that was removed meanwhile would otherwise wait in vain.
-      this.#host.send(link.id, { ...this.#me(), type: 'who' });
+      this.#host.send(link.id, { ...this.#me(), type: 'who', memberId: memberId!, url: this.#host.url });
     }
+    this.#host.search?.();
   }
 
   #me(): Sender {
@@ -212,14 +215,16 @@ export class Rebuild {
   }
 
   /** Detects removal. As in `MembershipManager`, the sender must have applied all that is committed here. */
-  #compare({ uid, members, appliedIndex = 0 }: ControlMessageOf<'iam'>): void {
+  #compare(answer: ControlMessageOf<'iam'>): void {
+    const { uid, members, appliedIndex = 0 } = answer;
     const { identity, supportedLevel } = this.#host;
     if (uid !== identity.uid || members === undefined || members.length === 0) return;
     if (appliedIndex < Math.max(identity.memberId!, this.#loaded?.hardState.commit ?? Infinity)) return;
     if (members.some(({ id }) => id === identity.memberId)) return;
-    const why = replacement(identity, members, supportedLevel);
-    if (why === undefined) this.#host.removed();
-    else this.#settle?.resolve(why);
+    const next = departure(identity, answer, supportedLevel, false);
+    if (next === undefined) return;
+    if ('stop' in next) this.#host.removed(next.stop === 'permanently');
+    else this.#settle?.resolve(next.rejoin);
   }
 }
 

@@ -1,64 +1,104 @@
 import type { CoterieError } from '@coterie/errors';
 import type { NodeId } from '@coterie/raft';
 import type { Identity } from '../data-dir/identity.js';
-import { Joiner } from '../membership/joiner.js';
+import { mayBootstrap } from '../membership/identity-check.js';
+import { Joiner, type JoinerHost } from '../membership/joiner.js';
+import { refusingPeers } from '../membership/reconnector.js';
+import { UrlJoiner } from '../membership/url-joiner.js';
 import type { ControlMessage } from '../network/control-message.js';
+import type { Destination } from '../network/member-transport.js';
+import { Requests } from '../network/requests.js';
 import type { StageHost } from './stage-host.js';
 
 /** The interval at which a joining peer polls the others. */
 const joinPollMs = 200;
 
-/** The stage in which a peer that is not a member yet joins its cluster, or bootstraps it with the others. */
+/** The ways out of the joining stage. */
+export interface JoiningOutcomes {
+  /** This peer has become a member. */
+  joined(identity: Identity): void;
+  /** This peer needs a new incarnation. */
+  renew(reason: CoterieError): void;
+}
+
+/**
+ * The stage in which a peer that is not a member yet joins its cluster, or bootstraps it with the others. It uses the
+ * links of its static list, and requests to the addresses that those do not reach.
+ */
 export class Joining {
   readonly name = 'joining';
   readonly replica = undefined;
   readonly refusal = undefined;
   readonly onSnapshot = undefined;
-  readonly #joiner: Joiner;
-  readonly #stop: () => void;
+  readonly #host: StageHost;
+  readonly #joiner: Joiner | undefined;
+  readonly #requests: Requests;
+  readonly #timer: unknown;
+  #done = false;
 
-  /**
-   * @param after why a former member rejoins
-   * @param joined called when this peer becomes a member
-   */
-  constructor(
-    host: StageHost,
-    identity: Identity,
-    after: CoterieError | undefined,
-    joined: (identity: Identity) => void,
-  ) {
+  /** @param after why a former member rejoins */
+  constructor(host: StageHost, identity: Identity, after: CoterieError | undefined, outcomes: JoiningOutcomes) {
     const { parts, view, transport } = host;
-    const { storage, featureLevel, ports } = parts;
-    this.#joiner = new Joiner(
-      {
-        ...{ directory: view.directory, random: ports.random, now: () => ports.clock.now(), joined },
-        persist: (next) => storage.saveIdentity(next),
-        send: (link, message) => transport.sendControl(link, message),
-        problem: (error, objection) => {
-          view.problems.report(objection, error);
-          host.refuse(error);
-        },
-        supportedLevel: featureLevel,
-      },
-      identity,
-      parts.url,
-    );
+    const { directory } = view;
+    const { clock, turns } = parts.ports;
+    this.#host = host;
+    this.#requests = new Requests(transport, clock);
+    const common = this.#joinerHost(identity, outcomes);
+    this.#joiner = directory.others.length === 0 ? undefined : new Joiner(common, identity, directory.url);
+    const during = (work: () => void): void => host.runIfCurrent(this, () => void (this.#done || work()));
+    const seeds = (): readonly Destination[] => this.#seeds(identity, common.joinOnly === true);
+    const byUrl = new UrlJoiner({ ...common, requests: this.#requests, seeds, during }, identity);
+    const reason = after?.code === 'ERR_CORRUPT' ? 'rolled-back' : 'not-admitted';
     const tick = (): void =>
-      host.runIfCurrent(this, () => {
-        if (after !== undefined) view.problems.report({ name: identity.name, reason: 'rolled-back' }, after);
-        this.#joiner.tick();
+      during(() => {
+        if (after !== undefined) view.problems.report({ name: identity.name, reason }, after);
+        this.#joiner?.tick();
+        if (transport.carriesRequests && !this.#done) byUrl.tick();
         if (view.changed(undefined)) host.changed();
       });
-    const timer = ports.clock.setInterval(tick, joinPollMs);
-    this.#stop = () => ports.clock.clearInterval(timer);
-    ports.turns.defer(tick);
+    this.#timer = clock.setInterval(tick, joinPollMs);
+    turns.defer(tick);
   }
 
   onControl(link: NodeId, message: ControlMessage): void {
-    this.#joiner.onControl(link, message);
+    if (!this.#done && link !== 0) this.#joiner?.onControl(link, message);
   }
 
   leave(): void {
-    this.#stop();
+    this.#done = true;
+    this.#host.parts.ports.clock.clearInterval(this.#timer);
+    this.#requests.cancel();
+  }
+
+  #joinerHost(identity: Identity, outcomes: JoiningOutcomes): JoinerHost {
+    const host = this.#host;
+    const { view, transport } = host;
+    const { featureLevel, ports, join, learner, zone } = host.parts;
+    return {
+      ...{ directory: view.directory, random: ports.random, now: () => ports.clock.now(), learner, zone },
+      ...{ supportedLevel: featureLevel, joinOnly: !mayBootstrap(identity, join !== undefined) },
+      joined: (next) => {
+        this.leave();
+        outcomes.joined(next);
+      },
+      renew: (reason) => outcomes.renew(reason),
+      persist: (next) => host.saveIdentity(next),
+      send: (link, message) => transport.sendControl(link, message),
+      report: (error, objection) => view.problems.report(objection, error),
+      problem: (error, objection) => {
+        view.problems.report(objection, error);
+        host.refuse(error);
+      },
+    };
+  }
+
+  /** The listed peers are asked by address only if their links may not lead to the leader. */
+  #seeds({ book, name }: Identity, joinOnly: boolean): readonly Destination[] {
+    const { directory, problems } = this.#host.view;
+    const listed = Object.entries(directory.listed).map(([each, address]) => ({ name: each, address }));
+    if (!joinOnly && this.#joiner?.changed !== true) return refusingPeers(directory, problems);
+    const former = book?.members.map((member) => ({ name: member.name, address: member.url })) ?? [];
+    const given = (this.#host.parts.join?.() ?? []).map((address) => ({ address }));
+    return [...[...former, ...listed].filter((each) => each.name !== name), ...given];
   }
 }

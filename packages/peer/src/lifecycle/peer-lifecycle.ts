@@ -1,13 +1,16 @@
 import { CoterieError, toPlainError } from '@coterie/errors';
 import type { CallControl, EngineStream, TracedCommit } from '@coterie/kv';
+import type { NodeId, TransportCaller } from '@coterie/raft';
 import type { Deadlines } from '@coterie/session';
 import type { PeerStatus, StopReason } from '../api/engine.js';
-import { drawUid, freshIdentity, type Identity } from '../data-dir/identity.js';
+import { drawUid, type Identity } from '../data-dir/identity.js';
 import { requireLog } from '../data-dir/member-log.js';
 import type { MemberLog } from '../data-dir/storage.js';
 import { createFirstLog } from '../membership/first-log.js';
-import { checkIdentity, startingIdentity } from '../membership/identity-check.js';
+import { checkIdentity, mayBootstrap, startingIdentity } from '../membership/identity-check.js';
+import { Reconnector } from '../membership/reconnector.js';
 import { ClusterView } from '../network/cluster-view.js';
+import type { ControlMessage } from '../network/control-message.js';
 import { LinkDirectory } from '../network/link-directory.js';
 import { MemberTransport } from '../network/member-transport.js';
 import { noTransport } from '../network/no-transport.js';
@@ -15,13 +18,14 @@ import { asCoterieError, closedError, DamagedStore, removedError } from '../repl
 import type { Replica } from '../replica/replica.js';
 import { Joining } from './joining.js';
 import { LatestValue } from './latest-value.js';
-import type { PeerParts } from './peer-parts.js';
+import { supportedLevel, type PeerParts } from './peer-parts.js';
 import { PendingCalls } from './pending-calls.js';
 import { prepareToStop } from './prepare-to-stop.js';
 import { RebuildBudget, Rebuilding } from './rebuilding.js';
 import { Running, type RunningHost } from './running.js';
 import type { Stage, Stopped } from './stage.js';
 import { statusOf } from './status.js';
+import { StoredIdentity } from './stored-identity.js';
 
 /** A peer's state machine from start to stop: decides which {@link Stage} comes next. */
 export class PeerLifecycle {
@@ -30,6 +34,9 @@ export class PeerLifecycle {
   /** Calls that wait for a replica. */
   readonly pendingCalls: PendingCalls<Replica>;
   readonly stopped: Promise<StopReason>;
+  /** Set while this peer removes itself with `leave()`. Its removal is then no error. */
+  leaving = false;
+  readonly #identity: StoredIdentity;
   readonly #settleStopped: (stopped: StopReason) => void;
   readonly #parts: PeerParts;
   readonly #deadlines: Deadlines;
@@ -43,10 +50,11 @@ export class PeerLifecycle {
   #previousLog: MemberLog | undefined;
   #shownRevision = 0;
   #rejoined = false;
+  #left = false;
   #closing: Promise<null> | undefined;
 
   constructor(parts: PeerParts, deadlines: Deadlines) {
-    const directory = new LinkDirectory(parts.name, parts.peers);
+    const directory = new LinkDirectory(parts.name, parts.peers, parts.url);
     const view = new ClusterView(parts, directory);
     const links = parts.transport ?? noTransport;
     const transport = new MemberTransport(links, directory, parts.clusterId, view.problems);
@@ -54,6 +62,12 @@ export class PeerLifecycle {
     this.#deadlines = deadlines;
     this.view = view;
     this.#transport = transport;
+    this.#identity = new StoredIdentity(parts.storage, parts.logger);
+    directory.onBook = (book) => this.#identity.note({ book });
+    directory.onLinks = () => {
+      view.problems.sync();
+      transport.syncLinks();
+    };
     this.pendingCalls = new PendingCalls(deadlines);
     this.#rebuilds = new RebuildBudget(parts.ports.clock);
     this.status = new LatestValue(statusOf(parts.name, this.#stage, view));
@@ -63,14 +77,22 @@ export class PeerLifecycle {
     const ends = (stage: object, end: () => void): void => {
       if (stage === this.#stage) end();
     };
+    const reconnector = new Reconnector({
+      ...{ directory, transport, problems: view.problems, clock: parts.ports.clock, join: parts.join },
+      supportedLevel: supportedLevel(parts),
+      identity: () => this.#identity.value,
+      answered: (message) => this.#onControl(0, message),
+    });
     this.#host = {
-      ...{ parts, view, transport },
+      ...{ parts, view, transport, reconnector },
+      identity: () => this.#identity.value!,
+      saveIdentity: (identity) => this.#identity.save(identity),
       status: () => this.status.value,
       isCurrent: (stage) => stage === this.#stage,
       runIfCurrent: (stage, work) => this.#runIfCurrent(stage, work),
       changed: () => this.publish(),
       refuse: (error) => this.pendingCalls.fail(error),
-      removed: (stage) => ends(stage, () => this.#stop('removed', removedError())),
+      removed: (stage, permanently) => ends(stage, () => this.#removed(permanently)),
       failed: (stage, error) => ends(stage, () => this.#fail(error)),
       damaged: (member, error) => ends(member, () => this.#rebuild(member.identity, error, member.replica)),
       rolledBack: (member, error) => ends(member, () => this.#resetIdentity(member.replica, error)),
@@ -110,6 +132,11 @@ export class PeerLifecycle {
     });
   }
 
+  /** @throws CoterieError ERR_INVALID_ARGUMENT if the transport would not dial the address */
+  checkAddress(address: string): void {
+    this.#transport.checkAddress(address);
+  }
+
   publish(): void {
     this.status.set(statusOf(this.#parts.name, this.#stage, this.view));
     this.#parts.meter?.log.update(this.status.value);
@@ -124,20 +151,29 @@ export class PeerLifecycle {
    * @throws CoterieError ERR_DATA_DIR_IN_USE, ERR_DATA_DIR_MISMATCH, ERR_CORRUPT, ERR_STORAGE, ERR_LISTEN
    */
   async start(): Promise<void> {
-    const { storage, clusterId, ports } = this.#parts;
+    const { storage, clusterId, ports, join, transport } = this.#parts;
     const { directory } = this.view;
     const found = storage.inspect();
-    if (found !== undefined) checkIdentity(found, clusterId, directory, storage.path);
-    await this.#listen();
+    const options = { hasJoin: join !== undefined, solo: transport === undefined };
+    if (found !== undefined) checkIdentity(found, clusterId, directory, storage.path, options);
+    if (found?.removed !== true) {
+      directory.enter(found ?? {});
+      await this.#listen();
+      // With port 0, the address is known only now.
+      directory.url ||= this.#transport.address ?? '';
+    }
     try {
       await storage.open();
       const identity = startingIdentity(found, clusterId, directory, ports.random);
-      if (identity !== found) storage.saveIdentity(identity);
-      if (identity.memberId !== undefined) {
+      this.#identity.value = identity;
+      if (identity !== found) this.#identity.save(identity);
+      if (identity.removed === true) this.#removed(false);
+      else if (identity.memberId !== undefined) {
         requireLog(storage, identity);
         this.#transport.hold();
         await this.#open(identity);
-      } else if (directory.others.length === 0) await this.#bootstrapAlone(identity);
+      } else if (directory.others.length === 0 && mayBootstrap(identity, options.hasJoin))
+        await this.#bootstrapAlone(identity);
       else this.#startJoining(identity);
     } catch (error) {
       await this.#transport.close();
@@ -150,7 +186,8 @@ export class PeerLifecycle {
     return this.#transport.listen({
       onMessages: (messages) => this.#stage.replica?.node.receive(messages),
       onForwarded: (bytes) => this.#stage.replica?.node.receiveForwarded(bytes),
-      onControl: (link, message) => this.#runIfCurrent(this.#stage, () => this.#stage.onControl?.(link, message)),
+      onControl: (link, message) => this.#onControl(link, message),
+      onRequest: (caller, message) => this.#onRequest(caller, message),
       onSnapshot: (from, meta) =>
         this.#stage.onSnapshot?.(from, meta) ?? Promise.reject(new Error('no snapshot is wanted now')),
       onUnreachable: (member, reason) => this.#stage.replica?.node.unreachable(member, reason),
@@ -158,11 +195,34 @@ export class PeerLifecycle {
     });
   }
 
+  /** @param link 0 for the answer to a request */
+  #onControl(link: NodeId, message: ControlMessage): void {
+    this.#runIfCurrent(this.#stage, () => {
+      if (this.#isMember) this.#host.reconnector.observe(message);
+      this.#stage.onControl?.(link, message);
+    });
+  }
+
+  #onRequest(caller: TransportCaller, message: ControlMessage): ControlMessage {
+    const stage = this.#stage;
+    let answer: ControlMessage | undefined;
+    this.#runIfCurrent(stage, () => {
+      if (this.#isMember) this.#host.reconnector.observe(message, caller);
+      if (stage.name === 'running') answer = stage.onRequest(caller, message);
+    });
+    return answer ?? this.#identity.describe(this.view.directory);
+  }
+
+  get #isMember(): boolean {
+    return this.#stage.name === 'running' || this.#stage.name === 'rebuilding';
+  }
+
   // ------------------------------------------------------------------------------------------------------- transitions
 
   #enter<Next extends Stage>(next: Next): Next {
     const past = this.#stage;
     this.#stage = next;
+    this.#host.reconnector.cancel();
     past.leave?.(next.refusal);
     return next;
   }
@@ -172,11 +232,14 @@ export class PeerLifecycle {
     const joined = (next: Identity): void => {
       this.#transition = this.#becomeMember(next);
     };
-    this.#enter(new Joining(this.#host, identity, after, joined));
+    const renew = (reason: CoterieError): void => this.#resetIdentity(undefined, reason);
+    this.view.directory.enter(identity);
+    this.#enter(new Joining(this.#host, identity, after, { joined, renew }));
   }
 
   async #bootstrapAlone(identity: Identity): Promise<void> {
-    const { ports, url } = this.#parts;
+    const { ports } = this.#parts;
+    const { url } = this.view.directory;
     const founders = [{ name: identity.name, url, incarnation: identity.incarnation }];
     await this.#becomeMember({ ...identity, uid: drawUid(ports.random), memberId: 1, founders });
     if (this.#stage.name === 'stopped') throw this.#stage.refusal;
@@ -188,7 +251,7 @@ export class PeerLifecycle {
       await createFirstLog(storage, identity);
       // The identity is saved after the log exists. A crash before this line repeats the join, and a crash after it
       // finds a complete member.
-      storage.saveIdentity(identity);
+      this.#identity.save(identity);
       if (this.#stage.name !== 'stopped') await this.#open(identity);
     } catch (error) {
       this.#fail(error);
@@ -198,7 +261,7 @@ export class PeerLifecycle {
   /** Starts the member, or rebuilds its state if that is damaged. */
   async #open(identity: Identity): Promise<void> {
     const { directory } = this.view;
-    directory.begin(identity.founders ?? []);
+    directory.enter(identity);
     this.#transport.enter(identity.uid!, identity.memberId!);
     const condemned = this.#parts.storage.condemned();
     if (condemned !== undefined) {
@@ -239,10 +302,9 @@ export class PeerLifecycle {
 
   /** A rolled-back disk is treated as wiped: it must never vote under its old id again. */
   #resetIdentity(replica: Replica | undefined, reason: CoterieError): void {
-    const { storage, clusterId, name, ports, logger } = this.#parts;
+    const { ports, logger } = this.#parts;
     // The new identity must be durable before this peer sends another message.
-    const fresh = freshIdentity(clusterId, name, ports.random);
-    storage.saveIdentity(fresh);
+    const fresh = this.#identity.renew(this.view.directory, ports.random);
     logger.error({ error: reason.message }, 'this peer gives up its id and joins as a new member');
     // The state is old but belongs to this cluster, so later reads must not go back behind it.
     if (replica !== undefined) this.#hasShown(replica);
@@ -279,6 +341,11 @@ export class PeerLifecycle {
     this.#stop('failed', shown);
   }
 
+  #removed(permanently: boolean): void {
+    if (permanently) this.#identity.note({ removed: true });
+    this.#stop('removed', removedError());
+  }
+
   /** Enters the final stage. */
   #end(state: Stopped['state'], error: CoterieError): Stopped {
     const stopped: Stopped = { name: 'stopped', state, replica: this.#stage.replica, refusal: error };
@@ -292,7 +359,9 @@ export class PeerLifecycle {
     const { replica } = this.#end(state, error);
     replica?.halt(error);
     this.publish();
-    this.#settleStopped({ reason: state, error: toPlainError(error) });
+    // After `leave()`, the close that follows settles it.
+    this.#left = state === 'removed' && this.leaving;
+    if (!this.#left) this.#settleStopped({ reason: state, error: toPlainError(error) });
     void this.#transport.close().catch(() => undefined);
     void replica?.machine.close().catch(() => undefined);
   }
@@ -325,7 +394,7 @@ export class PeerLifecycle {
     this.status.close();
     this.tracedCommits.close();
     deadlines.close(closed);
-    this.#settleStopped({ reason: 'closed' });
+    this.#settleStopped({ reason: this.#left ? 'left' : 'closed' });
     return null;
   }
 }

@@ -82,7 +82,7 @@ export class Rebuilding {
     await replica?.close(this.refusal);
     if (!this.#host.isCurrent(this)) return undefined;
     this.#rebuild = new Rebuild({
-      ...{ storage, identity: this.identity, url: parts.url, directory, clock: parts.ports.clock },
+      ...{ storage, identity: this.identity, url: directory.url, directory, clock: parts.ports.clock },
       electionTimeoutMs: parts.options.electionTimeoutMs,
       supportedLevel: supportedLevel(parts),
       send: (link, message) => transport.sendControl(link, message),
@@ -90,7 +90,8 @@ export class Rebuilding {
         this.#attempts = attempts;
         this.#host.changed();
       },
-      removed: () => this.#host.removed(this),
+      removed: (permanently) => this.#host.removed(this, permanently),
+      search: () => this.#host.reconnector.search(),
     });
     const replaced = await this.#rebuild.run();
     this.#rebuild = undefined;

@@ -1,18 +1,16 @@
 import type { CoterieError } from '@coterie/errors';
 import { Maintenance, whyNoSpace } from '@coterie/mvcc';
-import type { NodeId, RaftEvent, SnapshotMeta, SnapshotSink } from '@coterie/raft';
+import type { NodeId, RaftEvent, SnapshotMeta, SnapshotSink, TransportCaller } from '@coterie/raft';
 import type { Identity } from '../data-dir/identity.js';
 import { IntegrityMonitor } from '../integrity/integrity-monitor.js';
 import type { FeatureLevelTracker } from '../membership/feature-level-tracker.js';
-import { LogSamples } from '../membership/log-samples.js';
-import { MembershipManager } from '../membership/membership-manager.js';
-import { RollbackDetector } from '../membership/rollback-detector.js';
+import type { MemberChanges } from '../membership/member-changes.js';
 import type { ControlMessage } from '../network/control-message.js';
 import { defaultScrubOptions } from '../options/peer-limits.js';
 import { catchingUp } from '../replica/catching-up.js';
 import { closedError } from '../replica/peer-errors.js';
 import { Replica } from '../replica/replica.js';
-import { supportedLevel } from './peer-parts.js';
+import { memberProtocols, type MemberProtocols } from './member-protocols.js';
 import type { StageHost } from './stage-host.js';
 
 /** The tick interval of the integrity checks. */
@@ -27,9 +25,8 @@ export interface RunningHost extends StageHost {
 }
 
 /** The parts of a running member. */
-interface Member {
+interface Member extends MemberProtocols {
   readonly replica: Replica;
-  readonly membership: MembershipManager;
   readonly integrity: IntegrityMonitor;
   readonly timers: readonly unknown[];
 }
@@ -54,6 +51,10 @@ export class Running {
 
   get levels(): FeatureLevelTracker | undefined {
     return this.#member?.membership.levels;
+  }
+
+  get changes(): MemberChanges | undefined {
+    return this.#member?.changes;
   }
 
   /** Why writes are refused while reads are served. */
@@ -102,13 +103,15 @@ export class Running {
     const host = this.#host;
     const { parts, view } = host;
     const { cluster } = replica.node;
-    if (replica.machine.cluster() !== undefined && cluster !== undefined) view.directory.apply(cluster.members);
+    if (replica.machine.cluster() !== undefined && cluster !== undefined)
+      view.directory.apply(cluster.members, cluster.conf);
     const maintenance = new Maintenance(replica, parts.history, parts.logger);
     const integrity = this.#integrityOf(replica);
     const every = (ms: number, work: () => void): unknown =>
       parts.ports.clock.setInterval(() => host.runIfCurrent(this, work), ms);
     this.#member = {
-      ...{ replica, integrity, membership: this.#membershipOf(replica, maintenance) },
+      ...{ replica, integrity },
+      ...memberProtocols(host, this, replica, maintenance, (error) => host.rolledBack(this, error)),
       timers: [
         every(parts.options.heartbeatMs, () => this.#onHeartbeat()),
         ...maintenance.duties.map(({ everyMs, run }) => every(everyMs, run)),
@@ -121,6 +124,11 @@ export class Running {
   onControl(link: NodeId, message: ControlMessage): void {
     this.#member?.membership.onControl(link, message);
     this.#member?.integrity.onControl(message);
+  }
+
+  /** Undefined until the data is open. */
+  onRequest(caller: TransportCaller, message: ControlMessage): ControlMessage | undefined {
+    return this.#member?.membership.onRequest(message, caller, this.#host.reconnector.trusts(caller, message));
   }
 
   onSnapshot(from: NodeId, meta: SnapshotMeta): Promise<SnapshotSink> | undefined {
@@ -154,7 +162,7 @@ export class Running {
   #onConf(): void {
     const cluster = this.replica?.node.cluster;
     if (cluster === undefined) return;
-    this.#host.view.directory.apply(cluster.members);
+    this.#host.view.directory.apply(cluster.members, cluster.conf);
     this.#host.changed();
   }
 
@@ -162,6 +170,7 @@ export class Running {
     const { replica, membership } = this.#member!;
     const { view } = this.#host;
     membership.tick();
+    if (!this.#host.isCurrent(this)) return;
     const { node } = replica;
     const status = this.#host.status();
     const moved =
@@ -171,29 +180,6 @@ export class Running {
       status.catchingUp?.entries !== catchingUp(node).catchingUp?.entries;
     const viewChanged = view.changed(node.status());
     if (moved || viewChanged || status.noSpace?.message !== whyNoSpace(replica)?.message) this.#host.changed();
-  }
-
-  #membershipOf({ node, log, identity, machine }: Replica, maintenance: Maintenance): MembershipManager {
-    const host = this.#host;
-    const { parts, transport } = host;
-    const { directory, problems } = host.view;
-    const { clock, random } = parts.ports;
-    const known = { directory, identity, now: () => clock.now(), supportedLevel: supportedLevel(parts) };
-    const rolledBack = (error: CoterieError): void => host.rolledBack(this, error);
-    return new MembershipManager({
-      ...{ ...known, url: parts.url, removed: () => host.removed(this), replaced: rolledBack },
-      status: () => node.status(),
-      change: (change, records) => node.changeMembership(change, records),
-      send: (link, message) => transport.sendControl(link, message),
-      problem: (error, objection) => problems.report(objection, error),
-      rollback: new RollbackDetector({
-        ...{ ...known, transport, problems, node, random, electionTimeoutMs: parts.options.electionTimeoutMs },
-        ...{ rolledBack, diverged: (error) => host.failed(this, error) },
-        samples: new LogSamples(node, log, (work) => host.runIfCurrent(this, work)),
-      }),
-      featureLevel: () => machine.featureLevel,
-      raiseLevel: (level, members) => maintenance.raiseLevel(level, members),
-    });
   }
 
   #integrityOf(replica: Replica): IntegrityMonitor {

@@ -1,5 +1,7 @@
 import type { CoterieError } from '@coterie/errors';
 import type { PeerStatus } from '../api/engine.js';
+import type { Identity } from '../data-dir/identity.js';
+import type { Reconnector } from '../membership/reconnector.js';
 import type { ClusterView } from '../network/cluster-view.js';
 import type { MemberTransport } from '../network/member-transport.js';
 import type { PeerParts } from './peer-parts.js';
@@ -12,6 +14,11 @@ export interface StageHost {
   readonly parts: PeerParts;
   readonly view: ClusterView;
   readonly transport: MemberTransport;
+  readonly reconnector: Reconnector;
+  /** The identity as it is stored now. A stage's own copy lacks later changes of the address book. */
+  identity(): Identity;
+  /** Durable when it returns. */
+  saveIdentity(identity: Identity): void;
   /** The last published status. */
   status(): PeerStatus;
   /** Whether this is the current stage. */
@@ -26,7 +33,7 @@ export interface StageHost {
   /** Rejects the calls that wait for this peer to become a member. */
   refuse(error: CoterieError): void;
   /** The other members have a configuration without this one. */
-  removed(stage: object): void;
+  removed(stage: object, permanently: boolean): void;
   /** Stops the peer after an error that needs an operator. */
   failed(stage: object, error: unknown): void;
 }

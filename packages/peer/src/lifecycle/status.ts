@@ -86,12 +86,19 @@ export function statusOf(name: string, stage: Stage, view: ClusterView): PeerSta
     members: members.map((member): MemberInfo => {
       const progress = core.progress.find((p) => p.id === member.id);
       const self = member.id === core.id;
+      const { zone, joining } = member;
+      const voter = voters.has(member.id);
+      const lag = view.lag(member, core);
       return {
         name: member.name,
-        url: directory.linkNamed(member.name)?.address ?? member.url,
-        voter: voters.has(member.id),
+        url: directory.urlOf(member),
+        voter,
+        role: member.id === core.leader ? 'leader' : voter ? 'voter' : 'learner',
         healthy: self || view.healthy(member, core.role === 'leader'),
         ...(progress === undefined || self ? {} : { matchIndex: progress.match }),
+        ...(lag === undefined ? {} : { lag }),
+        ...(zone === undefined ? {} : { zone }),
+        ...(joining === undefined ? {} : { joining }),
       };
     }),
   };

@@ -12,6 +12,8 @@ export interface FeatureLevelHost {
   now(): number;
   /** The active level, as applied on this member. */
   featureLevel(): number;
+  /** The members whose join has stalled. They count only if they report a level. */
+  absent?(status: CoreStatus): readonly NodeId[];
   /** Proposes a level. Apply raises it only if the cluster has no members other than `members` by then. */
   raiseLevel(level: number, members: readonly NodeId[]): void;
 }
@@ -49,7 +51,9 @@ export class FeatureLevelTracker {
     this.record(status.id, host.supportedLevel);
     const members = membersOf(status);
     for (const known of this.#reports.keys()) if (!members.includes(known)) this.#reports.delete(known);
-    const level = Math.min(...members.map((member) => this.#levelOf(member) ?? 0));
+    if (host.featureLevel() >= host.supportedLevel) return false;
+    const absent = host.absent?.(status) ?? [];
+    const level = Math.min(...members.map((id) => this.#levelOf(id) ?? (absent.includes(id) ? Infinity : 0)));
     if (members.length === 0 || level <= host.featureLevel()) return false;
     host.raiseLevel(level, members);
     return true;

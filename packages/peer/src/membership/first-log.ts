@@ -1,5 +1,5 @@
 import { foundingBatch } from '@coterie/raft';
-import type { Identity } from '../data-dir/identity.js';
+import type { Founder, Identity } from '../data-dir/identity.js';
 import { append, withLog } from '../data-dir/member-log.js';
 import type { PeerStorage } from '../data-dir/storage.js';
 import { encodeMember } from '../network/member-record.js';
@@ -13,6 +13,11 @@ export async function createFirstLog(storage: PeerStorage, identity: Identity): 
   await storage.erase();
   await withLog(storage, identity, async (log) => {
     if (founders.some(({ incarnation }) => incarnation === identity.incarnation))
-      await append(log, foundingBatch(founders.map(encodeMember)));
+      await append(log, foundingBatch(founders.map(recordOf)));
   });
+}
+
+/** A founder without a static list needs the extended format, which stores its link. */
+function recordOf(founder: Founder, place: number): Uint8Array {
+  return encodeMember({ ...founder, rev: founder.link === undefined ? undefined : place + 1 });
 }

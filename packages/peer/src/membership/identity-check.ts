@@ -26,7 +26,16 @@ export function startingIdentity(
 }
 
 /**
- * Refuses a directory of another cluster, name or peer list, before anything is written to it.
+ * Whether a directory that is not a member may bootstrap the cluster of its static list. With `cluster.join`, or with
+ * an address book from an earlier membership, the cluster is known to exist, and may have members that are not listed.
+ */
+export function mayBootstrap({ book }: Pick<Identity, 'book'>, hasJoin: boolean): boolean {
+  return !hasJoin && book === undefined;
+}
+
+/**
+ * Refuses a directory of another cluster, name or peer list, before anything is written to it. Once the members have
+ * changed, or with `cluster.join`, the stored membership wins over any list.
  *
  * @throws CoterieError ERR_DATA_DIR_MISMATCH
  */
@@ -35,6 +44,7 @@ export function checkIdentity(
   clusterId: string,
   peers: Pick<LinkDirectory, 'self' | 'names' | 'isSameList'>,
   dir = '',
+  { hasJoin = false, solo = false } = {},
 ): void {
   const { name } = peers.self;
   const directory = `the data directory${dir === '' ? '' : ` ${dir}`}`;
@@ -49,11 +59,17 @@ export function checkIdentity(
       `${directory} belongs to the member '${identity.name}', not to '${name}': each peer needs its own directory`,
     );
   }
+  const others = identity.book?.members.filter((member) => member.name !== name).map((member) => member.name) ?? [];
+  if (solo && identity.removed !== true && (others.length > 0 || (identity.book && identity.memberId === undefined))) {
+    throw mismatch(
+      `${directory} belongs to a cluster with other members (${others.join(', ')}), so it cannot be opened with cluster.solo`,
+    );
+  }
   const founders = identity.founders?.map((founder) => founder.name).sort();
-  if (founders !== undefined && !peers.isSameList(founders)) {
+  if (founders !== undefined && identity.book === undefined && !hasJoin && !peers.isSameList(founders)) {
     throw mismatch(
       `${directory} belongs to a cluster that was bootstrapped with ${founders.join(', ')}; cluster.peers lists ${peers.names.join(', ')}. ` +
-        'This version cannot change the members: list the original ones, or start a new cluster in empty directories',
+        'Editing the list does not change the members: list the original ones, and see docs/membership.md',
     );
   }
 }

@@ -16,8 +16,16 @@ export interface JoinerHost {
   joined(identity: Identity): void;
   /** Reports a problem that needs an operator. Called repeatedly while the problem lasts. */
   problem(error: CoterieError, report: ProblemReport): void;
+  /** Like `problem`, for one that may pass by itself. Calls keep waiting. */
+  report(error: CoterieError, report: ProblemReport): void;
+  /** This incarnation has been a member before, so the peer must start again with a new one. */
+  renew(reason: CoterieError): void;
   /** The highest feature level that this build supports. */
   readonly supportedLevel: number;
+  /** The cluster is known to exist: this peer neither bootstraps nor promises to. Default false. */
+  readonly joinOnly?: boolean;
+  readonly learner?: boolean | undefined;
+  readonly zone?: string | undefined;
 }
 
 type Answer = ControlMessageOf<'iam'>;
@@ -28,7 +36,7 @@ const freshMs = 3000;
 const refusalMax = 500;
 
 /**
- * Makes an empty data directory a member, by bootstrapping the cluster or by joining it.
+ * Makes an empty data directory a member over the links of its static list, by bootstrapping or by joining.
  *
  * A second cluster cannot arise. Only the first name of the sorted list may bootstrap, and only after every listed peer
  * has durably promised to join this cluster's uid. A peer holds one promise at a time, and a member gives none. After a
@@ -42,6 +50,8 @@ export class Joiner {
   readonly #url: string;
   readonly #heard = new Map<string, { readonly message: Answer; readonly atMs: number }>();
   #done = false;
+  /** Whether a member has reported a change of the members. The leader may then be missing from the static list. */
+  changed = false;
 
   constructor(host: JoinerHost, identity: Identity, url: string) {
     this.#host = host;
@@ -60,10 +70,11 @@ export class Joiner {
     for (const link of directory.others) this.#host.send(link.id, { ...this.#me(), type: 'who' });
     const member = this.#freshMember();
     if (member !== undefined) this.#requestJoin(member);
-    else if (directory.self.id === 1) this.#bootstrap();
+    else if (directory.self.id === 1 && this.#mayBootstrap) this.#bootstrap();
   }
 
   onControl(link: NodeId, message: ControlMessage): void {
+    this.changed ||= message.state === 'member' && (message.version ?? 0) > 0;
     if (this.#done || !this.#sameList(message)) return;
     // Only answers are recorded. A `who` has fewer fields and must not replace one.
     if (message.type === 'iam') this.#heard.set(message.name, { message, atMs: this.#host.now() });
@@ -71,7 +82,11 @@ export class Joiner {
     else if ('to' in message && message.to !== this.#identity.incarnation) return;
     else if (message.type === 'promise') this.#onPromise(link, message.promiseUid);
     else if (message.type === 'joined') this.#onJoined(message);
-    else if (message.type === 'refused') this.#problem(message.reason.slice(0, refusalMax), 'not-admitted');
+    else if (message.type === 'refused') onRefused(this.#host, this.#identity, message);
+  }
+
+  get #mayBootstrap(): boolean {
+    return this.#host.joinOnly !== true && !this.changed;
   }
 
   #me(): Sender {
@@ -83,6 +98,8 @@ export class Joiner {
     const { directory } = this.#host;
     const { name, names } = message;
     if (directory.isSameList(names)) return true;
+    // The leader decides whether a peer with another list may join.
+    if (!this.#mayBootstrap) return false;
     const text = `cluster.peers differs: here it lists ${directory.names.join(', ')}; on '${name}' it lists ${names.join(', ')}. Give every peer the same list`;
     const error = new CoterieError('ERR_INVALID_ARGUMENT', { message: text, argument: 'cluster.peers' });
     // If a member has this peer's list, the fault is the sender's alone.
@@ -133,7 +150,7 @@ export class Joiner {
 
   /** The answer is sent only after the promise is durable. */
   #onPromise(link: NodeId, uid: number): void {
-    if (link !== 1 || this.#host.directory.self.id === 1) return;
+    if (link !== 1 || this.#host.directory.self.id === 1 || !this.#mayBootstrap) return;
     if (this.#identity.uid !== uid) this.#persist({ ...this.#identity, uid });
     this.#host.send(link, { ...this.#me(), type: 'iam', url: this.#url });
   }
@@ -163,13 +180,13 @@ export class Joiner {
     }
     this.#checkQuorum(member);
     for (const link of this.#host.directory.others) {
-      this.#host.send(link.id, { ...this.#me(), type: 'join', url: this.#url });
+      this.#host.send(link.id, { ...this.#me(), type: 'join', ...joinFields(this.#host), url: this.#url });
     }
   }
 
   #onJoined(message: ControlMessageOf<'joined'>): void {
-    if (message.state !== 'member' || message.uid === undefined) return;
-    this.#finish({ ...this.#identity, uid: message.uid, memberId: message.memberId, founders: message.founders });
+    const identity = joinedIdentity(this.#identity, message, this.#url);
+    if (identity !== undefined) this.#finish(identity);
   }
 
   /**
@@ -180,6 +197,8 @@ export class Joiner {
     const voters = (member.members ?? []).filter((m) => m.voter);
     const answers = this.#host.directory.others.map((link) => this.#fresh(link.name));
     if (voters.length === 0 || answers.some((answer) => answer === undefined)) return;
+    // Nothing is known about the disks of voters that are not listed.
+    if (voters.some(({ name }) => !this.#host.directory.names.includes(name))) return;
     // A leader implies a quorum, even if the member that was asked does not know it yet.
     if (answers.some((answer) => answer?.leader !== undefined)) return;
     const intact = (name: string, incarnation: string): boolean =>
@@ -212,4 +231,34 @@ export class Joiner {
     const error = new CoterieError('ERR_NO_LEADER', { message, retryable: true });
     this.#host.problem(error, { name: this.#identity.name, reason });
   }
+}
+
+/** What a join says about its sender. */
+export function joinFields(host: JoinerHost): Pick<ControlMessageOf<'join'>, 'url' | 'unlisted' | 'learner' | 'zone'> {
+  const { directory, joinOnly, learner, zone } = host;
+  return {
+    url: directory.url,
+    ...(joinOnly === true ? { unlisted: true } : {}),
+    ...(learner === true ? { learner } : {}),
+    ...(zone === undefined ? {} : { zone }),
+  };
+}
+
+/** The identity of a peer that the leader has admitted. Nothing remains of a promise or of an earlier membership. */
+export function joinedIdentity(
+  { format, clusterId, name, incarnation }: Identity,
+  { state, uid, memberId, founders, link, book }: ControlMessageOf<'joined'>,
+  url: string,
+): Identity | undefined {
+  if (state !== 'member' || uid === undefined) return undefined;
+  const changed = link === undefined || book === undefined ? {} : { link, book, url };
+  return { format, clusterId, name, incarnation, uid, memberId, founders, ...changed };
+}
+
+/** Handles the leader's refusal of a join. */
+export function onRefused(host: JoinerHost, { name }: Identity, { reason, remedy }: ControlMessageOf<'refused'>): void {
+  const error = new CoterieError('ERR_NO_LEADER', { message: reason.slice(0, refusalMax), retryable: true });
+  if (remedy === 'renew') host.renew(error);
+  else if (remedy === 'wait') host.report(error, { name, reason: 'not-admitted' });
+  else host.problem(error, { name, reason: 'not-admitted' });
 }

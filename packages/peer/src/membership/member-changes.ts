@@ -1,76 +1,175 @@
-import type { ChangeResult, ConfChange, CoreStatus } from '@coterie/raft';
-import type { Founder, Identity } from '../data-dir/identity.js';
-import type { ControlMessageOf } from '../network/control-message.js';
-import type { LinkDirectory } from '../network/link-directory.js';
-import { encodeMember, type Member } from '../network/member-record.js';
+import { CoterieError, toPlainError } from '@coterie/errors';
+import { featureLevels } from '@coterie/kv/commands';
+import type { CoreStatus, NodeId } from '@coterie/raft';
+import type { Identity } from '../data-dir/identity.js';
+import { senderOf, type ControlMessage, type HealthReport, type Sender } from '../network/control-message.js';
+import type { ProblemReport } from '../network/peer-problems.js';
+import { ChangeLeader, type ChangeLeaderHost } from './change-leader.js';
+import { ChangeRequests, type ChangeRequestsHost, type PendingChange } from './change-requests.js';
+import type { ChangeRequest } from './member-change.js';
 
-/** What the leader needs to change the configuration. */
-export interface ChangeHost {
-  readonly directory: LinkDirectory;
-  readonly identity: Identity;
-  status(): CoreStatus;
-  featureLevel(): number;
-  change(change: ConfChange, records: readonly (Uint8Array | undefined)[]): ChangeResult;
+/** The dependencies of {@link MemberChanges}. */
+export interface MemberChangesHost extends Omit<ChangeLeaderHost, 'movedTo'>, Omit<ChangeRequestsHost, 'submit'> {
+  readonly zone?: string | undefined;
+  /** Whether an empty directory with this peer's options would bootstrap a cluster without asking any other peer. */
+  readonly bootstrapsAlone: boolean;
+  /** The identity as it is stored now. */
+  stored(): Identity;
+  /** Stores that this member's record is up to date with the advertised address. */
+  saveUrl(url: string): void;
+  send(link: NodeId, message: ControlMessage): void;
+  onReport(report: HealthReport): void;
+  problem(error: CoterieError, report: ProblemReport): void;
+  /** This member's disk is from before the cluster grew. */
+  diverged(error: CoterieError): void;
 }
 
-type JoinAnswer =
-  | { readonly type: 'refused'; readonly reason: string }
-  | { readonly type: 'joined'; readonly memberId: number; readonly founders: readonly Founder[] };
+/** The leader repeats an unchanged health report at this interval, in heartbeats. */
+const reportEveryTicks = 10;
 
-/** A learner within this many entries of the commit index is promoted. etcd requires 90 % of the leader's log. */
-const caughtUpEntries = 1000;
+/** Run-time membership of a running member: requested changes, the leader's health reports, and its own record. */
+export class MemberChanges {
+  readonly leader: ChangeLeader;
+  readonly #host: MemberChangesHost;
+  readonly #requests: ChangeRequests;
+  #ticks = 0;
+  #reported = '';
+  #describing: PendingChange | undefined;
 
-/** The most previous ids of a name that one change removes. This stays below the step limit of a change. */
-const removalsMax = 100;
+  constructor(host: MemberChangesHost) {
+    this.#host = host;
+    this.leader = new ChangeLeader({ ...host, movedTo: () => this.#movedTo });
+    this.#requests = new ChangeRequests({
+      ...host,
+      submit: (fields) => this.#toLeader({ ...this.#me(), type: 'change', ...fields }),
+    });
+  }
 
-/**
- * Handles a join request on the leader by adding the sender as a learner. The sender repeats its request until it gets
- * an answer, so `joined` is returned for the first request after the change is applied.
- */
-export function acceptJoin(host: ChangeHost, request: ControlMessageOf<'join'>): JoinAnswer | undefined {
-  const { directory, identity } = host;
-  const { name, url, incarnation, supports = 1 } = request;
-  const status = host.status();
-  if (status.role !== 'leader') return undefined;
-  const refused = (reason: string): JoinAnswer => ({ type: 'refused', reason: `${identity.name}: ${reason}` });
-  if (!directory.isSameList(request.names)) return refused(`the static list here is ${directory.names.join(', ')}`);
-  if (supports < host.featureLevel())
-    return refused(`the cluster is at feature level ${host.featureLevel()}, your build knows ${supports}`);
-  const sameName = directory.members.filter((member) => member.name === name);
-  const present = sameName.find((member) => member.incarnation === incarnation);
-  if (present !== undefined) return { type: 'joined', memberId: present.id, founders: identity.founders ?? [] };
-  // The name is in use: either the sender is misconfigured, or the previous member has only just died.
-  if (sameName.some((member) => member.id === status.id || isActive(member, status))) return undefined;
-  // A peer that repeatedly loses its disk before it catches up must leave only one learner behind.
-  const stale = sameName.filter((member) => status.conf.learners.includes(member.id));
-  // This fails while another change is pending. The sender then retries.
-  host.change({ transition: 'auto', steps: [{ op: 'addLearner', id: 0 }, ...removals(stale)] }, [
-    encodeMember({ name, url, incarnation }),
-  ]);
-  return undefined;
-}
+  request(change: ChangeRequest): PendingChange {
+    return this.#requests.begin(change);
+  }
 
-/**
- * Promotes one learner that has caught up. The same joint change removes the previous ids of its name, so a quorum
- * never counts a member that has lost its vote with its disk.
- */
-export function promoteLearner(host: ChangeHost, status: CoreStatus): void {
-  const { members } = host.directory;
-  for (const { id, learner, recentActive, match } of status.progress) {
-    if (!learner || !recentActive || match === 0 || match + caughtUpEntries < status.commit) continue;
-    const name = members.find((member) => member.id === id)?.name;
-    const others = members.filter((member) => member.name === name && member.id !== id);
-    // A newer incarnation of the name takes precedence, and an older one that is active again is not evicted.
-    if (name === undefined || others.some((member) => member.id > id || isActive(member, status))) continue;
-    host.change({ transition: 'auto', steps: [{ op: 'addVoter', id }, ...removals(others)] }, []);
-    return;
+  /** Asks the leader for a health report. */
+  askForReport(): void {
+    this.#toLeader({ ...this.#me(), type: 'health' });
+  }
+
+  /** @param link 0 for a message of this member to itself */
+  onControl(link: NodeId, message: ControlMessage): void {
+    const host = this.#host;
+    if (message.uid !== host.identity.uid || message.state !== 'member') return;
+    if (message.type === 'declined') this.#requests.onDeclined(message);
+    else if (message.type === 'iam' && message.members !== undefined) this.leader.answered(message.memberId ?? 0);
+    else if (message.type === 'health' && message.report !== undefined) host.onReport(message.report);
+    else if (message.type === 'health' && host.status().role === 'leader') this.#sendReport([link], host.status());
+    else if (message.type === 'change' && host.directory.knows(message.name, message.incarnation)) {
+      const refusal = this.leader.onChange(message);
+      if (refusal === undefined) return;
+      this.#send(link, { ...this.#me(), type: 'declined', nonce: message.nonce, error: toPlainError(refusal) });
+    }
+  }
+
+  /** Called on every heartbeat. */
+  tick(status: CoreStatus): void {
+    const again = this.#ticks++ % reportEveryTicks === 0;
+    if (status.role === 'leader') {
+      if (this.#isFromBeforeGrowth(status)) {
+        this.#host.diverged(beforeGrowthError());
+        return;
+      }
+      this.leader.tick(status);
+      this.announce(status, again);
+    }
+    if (again) this.#adviseJoin();
+    this.#describe(status);
+  }
+
+  /** Sends the leader's health report if it has changed. Its version also makes removed members ask for their fate. */
+  announce(status: CoreStatus, always = false): void {
+    const { directory } = this.#host;
+    if (status.role !== 'leader' || directory.version === 0) return;
+    const { states } = this.leader.report(status);
+    const news = `${status.term} ${directory.version} ${states.map(([, healthy]) => healthy).join('')}`;
+    if (news === this.#reported && !always) return;
+    this.#reported = news;
+    const links = directory.others.map(({ id }) => id);
+    this.#sendReport(links, status);
+  }
+
+  #sendReport(links: readonly NodeId[], status: CoreStatus): void {
+    const message: ControlMessage = { ...this.#me(), type: 'health', report: this.leader.report(status) };
+    for (const link of links) this.#send(link, message);
+  }
+
+  /** The advertised address, if it has changed since the record was last up to date. */
+  get #movedTo(): string | undefined {
+    const { url, founders, name } = this.#host.stored();
+    const now = this.#host.directory.url;
+    return now === '' || now === (url ?? founders?.find((founder) => founder.name === name)?.url) ? undefined : now;
+  }
+
+  /**
+   * Updates this member's record after `advertise` or `zone` has changed. An address that an operator has set with
+   * `members.update` stays until then. Without an address book, the static lists alone decide the addresses.
+   */
+  #describe(status: CoreStatus): void {
+    const { directory, zone } = this.#host;
+    const own = directory.members.find(({ id }) => id === status.id);
+    const current = directory.version === (directory.book?.version ?? 0) && status.applied === status.commit;
+    if (own === undefined || status.leader === 0 || this.#host.featureLevel() < featureLevels.membership) return;
+    const movedTo = directory.version === 0 ? undefined : this.#movedTo;
+    if (this.#describing === undefined && current && (movedTo !== undefined || own.zone !== zone))
+      this.#describing = this.request({ kind: 'describe', name: own.name, url: movedTo ?? own.url, zone });
+    const result = this.#describing?.poll() ?? false;
+    if (result instanceof CoterieError) this.#host.problem(result, { name: own.name, reason: 'not-admitted' });
+    if (result !== true) return;
+    this.#describing?.close();
+    this.#describing = undefined;
+    if (movedTo === own.url) this.#host.saveUrl(movedTo);
+  }
+
+  /**
+   * A sole voter commits every change itself, so no other member can know a later configuration. If one does, this
+   * disk was rolled back to a time when it had no other voter to ask.
+   */
+  #isFromBeforeGrowth(status: CoreStatus): boolean {
+    const { book, version } = this.#host.directory;
+    const sole = status.conf.voters.length === 1 && status.applied === status.commit;
+    return sole && (book?.version ?? 0) > version && this.leader.isSettled(status);
+  }
+
+  #adviseJoin(): void {
+    const { directory, identity, bootstrapsAlone } = this.#host;
+    const other = directory.book?.members.find(({ name, incarnation }) => name !== identity.name && incarnation !== '');
+    if (!bootstrapsAlone || other === undefined) return;
+    const message =
+      'the cluster has grown, but cluster.peers lists only this peer, so it would bootstrap a second cluster if it ' +
+      "lost its data directory: add cluster.join with the other members' addresses";
+    const error = new CoterieError('ERR_INVALID_ARGUMENT', { message, argument: 'cluster.join' });
+    this.#host.problem(error, { name: identity.name, reason: 'no-join' });
+  }
+
+  #me(): Sender {
+    const { identity, directory } = this.#host;
+    return { ...senderOf(identity, directory.names), version: directory.version };
+  }
+
+  #toLeader(message: ControlMessage): void {
+    const { id, leader } = this.#host.status();
+    const link = leader === id ? 0 : this.#host.directory.linkOfMember(leader);
+    if (link !== undefined) this.#send(link, message);
+  }
+
+  #send(link: NodeId, message: ControlMessage): void {
+    if (link === 0) this.onControl(0, message);
+    else this.#host.send(link, message);
   }
 }
 
-function isActive(member: Member, { progress }: CoreStatus): boolean {
-  return progress.some(({ id, recentActive }) => id === member.id && recentActive);
-}
-
-function removals(members: readonly Member[]): ConfChange['steps'] {
-  return members.slice(0, removalsMax).map(({ id }) => ({ op: 'remove', id }));
+function beforeGrowthError(): CoterieError {
+  const message =
+    'the data directory of this peer is from a time when it was the only voter, but the cluster has changed since: was ' +
+    'a snapshot or a copy restored? Writes that it has accepted since are not in the cluster. Empty the directory, ' +
+    'and start the peer with cluster.join (docs/membership.md)';
+  return new CoterieError('ERR_CORRUPT', { message, retryable: false });
 }

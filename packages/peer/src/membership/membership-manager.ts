@@ -1,23 +1,36 @@
 import { CoterieError } from '@coterie/errors';
-import type { NodeId } from '@coterie/raft';
+import type { CoreStatus, NodeId, TransportCaller } from '@coterie/raft';
+import type { Identity } from '../data-dir/identity.js';
 import { senderOf, type ControlMessage, type ControlMessageOf, type Sender } from '../network/control-message.js';
-import type { ProblemReport } from '../network/peer-problems.js';
+import type { PeerProblems, ProblemReport } from '../network/peer-problems.js';
+import { removalsOf, wasRemoved } from '../network/removals.js';
+import type { JoinRoute } from './admission.js';
 import { FeatureLevelTracker, type FeatureLevelHost } from './feature-level-tracker.js';
-import { acceptJoin, promoteLearner, type ChangeHost } from './member-changes.js';
-import { replacement } from './replacement.js';
+import type { MemberChanges } from './member-changes.js';
+import type { Reconnector } from './reconnector.js';
+import { departure } from './replacement.js';
 import type { RollbackDetector } from './rollback-detector.js';
 
-export interface MembershipHost extends ChangeHost, FeatureLevelHost {
-  readonly url: string;
+export interface MembershipHost extends FeatureLevelHost {
+  readonly identity: Identity;
   send(link: NodeId, message: ControlMessage): void;
   /** This member's id is no longer in the cluster's configuration. */
-  removed(): void;
-  /** This member's name has a newer id, so the peer must rejoin. */
+  removed(permanently: boolean): void;
+  /** This member was dropped or its name has a newer id, so the peer must rejoin. */
   replaced(error: CoterieError): void;
   /** Reports a problem that needs an operator. Called repeatedly while the problem lasts. */
   problem(error: CoterieError, report: ProblemReport): void;
   /** Without it, rolled-back disks are not detected. */
   readonly rollback?: RollbackDetector;
+  /** Without it, joins are ignored and the configuration never changes. */
+  readonly changes?: MemberChanges;
+  /** Without it, only links are used. */
+  readonly network?: {
+    readonly reconnector: Reconnector;
+    readonly problems: Pick<PeerProblems, 'reached'>;
+    /** Whether a member responds to this leader. */
+    answers(member: NodeId): boolean;
+  };
 }
 
 type Answer = ControlMessageOf<'iam'>;
@@ -27,13 +40,14 @@ const askEveryTicks = 10;
 
 /**
  * The membership protocol of a running member. It answers other peers' control messages, reports misconfigured peers,
- * and detects its own removal. On the leader it also accepts joins, promotes learners and raises the feature level.
+ * and detects its own removal. On the leader it also answers joins and raises the feature level.
  */
 export class MembershipManager {
   readonly levels: FeatureLevelTracker;
   readonly #host: MembershipHost;
   #ticks = 0;
   #leaderTicks = 0;
+  #searchTicks = 0;
 
   /** Whether a leader was known since the peer opened, which proves that it was a member then. */
   #hadLeader = false;
@@ -45,20 +59,32 @@ export class MembershipManager {
     this.levels = new FeatureLevelTracker(host, () => this.#askAll());
   }
 
+  /** @param link 0 for the answer to a request */
   onControl(link: NodeId, message: ControlMessage): void {
-    this.#host.rollback?.onControl(link, message);
-    this.#compareLists(message);
+    const { rollback, changes, directory, identity } = this.#host;
+    if (link !== 0) {
+      rollback?.onControl(link, message);
+      changes?.onControl(link, message);
+      this.#compareLists(message);
+    }
     if (message.state !== 'member') this.#reportWiped(message);
     if (message.type === 'who') {
-      this.#host.send(link, this.#iam());
-      if (message.state === 'member' && message.uid !== this.#host.identity.uid) this.#reportOtherCluster(message);
-      else this.#noteLevel(message);
-    } else if (message.type === 'join') this.#onJoin(link, message);
-    else if (message.type === 'iam') {
+      this.#host.send(link, this.#iam(message));
+      this.#onQuestion(message);
+    } else if (message.type === 'join') {
+      const answer = this.#onJoin(message, { link });
+      if (answer !== undefined) this.#host.send(link, answer);
+    } else if (message.type === 'iam') {
       this.#onAnswer(message);
       this.levels.raiseIfAgreed();
-    }
+    } else if (message.uid === identity.uid && (message.version ?? 0) > (directory.book?.version ?? 0)) this.#ask(link);
     this.#stopIfRemoved();
+  }
+
+  /** Answers a request. @param trusted whether the sender may be believed, and not only answered */
+  onRequest(message: ControlMessage, { credential }: TransportCaller, trusted: boolean): ControlMessage {
+    if (message.type === 'who' && trusted) this.#onQuestion(message);
+    return (message.type === 'join' ? this.#onJoin(message, { credential }) : undefined) ?? this.#iam(message);
   }
 
   /**
@@ -72,8 +98,9 @@ export class MembershipManager {
     this.#hadLeader ||= status.leader !== 0;
     this.#host.rollback?.tick(status, (link) => this.#ask(link));
     this.#stopIfRemoved();
+    this.#host.changes?.tick(status);
+    this.#search(status);
     if (status.role === 'leader') {
-      promoteLearner(this.#host, status);
       // A new leader polls on every heartbeat at first, because some of its links may not be up yet.
       const ticks = this.#leaderTicks++;
       if (ticks < askEveryTicks || ticks % askEveryTicks === 0) this.levels.raise();
@@ -88,30 +115,74 @@ export class MembershipManager {
 
   #me(): Sender {
     const { identity, directory, supportedLevel } = this.#host;
-    return { ...senderOf(identity, directory.names), supports: supportedLevel };
+    const version = directory.book === undefined ? {} : { version: directory.book.version };
+    return { ...senderOf(identity, directory.names), supports: supportedLevel, ...version };
   }
 
-  #iam(): ControlMessage {
+  #iam(asker: ControlMessage): ControlMessage {
+    const { directory, identity } = this.#host;
     const status = this.#host.status();
     const voters = new Set([...status.conf.voters, ...status.conf.votersOutgoing]);
-    const members = this.#host.directory.members;
-    const leader = members.find((member) => member.id === status.leader)?.name;
+    const { members, book } = directory;
+    const leader = members.find((member) => member.id === status.leader);
+    const leaderUrl = leader && (directory.linkNamed(leader.name)?.address ?? leader.url);
+    const id = asker.type === 'who' && asker.uid === identity.uid ? asker.memberId : undefined;
+    const missing = id !== undefined && !members.some((member) => member.id === id);
     return {
       ...this.#me(),
       type: 'iam',
-      url: this.#host.url,
+      url: directory.url,
       memberId: status.id,
-      founders: this.#host.identity.founders ?? [],
+      founders: identity.founders ?? [],
       members: members.map(({ id, name, incarnation }) => ({ id, name, incarnation, voter: voters.has(id) })),
       appliedIndex: status.applied,
       featureLevel: this.#host.featureLevel(),
-      ...(leader === undefined ? {} : { leader }),
+      ...(leader === undefined ? {} : { leader: leader.name, leaderUrl: leaderUrl! }),
+      ...(book !== undefined && book.version > (asker.version ?? 0) ? { book } : {}),
+      ...(missing ? { fate: [id, wasRemoved(removalsOf(members), asker.name, id) ? 'removed' : 'dropped'] } : {}),
     };
   }
 
-  #onJoin(link: NodeId, request: ControlMessageOf<'join'>): void {
-    const answer = acceptJoin(this.#host, request);
-    if (answer !== undefined) this.#host.send(link, { ...this.#me(), ...answer, to: request.incarnation });
+  #onQuestion(message: ControlMessageOf<'who'>): void {
+    if (message.state === 'member' && message.uid !== this.#host.identity.uid) this.#reportOtherCluster(message);
+    else this.#noteLevel(message);
+  }
+
+  #onJoin(request: ControlMessageOf<'join'>, route: JoinRoute): ControlMessage | undefined {
+    const { changes, identity, directory } = this.#host;
+    const admission = changes?.leader.onJoin(request, route);
+    const head = { ...this.#me(), to: request.incarnation };
+    if (admission === undefined || 'edit' in admission) return undefined;
+    if ('refusal' in admission) {
+      const { refusal, remedy } = admission;
+      // Older builds take every refusal as final.
+      if (remedy === 'wait' && 'link' in route) return undefined;
+      return { ...head, type: 'refused', reason: `${identity.name}: ${refusal}`, ...(remedy && { remedy }) };
+    }
+    const { id: memberId } = admission.admitted;
+    const { book } = directory;
+    const link = book?.members.find(({ id }) => id === memberId)?.link;
+    const changed = book === undefined || link === undefined ? {} : { book, link };
+    return { ...head, type: 'joined', memberId, founders: identity.founders ?? [], ...changed };
+  }
+
+  /** Looks for members that the links do not reach, and reports this member's address to those that do not connect. */
+  #search({ id, role, leader, conf }: CoreStatus): void {
+    const { network, directory } = this.#host;
+    const { book } = directory;
+    const listed = book?.members.some((member) => member.id === id) !== false;
+    const due = this.#searchTicks++ % askEveryTicks === 0;
+    // The others have probably removed this member, and keep their links to it only briefly.
+    if (!listed && leader !== 0) this.#askAll();
+    if (network === undefined || !due) return;
+    const { reconnector, problems } = network;
+    const silent = book?.members.filter((m) => m.id !== id && m.incarnation !== '' && !network.answers(m.id)) ?? [];
+    // A sole voter needs no other member, so it would not notice that its disk is from before the cluster grew.
+    if (leader === 0 || !listed || (role === 'leader' && conf.voters.length === 1 && book === undefined))
+      reconnector.search();
+    else if (role === 'leader') reconnector.probe(silent.map((m) => ({ name: m.name, address: directory.urlOf(m) })));
+    if (book !== undefined && leader !== 0)
+      for (const link of directory.others) if (!link.quiet && !problems.reached(link.id)) this.#ask(link.id);
   }
 
   /** A member that starts asks the others at once. It may be gone again before the leader's next poll. */
@@ -122,12 +193,19 @@ export class MembershipManager {
     this.levels.raiseIfAgreed();
   }
 
+  /** Asks a member for a sign of life. */
+  ping(member: NodeId): void {
+    const link = this.#host.directory.linkOfMember(member);
+    if (link !== undefined) this.#ask(link);
+  }
+
   #askAll(): void {
     for (const link of this.#host.directory.others) this.#ask(link.id);
   }
 
   #ask(link: NodeId): void {
-    this.#host.send(link, { ...this.#me(), type: 'who' });
+    const { directory, identity } = this.#host;
+    this.#host.send(link, { ...this.#me(), type: 'who', url: directory.url, memberId: identity.memberId! });
   }
 
   /** Without a leader, a wiped peer cannot be admitted, and the survivors may wait for its vote in vain. */
@@ -141,10 +219,10 @@ export class MembershipManager {
     this.#host.problem(new CoterieError('ERR_NO_LEADER', { message }), { name, reason: 'wiped' });
   }
 
-  /** A member always has the founders' list. An empty directory can start with another, and is never admitted. */
+  /** A member always has the founders' list. An empty directory can start with another, and is admitted only if it was added. */
   #compareLists({ name, names }: ControlMessage): void {
     const { directory } = this.#host;
-    if (directory.isSameList(names)) return;
+    if (directory.isSameList(names) || directory.book !== undefined) return;
     const here = directory.names.join(', ');
     const message = `its cluster.peers lists ${names.join(', ')}, but this peer's lists ${here}: give it this list`;
     const error = new CoterieError('ERR_INVALID_ARGUMENT', { message, argument: 'cluster.peers' });
@@ -152,7 +230,7 @@ export class MembershipManager {
   }
 
   /** Two clusters share an id and a list: one was force-recovered, or bootstrapped while the other was down. */
-  #reportOtherCluster(message: ControlMessage): void {
+  #reportOtherCluster(message: ControlMessageOf<'who' | 'iam'>): void {
     const { clusterId, name, uid } = this.#host.identity;
     this.#host.problem(
       new CoterieError('ERR_NO_LEADER', {
@@ -161,7 +239,7 @@ export class MembershipManager {
           'force-recovered or bootstrapped again. Empty the data directory of the peer that should join the other',
         retryable: false,
       }),
-      { name: message.name, reason: 'other-founding' },
+      { name: message.name, url: message.url, reason: 'other-founding' },
     );
   }
 
@@ -188,9 +266,10 @@ export class MembershipManager {
   #stopIfRemoved(): void {
     const { rollback, identity, supportedLevel } = this.#host;
     if (this.#removalEvidence?.members === undefined || rollback?.comparing === true) return;
-    const why = this.#hadLeader ? undefined : replacement(identity, this.#removalEvidence.members, supportedLevel);
+    const next = departure(identity, this.#removalEvidence, supportedLevel, this.#hadLeader);
     this.#removalEvidence = undefined;
-    if (why === undefined) this.#host.removed();
-    else this.#host.replaced(why);
+    if (next === undefined) return;
+    if ('stop' in next) this.#host.removed(next.stop === 'permanently');
+    else this.#host.replaced(next.rejoin);
   }
 }

@@ -1,10 +1,34 @@
 import { CoterieError } from '@coterie/errors';
 import { featureLevels } from '@coterie/kv/commands';
 import type { Identity } from '../data-dir/identity.js';
-import type { ReportedMember } from '../network/control-message.js';
+import type { ControlMessageOf, ReportedMember } from '../network/control-message.js';
+
+/** What a member does that is missing from the configuration: it stops, for now or permanently, or it rejoins. */
+export type Departure = { readonly stop: 'now' | 'permanently' } | { readonly rejoin: CoterieError };
 
 /**
- * Why a member that is missing from the configuration must rejoin. Undefined if it was removed and must stop.
+ * Interprets an answer that does not list this member. Undefined if it was meant for another incarnation.
+ *
+ * @param answer from a member that has applied everything that this one knows to be committed
+ * @param hadLeader this peer was a member while it ran. If its name has a newer id, another process has taken it.
+ */
+export function departure(
+  identity: Identity,
+  { members = [], version = 0, fate }: ControlMessageOf<'iam'>,
+  supportedLevel: number,
+  hadLeader: boolean,
+): Departure | undefined {
+  if (version > 0 && fate?.[0] !== identity.memberId) return undefined;
+  if (version > 0 && fate?.[1] === 'removed') return { stop: 'permanently' };
+  const replaced = replacement(identity, members, supportedLevel);
+  if (replaced !== undefined) return hadLeader ? { stop: 'now' } : { rejoin: replaced };
+  if (version === 0) return { stop: 'now' };
+  const message = 'the cluster dropped this member while it was unreachable; it rejoins as a new member';
+  return { rejoin: new CoterieError('ERR_NO_LEADER', { message }) };
+}
+
+/**
+ * The error for a directory whose name has since become another member. Undefined if it has not.
  *
  * If its name is listed under a later id, the name has had another disk since, and this one is a restored copy. An
  * earlier id proves no such thing. Ids are log indexes and only grow, so that list is from another history, and this
@@ -12,7 +36,7 @@ import type { ReportedMember } from '../network/control-message.js';
  *
  * @param members from a member that has applied everything that this one knows to be committed
  */
-export function replacement(
+function replacement(
   { name, memberId = 0 }: Identity,
   members: readonly ReportedMember[],
   supportedLevel: number,

@@ -14,7 +14,7 @@ export interface RollbackHost {
   readonly directory: LinkDirectory;
   readonly identity: Identity;
   readonly transport: Pick<MemberTransport, 'acks' | 'floor' | 'held' | 'sendControl'>;
-  readonly problems: Pick<PeerProblems, 'list' | 'report'>;
+  readonly problems: Pick<PeerProblems, 'list' | 'report' | 'faultOf'>;
   readonly node: Pick<RaftNode, 'status' | 'durable' | 'termAt'>;
   readonly samples: LogSamples;
   readonly random: Random;
@@ -82,7 +82,8 @@ export class RollbackDetector {
     if (supportedLevel < detectionLevel) return;
     transport.acks.observeProgress(status);
     const again = this.#ticks++ % againTicks === 0;
-    if (transport.held || again) for (const { id } of directory.others) if (!this.#answered.has(id)) ask(id);
+    if (transport.held || again)
+      for (const { id, quiet } of directory.others) if (!quiet && !this.#answered.has(id)) ask(id);
     this.#releaseIfDone();
     if (status.role === 'leader') this.#announce(status, again);
     if (status.leader !== 0) this.#ledMs = this.#host.now();
@@ -117,7 +118,11 @@ export class RollbackDetector {
     if (!transport.held) return;
     const elapsedMs = this.#host.now() - this.#begunMs;
     const absent = elapsedMs < absentAfter * electionTimeoutMs ? [] : problems.list().map(({ name }) => name);
-    const known = directory.others.every(({ id, name }) => this.#answered.has(id) || absent.includes(name));
+    const isAbsent = (id: NodeId, name: string): boolean =>
+      absent.includes(name) || (elapsedMs >= absentAfter * electionTimeoutMs && problems.faultOf(id) !== undefined);
+    const known = directory.others.every(
+      ({ id, name, quiet }) => quiet || this.#answered.has(id) || isAbsent(id, name),
+    );
     if (known || elapsedMs >= electionTimeoutMs) transport.held = false;
   }
 
@@ -128,8 +133,9 @@ export class RollbackDetector {
     if (news === this.#announced && !again) return;
     this.#announced = news;
     const { directory } = this.#host;
-    for (const link of this.#capable)
-      this.#send(link, status, { about: directory.memberOfName(directory.nameOfLink(link) ?? '') });
+    for (const links of [this.#capable, this.#answered])
+      for (const link of links) if (directory.nameOfLink(link) === undefined) links.delete(link);
+    for (const link of this.#capable) this.#send(link, status, { about: directory.memberOfLink(link) });
   }
 
   #send(link: NodeId, status: CoreStatus, fields: StandingFields): void {
@@ -212,11 +218,13 @@ export class RollbackDetector {
   }
 
   /** Reports that no reachable member can be elected, because the members with the committed entries are down. */
-  #reportMissingEntries({ lastIndex }: CoreStatus): void {
+  #reportMissingEntries({ lastIndex, conf }: CoreStatus): void {
     const { node, transport, directory, problems, electionTimeoutMs } = this.#host;
     if (this.#host.now() - this.#ledMs < missedAfter * electionTimeoutMs) return;
     // Without a majority there is no leader in any case.
-    if (2 * problems.list().length >= directory.names.length) return;
+    const voters = directory.members.filter(({ id }) => conf.voters.includes(id));
+    const troubled = problems.list().filter((problem) => voters.some(({ name }) => name === problem.name));
+    if (2 * troubled.length >= (voters.length || directory.names.length)) return;
     if (!transport.floor.isAbove({ term: node.termAt(lastIndex) ?? 0, index: lastIndex })) return;
     const message =
       `it knows of committed entries after ${lastIndex}, where this peer's log ends, and no member that has them can ` +

@@ -10,7 +10,7 @@ export interface AckedState {
 }
 
 /** The most members that are tracked. This is far above any cluster's size. */
-const membersMax = 64;
+const membersMax = 256;
 
 /**
  * Tracks what other members have acknowledged to this process. Only durable state counts, so a member never has less

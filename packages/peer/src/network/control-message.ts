@@ -1,3 +1,5 @@
+import type { PlainError } from '@coterie/errors';
+import { isAddressBook, type AddressBook } from '../data-dir/address-book.js';
 import type { Founder, Identity } from '../data-dir/identity.js';
 
 /** A peer's progress toward membership. `promised` means that it has agreed to a bootstrap. */
@@ -8,10 +10,14 @@ export interface Sender {
   readonly incarnation: string;
   readonly state: JoinState;
   readonly uid?: number;
-  /** The sender's static list, sorted: a different list is refused. */
+  /** The founders' names, or the static list of a peer that is not a member. Sorted. */
   readonly names: readonly string[];
   /** The highest feature level that the sender supports. Default 1. */
   readonly supports?: number;
+  /** The version of the sender's address book. Default 0. */
+  readonly version?: number;
+  /** The sender's address book, if the receiver may have an older one. */
+  readonly book?: AddressBook;
 }
 
 /** A voter or learner as a member reports it. */
@@ -22,6 +28,12 @@ export interface ReportedMember {
   readonly voter: boolean;
 }
 
+/** The leader's view of all members. */
+export interface HealthReport {
+  readonly commit: number;
+  readonly states: readonly (readonly [memberId: number, healthy: 0 | 1, lag: number])[];
+}
+
 /**
  * The messages that peers exchange outside Raft. `to` is the recipient's incarnation, so that a late message cannot
  * bind a later incarnation of the same name.
@@ -30,7 +42,7 @@ export interface ReportedMember {
  */
 export type ControlMessage = Sender &
   (
-    | { readonly type: 'who' }
+    | { readonly type: 'who'; readonly url?: string; readonly memberId?: number }
     | {
         readonly type: 'iam';
         readonly memberId?: number;
@@ -38,14 +50,44 @@ export type ControlMessage = Sender &
         readonly members?: readonly ReportedMember[];
         readonly appliedIndex?: number;
         readonly leader?: string;
+        readonly leaderUrl?: string;
+        /** For an asking member that is not listed: whether it was removed on request, or may rejoin. */
+        readonly fate?: readonly [memberId: number, fate: 'removed' | 'dropped'];
         /** The active feature level, as applied on the sender. */
         readonly featureLevel?: number;
         readonly url: string;
       }
     | { readonly type: 'promise'; readonly to: string; readonly promiseUid: number }
-    | { readonly type: 'join'; readonly url: string }
-    | { readonly type: 'joined'; readonly to: string; readonly memberId: number; readonly founders: readonly Founder[] }
-    | { readonly type: 'refused'; readonly to: string; readonly reason: string }
+    | {
+        readonly type: 'join';
+        readonly url: string;
+        /** The sender has `cluster.join`, or was a member: it does not rely on being listed. */
+        readonly unlisted?: boolean;
+        readonly learner?: boolean;
+        readonly zone?: string;
+      }
+    | {
+        readonly type: 'joined';
+        readonly to: string;
+        readonly memberId: number;
+        readonly founders: readonly Founder[];
+        readonly link?: number;
+      }
+    | {
+        readonly type: 'refused';
+        readonly to: string;
+        readonly reason: string;
+        /** `wait`: the obstacle may pass by itself. `renew`: the sender needs a new incarnation. */
+        readonly remedy?: 'wait' | 'renew';
+      }
+    /**
+     * Asks the leader of `term` for a change of the configuration with the given `version`. The sender repeats it until
+     * it has applied the change, or gets `declined`.
+     */
+    | { readonly type: 'change'; readonly nonce: number; readonly term: number; readonly change: unknown }
+    | { readonly type: 'declined'; readonly nonce: number; readonly error: PlainError }
+    /** From the leader, a report. To the leader, a request for one. */
+    | { readonly type: 'health'; readonly report?: HealthReport }
     /** Requests a snapshot. The sender has lost its state, and its log starts at `minIndex`. */
     | { readonly type: 'rebuild'; readonly memberId: number; readonly minIndex: number }
     /** The sender's state hashes, in the given format. */
@@ -94,8 +136,8 @@ export const hashFormat = 1;
 /** The most hashes that a member keeps. */
 const hashesMax = 16;
 
-/** Larger control messages are dropped unread. */
-const controlBytesMax = 64 * 1024;
+/** Larger control messages are dropped unread. The largest lists 64 members twice, with URLs of 1 KiB. */
+const controlBytesMax = 500 * 1024;
 
 /** The fields that identify the sender of a control message. */
 export function senderOf({ name, incarnation, uid, memberId }: Identity, names: readonly string[]): Sender {
@@ -107,7 +149,10 @@ export function encodeControl(message: ControlMessage): Uint8Array {
   return Buffer.from(JSON.stringify(message), 'utf8');
 }
 
-const types = new Set(['who', 'iam', 'promise', 'join', 'joined', 'refused', 'rebuild', 'hashes', 'standing']);
+const types = new Set([
+  ...['who', 'iam', 'promise', 'join', 'joined', 'refused', 'rebuild', 'hashes', 'standing'],
+  ...['change', 'declined', 'health'],
+]);
 const addressed = new Set(['promise', 'joined', 'refused']);
 const states = new Set(['empty', 'promised', 'member']);
 
@@ -139,6 +184,7 @@ export function decodeControl(bytes: Uint8Array): ControlMessage | undefined {
     (m['type'] !== 'rebuild' || (isNumber(m['memberId']) && isNumber(m['minIndex']))) &&
     (m['type'] !== 'hashes' || (isNumber(m['memberId']) && isNumber(m['format']) && isHashes(m['hashes']))) &&
     (m['type'] !== 'standing' || isStanding(m)) &&
+    isMembership(m) &&
     (m['founders'] === undefined || isFounders(m['founders'])) &&
     (m['members'] === undefined || isMembers(m['members']));
   return shaped ? (value as ControlMessage) : undefined;
@@ -171,6 +217,25 @@ function isStanding(m: Readonly<Record<string, unknown>>): boolean {
     areNumbers(m['commit'], 2) &&
     (m['committed'] === undefined || areNumbers(m['committed'], 3)) &&
     (m['recalls'] === undefined || areNumbers(m['recalls'], 4))
+  );
+}
+
+/** Checks the fields that feature level 5 has added. */
+function isMembership(m: Readonly<Record<string, unknown>>): boolean {
+  const { commit, states } = (m['report'] ?? { commit: 0, states: [] }) as Record<string, unknown>;
+  const { code, message } = (m['error'] ?? {}) as Record<string, unknown>;
+  return (
+    [m['version'], m['link']].every(isOptionalNumber) &&
+    [m['url'], m['leaderUrl'], m['zone']].every((text) => text === undefined || typeof text === 'string') &&
+    (m['book'] === undefined || isAddressBook(m['book'])) &&
+    (m['fate'] === undefined || Array.isArray(m['fate'])) &&
+    (m['type'] !== 'refused' || typeof m['reason'] === 'string') &&
+    (m['type'] !== 'change' || (isNumber(m['nonce']) && isNumber(m['term']))) &&
+    (m['type'] !== 'declined' || (isNumber(m['nonce']) && typeof code === 'string' && typeof message === 'string')) &&
+    m['report'] !== null &&
+    isNumber(commit) &&
+    Array.isArray(states) &&
+    states.every((state) => Array.isArray(state) && state.length === 3 && state.every(isNumber))
   );
 }
 

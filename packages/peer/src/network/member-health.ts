@@ -9,6 +9,8 @@ import type { CoreStatus, NodeId } from '@coterie/raft';
 export class MemberHealth {
   readonly #keepMs: number;
   readonly #activeAtMs = new Map<NodeId, number>();
+  /** When this leader first had each member in its configuration. */
+  readonly #sinceMs = new Map<NodeId, number>();
 
   constructor(electionTimeoutMs: number) {
     this.#keepMs = electionTimeoutMs / 2;
@@ -18,11 +20,18 @@ export class MemberHealth {
   update({ role, progress }: Pick<CoreStatus, 'role' | 'progress'>, nowMs: number): void {
     const members = new Set(role === 'leader' ? progress.map(({ id }) => id) : []);
     for (const id of this.#activeAtMs.keys()) if (!members.has(id)) this.#activeAtMs.delete(id);
+    for (const id of this.#sinceMs.keys()) if (!members.has(id)) this.#sinceMs.delete(id);
+    for (const id of members) if (!this.#sinceMs.has(id)) this.#sinceMs.set(id, nowMs);
     for (const { id, recentActive } of progress) if (members.has(id) && recentActive) this.#activeAtMs.set(id, nowMs);
   }
 
   answers(member: NodeId, nowMs: number): boolean {
     return nowMs - (this.#activeAtMs.get(member) ?? -Infinity) <= this.#keepMs;
+  }
+
+  /** The time without a response. A new leader knows nothing of the time before it, so it counts from its election. */
+  silentMs(member: NodeId, nowMs: number): number {
+    return nowMs - (this.#activeAtMs.get(member) ?? this.#sinceMs.get(member) ?? nowMs);
   }
 
   /** The responsive members, sorted for change detection. */

@@ -1,3 +1,4 @@
+import { CoterieError } from '@coterie/errors';
 import type {
   Message,
   NodeId,
@@ -5,6 +6,7 @@ import type {
   SnapshotSink,
   SnapshotSource,
   Transport,
+  TransportCaller,
   TransportHandler,
   TransportPeer,
   UnreachableReason,
@@ -21,10 +23,20 @@ export interface MemberHandler {
   onMessages(messages: readonly Message[]): void;
   onForwarded(bytes: Uint8Array): void;
   onControl(link: NodeId, message: ControlMessage): void;
+  /** Answers a control message that arrived as a request. Its sender need not have a link. */
+  onRequest(caller: TransportCaller, message: ControlMessage): ControlMessage;
+  /** Answers a request that is not a control message. */
+  onOtherRequest?(caller: TransportCaller, bytes: Uint8Array): Uint8Array;
   onSnapshot(from: NodeId, meta: SnapshotMeta): Promise<SnapshotSink>;
   onUnreachable(member: NodeId, reason?: UnreachableReason): void;
   /** A link's state has changed. */
   onProblems(): void;
+}
+
+/** The receiver of a request. `name` is set if it is known. */
+export interface Destination {
+  readonly address: string;
+  readonly name?: string | undefined;
 }
 
 const forwardedKind = 1;
@@ -35,7 +47,7 @@ const forwardedHeadBytes = 9;
 /**
  * Routes messages by member id over a transport that addresses links.
  *
- * Raft receives a message only if it arrived over the link of its sender's name and belongs to this cluster. The
+ * Raft receives a message only if it arrived over its sender's link and belongs to this cluster. The
  * cluster's uid is sent as the message's group, so a leftover of another cluster with the same id and address is
  * ignored.
  */
@@ -50,11 +62,14 @@ export class MemberTransport implements Transport {
     const link = this.#directory.linkOfMember(member);
     if (link !== undefined) this.#links.sendBytes(link, item);
   });
+  /** The bytes of the current snapshot that each member has been sent. They show progress while its log has none. */
+  readonly snapshotBytes = new Map<NodeId, number>();
   readonly #links: Transport;
   readonly #directory: LinkDirectory;
   readonly #clusterId: string;
   readonly #problems: PeerProblems | undefined;
   #handler: MemberHandler | undefined;
+  #selfLink: NodeId | undefined;
   #uid: number | undefined;
   #memberId: NodeId | undefined;
 
@@ -64,6 +79,23 @@ export class MemberTransport implements Transport {
     this.#directory = directory;
     this.#clusterId = clusterId;
     this.#problems = problems;
+    directory.sparse = this.carriesRequests;
+  }
+
+  /** Whether peers without a link can be reached. A join by address needs that. */
+  get carriesRequests(): boolean {
+    return this.#links.request !== undefined && this.#links.setSelf !== undefined;
+  }
+
+  /** The address at which the transport listens, if it reports one. */
+  get address(): string | undefined {
+    const { address } = this.#links as { readonly address?: unknown };
+    return typeof address === 'string' ? address : undefined;
+  }
+
+  /** @throws CoterieError ERR_INVALID_ARGUMENT if the transport would not dial the address */
+  checkAddress(address: string): void {
+    this.#links.checkAddress?.(address);
   }
 
   /** Holds Raft traffic for a restarted member. */
@@ -86,13 +118,24 @@ export class MemberTransport implements Transport {
       onBytes: (link, bytes) => this.#onBytes(link, bytes),
       onSnapshot: (link, meta) => this.#onSnapshot(link, meta),
       onUnreachable: (link, reason) => this.#onUnreachable(link, reason),
+      onRequest: (caller, bytes) => this.#onRequest(caller, bytes),
       onLink: (link, fault) => {
         this.#problems?.link(link, fault);
         this.#handler?.onProblems();
       },
     };
-    this.#links.setPeers(this.#directory.others);
+    this.#selfLink = linkHandler.self.id;
+    this.#setLinks();
     return this.#links.start(linkHandler);
+  }
+
+  /** Passes the directory's current links to the transport, once it listens. */
+  syncLinks(): void {
+    if (this.#handler === undefined) return;
+    const { self } = this.#directory;
+    if (self.id !== this.#selfLink) this.#links.setSelf?.(self);
+    this.#selfLink = self.id;
+    this.#setLinks();
   }
 
   /** The Raft node calls this, but the transport is already listening. */
@@ -100,8 +143,9 @@ export class MemberTransport implements Transport {
     return Promise.resolve();
   }
 
+  /** The links follow the directory, which has more sources than the Raft node's configuration. */
   setPeers(_peers: readonly TransportPeer[]): void {
-    this.#links.setPeers(this.#directory.others);
+    this.syncLinks();
   }
 
   send(to: NodeId, messages: readonly Message[]): void {
@@ -125,26 +169,77 @@ export class MemberTransport implements Transport {
   }
 
   sendControl(link: NodeId, message: ControlMessage): void {
-    const bytes = encodeControl(message);
-    const framed = new Uint8Array(1 + bytes.length);
-    framed[0] = controlKind;
-    framed.set(bytes, 1);
-    this.#links.sendBytes(link, framed);
+    this.#links.sendBytes(link, frameControl(message));
   }
 
-  sendSnapshot(
+  /** Sends bytes to any address. Rejects with the cause if there is no response. */
+  request(to: Destination, bytes: Uint8Array, opts: { signal: AbortSignal }): Promise<Uint8Array> {
+    return this.#links.request?.(to, bytes, opts) ?? Promise.reject(new Error('the transport has no requests'));
+  }
+
+  /** Sends a control message to any address, and resolves with the answer. */
+  async ask(to: Destination, message: ControlMessage, signal: AbortSignal): Promise<ControlMessage> {
+    const response = await this.request(to, frameControl(message), { signal });
+    const answer = response[0] === controlKind ? decodeControl(response.subarray(1)) : undefined;
+    if (answer === undefined) throw new Error('its response is not a control message');
+    return answer;
+  }
+
+  async sendSnapshot(
     to: NodeId,
     meta: SnapshotMeta,
     source: SnapshotSource,
     opts: { signal: AbortSignal },
   ): Promise<'ok' | 'failed'> {
     const link = this.#directory.linkOfMember(to);
-    return link === undefined ? Promise.resolve('failed') : this.#links.sendSnapshot(link, meta, source, opts);
+    if (link === undefined) return 'failed';
+    const read: SnapshotSource['read'] = (offset, length) => {
+      this.snapshotBytes.set(to, offset + length);
+      return source.read(offset, length);
+    };
+    try {
+      return await this.#links.sendSnapshot(link, meta, { size: source.size, read, close: () => source.close() }, opts);
+    } finally {
+      this.snapshotBytes.delete(to);
+    }
   }
 
   close(): Promise<void> {
     this.#handler = undefined;
     return this.#links.close();
+  }
+
+  /**
+   * The leader checks an address before it is stored, but this peer's transport may have stricter rules. Only that
+   * member is then unreachable. The static list is this peer's own option, so a fault in it is thrown at the start.
+   */
+  #setLinks(): void {
+    const peers = this.#directory.others.map(({ id, name, address }) => ({ id, name, address }));
+    try {
+      this.#links.setPeers(peers);
+      return;
+    } catch (error) {
+      if (this.#directory.book === undefined) throw error;
+    }
+    const accepted: TransportPeer[] = [];
+    for (const peer of peers) {
+      try {
+        if (this.#links.checkAddress === undefined) this.#links.setPeers([...accepted, peer]);
+        else this.#links.checkAddress(peer.address);
+        accepted.push(peer);
+      } catch (error) {
+        this.#problems?.undialable(peer.id, error instanceof CoterieError ? error.message : String(error));
+      }
+    }
+    this.#links.setPeers(accepted);
+  }
+
+  #onRequest(caller: TransportCaller, bytes: Uint8Array): Uint8Array {
+    const none = new Uint8Array();
+    if (bytes[0] !== controlKind) return this.#handler?.onOtherRequest?.(caller, bytes) ?? none;
+    const message = decodeControl(bytes.subarray(1));
+    if (this.#handler === undefined || message?.name !== caller.name) return none;
+    return frameControl(this.#handler.onRequest(caller, message));
   }
 
   #onMessages(link: NodeId, messages: readonly Message[]): void {
@@ -177,9 +272,7 @@ export class MemberTransport implements Transport {
   }
 
   #onSnapshot(link: NodeId, meta: SnapshotMeta): Promise<SnapshotSink> {
-    const name = this.#directory.nameOfLink(link);
-    const from =
-      name === undefined ? undefined : (this.#directory.memberOfName(name) ?? this.#directory.heardFrom(name));
+    const from = this.#directory.memberOfLink(link) ?? this.#directory.heardOn(link);
     if (this.#handler === undefined || from === undefined)
       return Promise.reject(new Error('no member to receive a snapshot'));
     return this.#handler.onSnapshot(from, meta);
@@ -187,8 +280,15 @@ export class MemberTransport implements Transport {
 
   #onUnreachable(link: NodeId, reason?: UnreachableReason): void {
     this.#problems?.unreachable(link, reason);
-    const name = this.#directory.nameOfLink(link);
-    const member = name === undefined ? undefined : this.#directory.memberOfName(name);
+    const member = this.#directory.memberOfLink(link);
     if (member !== undefined) this.#handler?.onUnreachable(member, reason);
   }
+}
+
+function frameControl(message: ControlMessage): Uint8Array {
+  const bytes = encodeControl(message);
+  const framed = new Uint8Array(1 + bytes.length);
+  framed[0] = controlKind;
+  framed.set(bytes, 1);
+  return framed;
 }

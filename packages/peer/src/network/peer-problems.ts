@@ -1,13 +1,16 @@
 import type { CoterieError } from '@coterie/errors';
 import type { Logger } from '@coterie/kv';
-import type { LinkFault, NodeId, TransportPeer, UnreachableReason } from '@coterie/raft';
+import type { LinkFault, NodeId, UnreachableReason } from '@coterie/raft';
 import type { PeerProblem, ProblemReason } from '../api/engine.js';
+import type { Link } from './link-table.js';
 import { problemText, type ProblemContext } from './problem-text.js';
 
 /** A problem that the membership protocol has found with a peer, possibly the local one. */
 export interface ProblemReport {
   readonly name: string;
   readonly reason: ProblemReason;
+  /** The address of a peer that has no link. */
+  readonly url?: string | undefined;
 }
 
 interface Problem {
@@ -18,7 +21,9 @@ interface Problem {
 }
 
 interface PeerRecord {
-  readonly peer: TransportPeer;
+  peer: Link;
+  /** Link faults are not shown before this time. */
+  graceUntilMs: number;
   reached: boolean;
   link: Problem | undefined;
   report: (Problem & { readonly untilMs: number }) | undefined;
@@ -35,14 +40,20 @@ const quietMs = 10_000;
 /** Beyond this many different problems of one peer, further ones are logged at debug level. */
 const loggedMax = 8;
 
-/** Tracks the current problem of each listed peer. */
+/** The two ends of a new link learn of it at different times, and refuse each other until both have. */
+const graceMs = 3000;
+/** The most peers without a link whose problems are shown. */
+const unlinkedMax = 16;
+
+/** Tracks the current problem of each peer. */
 export class PeerProblems {
   readonly #context: ProblemContext;
   readonly #logger: Logger;
   readonly #now: () => number;
   /** How long a report lasts unless it is repeated. */
   readonly #reportTtlMs: number;
-  readonly #records: ReadonlyMap<NodeId, PeerRecord>;
+  /** By link id, or by name for a peer without a link. */
+  #records = new Map<NodeId | string, PeerRecord>();
   /** Whether the transport reports link states. Otherwise they are inferred from traffic. */
   #linksReported = false;
   #version = 0;
@@ -52,11 +63,25 @@ export class PeerProblems {
     this.#logger = logger;
     this.#now = now;
     this.#reportTtlMs = reportTtlMs;
-    const record = (peer: TransportPeer): PeerRecord => ({
-      ...{ peer, reached: false, link: undefined, report: undefined, shown: undefined },
-      ...{ logged: new Set(), healthySinceMs: Infinity },
-    });
-    this.#records = new Map(context.directory.links.map((peer) => [peer.id, record(peer)]));
+    this.sync();
+  }
+
+  /** Follows a change of the directory's links. */
+  sync(): void {
+    const { links, book, self } = this.#context.directory;
+    const past = this.#records;
+    const next = new Map<NodeId | string, PeerRecord>();
+    for (const peer of links) {
+      const known = past.get(peer.id);
+      const graceUntilMs = book === undefined || peer === self ? 0 : this.#now() + graceMs;
+      next.set(
+        peer.id,
+        known?.peer.name === peer.name ? Object.assign(known, { peer }) : newRecord(peer, graceUntilMs),
+      );
+    }
+    for (const [key, record] of past) if (typeof key === 'string') next.set(key, record);
+    this.#records = next;
+    this.#version++;
   }
 
   /** Rises with every change of {@link list} or {@link reached}. */
@@ -73,9 +98,13 @@ export class PeerProblems {
   }
 
   /** Whether a peer was reached, and its link has not failed since. */
-  reached(name: string): boolean {
-    const id = this.#context.directory.linkNamed(name)?.id;
-    return id !== undefined && this.#records.get(id)?.reached === true;
+  reached(link: NodeId): boolean {
+    return this.#records.get(link)?.reached === true;
+  }
+
+  /** The reason of a link's current fault, even if it is not shown. */
+  faultOf(link: NodeId): ProblemReason | undefined {
+    return this.#records.get(link)?.link?.reason;
   }
 
   /** Describes each peer's state, for an error message. */
@@ -84,7 +113,7 @@ export class PeerProblems {
     const clauses = [...this.#records.values()].flatMap((record) => {
       const { peer, reached } = record;
       const problem = worst(record, this.#now());
-      if (peer === self && problem === undefined) return [];
+      if ((peer === self || peer.quiet === true) && problem === undefined) return [];
       const state = problem?.message() ?? (reached ? 'connected' : 'not heard of yet');
       return [`'${peer.name}' (${peer === self ? 'this peer' : peer.address}): ${state}`];
     });
@@ -122,22 +151,39 @@ export class PeerProblems {
     });
   }
 
+  /** Records that the transport refuses to dial a link's address. */
+  undialable(id: NodeId, detail: string): void {
+    const message = (): string => `this peer does not dial it (${detail}): correct its address with members.update`;
+    this.#change(id, (record) => {
+      record.reached = false;
+      record.link = { reason: 'unreachable', detail, message };
+    });
+  }
+
   /** Records a problem that the membership protocol has found. */
-  report({ name, reason }: ProblemReport, { message }: CoterieError): void {
-    const id = this.#context.directory.linkNamed(name)?.id;
-    if (id === undefined) return;
+  report({ name, reason, url = '' }: ProblemReport, { message }: CoterieError): void {
+    const link: Link | undefined = this.#context.directory.linkNamed(name);
+    const key = link === undefined || link.quiet === true ? name : link.id;
+    if (!this.#records.has(key)) {
+      if ([...this.#records.keys()].filter((each) => typeof each === 'string').length >= unlinkedMax) return;
+      this.#records.set(key, newRecord({ id: 0, name, address: url }, 0));
+    }
     const untilMs = this.#now() + this.#reportTtlMs;
-    this.#change(id, (record) => (record.report = { reason, detail: message, message: () => message, untilMs }));
+    this.#change(key, (record) => (record.report = { reason, detail: message, message: () => message, untilMs }));
   }
 
-  /** Expires reports. */
+  /** Expires reports and grace periods. */
   tick(): void {
-    for (const [id, { report }] of this.#records)
-      if (report !== undefined && report.untilMs <= this.#now())
-        this.#change(id, (record) => (record.report = undefined));
+    const now = this.#now();
+    for (const [key, { report, graceUntilMs }] of this.#records) {
+      if (graceUntilMs !== 0 && graceUntilMs <= now) this.#change(key, (record) => (record.graceUntilMs = 0));
+      if (report === undefined || report.untilMs > now) continue;
+      this.#change(key, (record) => (record.report = undefined));
+      if (typeof key === 'string') this.#records.delete(key);
+    }
   }
 
-  #change(id: NodeId, change: (record: PeerRecord) => void): void {
+  #change(id: NodeId | string, change: (record: PeerRecord) => void): void {
     const record = this.#records.get(id);
     if (record === undefined) return;
     const { reached } = record;
@@ -159,16 +205,27 @@ export class PeerProblems {
     record.healthySinceMs = Infinity;
     const level = logged.has(detail) || logged.size >= loggedMax ? 'debug' : 'warn';
     if (level === 'warn') logged.add(detail);
-    const text = reason === 'certificate' ? 'a certificate must be renewed' : 'a peer is not participating';
+    const text = headlines[reason] ?? 'a peer is not participating';
     this.#logger[level]({ peer: peer.name, url: peer.address, reason, problem: message() }, text);
   }
+}
+
+const headlines: Partial<Record<ProblemReason, string>> = {
+  certificate: 'a certificate must be renewed',
+  'no-join': 'this peer needs cluster.join',
+};
+
+function newRecord(peer: Link, graceUntilMs: number): PeerRecord {
+  const unknown = { reached: false, link: undefined, report: undefined, shown: undefined };
+  return { ...unknown, peer, graceUntilMs, logged: new Set(), healthySinceMs: Infinity };
 }
 
 function detailOf({ reason, detail, callsFrom = '' }: LinkFault): string {
   return `${reason} ${detail} ${callsFrom}`;
 }
 
-function worst({ link, report }: PeerRecord, nowMs: number): Problem | undefined {
+function worst({ peer, graceUntilMs, link, report }: PeerRecord, nowMs: number): Problem | undefined {
   // A protocol-level report is more specific than the link's state.
-  return report !== undefined && report.untilMs > nowMs ? report : link;
+  if (report !== undefined && report.untilMs > nowMs) return report;
+  return peer.quiet === true || graceUntilMs !== 0 ? undefined : link;
 }

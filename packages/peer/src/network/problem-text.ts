@@ -6,8 +6,6 @@ import type { LinkDirectory } from './link-directory.js';
 /** The facts that a remedy may mention. */
 export interface ProblemContext {
   readonly directory: LinkDirectory;
-  /** The address that this peer advertises. */
-  readonly url: string;
   /** The address in a peer's member record, if it has one. */
   recordedUrl(name: string): string | undefined;
 }
@@ -15,6 +13,9 @@ export interface ProblemContext {
 /** Describes a link's fault and its remedy, as a clause that follows the peer's name. */
 export function problemText(peer: TransportPeer, fault: LinkFault, context: ProblemContext): string {
   if (fault.reason === 'other-list') return otherList(peer, fault, context);
+  const unlisted = context.directory.book !== undefined && !Object.hasOwn(context.directory.listed, peer.name);
+  if (unlisted && addressFaults.has(fault.reason))
+    return `${fault.detail}: start '${peer.name}', correct its address with members.update, or remove it with members.remove`;
   const remedy = remedies[fault.reason](peer, context, fault);
   return `${fault.detail}${addressHint(peer, fault, context)}: ${remedy}`;
 }
@@ -49,8 +50,10 @@ const remedies: Readonly<Record<Exclude<LinkFaultReason, 'other-list'>, Remedy>>
   'not-admitted': () => 'give it the same cluster.secret, and a certificate for its name or the host of its address',
   'name-taken': () =>
     'was its data directory copied, or was it started twice? Each process needs its own name and directory',
-  'one-way': ({ name }, { directory, url }) =>
-    `cluster.peers of '${name}' must list '${directory.self.name}' at an address that it can reach; this peer advertises ${url}`,
+  'one-way': ({ name }, { directory: { self, url, book } }) =>
+    book === undefined
+      ? `cluster.peers of '${name}' must list '${self.name}' at an address that it can reach; this peer advertises ${url}`
+      : `'${name}' must be able to reach this peer, which advertises ${url}`,
   'not-listening': () => 'call its listen()',
   certificate: () => 'renew it; the files in listen.tls are reloaded every minute',
   dropped: ({ name }) => `see the log of '${name}' for the cause`,
@@ -61,6 +64,8 @@ const remedies: Readonly<Record<Exclude<LinkFaultReason, 'other-list'>, Remedy>>
  * two names in that list.
  */
 function otherList(peer: TransportPeer, { detail, ids }: LinkFault, { directory }: ProblemContext): string {
+  if (directory.book !== undefined)
+    return 'it does not know this peer as a member: one of the two has missed a membership change, or it was wiped';
   const here = directory.names.join(', ');
   if (ids === undefined || Math.max(ids.peer, ids.self) > peersMax)
     return `${detail}: cluster.peers must list the same names everywhere (here ${here})`;

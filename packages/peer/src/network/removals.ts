@@ -11,10 +11,18 @@ export interface Removals {
   readonly horizon: number;
 }
 
-export const noRemovals: Removals = { names: [], horizon: 0 };
+const noRemovals: Removals = { names: [], horizon: 0 };
 
 /** The number of removals that are kept by name, besides those of the founders. */
 const namesMax = 128;
+
+/** The current removals. Each change writes them to one record, so the newest record with removals has them. */
+export function removalsOf(
+  records: readonly { rev?: number | undefined; removals?: Removals | undefined }[],
+): Removals {
+  const holders = records.filter(({ removals }) => removals !== undefined);
+  return holders.sort((a, b) => (b.rev ?? 0) - (a.rev ?? 0))[0]?.removals ?? noRemovals;
+}
 
 /** @param founders their removals are kept for ever, because static lists keep naming them */
 export function withRemoval(removals: Removals, name: string, index: number, founders: readonly string[]): Removals {

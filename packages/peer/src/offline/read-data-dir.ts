@@ -5,11 +5,15 @@ import { SystemClock, systemTurns } from '@coterie/system';
 import type { Identity } from '../data-dir/identity.js';
 import { requireLog, wholeLog, withLog } from '../data-dir/member-log.js';
 import type { PeerStorage } from '../data-dir/storage.js';
-import { decodeMember, type Member } from '../network/member-record.js';
+import { decodeMember } from '../network/member-record.js';
 import { checkFit } from '../replica/replica.js';
 
 /** A voter or learner, as recorded in a data directory. */
-export interface SurveyedMember extends Member {
+export interface SurveyedMember {
+  readonly id: number;
+  readonly name: string;
+  readonly url: string;
+  readonly incarnation: string;
   readonly voter: boolean;
 }
 
@@ -105,6 +109,6 @@ function reportOf(
     members: cluster.members
       .filter(({ id }) => everybody.has(id))
       .map(decodeMember)
-      .map((member) => ({ ...member, voter: voters.has(member.id) })),
+      .map(({ id, name, url, incarnation }) => ({ id, name, url, incarnation, voter: voters.has(id) })),
   };
 }

@@ -59,7 +59,10 @@ export async function recoverStorage(
     // The lost members may have issued revisions that the survivor never saw, for example as fencing tokens.
     const batch = forcedBatch(found.loaded, identity.memberId!, [encodeRaiseRevision(bumpRevisions)]);
     // With a new uid, no vote or entry from a member of the old cluster is accepted.
-    const next = { ...identity, uid: anotherUid(identity.uid!, random), log: (identity.log ?? 1) + 1 };
+    const uid = anotherUid(identity.uid!, random);
+    // The old members must not be dialed. An empty book still shows that the founders' list no longer applies.
+    const book = identity.book === undefined ? {} : { book: { version: 0, members: [], retired: [] } };
+    const next = { ...identity, ...book, uid, log: (identity.log ?? 1) + 1 };
     await writeLog(storage, next, found, batch);
     storage.saveIdentity(next);
     const { index, term } = batch.entries[0];
@@ -69,7 +72,7 @@ export async function recoverStorage(
 }
 
 function refuseUnlessMember({ identity, cluster, report }: DataDirContents, allowLearner: boolean): void {
-  if (!everybodyIn(cluster).includes(identity.memberId!)) {
+  if (identity.removed === true || !everybodyIn(cluster).includes(identity.memberId!)) {
     throw new CoterieError('ERR_REMOVED', {
       message: `'${identity.name}' was removed from the cluster it would recover`,
     });

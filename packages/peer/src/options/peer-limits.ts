@@ -38,7 +38,7 @@ const nodeNames = [
 ] as const;
 const ownNames = [
   ...['historyRevisions', 'historyMs', 'historyBytes', 'checkpointBytes'],
-  ...['scrubPeriodMs', 'scrubBytesPerSecond'],
+  ...['scrubPeriodMs', 'scrubBytesPerSecond', 'joinTimeoutMs'],
 ] as const;
 
 /**

@@ -7,6 +7,7 @@ import type { Server as HttpServer } from 'node:http';
 import type { Server as HttpsServer } from 'node:https';
 import type { SecureContextOptions } from 'node:tls';
 import { checkClients, type ClientAccount } from './client-accounts.js';
+import { checkJoin, checkRole } from './join-options.js';
 import { checkedSecrets, isObject } from './value-checks.js';
 
 interface ClusterBase {
@@ -184,6 +185,7 @@ export function checkPeerOptions(options: PeerOptions): void {
   heldLevel(options.featureLevelMax);
   checkLimits(options.limits);
   checkCluster(options);
+  checkRole(options);
   checkClients(options.clients, options.cluster.secret, mayHaveCertificates(options));
   checkListen(options);
   checkReach(options);
@@ -216,9 +218,9 @@ function checkCluster(options: PeerOptions): void {
   checkOptionNames('cluster.', cluster, known.cluster);
   checkName('cluster.id', cluster['id']);
   const ways = ['peers', 'join', 'dns', 'solo'].filter((way) => cluster[way] !== undefined);
-  if (ways.length === 0) throw invalid('cluster', `needs peers or solo: ${listExample}, or ${aloneExample}`);
-  if (ways.length > 1) throw invalid('cluster', `takes only one of ${ways.join(', ')}`);
-  if (ways[0] === 'join' || ways[0] === 'dns') {
+  if (ways.length === 0) throw invalid('cluster', `needs peers, join or solo: ${listExample}, or ${aloneExample}`);
+  if (ways.length > 1 && ways.join() !== 'peers,join') throw invalid('cluster', `takes only one of ${ways.join(', ')}`);
+  if (ways[0] === 'dns') {
     throw invalid(
       `cluster.${ways[0]}`,
       'is not supported in this version: list all peers with their addresses in cluster.peers',
@@ -236,7 +238,10 @@ function checkCluster(options: PeerOptions): void {
       throw invalid('cluster.solo', `must be true or omitted, not ${shown(cluster['solo'])}`);
     return;
   }
-  checkPeers(options.name, cluster['peers'], options.transport !== undefined);
+  const anyScheme = options.transport !== undefined;
+  if (ways.includes('join'))
+    checkJoin(cluster['join'], options.transport, (argument, url) => checkUrl(argument, url, anyScheme));
+  if (ways.includes('peers')) checkPeers(options.name, cluster['peers'], anyScheme);
 }
 
 /** An application's server or a custom transport may also request certificates. */
@@ -257,13 +262,7 @@ function checkPeers(name: string, peers: unknown, anyScheme: boolean): void {
   const seen = new Map<string, string>();
   for (const [peer, url] of entries) {
     checkName(`cluster.peers.${peer}`, peer);
-    if (typeof url !== 'string')
-      throw invalid(`cluster.peers.${peer}`, `must be an address such as ws://127.0.0.1:7001, not ${shown(url)}`);
-    if (!isUrl(url, anyScheme))
-      throw invalid(
-        `cluster.peers.${peer}`,
-        `is no ${anyScheme ? '' : 'ws:// or wss:// '}address: ${url}${meant(url)}`,
-      );
+    checkUrl(`cluster.peers.${peer}`, url, anyScheme);
     const other = seen.get(url);
     if (other !== undefined) throw invalid(`cluster.peers.${peer}`, `has the same address as '${other}'`);
     seen.set(url, peer);
@@ -272,15 +271,24 @@ function checkPeers(name: string, peers: unknown, anyScheme: boolean): void {
     throw invalid('name', `'${name}' is not in cluster.peers, which lists ${entries.map(([peer]) => peer).join(', ')}`);
 }
 
+function checkUrl(argument: string, url: unknown, anyScheme: boolean): asserts url is string {
+  if (typeof url !== 'string')
+    throw invalid(argument, `must be an address such as ws://127.0.0.1:7001, not ${shown(url)}`);
+  if (!isUrl(url, anyScheme))
+    throw invalid(argument, `is no ${anyScheme ? '' : 'ws:// or wss:// '}address: ${url}${meant(url)}`);
+}
+
 /** Refuses insecure addresses before the transport does, so that the error names the peer's option. */
 function checkReach({ name, cluster, listen, transport }: PeerOptions): void {
   if (transport !== undefined || cluster.insecure === true || cluster.lenient === true) return;
   const proves = cluster.secret !== undefined || asksForCertificates(listen);
   const missing = proves ? 'without TLS' : 'without a cluster.secret to authenticate peers';
   const open = `beyond this machine, ${missing}: see docs/security.md, or set cluster.insecure to allow it`;
+  const isOpen = (url: string): boolean => !isLoopback(new URL(url).hostname) && !(proves && /^wss:/i.test(url));
   for (const [peer, url] of Object.entries(cluster.peers ?? {}))
-    if (peer !== name && !isLoopback(new URL(url).hostname) && !(proves && /^wss:/i.test(url)))
-      throw invalid(`cluster.peers.${peer}`, `${url} is ${open}`);
+    if (peer !== name && isOpen(url)) throw invalid(`cluster.peers.${peer}`, `${url} is ${open}`);
+  for (const [at, url] of (cluster.join ?? []).entries())
+    if (isOpen(url)) throw invalid(`cluster.join[${at}]`, `${url} is ${open}`);
   const host = listen?.host;
   if (cluster.solo !== true && host !== undefined && !isLoopback(host) && !(proves && listen?.tls !== undefined))
     throw invalid('listen.host', `${host} is ${open}`);
@@ -306,7 +314,7 @@ function checkListen(options: PeerOptions): void {
     if (!solo)
       throw invalid(
         'listen',
-        "is required with cluster.peers: { port: 7001 }, or { server, path } to share the application's server",
+        "is required with cluster.peers or cluster.join: { port: 7001 }, or { server, path } to share the application's server",
       );
     return;
   }

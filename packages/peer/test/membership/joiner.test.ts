@@ -90,6 +90,8 @@ class TestPeer {
         void world.said.push({ from: this, to, bytes: encodeControl(message) }),
       joined: (next: Identity) => this.#become(next),
       problem: (error: Error) => void this.problems.push(error.message),
+      report: () => undefined,
+      renew: () => undefined,
       supportedLevel: 1,
     };
     return new Joiner(host, identity, peers[this.name]);
@@ -102,9 +104,7 @@ class TestPeer {
     this.#manager = new MembershipManager({
       directory,
       identity,
-      url: peers[this.name],
       status: () => ({ id: identity.memberId, role: 'follower', leader: 0, applied: 5, conf, progress: [] }) as never,
-      change: () => ({ ok: false, reason: 'notLeader' }),
       send: (to, message) => void world.said.push({ from: this, to, bytes: encodeControl(message) }),
       removed: () => undefined,
       replaced: () => undefined,

@@ -37,10 +37,8 @@ function managerOf(
   const manager = new MembershipManager({
     directory: directoryOf('c', members),
     identity: { format: 1, clusterId: 'x', name: 'c', incarnation: 'c2', uid: 7, memberId: 57, founders: [] },
-    url: 'm://c',
     status: () =>
       ({ id: 57, role: 'follower', leader: 0, applied: 0, commit: 0, conf: nobody, progress: [], ...status }) as never,
-    change: () => ({ ok: false, reason: 'notLeader' }),
     send: () => undefined,
     removed: () => removed++,
     replaced: ({ message }) => void replaced.push(message),
@@ -105,45 +103,4 @@ test('a member that has just joined is not told it was removed by one that has n
   manager.tick();
   manager.onControl(1, iam({ members: [voter(1, 'a'), voter(2, 'b'), voter(3, 'c')], appliedIndex: 50 }));
   expect(removals()).toBe(0);
-});
-
-test('a peer that loses its disk again and again leaves one learner behind, and a voter stays until it is replaced', () => {
-  const changes: unknown[] = [];
-  const names = ['a', 'b', 'c'];
-  const member = (id: number, name: string) => ({ id, name, url: `m://${name}`, incarnation: `${name}${id}` });
-  const members = [member(1, 'a'), member(2, 'b'), member(3, 'c'), member(41, 'c'), member(57, 'b')];
-  const directory = directoryOf('a', members);
-  const manager = new MembershipManager({
-    directory,
-    identity: { format: 1, clusterId: 'x', name: 'a', incarnation: 'a1', uid: 7, memberId: 1, founders: [] },
-    url: 'm://a',
-    status: () =>
-      ({
-        ...{ id: 1, role: 'leader', leader: 1, applied: 60, commit: 60, progress: [] },
-        conf: { voters: [1, 2, 3], votersOutgoing: [], learners: [41, 57], learnersNext: [], autoLeave: false },
-      }) as never,
-    change: (change, records) => {
-      changes.push([change.steps, records.length]);
-      return { ok: false, reason: 'pending' };
-    },
-    send: () => undefined,
-    removed: () => undefined,
-    replaced: () => undefined,
-    problem: () => undefined,
-    now: () => 0,
-    supportedLevel: 1,
-    featureLevel: () => 1,
-    raiseLevel: () => undefined,
-  });
-  const link = directory.others.find((other) => other.name === 'c')!.id;
-  manager.onControl(link, { type: 'join', name: 'c', incarnation: 'c-new', state: 'empty', names, url: 'm://c' });
-  expect(changes).toEqual([
-    [
-      [
-        { op: 'addLearner', id: 0 },
-        { op: 'remove', id: 41 },
-      ],
-      1,
-    ],
-  ]);
 });

@@ -9,7 +9,7 @@ function desk(peers: Record<string, string> = { a: 'ws://h:1', b: 'ws://h:2', c:
   const none = (): void => undefined;
   const warn = (fields: object): number => world.warned.push((fields as { problem: string }).problem);
   const logger = { debug: none, info: none, warn, error: none };
-  const context = { directory: new LinkDirectory('a', peers), url: peers['a']!, recordedUrl: () => world.recorded };
+  const context = { directory: new LinkDirectory('a', peers), recordedUrl: () => world.recorded };
   return { world, problems: new PeerProblems(context, logger, () => world.nowMs, 3000) };
 }
 
@@ -64,15 +64,15 @@ test('what a peer said itself counts more than its link, for as long as it says 
 
 test('a transport that does not tell of its links: by what comes, and by what does not', () => {
   const { problems } = desk();
-  expect([problems.reached('b'), problems.list()]).toEqual([false, []]);
+  expect([problems.reached(2), problems.list()]).toEqual([false, []]);
   problems.heard(2);
-  expect(problems.reached('b')).toBe(true);
+  expect(problems.reached(2)).toBe(true);
   problems.unreachable(2, 'overflow');
-  expect(problems.reached('b')).toBe(true);
+  expect(problems.reached(2)).toBe(true);
   problems.unreachable(2, 'lost');
-  expect([problems.reached('b'), problems.list()[0]?.reason]).toEqual([false, 'unreachable']);
+  expect([problems.reached(2), problems.list()[0]?.reason]).toEqual([false, 'unreachable']);
   problems.heard(2);
-  expect([problems.reached('b'), problems.list()]).toEqual([true, []]);
+  expect([problems.reached(2), problems.list()]).toEqual([true, []]);
 });
 
 describe('a sentence names the cure', () => {

@@ -29,8 +29,8 @@ type Refusal = Extract<Verdict, { ok: false }>;
 export interface ServerHost extends RequestHost {
   readonly options: CompleteOptions;
   readonly sockets: Sockets;
-  /** Whether any peer is listed. */
-  hasPeers(): boolean;
+  /** Whether the list of peers may change at run time. */
+  readonly dynamic: boolean;
   readonly rules: HandshakeRules;
   /** Undefined if remote clients are not served. */
   readonly clients: Pick<ClientPorts, 'judge'> | undefined;
@@ -50,6 +50,9 @@ export interface ServerHost extends RequestHost {
 
 /** An allowance for WebSocket framing around the hello. It does not include the HTTP upgrade. */
 const helloSlackBytes = 1 << 10;
+/** With the default backoff, this many dials take about two seconds. */
+const earlyDials = 8;
+const unlistedMax = 256;
 
 /** Listens on a dedicated port or on a path of the application's server, and accepts connections with a valid hello. */
 export class PeerServer {
@@ -62,6 +65,8 @@ export class PeerServer {
   readonly #offers = new WeakMap<IncomingMessage, readonly [Offer, Offer]>();
   #detach: (() => void) | undefined;
   readonly #warnings: WarningLimiter;
+  /** How often each unlisted name was refused. */
+  readonly #unlisted = new Map<string, number>();
   #refusedPeers = 0;
 
   constructor(host: ServerHost) {
@@ -264,6 +269,7 @@ export class PeerServer {
           });
         } else if (verdict.ok) {
           accept(handshake);
+          this.#unlisted.delete(verdict.peer.name);
           this.#host.accepted({ ws, socket }, verdict);
         } else {
           // The hello timeout is still running: it destroys a connection that ignores the close.
@@ -335,13 +341,20 @@ export class PeerServer {
   #refused(hello: Hello, refusal: Refusal, authentication: Authentication, remote?: string, reachedAt?: string): void {
     const { peer, fault } = callerFault(hello, refusal, this.#host.judge, reachedAt);
     const told = peer !== undefined && this.#host.refused(peer, fault, authentication.whyNot(peer) === undefined);
-    // Members dial a new member a moment before it learns who they are.
-    const early = !this.#host.hasPeers() && refusal.code === closeCodes.stranger;
-    if (told || early) this.#refusedPeers++;
+    if (told) this.#refusedPeers++;
     const from = hello.from.name.slice(0, 128);
     const fields = { remote, peer: from, reason: fault.detail };
-    if (told) this.#host.options.logger.debug(fields, 'connection refused');
+    const early = peer === undefined && refusal.code === closeCodes.stranger && this.#isEarly(from);
+    if (told || early) this.#host.options.logger.debug(fields, 'connection refused');
     else this.#warnings.warn(fault.reason, `${from} ${fault.detail}`, fields, 'connection refused');
+  }
+
+  /** Members learn of a new member at different times, so an unlisted caller is reported only if it stays unlisted. */
+  #isEarly(name: string): boolean {
+    const count = (this.#unlisted.get(name) ?? 0) + 1;
+    if (this.#unlisted.size >= unlistedMax) this.#unlisted.clear();
+    this.#unlisted.set(name, count);
+    return this.#host.dynamic && count <= earlyDials;
   }
 
   #welcome(handshake: Handshake, hello: Uint8Array): Uint8Array {

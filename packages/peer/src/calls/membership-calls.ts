@@ -1,0 +1,146 @@
+import { CoterieError } from '@coterie/errors';
+import type { CallControl } from '@coterie/kv';
+import { featureLevels } from '@coterie/kv/commands';
+import type { Deadlines } from '@coterie/session';
+import type { MemberChange, MemberInfo } from '../api/members.js';
+import type { PeerLifecycle } from '../lifecycle/peer-lifecycle.js';
+import type { PeerParts } from '../lifecycle/peer-parts.js';
+import { prepareToStop } from '../lifecycle/prepare-to-stop.js';
+import type { Running } from '../lifecycle/running.js';
+import { checkedChange } from '../membership/member-change.js';
+import { isJoining } from '../membership/member-states.js';
+import { errorForCall } from '../replica/peer-errors.js';
+import type { Replica } from '../replica/replica.js';
+import { awaitFeatureLevel } from './feature-level-gate.js';
+
+const pollMs = 10;
+/** `members.list()` waits at most this long for the leader's view. */
+const reportMsMax = 500;
+
+/** The calls of a peer that list and change the members. */
+export class MembershipCalls {
+  readonly #parts: PeerParts;
+  readonly #lifecycle: PeerLifecycle;
+  readonly #deadlines: Deadlines;
+  readonly #fresh: (what: string, control: CallControl) => Promise<Replica>;
+
+  /** @param fresh resolves once the replica has applied everything that was committed before the call */
+  constructor(
+    parts: PeerParts,
+    lifecycle: PeerLifecycle,
+    deadlines: Deadlines,
+    fresh: (what: string, control: CallControl) => Promise<Replica>,
+  ) {
+    this.#parts = parts;
+    this.#lifecycle = lifecycle;
+    this.#deadlines = deadlines;
+    this.#fresh = fresh;
+  }
+
+  /** A follower first asks the leader, which alone knows the lags. Without an answer, it reports what it knows. */
+  async list({ node, machine }: Replica, control: CallControl): Promise<readonly MemberInfo[]> {
+    const { view } = this.#lifecycle;
+    if (node.leader !== 0 && !node.isLeader && machine.featureLevel >= featureLevels.membership) {
+      const past = view.report;
+      const answered = (): boolean => view.report !== past && node.appliedIndex >= (view.report?.commit ?? 0);
+      const timeoutMs = Math.min(reportMsMax, control.timeoutMs || reportMsMax);
+      this.#running?.changes?.askForReport();
+      await this.#deadlines.until('members', { ...control, timeoutMs }, 0, pollMs, answered).catch((error: unknown) => {
+        if (!(error instanceof CoterieError) || error.code !== 'ERR_TIMEOUT') throw error;
+      });
+    }
+    this.#lifecycle.publish();
+    return this.#lifecycle.status.value.members;
+  }
+
+  async change(given: MemberChange, control: CallControl): Promise<null> {
+    const change = checkedChange(given, (address) => this.#lifecycle.checkAddress(address));
+    if (this.#parts.transport === undefined && (change.kind === 'add' || change.kind === 'update')) {
+      const message = 'a solo peer does not listen: reopen it with listen and cluster.peers (docs/membership.md)';
+      throw new CoterieError('ERR_INVALID_ARGUMENT', { message, argument: 'cluster.solo', outcome: 'not-applied' });
+    }
+    const rest = this.#remaining(control);
+    const what = `members.${change.kind}`;
+    try {
+      const replica = await this.#fresh(what, rest());
+      if (replica.machine.featureLevel < featureLevels.membership)
+        await awaitFeatureLevel(featureLevels.membership, replica, this.#running?.levels, this.#deadlines, rest(), 0);
+    } catch (error) {
+      throw error instanceof CoterieError ? errorForCall(error, 'not-applied') : error;
+    }
+    await this.#untilApplied(what, change, rest());
+    this.#lifecycle.publish();
+    return null;
+  }
+
+  /** Ends this peer's session while it can still write, then removes it. */
+  async leave(control: CallControl): Promise<null> {
+    const lifecycle = this.#lifecycle;
+    await prepareToStop(this.#running?.replica, this.#parts, this.#deadlines, this.#parts.closeTimeoutMs / 4);
+    lifecycle.leaving = true;
+    try {
+      return await this.change({ kind: 'remove', name: this.#parts.name }, control);
+    } catch (error) {
+      lifecycle.leaving = false;
+      throw error;
+    }
+  }
+
+  /**
+   * Waits until a new member has its lasting role, and the previous id of its name has left the configuration. It
+   * returns early if the member stops running.
+   */
+  async untilSettled(control: CallControl): Promise<void> {
+    const { view, rejoined, stage } = this.#lifecycle;
+    const settled = (): boolean => {
+      if (this.#lifecycle.stage !== stage || stage.replica === undefined) return true;
+      const { id, conf } = stage.replica.node.status();
+      const own = view.directory.members.find((member) => member.id === id);
+      if (own === undefined) return false;
+      // A wiped founder in a cluster without run-time changes is ready as a learner.
+      if (own.rev === undefined && !rejoined) return true;
+      return conf.votersOutgoing.length === 0 && !isJoining({ ...own, voter: conf.voters.includes(id) });
+    };
+    if (!settled()) await this.#deadlines.until('the end of the join', control, 0, pollMs, settled);
+  }
+
+  get #running(): Running | undefined {
+    const { stage } = this.#lifecycle;
+    return stage.name === 'running' ? stage : undefined;
+  }
+
+  /** A peer that removes itself waits until it has stopped, so that its later calls reject with ERR_REMOVED. */
+  async #untilApplied(what: string, change: MemberChange, control: CallControl): Promise<void> {
+    const running = this.#running;
+    const pending = running?.changes?.request(change);
+    const ownRemoval = change.kind === 'remove' && change.name === this.#parts.name;
+    let result = false as boolean | CoterieError;
+    const ended = (): boolean => {
+      const { stage } = this.#lifecycle;
+      if (stage === running && pending !== undefined) result = pending.poll();
+      else if (ownRemoval && stage.refusal?.code === 'ERR_REMOVED') return (result = true);
+      else result = errorForCall(stage.refusal ?? interrupted(), 'unknown');
+      return result instanceof CoterieError || (result && !ownRemoval);
+    };
+    try {
+      if (!ended()) await this.#deadlines.until(what, control, 0, pollMs, ended);
+    } catch (error) {
+      if (result !== true) throw error instanceof CoterieError ? errorForCall(error, 'unknown') : error;
+    } finally {
+      pending?.close();
+    }
+    if (result instanceof CoterieError) throw result;
+  }
+
+  /** Shares one timeout among the steps of a call. */
+  #remaining(control: CallControl): () => CallControl {
+    const { clock } = this.#parts.ports;
+    const timeoutMs = control.timeoutMs ?? this.#parts.requestTimeoutMs;
+    const endMs = clock.now() + timeoutMs;
+    return () => ({ ...control, timeoutMs: timeoutMs === 0 ? 0 : Math.max(1, Math.round(endMs - clock.now())) });
+  }
+}
+
+function interrupted(): CoterieError {
+  return new CoterieError('ERR_NO_LEADER', { message: 'this peer restarted its replica during the change' });
+}

@@ -1,0 +1,71 @@
+import type { CoterieError } from '@coterie/errors';
+import type { Maintenance } from '@coterie/mvcc';
+import type { NodeId } from '@coterie/raft';
+import { mayBootstrap } from '../membership/identity-check.js';
+import { LogSamples } from '../membership/log-samples.js';
+import { MemberChanges } from '../membership/member-changes.js';
+import { MemberTracker } from '../membership/member-states.js';
+import { MembershipManager } from '../membership/membership-manager.js';
+import { RollbackDetector } from '../membership/rollback-detector.js';
+import type { ControlMessage } from '../network/control-message.js';
+import type { ProblemReport } from '../network/peer-problems.js';
+import type { Replica } from '../replica/replica.js';
+import { supportedLevel } from './peer-parts.js';
+import type { StageHost } from './stage-host.js';
+
+/** The membership protocols of a running member. */
+export interface MemberProtocols {
+  readonly membership: MembershipManager;
+  readonly changes: MemberChanges;
+}
+
+/**
+ * Connects the membership protocols to a replica.
+ *
+ * @param stage the running stage
+ * @param rejoin gives up this member's id
+ */
+export function memberProtocols(
+  host: StageHost,
+  stage: object,
+  { node, log, identity, machine }: Replica,
+  maintenance: Maintenance,
+  rejoin: (error: CoterieError) => void,
+): MemberProtocols {
+  const { parts, transport, view, reconnector } = host;
+  const { directory, problems, health } = view;
+  const { clock, random } = parts.ports;
+  const { electionTimeoutMs, heartbeatMs } = parts.options;
+  const { join, zone, policy, joinTimeoutMs, clientNames } = parts;
+  const common = {
+    ...{ directory, identity, random, electionTimeoutMs, supportedLevel: supportedLevel(parts) },
+    now: () => clock.now(),
+    status: () => node.status(),
+    featureLevel: () => machine.featureLevel,
+    send: (link: NodeId, message: ControlMessage) => transport.sendControl(link, message),
+    problem: (error: CoterieError, report: ProblemReport) => problems.report(report, error),
+    diverged: (error: CoterieError) => host.failed(stage, error),
+  };
+  const changes: MemberChanges = new MemberChanges({
+    ...{ ...common, heartbeatMs, zone, policy, joinTimeoutMs, clientNames },
+    bootstrapsAlone: mayBootstrap({}, join !== undefined) && Object.keys(parts.peers).length === 1,
+    tracker: new MemberTracker(health, transport.snapshotBytes, electionTimeoutMs),
+    termAt: (index) => node.termAt(index),
+    change: (change, records) => node.changeMembership(change, records),
+    checkAddress: (address) => transport.checkAddress(address),
+    ping: (member) => membership.ping(member),
+    stored: () => host.identity(),
+    saveUrl: (url) => host.saveIdentity({ ...host.identity(), url }),
+    onReport: (report) => view.onReport(report),
+  });
+  const samples = new LogSamples(node, log, (work) => host.runIfCurrent(stage, work));
+  const membership = new MembershipManager({
+    ...{ ...common, changes, replaced: rejoin },
+    removed: (permanently) => host.removed(stage, permanently),
+    rollback: new RollbackDetector({ ...common, transport, problems, node, samples, rolledBack: rejoin }),
+    network: { reconnector, problems, answers: (member) => health.answers(member, clock.now()) },
+    absent: (status) => changes.leader.absent(status),
+    raiseLevel: (level, members) => maintenance.raiseLevel(level, members),
+  });
+  return { membership, changes };
+}

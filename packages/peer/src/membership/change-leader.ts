@@ -1,0 +1,176 @@
+import { CoterieError } from '@coterie/errors';
+import { featureLevels } from '@coterie/kv/commands';
+import type { ChangeResult, ConfChange, CoreStatus, NodeId } from '@coterie/raft';
+import type { Identity } from '../data-dir/identity.js';
+import type { ControlMessageOf, HealthReport } from '../network/control-message.js';
+import type { LinkDirectory } from '../network/link-directory.js';
+import { admit, type Admission, type JoinRoute } from './admission.js';
+import { planChange } from './change-plan.js';
+import { encodeEdit, type ConfEdit } from './conf-edit.js';
+import { checkedRequest, isApplied } from './member-change.js';
+import { isJoining, type MemberTracker, type TrackedMember } from './member-states.js';
+import { promoteAll, type MembershipPolicy } from './membership-policy.js';
+import { nextEdit } from './next-edit.js';
+
+/** The dependencies of a {@link ChangeLeader}. */
+export interface ChangeLeaderHost {
+  readonly directory: LinkDirectory;
+  readonly identity: Identity;
+  readonly tracker: MemberTracker;
+  readonly electionTimeoutMs: number;
+  readonly joinTimeoutMs?: number | undefined;
+  readonly policy?: MembershipPolicy | undefined;
+  readonly clientNames?: readonly string[] | undefined;
+  now(): number;
+  status(): CoreStatus;
+  termAt(index: number): number | undefined;
+  featureLevel(): number;
+  change(change: ConfChange, records: readonly (Uint8Array | undefined)[]): ChangeResult;
+  checkAddress(address: string): void;
+  /** This member's address, if its record has another. */
+  movedTo(): string | undefined;
+  /** Asks a member for a sign of life, which arrives through `ChangeLeader.answered`. */
+  ping(member: NodeId): void;
+}
+
+/** A requested change that this leader has seen. */
+interface Request {
+  readonly sinceMs: number;
+  /** The members that have answered since it arrived. */
+  readonly answered: Set<NodeId>;
+  refusal?: CoterieError | undefined;
+}
+
+const defaultJoinTimeoutMs = 60_000;
+/** The most requests that are remembered. */
+const requestsMax = 256;
+/** A joining member that is silent for this many election timeouts does not hold back the feature level. */
+const absentTimeouts = 5;
+
+/** The leader's side of membership: it admits joins, applies requested changes, and promotes and drops learners. */
+export class ChangeLeader {
+  readonly #host: ChangeLeaderHost;
+  readonly #requests = new Map<number, Request>();
+  #proposed = { term: 0, index: 0 };
+
+  constructor(host: ChangeLeaderHost) {
+    this.#host = host;
+  }
+
+  /** Called on every heartbeat of a leader. */
+  tick(status: CoreStatus): void {
+    const { electionTimeoutMs, policy = promoteAll, joinTimeoutMs = defaultJoinTimeoutMs } = this.#host;
+    const members = this.#states(status);
+    if (!this.isSettled(status)) return;
+    const rules = this.#hasLevel ? { policy, joinTimeoutMs } : { policy: promoteAll, joinTimeoutMs: Infinity };
+    const edit = nextEdit(members, { ...rules, electionTimeoutMs }, this.#host.now());
+    if (edit !== undefined) this.#propose(edit, status, members);
+  }
+
+  /** Whether this member leads, and its applied configuration is the newest in the log. */
+  isSettled({ role, term, applied, conf }: CoreStatus): boolean {
+    const pending = this.#proposed.term === term && this.#proposed.index > applied;
+    return role === 'leader' && !pending && conf.votersOutgoing.length === 0 && this.#host.termAt(applied) === term;
+  }
+
+  /** Handles a join. An edit is proposed if no other is pending: the senders retry, so concurrent joins take turns. */
+  onJoin(join: ControlMessageOf<'join'>, route: JoinRoute): Admission {
+    const host = this.#host;
+    const { directory, electionTimeoutMs, clientNames = [] } = host;
+    const status = host.status();
+    if (status.role !== 'leader') return undefined;
+    const members = this.#states(status);
+    const admission = admit(join, route, {
+      ...{ members, electionTimeoutMs, clientNames, featureLevel: host.featureLevel() },
+      ...{ founders: host.identity.founders ?? [], retired: directory.book?.retired ?? [] },
+      hasRequests: directory.sparse,
+      sameList: directory.isSameList(join.names),
+      checkAddress: (address) => host.checkAddress(address),
+    });
+    if (admission !== undefined && 'edit' in admission && this.isSettled(status))
+      this.#propose(admission.edit, status, members);
+    return admission;
+  }
+
+  /**
+   * Handles a requested change. It counts only for the term and the configuration that its sender knew, so a late
+   * duplicate never undoes a later change.
+   *
+   * @returns the refusal, if there is one. The sender sees a success in its own log.
+   */
+  onChange(message: ControlMessageOf<'change'>): CoterieError | undefined {
+    const host = this.#host;
+    const status = host.status();
+    const current = message.term === status.term && (message.version ?? 0) === host.directory.version;
+    if (!current || !this.#hasLevel || !this.isSettled(status)) return undefined;
+    const request = this.#request(message.nonce);
+    try {
+      request.refusal ??= this.#decide(message, request, status);
+    } catch (error) {
+      if (!(error instanceof CoterieError)) throw error;
+      request.refusal = error;
+    }
+    return request.refusal;
+  }
+
+  /** A member has answered a ping. */
+  answered(member: NodeId): void {
+    for (const { answered } of this.#requests.values()) answered.add(member);
+  }
+
+  report(status: CoreStatus): HealthReport {
+    const states = this.#states(status).map(({ id, healthy, lag }) => [id, healthy ? 1 : 0, lag] as const);
+    return { commit: status.commit, states };
+  }
+
+  /** The joining members that the feature level does not wait for. */
+  absent(status: CoreStatus): readonly NodeId[] {
+    const silent = ({ incarnation, silentMs }: TrackedMember): boolean =>
+      incarnation === '' || silentMs > absentTimeouts * this.#host.electionTimeoutMs;
+    return this.#states(status).flatMap((member) => (isJoining(member) && silent(member) ? [member.id] : []));
+  }
+
+  get #hasLevel(): boolean {
+    return this.#host.featureLevel() >= featureLevels.membership;
+  }
+
+  /**
+   * Health is up to an election timeout old, so a member that has just crashed still looks healthy. Only members that
+   * have answered since the request arrived count here. They get an election timeout to do so.
+   */
+  #decide(message: ControlMessageOf<'change'>, request: Request, status: CoreStatus): CoterieError | undefined {
+    const host = this.#host;
+    const change = checkedRequest(message.change, message.name, (address) => host.checkAddress(address));
+    if (isApplied(change, host.directory.members, status.conf)) return undefined;
+    const members = this.#states(status).map((member) =>
+      member.leader || request.answered.has(member.id) ? member : { ...member, healthy: false, caughtUp: false },
+    );
+    const plan = planChange(change, members, host.clientNames ?? []);
+    if ('edit' in plan) this.#propose(plan.edit, status, members);
+    else if (!plan.transient || host.now() - request.sinceMs > host.electionTimeoutMs) return plan.refusal;
+    else for (const m of members) if (!m.healthy && (m.voter || m.name === change.name)) host.ping(m.id);
+    return undefined;
+  }
+
+  #request(nonce: number): Request {
+    let request = this.#requests.get(nonce);
+    if (request === undefined) {
+      if (this.#requests.size >= requestsMax) this.#requests.delete(this.#requests.keys().next().value!);
+      this.#requests.set(nonce, (request = { sinceMs: this.#host.now(), answered: new Set() }));
+    }
+    return request;
+  }
+
+  #states(status: CoreStatus): readonly TrackedMember[] {
+    return this.#host.tracker.states(this.#host.directory.members, status, this.#host.now());
+  }
+
+  /** An edit that takes this member's vote starts a leadership transfer instead. The next leader is asked again. */
+  #propose(edit: ConfEdit, status: CoreStatus, members: readonly TrackedMember[]): void {
+    const host = this.#host;
+    const context = { status, members, founders: host.identity.founders ?? [], version: host.directory.version };
+    const { change, records } = encodeEdit(edit, { ...context, movedTo: host.movedTo() });
+    const result = host.change(change, records);
+    if (result.ok) this.#proposed = result;
+  }
+}

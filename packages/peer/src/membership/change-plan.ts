@@ -1,0 +1,112 @@
+import { CoterieError, invalidWrite } from '@coterie/errors';
+import { linkIdOf } from '../network/link-id.js';
+import { membersMax, votersMax, type Member } from '../network/member-record.js';
+import type { ConfEdit } from './conf-edit.js';
+import type { ChangeRequest } from './member-change.js';
+import type { TrackedMember } from './member-states.js';
+import { isSameUrl } from './member-url.js';
+import { whyNoQuorum } from './quorum-check.js';
+
+/** The edit for a change, or its refusal. A `transient` refusal depends on health, and may pass in a moment. */
+export type ChangePlan = { readonly edit: ConfEdit } | { readonly refusal: CoterieError; readonly transient: boolean };
+
+/**
+ * Resolves a change against the leader's applied configuration. Only ids of that configuration are used, and no other
+ * change is pending, so a late request cannot revive a member that was removed.
+ *
+ * @param clientNames the names of remote clients
+ */
+export function planChange(
+  change: ChangeRequest,
+  members: readonly TrackedMember[],
+  clientNames: readonly string[],
+): ChangePlan {
+  const named = members.filter(({ name }) => name === change.name);
+  const member = named.at(-1);
+  const older = named.slice(0, -1).map(({ id }) => id);
+  if (change.kind === 'add') return planAdd(change, members, clientNames);
+  if (change.kind === 'remove')
+    return keepingQuorum(change, { remove: named.map(({ id }) => id), retire: change.name }, members);
+  if (member === undefined) {
+    const names = [...new Set(members.map(({ name }) => name))].join(', ');
+    return { refusal: invalidWrite('name', `'${change.name}' is not a member (${names})`), transient: false };
+  }
+  switch (change.kind) {
+    case 'promote': {
+      const voters = members.filter(({ id, voter }) => voter && !older.includes(id));
+      if (voters.length >= votersMax) return refused(change, `the cluster has ${votersMax} voters, which is the limit`);
+      if (!member.caughtUp) return refused(change, whyBehind(member), true);
+      const write = [{ ...member, voter: true, wanted: 'voter' as const, joining: undefined }];
+      return keepingQuorum(change, { write, remove: older }, members);
+    }
+    case 'demote':
+      return keepingQuorum(change, { write: [{ ...member, voter: false, wanted: 'demoted' }], remove: older }, members);
+    case 'update': {
+      const holder = holderOfUrl(change, members);
+      if (holder !== undefined) return refused(change, `'${holder.name}' has the address ${change.url}`);
+      return { edit: { write: [{ ...member, url: change.url }] } };
+    }
+    case 'describe':
+      return { edit: { write: [{ ...member, url: change.url, zone: change.zone }] } };
+  }
+}
+
+/** The member of another name that has this address. */
+export function holderOfUrl<M extends Member>(
+  wanted: Pick<Member, 'name' | 'url'>,
+  members: readonly M[],
+): M | undefined {
+  return members.find(({ name, url }) => name !== wanted.name && isSameUrl(url, wanted.url));
+}
+
+/** Why a name cannot be added with this link, whoever asks. */
+export function whyNotAdd(
+  { name, link }: Pick<Member, 'name' | 'link'>,
+  members: readonly Member[],
+  clientNames: readonly string[],
+): string | undefined {
+  const others = members.filter((member) => member.name !== name);
+  if (clientNames.includes(name)) return `'${name}' is the name of a client, which cannot become a member`;
+  if (new Set(others.map((member) => member.name)).size >= membersMax)
+    return `the cluster has ${membersMax} members, which is the limit`;
+  const collision = others.find((member) => member.link === link);
+  return collision && `its link id collides with that of '${collision.name}': choose another name or address`;
+}
+
+function planAdd(
+  change: ChangeRequest & { readonly kind: 'add' },
+  members: readonly TrackedMember[],
+  clientNames: readonly string[],
+): ChangePlan {
+  const { name, url } = change;
+  const link = linkIdOf(name, url);
+  const present = members.findLast((member) => member.name === name);
+  if (present !== undefined)
+    return refused(change, `it is already a member at ${present.url}; use update, demote or remove`);
+  const holder = holderOfUrl(change, members);
+  if (holder !== undefined) return refused(change, `'${holder.name}' has the address ${url}`);
+  const why = whyNotAdd({ name, link }, members, clientNames);
+  if (why !== undefined) return refused(change, why);
+  const wanted = change.learner === true ? 'learner' : undefined;
+  return { edit: { write: [{ id: 0, name, url, link, wanted, incarnation: '', joining: true, voter: false }] } };
+}
+
+function whyBehind({ incarnation, healthy, lag }: TrackedMember): string {
+  if (incarnation === '') return 'it has not started yet, so it has not caught up';
+  return healthy
+    ? `it has not caught up: it lags by ${lag} entries`
+    : `it does not respond, and lags by ${lag} entries`;
+}
+
+function keepingQuorum(change: ChangeRequest, edit: ConfEdit, members: readonly TrackedMember[]): ChangePlan {
+  const why = whyNoQuorum(edit, members);
+  if (why === undefined) return { edit };
+  const allUp = members.map((member) => ({ ...member, healthy: true }));
+  return refused(change, why, whyNoQuorum(edit, allUp) === undefined);
+}
+
+function refused({ kind, name }: ChangeRequest, why: string, transient = false): ChangePlan {
+  const message = `cannot ${kind} '${name}': ${why}`;
+  const refusal = new CoterieError('ERR_CONFLICT', { message, outcome: 'not-applied', retryable: transient });
+  return { refusal, transient };
+}

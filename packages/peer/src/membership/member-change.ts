@@ -1,0 +1,70 @@
+import { CoterieError, invalidWrite } from '@coterie/errors';
+import { checkName, shown } from '@coterie/kv';
+import type { ConfState } from '@coterie/raft';
+import type { MemberChange } from '../api/members.js';
+import type { Member } from '../network/member-record.js';
+import { removalsOf } from '../network/removals.js';
+import { isObject } from '../options/value-checks.js';
+import { isSameUrl, isZone, whyBadUrl } from './member-url.js';
+import { mayVote } from './membership-policy.js';
+
+/** What a member can ask the leader for. With `describe`, it updates its own record after its options have changed. */
+export type ChangeRequest =
+  | MemberChange
+  | { readonly kind: 'describe'; readonly name: string; readonly url: string; readonly zone?: string | undefined };
+
+const kinds: readonly unknown[] = ['add', 'promote', 'demote', 'remove', 'update'] satisfies MemberChange['kind'][];
+
+/**
+ * Validates a change from the application or a remote client, and drops unknown fields.
+ *
+ * @param checkAddress the transport's check of an address
+ * @throws CoterieError ERR_INVALID_ARGUMENT
+ */
+export function checkedChange(given: unknown, checkAddress: (address: string) => void): MemberChange {
+  if (!isObject(given) || !kinds.includes(given['kind'])) throw invalidWrite('change', 'is not a membership change');
+  const { kind, name, url, learner } = given as Omit<MemberChange, 'url'> & { url: string; learner?: unknown };
+  try {
+    checkName('name', name);
+  } catch (error) {
+    const { message } = error as CoterieError;
+    throw new CoterieError('ERR_INVALID_ARGUMENT', { message, argument: 'name', outcome: 'not-applied' });
+  }
+  if (kind !== 'add' && kind !== 'update') return { kind, name };
+  const fault = whyBadUrl(url, checkAddress);
+  if (fault !== undefined) throw invalidWrite('url', `${shown(url)} ${fault}`);
+  if (learner !== undefined && typeof learner !== 'boolean')
+    throw invalidWrite('learner', `must be a boolean, not ${shown(learner)}`);
+  return kind === 'add' ? { kind, name, url, learner: learner === true } : { kind, name, url };
+}
+
+/** Like {@link checkedChange}, for a request from the member `sender`. */
+export function checkedRequest(given: unknown, sender: string, checkAddress: (address: string) => void): ChangeRequest {
+  if (!isObject(given) || given['kind'] !== 'describe') return checkedChange(given, checkAddress);
+  const { url, zone } = given;
+  // A sole member that does not listen has no address.
+  if (url !== '') checkedChange({ kind: 'update', name: sender, url }, checkAddress);
+  return { kind: 'describe', name: sender, url: url as string, zone: isZone(zone) ? zone : undefined };
+}
+
+/** Whether a configuration already has the result of a change. This makes every change idempotent. */
+export function isApplied(change: ChangeRequest, members: readonly Member[], conf: ConfState): boolean {
+  if (conf.votersOutgoing.length > 0) return false;
+  const named = members.filter(({ name }) => name === change.name);
+  const newest = named.at(-1);
+  if (change.kind === 'remove')
+    return newest === undefined && removalsOf(members).names.some(([name]) => name === change.name);
+  if (newest === undefined) return false;
+  switch (change.kind) {
+    case 'add':
+      return isSameUrl(newest.url, change.url) && (change.learner !== true || newest.wanted !== undefined);
+    case 'promote':
+      return conf.voters.includes(newest.id);
+    case 'demote':
+      return !mayVote(newest) && named.every(({ id }) => !conf.voters.includes(id));
+    case 'update':
+      return newest.url === change.url;
+    case 'describe':
+      return newest.url === change.url && newest.zone === change.zone;
+  }
+}

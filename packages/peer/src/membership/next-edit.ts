@@ -1,0 +1,66 @@
+import { votersMax } from '../network/member-record.js';
+import { holdsName } from './admission.js';
+import type { ConfEdit } from './conf-edit.js';
+import { isJoinExpired, type TrackedMember } from './member-states.js';
+import { mayVote, type MembershipPolicy, type MembershipStep } from './membership-policy.js';
+import { whyNoQuorum } from './quorum-check.js';
+
+/** The rules by which a leader changes the configuration on its own. */
+export interface UpkeepRules {
+  readonly policy: MembershipPolicy;
+  readonly electionTimeoutMs: number;
+  /** Infinity below the feature level at which a dropped member can rejoin. */
+  readonly joinTimeoutMs: number;
+}
+
+/** The next change that the leader makes without a request, if any. */
+export function nextEdit(members: readonly TrackedMember[], rules: UpkeepRules, nowMs: number): ConfEdit | undefined {
+  const older = (member: TrackedMember): readonly TrackedMember[] =>
+    members.filter(({ id, name }) => name === member.name && id < member.id);
+  for (const member of members) {
+    const edit = member.voter ? undefined : replacement(member, older(member), rules);
+    if (edit !== undefined && whyNoQuorum(edit, members) === undefined) return edit;
+  }
+  const settled = members.filter((member) => member.voter || older(member).length === 0);
+  const step = rules.policy.next(settled, nowMs);
+  const planned = step === undefined ? undefined : editOf(step, settled);
+  if (planned !== undefined && whyNoQuorum(planned, members) === undefined) return planned;
+  const arrived = settled.filter(({ joining, caughtUp }) => joining === true && caughtUp);
+  if (arrived.length > 0) return { write: arrived.map((member) => ({ ...member, joining: undefined })) };
+  const expired = members.filter((member) => isJoinExpired(member, rules.joinTimeoutMs));
+  return expired.length > 0 ? { remove: expired.map(({ id }) => id) } : undefined;
+}
+
+/**
+ * Swaps a learner that has caught up for the previous ids of its name. It is one joint change, so a quorum never counts
+ * a member that has lost its vote with its disk.
+ */
+function replacement(
+  learner: TrackedMember,
+  older: readonly TrackedMember[],
+  { electionTimeoutMs }: UpkeepRules,
+): ConfEdit | undefined {
+  if (older.length === 0) return undefined;
+  // The previous member is back, so the learner is a duplicate.
+  if (older.some(({ healthy }) => healthy)) return learner.joining === true ? { remove: [learner.id] } : undefined;
+  if (!learner.caughtUp || older.some((member) => holdsName(member, learner.url, electionTimeoutMs))) return undefined;
+  const voter = mayVote(learner) && older.some((member) => member.voter);
+  return { basic: voter, write: [{ ...learner, voter, joining: undefined }], remove: older.map(({ id }) => id) };
+}
+
+/** Undefined for a step that is empty, names an unknown member, promotes one that lags, or exceeds the voter limit. */
+function editOf(step: MembershipStep, members: readonly TrackedMember[]): ConfEdit | undefined {
+  const { promote = [], demote = [], remove = [] } = step;
+  const promoted = members.filter(({ id, caughtUp }) => promote.includes(id) && caughtUp);
+  const demoted = members.filter(({ id }) => demote.includes(id));
+  const removed = members.filter(({ id }) => remove.includes(id));
+  const count = promote.length + demote.length + remove.length;
+  if (count === 0 || promoted.length + demoted.length + removed.length !== count) return undefined;
+  const voters = members.filter((m) => promoted.includes(m) || (m.voter && ![...demote, ...remove].includes(m.id)));
+  if (voters.length > votersMax) return undefined;
+  const write = [
+    ...promoted.map((member) => ({ ...member, voter: true, joining: undefined })),
+    ...demoted.map((member) => ({ ...member, voter: false })),
+  ];
+  return { basic: count === promote.length, write, remove };
+}

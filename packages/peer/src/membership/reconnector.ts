@@ -1,0 +1,112 @@
+import type { Clock, TransportCaller } from '@coterie/raft';
+import type { ProblemReason } from '../api/engine.js';
+import type { Identity } from '../data-dir/identity.js';
+import { senderOf, type ControlMessage } from '../network/control-message.js';
+import type { LinkDirectory } from '../network/link-directory.js';
+import type { Destination, MemberTransport } from '../network/member-transport.js';
+import type { PeerProblems } from '../network/peer-problems.js';
+import { Requests } from '../network/requests.js';
+import { whyBadUrl } from './member-url.js';
+
+/** The dependencies of a {@link Reconnector}. */
+export interface ReconnectorHost {
+  readonly directory: LinkDirectory;
+  readonly problems: PeerProblems;
+  readonly transport: MemberTransport;
+  readonly clock: Clock;
+  readonly supportedLevel: number;
+  /** The addresses of `cluster.join`. */
+  readonly join?: (() => readonly string[]) | undefined;
+  identity(): Identity | undefined;
+  /** Receives the answer to a probe. */
+  answered(message: ControlMessage): void;
+}
+
+/** The most addresses that one round asks. The next round continues with the others. */
+const probesPerRound = 4;
+
+/** Faults that mean that the member is not at the dialed address. */
+const addressFaults: ReadonlySet<ProblemReason | undefined> = new Set<ProblemReason>([
+  ...(['refused', 'unresolved', 'no-answer', 'http', 'foreign', 'tls'] as const),
+  ...(['misdirected', 'other-cluster', 'unreachable'] as const),
+]);
+
+/** The listed peers that may have refused their link because the members have changed. */
+export function refusingPeers({ others }: LinkDirectory, problems: PeerProblems): readonly Destination[] {
+  const reasons: readonly unknown[] = ['other-list', 'misdirected', 'unreachable'] satisfies ProblemReason[];
+  return others.filter(({ id }) => reasons.includes(problems.faultOf(id)));
+}
+
+/**
+ * Restores the links of a member that has missed membership changes. Its links may lead only to members that have left
+ * or moved, and new members refuse it or are refused. Requests need no link, so they can carry a newer address book.
+ */
+export class Reconnector {
+  readonly #host: ReconnectorHost;
+  readonly #requests: Requests;
+  #next = 0;
+
+  constructor(host: ReconnectorHost) {
+    this.#host = host;
+    this.#requests = new Requests(host.transport, host.clock);
+  }
+
+  /**
+   * Learns the address book and the sender's address from a message of this cluster.
+   *
+   * @param caller set for a request, whose sender the transport has not matched with a link
+   */
+  observe(message: ControlMessage, caller?: TransportCaller): void {
+    const { directory, problems, transport } = this.#host;
+    const identity = this.#host.identity();
+    const { name, incarnation } = message;
+    if (identity?.memberId === undefined || message.uid !== identity.uid || message.state !== 'member') return;
+    if (caller !== undefined && !this.trusts(caller, message)) return;
+    if (message.book !== undefined) directory.learn(message.book);
+    const url = message.type === 'who' || message.type === 'iam' ? message.url : undefined;
+    if (url === undefined || directory.book === undefined) return;
+    const link = directory.book.members.find((each) => each.incarnation === incarnation)?.link ?? 0;
+    if (!addressFaults.has(problems.faultOf(link))) return;
+    if (whyBadUrl(url, (address) => transport.checkAddress(address)) === undefined)
+      directory.hint(name, incarnation, url);
+  }
+
+  /** A certificate proves only a name, so its holder must also be a known member. */
+  trusts({ credential }: TransportCaller, { name, incarnation }: ControlMessage): boolean {
+    return credential === 'cluster' || (credential !== 'none' && this.#host.directory.knows(name, incarnation));
+  }
+
+  /** Asks some of the addresses at which members were last known, or may be found. */
+  search(): void {
+    const { directory, problems, join } = this.#host;
+    const { book, self } = directory;
+    const known = book?.members.filter(({ link, incarnation }) => link !== self.id && incarnation !== '');
+    const members = known?.map((member) => ({ name: member.name, address: directory.urlOf(member) }));
+    const seeds = (join?.() ?? []).map((address) => ({ address }));
+    this.probe([...(members ?? refusingPeers(directory, problems)), ...seeds]);
+  }
+
+  /** Sends the address book to some of the given addresses, and asks for theirs. */
+  probe(targets: readonly Destination[]): void {
+    const { directory, transport, supportedLevel } = this.#host;
+    const identity = this.#host.identity();
+    if (identity?.memberId === undefined || !transport.carriesRequests) return;
+    const { book, url } = directory;
+    const who: ControlMessage = {
+      ...{ ...senderOf(identity, directory.names), type: 'who', url, memberId: identity.memberId },
+      ...{ supports: supportedLevel, ...(book === undefined ? {} : { book, version: book.version }) },
+    };
+    const others = targets.filter(({ address }) => address !== url);
+    for (let count = 0; count < Math.min(probesPerRound, others.length); count++) {
+      this.#requests.send(others[this.#next++ % others.length]!, who, (answer) => {
+        if (answer instanceof Error || answer.type !== 'iam' || answer.incarnation === identity.incarnation) return;
+        this.#host.answered(answer);
+      });
+    }
+  }
+
+  /** Abandons the requests in flight. */
+  cancel(): void {
+    this.#requests.cancel();
+  }
+}

@@ -1,0 +1,120 @@
+import { CoterieError } from '@coterie/errors';
+import type { Identity } from '../data-dir/identity.js';
+import { senderOf, type ControlMessage, type ControlMessageOf, type Sender } from '../network/control-message.js';
+import type { Destination } from '../network/member-transport.js';
+import type { ProblemReport } from '../network/peer-problems.js';
+import type { Requests } from '../network/requests.js';
+import { joinedIdentity, joinFields, onRefused, type JoinerHost } from './joiner.js';
+
+/** The dependencies of a {@link UrlJoiner}. */
+export interface UrlJoinerHost extends JoinerHost {
+  readonly requests: Requests;
+  /** The addresses to ask now. */
+  seeds(): readonly Destination[];
+  /** Runs `work` unless the peer has left the joining stage. */
+  during(work: () => void): void;
+}
+
+type Answer = ControlMessageOf<'iam'> & { readonly from: Destination };
+
+/** The most addresses that one round asks. The next round continues with the others. */
+const asksPerRound = 8;
+/** A round waits this long for slow addresses, which may belong to a second cluster. */
+const roundMsMax = 1000;
+
+/**
+ * Joins a cluster of which only addresses are known. It asks them for the leader, and then asks the leader to be
+ * admitted until it is. It never bootstraps, and is bound to no cluster uid before it is admitted.
+ */
+export class UrlJoiner {
+  readonly #host: UrlJoinerHost;
+  readonly #identity: Identity;
+  /** Addresses from the members' answers. They outlast the seeds, which may be replaced during the join. */
+  #learned: readonly Destination[] = [];
+  #round: { readonly begunMs: number; readonly answers: Answer[] } | undefined;
+  #leader: Destination | undefined;
+  #next = 0;
+
+  constructor(host: UrlJoinerHost, identity: Identity) {
+    this.#host = host;
+    this.#identity = identity;
+  }
+
+  /** Called until this peer is a member. */
+  tick(): void {
+    if (this.#round !== undefined && this.#host.now() - this.#round.begunMs >= roundMsMax) this.#endRound();
+    else if (this.#leader !== undefined) this.#requestJoin(this.#leader);
+    else if (this.#round === undefined) this.#beginRound();
+  }
+
+  #beginRound(): void {
+    const host = this.#host;
+    const all = new Map([...this.#learned, ...host.seeds()].map((to) => [to.address, to]));
+    const targets = [...all.values()].filter(({ address }) => address !== host.directory.url);
+    if (targets.length === 0) return;
+    const round = (this.#round = { begunMs: host.now(), answers: [] as Answer[] });
+    for (let count = 0; count < Math.min(asksPerRound, targets.length); count++) {
+      const from = targets[this.#next++ % targets.length]!;
+      this.#send(from, { ...this.#me(), type: 'who' }, (answer) => {
+        if (answer?.type === 'iam' && answer.state === 'member') round.answers.push({ ...answer, from });
+        else if (answer !== undefined) this.#report(from, 'unreachable', 'it is not a member of a cluster yet');
+        if (this.#round === round && host.requests.pending === 0) this.#endRound();
+      });
+    }
+  }
+
+  #endRound(): void {
+    const { answers } = this.#round!;
+    this.#round = undefined;
+    const led = answers.filter(({ leader }) => leader !== undefined);
+    const best = led.find(({ name, leader }) => name === leader) ?? led[0] ?? answers[0];
+    if (best === undefined) return;
+    const other = led.find(({ uid }) => uid !== best.uid);
+    if (other !== undefined) {
+      const message = `it belongs to another cluster '${this.#identity.clusterId}' than '${best.name}' does: stop the one that was bootstrapped by mistake, or remove it from cluster.join`;
+      this.#report(other.from, 'other-founding', message);
+      return;
+    }
+    const started = best.book?.members.filter(
+      ({ name, incarnation }) => incarnation !== '' && name !== this.#identity.name,
+    );
+    this.#learned = started?.map(({ name, url }) => ({ name, address: url })) ?? this.#learned;
+    if (best.leader === undefined) this.#report(best.from, 'unreachable', 'it is a member, but knows no leader');
+    else
+      this.#requestJoin(best.leader === best.name ? best.from : { name: best.leader, address: best.leaderUrl ?? '' });
+  }
+
+  #requestJoin(leader: Destination): void {
+    const host = this.#host;
+    this.#leader = leader;
+    this.#send(leader, { ...this.#me(), type: 'join', ...joinFields(host) }, (answer) => {
+      const mine = answer !== undefined && 'to' in answer && answer.to === this.#identity.incarnation;
+      const leads = answer?.type === 'iam' && answer.leader === answer.name;
+      if (!leads) this.#leader = undefined;
+      if (mine && answer.type === 'refused') onRefused(host, this.#identity, answer);
+      const joined =
+        mine && answer.type === 'joined' ? joinedIdentity(this.#identity, answer, host.directory.url) : undefined;
+      if (joined !== undefined) host.joined(joined);
+    });
+  }
+
+  /** @param done receives undefined if there was no answer */
+  #send(to: Destination, message: ControlMessage, done: (answer: ControlMessage | undefined) => void): void {
+    this.#host.requests.send(to, message, (answer) =>
+      this.#host.during(() => {
+        if (answer instanceof Error) this.#report(to, 'unreachable', `${answer.message}: check cluster.join`);
+        done(answer instanceof Error ? undefined : answer);
+      }),
+    );
+  }
+
+  #me(): Sender {
+    return { ...senderOf(this.#identity, this.#host.directory.names), supports: this.#host.supportedLevel };
+  }
+
+  /** A listed peer's link reports its own faults. */
+  #report({ address, name = address }: Destination, reason: ProblemReport['reason'], message: string): void {
+    if (reason === 'unreachable' && this.#host.directory.others.some((link) => link.address === address)) return;
+    this.#host.report(new CoterieError('ERR_NO_LEADER', { message }), { name, url: address, reason });
+  }
+}
