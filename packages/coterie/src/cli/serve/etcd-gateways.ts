@@ -1,19 +1,14 @@
-import { invalid } from '@coterie/errors';
+import { CoterieError, invalid } from '@coterie/errors';
 import type { Logger } from '@coterie/kv';
-import type { PeerOptions } from '@coterie/peer';
+import type { Peer, PeerOptions } from '@coterie/peer';
 import { isLoopback } from '@coterie/transport-ws';
-import { readInputFile } from '../input.js';
-import { documentText } from '../text-encoding.js';
-import { hostAndPort, parseEndpoint, type Address, type Endpoint } from './addresses.js';
+import type { EtcdGateway, EtcdOptions } from '@coterie/etcd-gateway';
+import { hostAndPort, parseEndpoint, type Endpoint } from './addresses.js';
 import { isEtcdCommand } from './etcd-tuning.js';
 import { certificateFiles } from './placement.js';
 import type { SettingName, Settings } from './settings.js';
 
-/** The options of `serveEtcd`. */
-export type GatewayOptions = Address & { readonly open: boolean };
-
 const defaultClientUrl = 'http://localhost:2379';
-const certificateLimit = { bytes: 4 * 2 ** 20, of: 'a PEM file' };
 
 /** Settings that show that access is meant to be restricted. */
 const security: readonly SettingName[] = [
@@ -26,18 +21,14 @@ const security: readonly SettingName[] = [
  *
  * @throws CoterieError ERR_INVALID_ARGUMENT, also if a URL would be neither protected nor explicitly open
  */
-export async function planGateways(
-  settings: Settings,
-  peer: PeerOptions,
-  logger: Logger,
-): Promise<readonly GatewayOptions[]> {
+export function planGateways(settings: Settings, peer: PeerOptions, logger: Logger): readonly EtcdOptions[] {
   const origin = settings.origin('listen-client-urls');
   const urls = settings.list('listen-client-urls') ?? (isEtcdCommand(settings) ? [defaultClientUrl] : []);
   if (urls.length === 0 && settings.has('advertise-client-urls'))
     throw invalid(settings.origin('advertise-client-urls'), 'needs --listen-client-urls');
   // `localhost` and 127.0.0.1 are often both listed.
   const endpoints = new Map(urls.map((url) => parseEndpoint(origin, url)).map((each) => [JSON.stringify(each), each]));
-  const tls = [...endpoints.values()].some((each) => each.tls) ? await clientTls(settings) : undefined;
+  const tls = [...endpoints.values()].some((each) => each.tls) ? clientTls(settings) : undefined;
   const interval = settings.first('watch-progress-notify-interval', 'experimental-watch-progress-notify-interval');
   const shared = {
     insecure: settings.boolean('insecure'),
@@ -51,7 +42,7 @@ export async function planGateways(
   return [...endpoints.values()].map((endpoint) => {
     const { host, port } = endpoint;
     const own = endpoint.tls ? tls : undefined;
-    const open = isOpen(settings, endpoint, Object.keys(peer.clients ?? {}).length > 0, own?.ca !== undefined);
+    const open = isOpen(settings, endpoint, Object.keys(peer.clients ?? {}).length > 0, own?.caFile !== undefined);
     if (open && settings.boolean('insecure') === true)
       logger.warn({}, `every caller that reaches ${hostAndPort(endpoint)} has full access through the etcd API`);
     return { ...shared, host, port, tls: own, open };
@@ -73,24 +64,13 @@ function isOpen(settings: Settings, endpoint: Endpoint, accounts: boolean, certi
   throw invalid(origin, `${url} would give every caller full access ${why}: ${remedies}`);
 }
 
-async function clientTls(
-  settings: Settings,
-): Promise<{ cert: string; key: string; ca: string | undefined; requireClientCert: boolean }> {
-  const authority = settings.first('trusted-ca-file') ?? 'ca-file';
-  if (certificateFiles(settings, 'cert-file', 'key-file', authority) === undefined)
-    throw invalid('--cert-file', 'and --key-file are required for an https:// client URL');
-  if (settings.boolean('client-cert-auth') === true && !settings.has(authority))
+function clientTls(settings: Settings): EtcdOptions['tls'] {
+  const files = certificateFiles(settings, 'cert-file', 'key-file', settings.first('trusted-ca-file') ?? 'ca-file');
+  if (files === undefined) throw invalid('--cert-file', 'and --key-file are required for an https:// client URL');
+  if (settings.boolean('client-cert-auth') === true && files.caFile === undefined)
     throw invalid(settings.origin('client-cert-auth'), 'needs --trusted-ca-file');
-  const read = async (name: SettingName): Promise<string> => {
-    const origin = settings.origin(name);
-    const text = documentText(origin, await readInputFile(origin, settings.text(name)!, certificateLimit));
-    // Node treats an empty CA as not given, and would trust all public ones.
-    if (!text.includes('-----BEGIN ')) throw invalid(origin, `${settings.text(name)!} is not a PEM file`);
-    return text.replaceAll('\ufeff', '');
-  };
-  const ca = settings.has(authority) ? await read(authority) : undefined;
   // As in etcd, a CA alone already requires client certificates.
-  return { cert: await read('cert-file'), key: await read('key-file'), ca, requireClientCert: ca !== undefined };
+  return { ...files, requireClientCert: files.caFile !== undefined };
 }
 
 function browserOrigins(settings: Settings, logger: Logger): readonly string[] | undefined {
@@ -98,4 +78,27 @@ function browserOrigins(settings: Settings, logger: Logger): readonly string[] |
   if (origins?.includes('*') !== true) return origins;
   logger.warn({}, `${settings.origin('cors')} '*' is ignored: list each origin whose pages may call the etcd API`);
   return origins.filter((each) => each !== '*');
+}
+
+const settingOfOption: Readonly<Record<string, SettingName>> = {
+  advertise: 'advertise-client-urls',
+  origins: 'cors',
+  'limits.requestBytes': 'max-request-bytes',
+  tls: 'cert-file',
+  'tls.certFile': 'cert-file',
+  'tls.keyFile': 'key-file',
+  'tls.caFile': 'trusted-ca-file',
+};
+
+/** Loads the gateway, and starts one. @throws CoterieError ERR_LISTEN; ERR_INVALID_ARGUMENT that names the flag */
+export async function openGateway(peer: Peer, options: EtcdOptions, settings: Settings): Promise<EtcdGateway> {
+  const { serveEtcd } = await import('@coterie/etcd-gateway');
+  try {
+    return await serveEtcd(peer, options);
+  } catch (error) {
+    if (!(error instanceof CoterieError) || error.code !== 'ERR_INVALID_ARGUMENT') throw error;
+    const { argument = '', message } = error;
+    const name = settingOfOption[argument];
+    throw name === undefined ? error : invalid(settings.origin(name), message.replace(`${argument} `, ''), error);
+  }
 }

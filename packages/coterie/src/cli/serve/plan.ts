@@ -1,8 +1,9 @@
 import { invalid } from '@coterie/errors';
 import type { Logger } from '@coterie/kv';
 import type { PeerOptions } from '@coterie/peer';
+import type { EtcdOptions } from '@coterie/etcd-gateway';
 import { parseAddress, parseEndpoint, type Address } from './addresses.js';
-import { planGateways, type GatewayOptions } from './etcd-gateways.js';
+import { planGateways } from './etcd-gateways.js';
 import { checkToken, etcdPlacement } from './etcd-placement.js';
 import { checkEtcdFlags, isEtcdCommand, refuseEtcdData, withEtcdTuning } from './etcd-tuning.js';
 import { peerOptionsOf } from './peer-options.js';
@@ -13,7 +14,7 @@ import type { Settings } from './settings.js';
 export interface Plan {
   readonly peer: PeerOptions;
   readonly http: readonly { readonly origin: string; readonly address: Address }[];
-  readonly gateways: readonly GatewayOptions[];
+  readonly gateways: readonly EtcdOptions[];
   /** The store-wide quota. 0 leaves it unchanged. */
   readonly quotaBytes: number;
 }
@@ -25,7 +26,7 @@ export async function planOf(settings: Settings, logger: Logger): Promise<Plan> 
   const placement = await (etcd ? etcdPlacement(settings, logger) : ownPlacement(settings));
   refuseEtcdData(settings, placement.dataDir);
   const peer = withEtcdTuning(settings, await peerOptionsOf(settings, placement));
-  const gateways = await planGateways(settings, peer, logger);
+  const gateways = planGateways(settings, peer, logger);
   const plan = { peer, gateways, http: httpOf(settings), quotaBytes: settings.number('quota-backend-bytes') ?? 0 };
   if (etcd) await checkToken(settings, peer);
   return plan;

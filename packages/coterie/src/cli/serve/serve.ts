@@ -1,4 +1,3 @@
-import { invalid } from '@coterie/errors';
 import type { Logger } from '@coterie/kv';
 import { createHttpHandler, openPeer, type Peer } from '@coterie/peer';
 import { monotonicNow } from '@coterie/system';
@@ -6,6 +5,7 @@ import type { Command } from '../command.js';
 import { exitCodes, report } from '../errors.js';
 import { environment, exitCodeOfSignal } from '../system-process.js';
 import { hostAndPort } from './addresses.js';
+import { openGateway } from './etcd-gateways.js';
 import { applyQuota } from './etcd-tuning.js';
 import { inTermsOfFlags, withFlagNames } from './flag-names.js';
 import { greeting } from './greeting.js';
@@ -42,7 +42,6 @@ export const serve: Command = async ({ ownArguments = [] }) => {
 /** Opens the member and its servers, and adds each to `opened`. Does not wait for a leader. */
 async function start(settings: Settings, logger: Logger, opened: Opened): Promise<Peer> {
   const plan = await planOf(settings, logger);
-  if (plan.gateways.length > 0) throw invalid('--listen-client-urls', 'needs the etcd gateway, which this build lacks');
   const listeners: HttpListener[] = [];
   for (const { origin, address } of plan.http) {
     listeners.push(await HttpListener.open(origin, address));
@@ -53,7 +52,14 @@ async function start(settings: Settings, logger: Logger, opened: Opened): Promis
   const handlers = httpHandlers(peer);
   for (const listener of listeners) listener.mount(...handlers);
   const http = listeners.map(({ address }) => `http://${hostAndPort(address)}`);
-  const served = { name: peer.name, url: plan.peer.advertise, http, etcd: [] };
+  const etcd: string[] = [];
+  for (const options of plan.gateways) {
+    // etcd serves /metrics, /livez and /readyz on its client URLs too.
+    const gateway = await openGateway(peer, { ...options, fallback: createHttpHandler(peer) }, settings);
+    opened.push(gateway);
+    etcd.push(gateway.url);
+  }
+  const served = { name: peer.name, url: plan.peer.advertise, http, etcd };
   logger.info(served, 'listening');
   peer.ready().then(
     async () => {
