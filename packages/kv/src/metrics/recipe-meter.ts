@@ -71,7 +71,7 @@ export class RecipeMeter {
 
 const meters = new WeakMap<object, RecipeMeter>();
 
-/** @param store `Place.store`, which all views of one store share */
+/** Returns the meter of a store. All its views have the same `Place.store`, and so share the meter. */
 export function recipeMeterOf(store: object): RecipeMeter {
   let meter = meters.get(store);
   if (meter === undefined) meters.set(store, (meter = new RecipeMeter()));

@@ -154,7 +154,7 @@ export interface Engine extends KvEngine {
   quotas(request: null, control: CallControl): Promise<readonly QuotaInfo[]>;
   diagnostics(request: null, control: CallControl): Promise<PeerDiagnostics>;
   /** Answers in every state, without waiting for other members. */
-  metrics(request: null, control: CallControl): Promise<PeerMetrics>;
+  metrics?(request: null, control: CallControl): Promise<PeerMetrics>;
   /** Streams the current status, then the latest one after each change. */
   statuses(request: null): EngineStream<PeerStatus>;
   /** Streams the traced writes that this peer has committed as the leader. It has one reader. */

@@ -129,7 +129,11 @@ export class PeerHandle extends KvHandle implements Peer {
   }
 
   async metrics(opts?: CallOptions): Promise<PeerMetrics> {
-    const ofEngine = await this.hold.duringRead(this.#parts.engine.metrics(null, callControl(opts)));
+    const collected = this.#parts.engine.metrics?.(null, callControl(opts));
+    // An application's own engine may have no metrics.
+    const ofEngine = collected
+      ? await this.hold.duringRead(collected)
+      : { clusterId: '', peer: this.name, metrics: {} };
     return { ...ofEngine, metrics: describe(recipeReadings(recipeMeterOf(placeOf(this).store)), ofEngine.metrics) };
   }
 
