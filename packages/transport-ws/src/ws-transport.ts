@@ -2,6 +2,7 @@ import { CoterieError } from '@coterie/errors';
 import type {
   Message,
   NodeId,
+  RequestTarget,
   SnapshotMeta,
   SnapshotSource,
   Transport,
@@ -153,7 +154,7 @@ export class WsTransport implements Transport {
 
   /** Sends one request on a connection of its own. The dial and the response each have `limits.connectTimeoutMs`. */
   async request(
-    { address, name = '' }: { readonly address: string; readonly name?: string | undefined },
+    { address, name = '', anyName = false }: RequestTarget,
     bytes: Uint8Array,
     { signal }: { signal: AbortSignal },
   ): Promise<Uint8Array> {
@@ -165,6 +166,8 @@ export class WsTransport implements Transport {
       { id: 0, name, address },
       'request',
       signal,
+      // A public authority vouches only for hosts. The secret authenticates the receiver whatever its name.
+      name === '' && this.#dialling.options.ca !== undefined && (anyName || this.#running.rules.secret.isSet),
     ).catch((error: unknown) => Promise.reject(requestFailure(error)));
     return exchange(socket, bytes, this.#options.limits.connectTimeoutMs, signal);
   }
@@ -336,13 +339,15 @@ export class WsTransport implements Transport {
     peer: TransportPeer,
     lane: Lane,
     signal: AbortSignal,
+    anyName = false,
   ): Promise<OpenSocket> {
     const { limits, incarnation, lenient, lookup } = this.#options;
     const tls = this.#dialling.dialOptions;
     const whyRejected = (): string | undefined => this.#dialling.whyRejected(wallNow());
     const judge = this.#judge(handler);
     const host: DialHost = { ...limits, judge, rules, tls, lookup, whyRejected, incarnation, sockets: this.#sockets };
-    const dialAt = (address: string): Promise<OpenSocket> => dial(host, { ...peer, address }, lane, signal);
+    const dialAt = (address: string): Promise<OpenSocket> =>
+      dial({ ...host, anyName }, { ...peer, address }, lane, signal);
     if (!lenient) return dialAt(peer.address);
     return dialEitherWay(peer.address, dialAt, ({ detail }) => {
       const fields = { peer: peer.name, address: peer.address, reason: detail };

@@ -22,6 +22,8 @@ const asksPerRound = 8;
 /** A round waits this long for slow addresses, which may belong to a second cluster. */
 const roundMsMax = 1000;
 
+const noCluster = 'it is not a member of a cluster yet, and a peer with cluster.join never bootstraps one';
+
 /**
  * Joins a cluster of which only addresses are known. It asks them for the leader, and then asks the leader to be
  * admitted until it is. It never bootstraps, and is bound to no cluster uid before it is admitted.
@@ -55,9 +57,9 @@ export class UrlJoiner {
     const round = (this.#round = { begunMs: host.now(), answers: [] as Answer[] });
     for (let count = 0; count < Math.min(asksPerRound, targets.length); count++) {
       const from = targets[this.#next++ % targets.length]!;
-      this.#send(from, { ...this.#me(), type: 'who' }, (answer) => {
+      this.#send({ ...from, anyName: true }, { ...this.#me(), type: 'who' }, (answer) => {
         if (answer?.type === 'iam' && answer.state === 'member') round.answers.push({ ...answer, from });
-        else if (answer !== undefined) this.#report(from, 'unreachable', 'it is not a member of a cluster yet');
+        else if (answer !== undefined && host.joinOnly === true) this.#report(from, 'not-admitted', noCluster);
         if (this.#round === round && host.requests.pending === 0) this.#endRound();
       });
     }
@@ -81,7 +83,11 @@ export class UrlJoiner {
     this.#learned = started?.map(({ name, url }) => ({ name, address: url })) ?? this.#learned;
     if (best.leader === undefined) this.#report(best.from, 'unreachable', 'it is a member, but knows no leader');
     else
-      this.#requestJoin(best.leader === best.name ? best.from : { name: best.leader, address: best.leaderUrl ?? '' });
+      this.#requestJoin(
+        best.leader === best.name
+          ? { ...best.from, name: best.name }
+          : { name: best.leader, address: best.leaderUrl ?? '' },
+      );
   }
 
   #requestJoin(leader: Destination): void {

@@ -2,6 +2,7 @@ import { CoterieError } from '@coterie/errors';
 import type {
   Message,
   NodeId,
+  RequestTarget,
   SnapshotMeta,
   SnapshotSink,
   SnapshotSource,
@@ -33,11 +34,7 @@ export interface MemberHandler {
   onProblems(): void;
 }
 
-/** The receiver of a request. `name` is set if it is known. */
-export interface Destination {
-  readonly address: string;
-  readonly name?: string | undefined;
-}
+export type Destination = RequestTarget;
 
 const forwardedKind = 1;
 const controlKind = 2;

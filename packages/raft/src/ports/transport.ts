@@ -74,6 +74,15 @@ export interface LinkFault {
   readonly status?: number;
 }
 
+/** The receiver of a request. */
+export interface RequestTarget {
+  readonly address: string;
+  /** Set if the caller knows which peer it expects there. */
+  readonly name?: string | undefined;
+  /** The caller is not a member yet and knows no names. It accepts a receiver that authenticates under any name. */
+  readonly anyName?: boolean | undefined;
+}
+
 /** The sender of a request, as the transport has authenticated it. */
 export interface TransportCaller {
   /** The name that the caller claims. */
@@ -168,13 +177,8 @@ export interface Transport {
    *
    * New members introduce themselves this way, so `cluster.join` needs this method and `setSelf`.
    *
-   * @param to `name` is set if the caller knows which peer it expects there
    */
-  request?(
-    to: { readonly address: string; readonly name?: string | undefined },
-    bytes: Uint8Array,
-    opts: { signal: AbortSignal },
-  ): Promise<Uint8Array>;
+  request?(to: RequestTarget, bytes: Uint8Array, opts: { signal: AbortSignal }): Promise<Uint8Array>;
   /**
    * Replaces the local id of `handler.self` after `start`. A new member gets its id when it is admitted. Connections
    * that were made under the previous id are closed.

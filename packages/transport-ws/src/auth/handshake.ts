@@ -103,6 +103,11 @@ export class Handshake {
     return listed.some((peer) => isNamed(socket, peer)) ? 'host' : 'none';
   }
 
+  /** Whether the other end's certificate is for a peer's host or name. Without TLS there is none to contradict. */
+  isCertifiedAs(peer: TransportPeer): boolean {
+    return !(this.#socket instanceof TLSSocket) || isNamed(this.#socket, peer);
+  }
+
   get #isTrusted(): boolean {
     return this.#socket instanceof TLSSocket && this.#socket.authorized;
   }

@@ -17,6 +17,8 @@ export interface DialHost {
   readonly judge: HelloContext;
   readonly rules: HandshakeRules;
   readonly tls: TlsClientOptions;
+  /** The listener's certificate may be for the name in its welcome, instead of the dialed host. */
+  readonly anyName?: boolean | undefined;
   readonly lookup?: LookupFunction | undefined;
   /** Why a listener is likely to reject the certificate in `tls`, if a reason is known. */
   whyRejected(): string | undefined;
@@ -113,7 +115,7 @@ function dialOnce(host: DialHost, peer: TransportPeer, lane: Lane, signal: Abort
       ws.off('close', closed);
     };
     const answer = (data: RawData): void => {
-      const welcome = checkAnswer(data, peer, host.judge, handshake!, hello);
+      const welcome = checkAnswer(data, peer, host, handshake!, hello);
       if ('reason' in welcome) {
         fail(welcome.detail, welcome);
         return;
@@ -153,13 +155,15 @@ function dialOnce(host: DialHost, peer: TransportPeer, lane: Lane, signal: Abort
 function checkAnswer(
   data: RawData,
   peer: TransportPeer,
-  judge: HelloContext,
+  { judge, anyName }: DialHost,
   handshake: Handshake,
   hello: Uint8Array,
 ): LinkFault | Welcome {
   try {
     if (!Buffer.isBuffer(data)) return { reason: 'foreign', detail: 'an answer in pieces' };
     const welcome = decodeWelcome(data);
+    if (anyName === true && !handshake.isCertifiedAs({ ...peer, name: welcome.from.name }))
+      return { reason: 'tls', detail: 'its certificate is neither for that host nor for its name' };
     const admit: HelloContext['admit'] = (...known) => judge.admit(...known);
     return checkWelcome(welcome, peer, admit, handshake.ofWelcome(welcome, hello)) ?? welcome;
   } catch (error) {
@@ -199,7 +203,7 @@ function socketFailure(given: Error, peer: TransportPeer, host: DialHost, before
   );
 }
 
-function openSocket({ tls, sockets, lookup, rules }: DialHost, peer: TransportPeer): Socket {
+function openSocket({ tls, sockets, lookup, rules, anyName }: DialHost, peer: TransportPeer): Socket {
   const url = new URL(peer.address);
   const host = hostOf(url);
   const secure = url.protocol === 'wss:';
@@ -210,7 +214,7 @@ function openSocket({ tls, sockets, lookup, rules }: DialHost, peer: TransportPe
     ? connectTls({
         // The certificate may name the host or the peer: under the cluster's own CA, both identify the peer.
         checkServerIdentity: (expected, certificate) => {
-          const fault = checkServerIdentity(expected, certificate);
+          const fault = anyName === true ? undefined : checkServerIdentity(expected, certificate);
           const { serviceName } = rules;
           if (serviceName !== undefined && checkServerIdentity(serviceName, certificate) === undefined)
             return undefined;

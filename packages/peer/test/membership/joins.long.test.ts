@@ -1,0 +1,156 @@
+import { cpSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
+import { describe, expect, test } from 'vitest';
+import { recoverCluster, type PeerOptions } from '../../src/index.js';
+import { until } from '../integrity/small-cluster.js';
+import { GrowingCluster, roster, untilProblem, untilRoster } from './growing-cluster.js';
+
+/** The options for a certificate that names only its peer, not a host. */
+function certified(name: string): Pick<PeerOptions, 'listen'> {
+  const file = (each: string): string =>
+    fileURLToPath(new URL(`../../../transport-ws/test/fixtures/${each}`, import.meta.url));
+  return {
+    listen: { port: 0, tls: { certFile: file(`${name}.crt`), keyFile: file(`${name}.key`), caFile: file('ca.crt') } },
+  };
+}
+
+describe.concurrent('joins', { timeout: 90_000 }, () => {
+  test('a wiped sole founder bootstraps a cluster that never mixes with the grown one, unless it has join', async () => {
+    await using cluster = new GrowingCluster();
+    const [a] = await cluster.found(['a']);
+    const [b] = await Promise.all([cluster.join('b', ['a']), cluster.join('c', ['a'])]);
+    await a!.put('k', 'grown');
+    await a!.close();
+    cluster.wipe('a');
+    const [second] = await cluster.found(['a']);
+    await second!.put('other', 'second');
+    await untilProblem(second!, /^other-founding/);
+    const d = await cluster.start('d', ['a', 'b']);
+    await untilProblem(d, /^other-founding/);
+    expect([await second!.get('k'), await b.get('other'), roster(second!)]).toEqual([undefined, undefined, 'a']);
+
+    await second!.close();
+    cluster.wipe('a');
+    const back = await cluster.join('a', ['b'], { cluster: { peers: await cluster.list(['a']) } });
+    expect((await back.get('k'))?.value).toBe('grown');
+    await untilRoster(back, 'a b c d');
+  });
+
+  test('empty peers with join never bootstrap, even with a list that is complete', async () => {
+    await using cluster = new GrowingCluster();
+    const peers = await cluster.list(['a', 'b']);
+    const both = await Promise.all([
+      cluster.open('a', { cluster: { peers } }),
+      cluster.start('b', ['a'], { cluster: { peers } }),
+    ]);
+    await untilProblem(both[1], /never bootstraps/);
+    await expect(both[0].ready({ timeoutMs: 1500 })).rejects.toMatchObject({ code: 'ERR_NO_LEADER' });
+  });
+
+  test('a second process with the name of a live member waits, and replaces it only once it is down', async () => {
+    await using cluster = new GrowingCluster({ electionTimeoutMs: 1000 });
+    const [a, , c] = await cluster.found(['a', 'b', 'c']);
+    const twin = await cluster.start('c', ['a'], {}, 'twin');
+    await untilProblem(twin, /a member named 'c' is running/);
+    await a!.transferLeadership();
+    await expect(twin.ready({ timeoutMs: 4000 })).rejects.toMatchObject({ code: 'ERR_NO_LEADER' });
+    await c!.put('k', 'v');
+    expect(roster(c!)).toBe('a b c');
+    await c!.close();
+    await twin.ready();
+    await untilRoster(a!, 'a b c');
+    expect(a!.status().members.at(-1)).toMatchObject({ name: 'c', url: await cluster.url('twin') });
+  });
+
+  test('a join that cannot finish blocks no other, is dropped, and succeeds once its address is corrected', async () => {
+    await using cluster = new GrowingCluster({ limits: { joinTimeoutMs: 4000 } });
+    const [a] = await cluster.found(['a']);
+    const stuck = await cluster.start('x', ['a'], { advertise: await cluster.url('nowhere') });
+    await untilRoster(a!, 'a x?');
+    await cluster.join('b', ['a']);
+    await stuck.close();
+    await untilRoster(a!, 'a b');
+    const x = await cluster.join('x', ['a']);
+    expect(roster(x)).toBe('a b x');
+  });
+
+  test('a member that slept while all others were replaced catches up, and so does its rolled-back disk', async () => {
+    await using cluster = new GrowingCluster({ limits: { trailingEntries: 1, checkpointBytes: 4096 } });
+    const [a] = await cluster.found(['a']);
+    await (await cluster.join('x', ['a'], { learner: true })).close();
+    const [b] = await Promise.all([cluster.join('b', ['a']), cluster.join('c', ['a'])]);
+    await a!.leave();
+    for (let at = 0; at < 20; at++) await b.put(`k${at}`, 'v'.repeat(1000));
+    const x = await cluster.join('x', ['a']);
+    expect([roster(x), (await x.get('k19'))?.value.length]).toEqual(['b c x?', 1000]);
+
+    await x.close();
+    cpSync(cluster.dir('x'), cluster.dir('copy'), { recursive: true });
+    const later = await cluster.join('x', ['a']);
+    for (let at = 0; at < 5; at++) await later.put('k', 'later');
+    await until('the leader knows what x has', async () => (await b.members.list()).every(({ lag }) => lag === 0));
+    await later.close();
+    const rolledBack = await cluster.join('x', ['a'], { dataDir: cluster.dir('copy') });
+    expect([roster(rolledBack), (await rolledBack.get('k'))?.value]).toEqual(['b c x?', 'later']);
+    expect(cluster.warnings.join()).toContain('older than what it has acknowledged');
+
+    // Its only join address is gone, so it depends on the leader's call.
+    await rolledBack.close();
+    cluster.wipe('x');
+    expect(roster(await cluster.join('x', ['a']))).toBe('b c x?');
+  });
+
+  test('a disk from before the cluster grew stops its peer', async () => {
+    await using cluster = new GrowingCluster();
+    await (await cluster.found(['a']))[0]!.close();
+    cpSync(cluster.dir('a'), cluster.dir('copy'), { recursive: true });
+    const [a] = await cluster.found(['a']);
+    await Promise.all([cluster.join('b', ['a']), cluster.join('c', ['a'])]);
+    await a!.close();
+    const old = await cluster.open('a', {
+      dataDir: cluster.dir('copy'),
+      cluster: { peers: await cluster.list(['a']) },
+    });
+    expect(await old.closed).toMatchObject({ reason: 'failed', error: { code: 'ERR_CORRUPT' } });
+  });
+
+  test('a joined member is force-recovered, and the cluster grows again', async () => {
+    await using cluster = new GrowingCluster();
+    const [a] = await cluster.found(['a']);
+    const b = await cluster.join('b', ['a']);
+    await b.put('k', 'v');
+    await Promise.all([a!.close(), b.close()]);
+    await expect(cluster.open('b', { cluster: { solo: true } })).rejects.toMatchObject({
+      code: 'ERR_DATA_DIR_MISMATCH',
+    });
+    await recoverCluster({ dataDir: cluster.dir('b') });
+    expect(roster(await cluster.join('b', ['a']))).toBe('b');
+    cluster.wipe('a');
+    const again = await cluster.join('a', ['b']);
+    expect([roster(again), (await again.get('k'))?.value]).toEqual(['a b', 'v']);
+  });
+
+  test('without a secret, a join needs members.add and a certificate for that name', async () => {
+    await using cluster = new GrowingCluster(certified('n1'));
+    const [n1] = await cluster.found(['n1']);
+    const refusal = { code: 'ERR_NO_LEADER', message: expect.stringContaining('members.add') as unknown };
+    const n2 = await cluster.start('n2', ['n1'], certified('n2'));
+    await expect(n2.ready()).rejects.toMatchObject(refusal);
+    await n1!.members.add('n4', await cluster.url('n4'));
+    await expect(cluster.join('n4', ['n1'], certified('n3'))).rejects.toMatchObject(refusal);
+    await n1!.members.add('n2', await cluster.url('n2'));
+    await untilRoster(n1!, 'n1 n2 n4?');
+  });
+
+  test('with a secret, a join needs that secret', async () => {
+    await using cluster = new GrowingCluster({ cluster: { secret: 'the secret of the cluster' } });
+    const [a] = await cluster.found(['a']);
+    await untilProblem(
+      await cluster.start('x', ['a'], { cluster: { secret: 'the secret of another one' } }),
+      /secret differs/,
+    );
+    await untilProblem(await cluster.start('y', ['a'], { cluster: { secret: undefined } }), /secret is missing/);
+    await cluster.join('b', ['a']);
+    expect(roster(a!)).toBe('a b');
+  });
+});
