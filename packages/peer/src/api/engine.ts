@@ -140,9 +140,9 @@ export interface Engine extends KvEngine {
   ready(request: null, control: CallControl): Promise<PeerStatus>;
   members(request: null, control: CallControl): Promise<readonly MemberInfo[]>;
   /** Resolves once this peer has applied the change. It validates the request, which may come from a remote client. */
-  changeMembers(request: MemberChange, control: CallControl): Promise<null>;
+  changeMembers?(request: MemberChange, control: CallControl): Promise<null>;
   /** Ends this peer's session and removes it from the cluster. The engine then stops with the reason `left`. */
-  leave(request: null, control: CallControl): Promise<null>;
+  leave?(request: null, control: CallControl): Promise<null>;
   /**
    * Transfers leadership to the member named `to`, by default the most up-to-date voter. Resolves once another member
    * leads. Rejects with ERR_NO_LEADER, ERR_INVALID_ARGUMENT or ERR_TIMEOUT.

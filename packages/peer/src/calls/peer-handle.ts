@@ -70,7 +70,7 @@ export class PeerHandle extends KvHandle implements Peer {
     );
     this.members = memberCalls({
       members: (request, control) => engine.members(request, control),
-      changeMembers: (request, control) => this.hold.during(engine.changeMembers(request, control)),
+      changeMembers: (request, control) => this.hold.during(engine.changeMembers?.(request, control) ?? unsupported()),
     });
     this.quotas = quotaCalls({
       write: (request, control) => this.hold.during(engine.write(request, control)),
@@ -144,20 +144,21 @@ export class PeerHandle extends KvHandle implements Peer {
   /** Only the demotion can be refused, so it comes before the hooks, which cannot be undone. */
   async #leave(control: CallControl): Promise<void> {
     const { engine, name } = this.#parts;
+    const leave = (): Promise<null> => engine.leave?.(null, control) ?? unsupported();
     try {
-      await engine.changeMembers({ kind: 'demote', name }, control);
+      await (engine.changeMembers?.({ kind: 'demote', name }, control) ?? unsupported());
     } catch (error) {
       if (error instanceof CoterieError && error.code === 'ERR_REMOVED') return this.close();
       throw error;
     }
     let removal: Promise<null> | undefined;
     this.#beforeStop = async () => {
-      removal = engine.leave(null, control);
+      removal = leave();
       await removal.catch(() => undefined);
     };
     await this.close();
     // A concurrent `close()` may have passed that step already. The engine then rejects with ERR_CLOSED.
-    await (removal ?? engine.leave(null, control));
+    await (removal ?? leave());
   }
 
   async #follow(): Promise<void> {
@@ -172,4 +173,10 @@ export class PeerHandle extends KvHandle implements Peer {
       // The engine has stopped. Its last status remains.
     }
   }
+}
+
+/** An application's own engine may lack the membership calls. */
+function unsupported(): Promise<never> {
+  const message = 'this engine does not support membership changes';
+  return Promise.reject(new CoterieError('ERR_PROTOCOL', { message, outcome: 'not-applied' }));
 }

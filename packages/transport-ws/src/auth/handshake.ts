@@ -105,7 +105,9 @@ export class Handshake {
 
   /** Whether the other end's certificate is for a peer's host or name. Without TLS there is none to contradict. */
   isCertifiedAs(peer: TransportPeer): boolean {
-    return !(this.#socket instanceof TLSSocket) || isNamed(this.#socket, peer);
+    const socket = this.#socket;
+    const names = [peer.name, this.#rules.serviceName ?? peer.name];
+    return !(socket instanceof TLSSocket) || names.some((name) => isNamed(socket, { ...peer, name }));
   }
 
   get #isTrusted(): boolean {
