@@ -31,6 +31,8 @@ export type {
   ListenOptions,
   Logger,
   PeerOptions,
+  ReplicaOptions,
+  DiscoveryService,
 } from '@coterie/peer';
 export type { Members, Peer, PeerClosed, Quotas } from '@coterie/peer';
 export type { MemberInfo, PeerDiagnostics, PeerRole, PeerState, PeerStatus, QuotaInfo } from '@coterie/peer';

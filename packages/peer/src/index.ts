@@ -29,7 +29,8 @@ export {
   type QuotaInfo,
 } from './api/engine.js';
 export { openPeer, openPeerEngine } from './open-peer.js';
-export type { ClusterOptions, ListenOptions, PeerOptions } from './options/peer-options.js';
+export type { DiscoveryService } from './options/discovery-options.js';
+export type { ClusterOptions, ListenOptions, PeerOptions, ReplicaOptions } from './options/peer-options.js';
 export type { Members, Peer, PeerClosed, Quotas } from './api/peer.js';
 export type { MemberChange } from './api/members.js';
 export { memberCalls } from '@coterie/session';

@@ -9,11 +9,13 @@ import { PeerEngine } from './calls/peer-engine.js';
 import { PeerHandle } from './calls/peer-handle.js';
 import { ClientServer } from './clients/client-server.js';
 import { diskStorage, memoryStorage } from './data-dir/port-storage.js';
+import { configuredDiscovery, type ConfiguredDiscovery } from './discovery/configured-source.js';
+import { completeOptions } from './discovery/replica-defaults.js';
 import { EngineMeter } from './metrics/engine-meter.js';
 import { warnOfIgnoredOptions } from './options/ignored-options.js';
 import { advertisedUrl } from './options/join-options.js';
 import { resolvePeerLimits } from './options/peer-limits.js';
-import { asksForCertificates, checkPeerOptions, type PeerOptions } from './options/peer-options.js';
+import { asksForCertificates, type PeerOptions, type ReplicaOptions } from './options/peer-options.js';
 
 /**
  * Opens a cluster member in this process.
@@ -24,15 +26,15 @@ import { asksForCertificates, checkPeerOptions, type PeerOptions } from './optio
  * @throws CoterieError ERR_INVALID_ARGUMENT before anything is opened; ERR_DATA_DIR_MISMATCH, ERR_DATA_DIR_IN_USE or
  *   ERR_LISTEN before anything is written; ERR_CORRUPT, ERR_STORAGE
  */
-export function openPeer(options: PeerOptions): Promise<Peer> {
+export function openPeer(options: PeerOptions | ReplicaOptions): Promise<Peer> {
   return inRootContext(() => openPeerHandle(options));
 }
 
-async function openPeerHandle(options: PeerOptions): Promise<Peer> {
+async function openPeerHandle(options: PeerOptions | ReplicaOptions): Promise<Peer> {
   const open = await openPeerEngine(options);
   const closeTimeoutMs = options.closeTimeoutMs ?? 5000;
   return new PeerHandle({
-    name: options.name,
+    name: open.engine.status.name,
     engine: open.engine,
     limits: open.limits,
     closeTimeoutMs,
@@ -56,20 +58,23 @@ export interface OpenEngine {
 }
 
 /** Like {@link openPeer}, but returns the engine instead of a handle. */
-export async function openPeerEngine(options: PeerOptions): Promise<OpenEngine> {
-  checkPeerOptions(options);
+export async function openPeerEngine(given: PeerOptions | ReplicaOptions): Promise<OpenEngine> {
+  const options = await completeOptions(given);
   const { name, cluster } = options;
   const peers = cluster.peers ?? (cluster.solo === true ? { [name]: '' } : {});
   const url = advertisedUrl(options);
   const join = cluster.join && [...cluster.join];
+  const discovery = configuredDiscovery(cluster);
   // A single peer grants no leader leases. With the option on, it would still wait for them to expire.
-  const leaseReads = (Object.keys(peers).length > 1 || join !== undefined) && options.leaseReads === true;
+  const leaseReads =
+    (Object.keys(peers).length > 1 || (join ?? discovery) !== undefined) && options.leaseReads === true;
   const limits = resolvePeerLimits(options.limits, { ...options, leaseReads });
   const ownClock = new SystemClock();
   const logger = guardedLogger(options.logger);
   warnOfIgnoredOptions(options, logger);
   const clients = new ClientServer(options.clients, logger, cluster.secret !== undefined);
-  const transport = cluster.solo === true ? undefined : (options.transport ?? wsTransport(options, clients, logger));
+  const transport =
+    cluster.solo === true ? undefined : (options.transport ?? wsTransport(options, clients, logger, discovery));
   const storage =
     options.dataDir === undefined ? memoryStorage() : diskStorage(options.dataDir, limits.checkpointBytes);
   const clock = options.clock ?? ownClock;
@@ -78,7 +83,7 @@ export async function openPeerEngine(options: PeerOptions): Promise<OpenEngine> 
   const engine = new PeerEngine({
     name,
     clusterId: cluster.id,
-    ...{ url, peers: { ...peers }, join: join && (() => join) },
+    ...{ url, peers: { ...peers }, join: join && (() => join), discovery: discovery?.parts },
     ...{ learner: options.learner ?? cluster.learner, zone: options.zone },
     ...{ joinTimeoutMs: options.limits?.['joinTimeoutMs'], clientNames: Object.keys(options.clients ?? {}) },
     ports: { clock, turns: systemTurns, wall: systemWall, random: systemRandom },
@@ -117,7 +122,12 @@ function holdsProcess(transport: Transport | undefined): transport is Transport 
   return typeof ref === 'function' && typeof unref === 'function';
 }
 
-function wsTransport(options: PeerOptions, clients: ClientServer, logger: Logger): Transport {
+function wsTransport(
+  options: PeerOptions,
+  clients: ClientServer,
+  logger: Logger,
+  discovery?: ConfiguredDiscovery,
+): Transport {
   const { listen } = options;
   if (listen === undefined) {
     throw new CoterieError('ERR_INVALID_ARGUMENT', { message: 'listen is required', argument: 'listen' });
@@ -132,6 +142,7 @@ function wsTransport(options: PeerOptions, clients: ClientServer, logger: Logger
         : { server: listen.server, path: listen.path },
     ...{ tls, origins, checkNames: true, lenient: lenient === true, insecure: insecure === true },
     secrets: typeof secret === 'string' ? [secret] : secret,
+    ...discovery?.dialling,
     clients,
     logger,
     random: systemRandom,

@@ -32,7 +32,7 @@ describe('options that cannot be', () => {
     ['datadir', { ...solo, datadir: 'x' }, 'is not an option: did you mean dataDir?'],
     ['dataDirectory', { ...solo, dataDirectory: 'x' }, 'is not an option: the options are name, dataDir, listen'],
     ['cluster', { name: 'a' }],
-    ['cluster', { name: 'a', cluster: { id: 'x' } }, 'needs peers, join or solo'],
+    ['cluster', { name: 'a', cluster: { id: 'x' } }, 'needs peers, join, dns, discovery or solo'],
     ['cluster', listWith({ solo: true }), 'takes only one of peers, solo'],
     ['cluster.id', { name: 'a', cluster: { solo: true } }],
     ['cluster.solo', { name: 'a', cluster: { id: 'x', solo: false } }],

@@ -307,7 +307,7 @@ export class PeerEngine implements Engine {
           error,
           timeoutMs ?? this.#parts.requestTimeoutMs,
           outcome,
-          replica !== undefined || this.#parts.join !== undefined,
+          replica !== undefined || (this.#parts.join ?? this.#parts.discovery) !== undefined,
         );
       throw outcome === undefined || error.outcome !== undefined ? error : errorForCall(error, outcome);
     }

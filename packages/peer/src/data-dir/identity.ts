@@ -24,7 +24,7 @@ export interface Identity {
   readonly clusterId: string;
   readonly name: string;
   readonly incarnation: string;
-  /** The progress of a bootstrap through DNS or a discovery service. Absent on members. */
+  /** The progress of a bootstrap through DNS or a discovery service. Ignored on members. */
   readonly bootstrap?: BootstrapRecord;
   /** The cluster that this directory promised to join, or is a member of. */
   readonly uid?: number;

@@ -42,6 +42,8 @@ export interface DiscoveryHost extends DiscoveryParts {
   failed(error: unknown): void;
 }
 
+/** No cluster has this uid. */
+const unknownUid = 0;
 const tickMs = 100;
 /** The pause between two lookups: on an empty peer, on a member without a leader, and on other members. */
 const searchPollMs = 500;
@@ -96,8 +98,8 @@ export class Discovery {
       this.#role = new Lookout({ ...this.#surroundings, name, incarnation, uid: uid!, hasLeader });
     } else {
       const search = (this.#role = this.#search(identity));
-      // A member that has given up its id must join again.
-      if (former?.memberId !== undefined) search.sawCluster(former.uid!);
+      // A peer takes a new incarnation, or keeps an address book, only after contact with a cluster.
+      if (former !== undefined || identity.book !== undefined) search.sawCluster(former?.uid ?? unknownUid);
     }
     this.#timer ??= this.#host.clock.setInterval(() => this.#guard((role) => this.#tick(role)), tickMs);
     this.#guard(() => this.#report());

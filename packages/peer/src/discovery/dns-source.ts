@@ -1,11 +1,20 @@
+import { isLoopback } from '@coterie/transport-ws';
 import { parseDnsName, type DnsName } from '../options/dns-name.js';
 import type { DiscoverySource, Listing } from './source.js';
 
+/** A host name or IP address, and a port. */
+export interface DnsEndpoint {
+  readonly name: string;
+  readonly port: number;
+}
+
 /** The DNS port. Both methods reject if there is no answer, and may resolve with an empty list. */
 export interface DnsResolver {
-  srv(name: string, signal: AbortSignal): Promise<readonly { readonly name: string; readonly port: number }[]>;
+  srv(name: string, signal: AbortSignal): Promise<readonly DnsEndpoint[]>;
   /** The A records (family 4) or the AAAA records (family 6) of a host. */
   addresses(host: string, family: 4 | 6, signal: AbortSignal): Promise<readonly string[]>;
+  /** Ends all pending queries. */
+  cancel?(): void;
 }
 
 /**
@@ -31,20 +40,32 @@ export class DnsSource implements DiscoverySource {
   async list(self: { readonly url: string }, signal: AbortSignal): Promise<Listing> {
     const { protocol, hostname, pathname, search } = new URL(self.url);
     const path = (pathname === '/' ? '' : pathname) + search;
-    const endpoints = await this.#endpoints(hostname.startsWith('[') ? 6 : 4, signal);
-    const urls = endpoints.map((endpoint) => `${protocol}//${endpoint}${path}`).filter((url) => URL.canParse(url));
-    return { urls, rank: 0 };
+    const family = hostname.startsWith('[') ? 6 : 4;
+    let endpoints = await this.#endpoints(family, signal);
+    if (protocol === 'ws:' && isLoopback(hostname))
+      endpoints = await Promise.all(endpoints.map((endpoint) => this.#asLoopback(endpoint, family, signal)));
+    const urls = endpoints.map(
+      ({ name, port }) => `${protocol}//${name.includes(':') ? `[${name}]` : name}:${port}${path}`,
+    );
+    return { urls: urls.filter((url) => URL.canParse(url)), rank: 0 };
   }
 
-  async #endpoints(family: 4 | 6, signal: AbortSignal): Promise<readonly string[]> {
+  async close(): Promise<void> {
+    this.#resolver.cancel?.();
+  }
+
+  async #endpoints(family: 4 | 6, signal: AbortSignal): Promise<readonly DnsEndpoint[]> {
     const { host, port } = this.#target;
-    if (port !== undefined) {
-      const addresses = await this.#addresses(host, family, signal);
-      return addresses.map((address) => `${address.includes(':') ? `[${address}]` : address}:${port}`);
-    }
-    const records = await this.#resolver.srv(host, signal);
+    if (port !== undefined) return (await this.#addresses(host, family, signal)).map((name) => ({ name, port }));
     // The target '.' means that the service is not available (RFC 2782).
-    return records.filter(({ name }) => name !== '' && name !== '.').map((each) => `${each.name}:${each.port}`);
+    return (await this.#resolver.srv(host, signal)).filter(({ name }) => name !== '' && name !== '.');
+  }
+
+  /** Without TLS, a transport dials only loopback, which it cannot recognise behind a host name. */
+  async #asLoopback(endpoint: DnsEndpoint, family: 4 | 6, signal: AbortSignal): Promise<DnsEndpoint> {
+    if (this.#target.port !== undefined || isLoopback(endpoint.name)) return endpoint;
+    const [address = ''] = await this.#addresses(endpoint.name, family, signal).catch(() => []);
+    return isLoopback(address) ? { name: address, port: endpoint.port } : endpoint;
   }
 
   /**

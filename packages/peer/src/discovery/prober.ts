@@ -1,3 +1,4 @@
+import { CoterieError } from '@coterie/errors';
 import type { Clock, LinkFault } from '@coterie/raft';
 import { decodeAnnouncement, encodeAnnouncement, type Announcement } from './announcement.js';
 import type { Contact, Contacts } from './contacts.js';
@@ -64,6 +65,11 @@ export class Prober {
 const unintelligible: LinkFault = { reason: 'foreign', detail: 'its answer is not a discovery announcement' };
 
 function faultOf(error: unknown): LinkFault {
+  // The transport refuses to dial the address.
+  if (error instanceof CoterieError && error.code === 'ERR_INVALID_ARGUMENT') {
+    const detail = `${error.message.replace(/^url: /, '')} (see listen.tls, cluster.secret and cluster.insecure)`;
+    return { reason: 'no-answer', detail };
+  }
   const { fault, cause } = (error ?? {}) as { readonly fault?: LinkFault; readonly cause?: { fault?: LinkFault } };
   return { reason: (fault ?? cause?.fault)?.reason ?? 'no-answer', detail: messageOf(error) };
 }

@@ -118,7 +118,7 @@ export class Search {
         poller.recordedUid === undefined
           ? 'empty the data directory of this peer and restart it'
           : 'use a new cluster.discovery.token and empty data directories';
-      return `the cluster is already bootstrapped (uid ${existing}), and none of its members answers. If it is gone for good, ${remedy}`;
+      return `the cluster is already bootstrapped, and none of its members answers. If it is gone for good, ${remedy}`;
     }
     if (this.#bootstrap.committed !== undefined)
       return `the new cluster must be recorded under its token first${poller.failure === undefined ? '' : `: ${poller.failure}`}`;

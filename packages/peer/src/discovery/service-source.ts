@@ -8,6 +8,8 @@ const registrationTtlMs = 10_000;
 /** The most registrations that are read. It is several times the size of the largest cluster. */
 const registrationsMax = 256;
 
+type OpenedKv = AnyKv & { close?(): Promise<void>; unref?(): unknown };
+
 /**
  * Finds peers in another store. Its keys are under `coterie/discovery/<token>/`:
  *
@@ -21,7 +23,7 @@ export class ServiceSource implements DiscoverySource {
   readonly #given: DiscoveryService['kv'];
   readonly #prefix: string;
   /** The store that was opened through a function. */
-  #opened: Promise<AnyKv & { close?: () => Promise<void> }> | undefined;
+  #opened: Promise<OpenedKv> | undefined;
   #lease: Lease | undefined;
 
   constructor(kv: DiscoveryService['kv'], token: string) {
@@ -65,7 +67,7 @@ export class ServiceSource implements DiscoverySource {
   async #kv(): Promise<Kv> {
     const given = this.#given;
     try {
-      const kv = typeof given === 'function' ? await (this.#opened ??= given()) : given;
+      const kv = typeof given === 'function' ? await (this.#opened ??= open(given)) : given;
       return kv.withEncoding({ key: 'utf8', value: 'utf8' });
     } catch (error) {
       this.#opened = undefined;
@@ -87,6 +89,13 @@ export class ServiceSource implements DiscoverySource {
     if (!(error instanceof CoterieError) || error.code !== 'ERR_LEASE_NOT_FOUND') throw error;
     this.#lease = undefined;
   }
+}
+
+/** The peer decides whether the process stays alive. */
+async function open(opener: () => Promise<OpenedKv>): Promise<OpenedKv> {
+  const kv = await opener();
+  kv.unref?.();
+  return kv;
 }
 
 interface Registration {

@@ -19,6 +19,6 @@ export interface DiscoverySource {
   list(self: { readonly name: string; readonly url: string }, signal: AbortSignal): Promise<Listing>;
   /** Records the cluster's uid unless one is recorded already. Returns the recorded uid. */
   record?(uid: number, signal: AbortSignal): Promise<number>;
-  /** Removes the local peer's registration. */
+  /** Removes the local peer's registration, and releases the source's resources. */
   close?(signal: AbortSignal): Promise<void>;
 }

@@ -34,6 +34,7 @@ export class Joining {
   readonly #joiner: Joiner | undefined;
   readonly #requests: Requests;
   readonly #timer: unknown;
+  readonly #joined: (identity: Identity) => void;
   #done = false;
 
   /** @param after why a former member rejoins */
@@ -44,6 +45,7 @@ export class Joining {
     this.#host = host;
     this.#requests = new Requests(transport, clock);
     const common = this.#joinerHost(identity, outcomes);
+    this.#joined = (next) => common.joined(next);
     this.#joiner = directory.others.length === 0 ? undefined : new Joiner(common, identity, directory.url);
     const during = (work: () => void): void => host.runIfCurrent(this, () => void (this.#done || work()));
     const seeds = (): readonly Destination[] => this.#seeds(identity, common.joinOnly === true);
@@ -62,6 +64,11 @@ export class Joining {
 
   onControl(link: NodeId, message: ControlMessage): void {
     if (!this.#done && link !== 0) this.#joiner?.onControl(link, message);
+  }
+
+  /** Discovery has made this peer a founder. */
+  found(identity: Identity): void {
+    if (!this.#done) this.#joined(identity);
   }
 
   leave(): void {

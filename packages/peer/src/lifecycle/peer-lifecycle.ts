@@ -14,10 +14,12 @@ import type { ControlMessage } from '../network/control-message.js';
 import { LinkDirectory } from '../network/link-directory.js';
 import { MemberTransport } from '../network/member-transport.js';
 import { noTransport } from '../network/no-transport.js';
+import { withBoundPort } from '../options/host-defaults.js';
 import { asCoterieError, closedError, DamagedStore, removedError } from '../replica/peer-errors.js';
 import type { Replica } from '../replica/replica.js';
 import { Joining } from './joining.js';
 import { LatestValue } from './latest-value.js';
+import { PeerDiscovery } from './peer-discovery.js';
 import { supportedLevel, type PeerParts } from './peer-parts.js';
 import { PendingCalls } from './pending-calls.js';
 import { prepareToStop } from './prepare-to-stop.js';
@@ -43,6 +45,7 @@ export class PeerLifecycle {
   readonly #transport: MemberTransport;
   readonly #host: RunningHost;
   readonly #rebuilds: RebuildBudget;
+  readonly #discovery: PeerDiscovery | undefined;
   #stage: Stage = { name: 'starting', replica: undefined, refusal: undefined };
   /** The pending transition to the next stage. Never rejects. */
   #transition: Promise<void> = Promise.resolve();
@@ -53,7 +56,8 @@ export class PeerLifecycle {
   #left = false;
   #closing: Promise<null> | undefined;
 
-  constructor(parts: PeerParts, deadlines: Deadlines) {
+  constructor(given: PeerParts, deadlines: Deadlines) {
+    const parts = given.discovery === undefined ? given : { ...given, join: () => this.#discovery!.joinUrls() };
     const directory = new LinkDirectory(parts.name, parts.peers, parts.url);
     const view = new ClusterView(parts, directory);
     const links = parts.transport ?? noTransport;
@@ -97,6 +101,12 @@ export class PeerLifecycle {
       damaged: (member, error) => ends(member, () => this.#rebuild(member.identity, error, member.replica)),
       rolledBack: (member, error) => ends(member, () => this.#resetIdentity(member.replica, error)),
     };
+    this.#discovery =
+      parts.discovery &&
+      new PeerDiscovery(this.#host, parts.discovery, {
+        founded: (identity) => (this.#stage.name === 'joining' ? this.#stage.found(identity) : undefined),
+        failed: (error) => this.#fail(error),
+      });
   }
 
   get tracedCommits(): EngineStream<TracedCommit> {
@@ -160,7 +170,7 @@ export class PeerLifecycle {
       directory.enter(found ?? {});
       await this.#listen();
       // With port 0, the address is known only now.
-      directory.url ||= this.#transport.address ?? '';
+      directory.url = withBoundPort(directory.url, this.#transport.address);
     }
     try {
       await storage.open();
@@ -176,6 +186,7 @@ export class PeerLifecycle {
         await this.#bootstrapAlone(identity);
       else this.#startJoining(identity);
     } catch (error) {
+      this.#discovery?.stop();
       await this.#transport.close();
       await storage.release();
       throw asCoterieError(error, 'the data directory cannot be opened');
@@ -188,6 +199,7 @@ export class PeerLifecycle {
       onForwarded: (bytes) => this.#stage.replica?.node.receiveForwarded(bytes),
       onControl: (link, message) => this.#onControl(link, message),
       onRequest: (caller, message) => this.#onRequest(caller, message),
+      onOtherRequest: (caller, bytes) => this.#discovery?.onRequest(caller, bytes) ?? new Uint8Array(),
       onSnapshot: (from, meta) =>
         this.#stage.onSnapshot?.(from, meta) ?? Promise.reject(new Error('no snapshot is wanted now')),
       onUnreachable: (member, reason) => this.#stage.replica?.node.unreachable(member, reason),
@@ -235,6 +247,7 @@ export class PeerLifecycle {
     const renew = (reason: CoterieError): void => this.#resetIdentity(undefined, reason);
     this.view.directory.enter(identity);
     this.#enter(new Joining(this.#host, identity, after, { joined, renew }));
+    this.#discovery?.follow(identity);
   }
 
   async #bootstrapAlone(identity: Identity): Promise<void> {
@@ -263,6 +276,7 @@ export class PeerLifecycle {
     const { directory } = this.view;
     directory.enter(identity);
     this.#transport.enter(identity.uid!, identity.memberId!);
+    this.#discovery?.follow(identity);
     const condemned = this.#parts.storage.condemned();
     if (condemned !== undefined) {
       this.#rebuild(identity, new CoterieError('ERR_CORRUPT', { message: condemned.reason }), undefined);
@@ -350,6 +364,7 @@ export class PeerLifecycle {
   #end(state: Stopped['state'], error: CoterieError): Stopped {
     const stopped: Stopped = { name: 'stopped', state, replica: this.#stage.replica, refusal: error };
     this.#enter(stopped);
+    this.#discovery?.stop();
     this.pendingCalls.fail(error);
     return stopped;
   }
@@ -380,10 +395,10 @@ export class PeerLifecycle {
     if (serving !== undefined) await deadlines.within(serving.machine.checkpointIfWorth(), limitMs / 8);
     const stopped = this.#stage.name === 'stopped' ? this.#stage : this.#end(undefined, closed);
     const { replica } = stopped;
-    const transport = this.#transport.close();
+    const network = [this.#transport.close(), this.#discovery?.close(deadlines, limitMs / 8)];
     await deadlines.within(this.#transition, limitMs / 4);
     const ending = Promise.allSettled([replica?.close(closed), this.#transition]);
-    await deadlines.within(Promise.allSettled([ending, transport]), (limitMs * 3) / 8);
+    await deadlines.within(Promise.allSettled([ending, ...network]), (limitMs * 3) / 8);
     // Gives up on an unresponsive disk. This has no effect on a log that has closed.
     replica?.log.abandon();
     this.#previousLog?.abandon();

@@ -3,6 +3,7 @@ import type { MvccLimits } from '@coterie/kv/commands';
 import type { HistoryLimits } from '@coterie/mvcc';
 import type { CoreConfig, NodeOptions, Observer, Transport } from '@coterie/raft';
 import type { PeerStorage } from '../data-dir/storage.js';
+import type { DiscoveryParts } from '../discovery/discovery.js';
 import type { IntegrityOptions } from '../integrity/integrity-monitor.js';
 import type { MembershipPolicy } from '../membership/membership-policy.js';
 import type { EngineMeter } from '../metrics/engine-meter.js';
@@ -21,6 +22,8 @@ export interface PeerParts {
    * cluster of the static list.
    */
   readonly join?: (() => readonly string[]) | undefined;
+  /** Finds members through DNS or a discovery service, and bootstraps if there are none. It replaces `join`. */
+  readonly discovery?: DiscoveryParts | undefined;
   /** Joins as a learner, and stays one. */
   readonly learner?: boolean | undefined;
   readonly zone?: string | undefined;

@@ -30,7 +30,7 @@ export function quotaInfos(replica: Replica): readonly QuotaInfo[] {
 
 /** Builds the result of `status()`. */
 export function statusOf(name: string, stage: Stage, view: ClusterView): PeerStatus {
-  const known = view.problems.list();
+  const known = view.problems.shown();
   const problems = known.length === 0 ? {} : { problems: known };
   const { replica } = stage;
   if (replica === undefined) {

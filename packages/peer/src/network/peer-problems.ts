@@ -47,6 +47,8 @@ const unlinkedMax = 16;
 
 /** Tracks the current problem of each peer. */
 export class PeerProblems {
+  /** What discovery has found. It is only shown, because its names may belong to another cluster. */
+  discovered: readonly PeerProblem[] = [];
   readonly #context: ProblemContext;
   readonly #logger: Logger;
   readonly #now: () => number;
@@ -97,6 +99,11 @@ export class PeerProblems {
     });
   }
 
+  /** The problems of the peers and of discovery, for users. */
+  shown(): readonly PeerProblem[] {
+    return [...this.list(), ...this.discovered];
+  }
+
   /** Whether a peer was reached, and its link has not failed since. */
   reached(link: NodeId): boolean {
     return this.#records.get(link)?.reached === true;
@@ -117,9 +124,10 @@ export class PeerProblems {
       const state = problem?.message() ?? (reached ? 'connected' : 'not heard of yet');
       return [`'${peer.name}' (${peer === self ? 'this peer' : peer.address}): ${state}`];
     });
+    clauses.push(...this.discovered.map(({ url, message }) => (url === '' ? message : `${url}: ${message}`)));
     if (clauses.length === 0) return 'There are no other peers';
     // The peer that bootstraps, or the majority, may be missing a peer that this one can reach.
-    const elsewhere = this.list().length === 0 ? '. This peer sees no problem: check the status of the others' : '';
+    const elsewhere = this.shown().length === 0 ? '. This peer sees no problem: check the status of the others' : '';
     return clauses.join('; ') + elsewhere;
   }
 

@@ -63,3 +63,10 @@ function ownAddress(wildcard: string, { interfaces }: HostFacts): string {
     throw invalid('listen.host', "is 0.0.0.0, but this host has only IPv6 addresses: use '::'");
   return (v4 ?? v6)?.address ?? '127.0.0.1';
 }
+
+/** The advertised URL, once the transport is listening at `bound`. It replaces an empty URL, or port 0. */
+export function withBoundPort(url: string, bound: string | undefined): string {
+  if (url === '') return bound ?? '';
+  const port = /:(\d+)(?:\/|$)/.exec(bound ?? '')?.[1];
+  return port === undefined ? url : url.replace(/:0(?=\/|$)/, `:${port}`);
+}

@@ -69,7 +69,10 @@ export function checkRole({ learner, zone, cluster }: JoinOptions): void {
     if (value !== undefined && typeof value !== 'boolean')
       throw invalid(argument, `must be a boolean, not ${shown(value)}`);
     if (value === true && (cluster.solo === true || (cluster.peers !== undefined && cluster.join === undefined)))
-      throw invalid(argument, 'needs cluster.join: the founders of a cluster are voters');
+      throw invalid(
+        argument,
+        'needs cluster.join, cluster.dns or cluster.discovery: the founders of a cluster are voters',
+      );
   }
   if (zone !== undefined && (typeof zone !== 'string' || zone === '' || zone.length > zoneLengthMax))
     throw invalid('zone', `must be a string of 1 to ${zoneLengthMax} characters, not ${shown(zone)}`);

@@ -7,6 +7,7 @@ import type { Server as HttpServer } from 'node:http';
 import type { Server as HttpsServer } from 'node:https';
 import type { SecureContextOptions } from 'node:tls';
 import { checkClients, type ClientAccount } from './client-accounts.js';
+import { checkDiscoveryOptions, type DiscoveryService } from './discovery-options.js';
 import { checkJoin, checkRole } from './join-options.js';
 import { checkedSecrets, isObject } from './value-checks.js';
 
@@ -24,13 +25,18 @@ interface ClusterBase {
   lenient?: boolean | undefined;
   /** Allows non-loopback addresses without TLS or without a secret. Default false. */
   insecure?: boolean | undefined;
+  /** With `dns` or `discovery`: the number of founders, 1 to 9. Without it, the peer only joins an existing cluster. */
+  expect?: number | undefined;
+  /** With `dns`: the DNS servers to use instead of the system's, as IP addresses with optional ports. */
+  dnsServers?: readonly string[] | undefined;
   /** The same as {@link PeerOptions.learner}. */
   learner?: boolean | undefined;
 }
 
 /**
- * The cluster to belong to: a static list (`peers`), the addresses of members to join through (`join`), or a single
- * peer (`solo`). With `join`, also beside `peers`, an empty data directory never bootstraps a cluster.
+ * The cluster to belong to: a static list (`peers`), the addresses of members to join through (`join`), a DNS name
+ * (`dns`), a discovery service (`discovery`), or a single peer (`solo`). With `join`, also beside `peers`, an empty data
+ * directory never bootstraps a cluster. See `docs/cluster-formation.md` for `dns` and `discovery`.
  */
 export type ClusterOptions = ClusterBase &
   (
@@ -38,11 +44,13 @@ export type ClusterOptions = ClusterBase &
         peers: Readonly<Record<string, string>>;
         join?: readonly string[] | undefined;
         dns?: undefined;
+        discovery?: undefined;
         solo?: undefined;
       }
-    | { join: readonly string[]; peers?: undefined; dns?: undefined; solo?: undefined }
-    | { dns: string; peers?: undefined; join?: undefined; solo?: undefined }
-    | { solo: true; peers?: undefined; join?: undefined; dns?: undefined }
+    | { join: readonly string[]; peers?: undefined; dns?: undefined; discovery?: undefined; solo?: undefined }
+    | { dns: string; peers?: undefined; join?: undefined; discovery?: undefined; solo?: undefined }
+    | { discovery: DiscoveryService; peers?: undefined; join?: undefined; dns?: undefined; solo?: undefined }
+    | { solo: true; peers?: undefined; join?: undefined; dns?: undefined; discovery?: undefined }
   );
 
 interface ListenBase {
@@ -123,6 +131,13 @@ export interface PeerOptions {
   autopilot?: Readonly<Record<string, unknown>> | undefined;
 }
 
+/** Options of {@link openPeer} that all replicas can share, with `cluster.dns`, `cluster.discovery` or `cluster.join`. */
+export interface ReplicaOptions extends Omit<PeerOptions, 'name'> {
+  /** Default: the name in `dataDir`, or else the host name followed by the listening address and port. */
+  name?: string | undefined;
+  cluster: ClusterOptions & { peers?: undefined; solo?: undefined };
+}
+
 /** Typed by the interfaces, so that a new option cannot be missing here. */
 const known: {
   readonly options: Readonly<Record<keyof PeerOptions, true>>;
@@ -137,7 +152,7 @@ const known: {
   },
   cluster: {
     ...{ id: true, secret: true, lenient: true, insecure: true, learner: true },
-    ...{ peers: true, join: true, dns: true, solo: true },
+    ...{ peers: true, join: true, dns: true, discovery: true, solo: true, expect: true, dnsServers: true },
   },
   listen: { port: true, host: true, tls: true, origins: true, server: true, path: true },
 };
@@ -217,15 +232,11 @@ function checkCluster(options: PeerOptions): void {
   }
   checkOptionNames('cluster.', cluster, known.cluster);
   checkName('cluster.id', cluster['id']);
-  const ways = ['peers', 'join', 'dns', 'solo'].filter((way) => cluster[way] !== undefined);
-  if (ways.length === 0) throw invalid('cluster', `needs peers, join or solo: ${listExample}, or ${aloneExample}`);
+  const ways = ['peers', 'join', 'dns', 'discovery', 'solo'].filter((way) => cluster[way] !== undefined);
+  if (ways.length === 0)
+    throw invalid('cluster', `needs peers, join, dns, discovery or solo: ${listExample}, or ${aloneExample}`);
   if (ways.length > 1 && ways.join() !== 'peers,join') throw invalid('cluster', `takes only one of ${ways.join(', ')}`);
-  if (ways[0] === 'dns') {
-    throw invalid(
-      `cluster.${ways[0]}`,
-      'is not supported in this version: list all peers with their addresses in cluster.peers',
-    );
-  }
+  checkDiscoveryOptions(cluster);
   checkedSecrets('cluster.secret', cluster['secret']);
   if (cluster['lenient'] !== undefined && typeof cluster['lenient'] !== 'boolean')
     throw invalid('cluster.lenient', `must be a boolean, not ${shown(cluster['lenient'])}`);
@@ -242,6 +253,18 @@ function checkCluster(options: PeerOptions): void {
   if (ways.includes('join'))
     checkJoin(cluster['join'], options.transport, (argument, url) => checkUrl(argument, url, anyScheme));
   if (ways.includes('peers')) checkPeers(options.name, cluster['peers'], anyScheme);
+  if (ways[0] === 'dns' || ways[0] === 'discovery') checkCanDiscover(`cluster.${ways[0]}`, options);
+}
+
+/** Discovered peers are not listed anywhere, so they need requests and the right to join. */
+function checkCanDiscover(argument: string, { cluster, listen, transport }: PeerOptions): void {
+  if (typeof transport?.start === 'function' && (transport.request === undefined || transport.setSelf === undefined))
+    throw invalid(argument, 'needs a transport with the methods request and setSelf');
+  if (cluster.secret === undefined && (asksForCertificates(listen) || cluster.lenient === true))
+    throw invalid(
+      'cluster.secret',
+      `is required with ${argument}: a certificate alone does not give the right to join`,
+    );
 }
 
 /** An application's server or a custom transport may also request certificates. */
@@ -279,7 +302,7 @@ function checkUrl(argument: string, url: unknown, anyScheme: boolean): asserts u
 }
 
 /** Refuses insecure addresses before the transport does, so that the error names the peer's option. */
-function checkReach({ name, cluster, listen, transport }: PeerOptions): void {
+function checkReach({ name, advertise, cluster, listen, transport }: PeerOptions): void {
   if (transport !== undefined || cluster.insecure === true || cluster.lenient === true) return;
   const proves = cluster.secret !== undefined || asksForCertificates(listen);
   const missing = proves ? 'without TLS' : 'without a cluster.secret to authenticate peers';
@@ -292,6 +315,8 @@ function checkReach({ name, cluster, listen, transport }: PeerOptions): void {
   const host = listen?.host;
   if (cluster.solo !== true && host !== undefined && !isLoopback(host) && !(proves && listen?.tls !== undefined))
     throw invalid('listen.host', `${host} is ${open}`);
+  if ((cluster.dns ?? cluster.discovery) !== undefined && advertise !== undefined && isOpen(advertise))
+    throw invalid('advertise', `${advertise} is ${open}`);
 }
 
 /** Whether mutual TLS is on, which requires a certificate authority. */

@@ -44,7 +44,7 @@ export function noLeaderError(
   const first = member ? '' : ' (a new cluster starts only when all its peers are connected)';
   const message = `no leader within ${timeoutMs} ms${first}. ${problems.describe()}`;
   const known = outcome === undefined ? {} : { outcome };
-  return new CoterieError('ERR_NO_LEADER', { message, problems: problems.list(), cause, ...known });
+  return new CoterieError('ERR_NO_LEADER', { message, problems: problems.shown(), cause, ...known });
 }
 
 export function removedError(): CoterieError {

@@ -31,7 +31,9 @@ test('an SRV answer that is too large for a datagram arrives whole', async () =>
   await using dns = await Dnsmasq.create();
   const targets = Array.from({ length: 64 }, (_, i) => `orders-${i}.orders.a-namespace-with-a-long-name.svc.test`);
   await dns.start(targets.map((target) => ({ name: '_coterie._tcp.orders.test', target, port: 7001 })));
-  expect(await list(dns, '_coterie._tcp.orders.test')).toEqual(targets.map((each) => `ws://${each}:7001`).sort());
+  expect(await list(dns, '_coterie._tcp.orders.test', 'wss://127.0.0.1:1')).toEqual(
+    targets.map((each) => `wss://${each}:7001`).sort(),
+  );
 });
 
 test('each lookup sees the current records, and a failure is not mistaken for a refused connection', async () => {

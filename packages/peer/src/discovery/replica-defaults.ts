@@ -1,0 +1,72 @@
+import os from 'node:os';
+import { invalid } from '@coterie/errors';
+import { systemRandom } from '@coterie/system';
+import { diskStorage } from '../data-dir/port-storage.js';
+import { defaultName, defaultUrl, isWildcard, type Endpoint, type HostFacts } from '../options/host-defaults.js';
+import {
+  checkPeerOptions,
+  type ListenOptions,
+  type PeerOptions,
+  type ReplicaOptions,
+} from '../options/peer-options.js';
+import { isObject } from '../options/value-checks.js';
+
+const thisHost: HostFacts = {
+  get hostname() {
+    return os.hostname();
+  },
+  get interfaces() {
+    return Object.values(os.networkInterfaces()).flatMap((addresses) => addresses ?? []);
+  },
+};
+
+/**
+ * Checks the options, and fills in `name` and `advertise` for a peer that finds its cluster by `dns`, `discovery` or
+ * `join`. It reads the data directory, but writes nothing.
+ *
+ * @throws CoterieError ERR_INVALID_ARGUMENT that names the option; ERR_DATA_DIR_IN_USE, ERR_CORRUPT
+ */
+export async function completeOptions(given: PeerOptions | ReplicaOptions, host = thisHost): Promise<PeerOptions> {
+  const { peers, join, dns, discovery } = isObject(given) && isObject(given.cluster) ? given.cluster : noCluster;
+  if (peers !== undefined || (join ?? dns ?? discovery) === undefined) {
+    checkPeerOptions(given as PeerOptions);
+    return given as PeerOptions;
+  }
+  const { name = 'unnamed' } = given;
+  checkPeerOptions({ ...given, name });
+  const endpoint = given.listen && endpointOf(given.listen);
+  // Without a wildcard or a shared server, `advertisedUrl` has the default, and checks it against `cluster.join`.
+  const derived = endpoint !== undefined && (join === undefined || isWildcard(endpoint.host) || given.listen?.server);
+  const advertise = given.advertise ?? (derived ? defaultUrl(endpoint, host) : undefined);
+  if (advertise === undefined && endpoint === undefined) {
+    const when = given.listen === undefined ? 'with transport' : 'unless listen.server is already listening on a port';
+    throw invalid('advertise', `is required ${when}: the address at which the other members reach this peer`);
+  }
+  const chosen = given.name ?? (await storedName(given.dataDir)) ?? defaultName(host, nameParts(endpoint, advertise));
+  return { ...given, name: chosen, advertise };
+}
+
+const noCluster: Readonly<Record<string, undefined>> = {};
+
+function endpointOf({ server, path = '/', tls, host = '127.0.0.1', port }: ListenOptions): Endpoint | undefined {
+  if (server === undefined) return { secure: tls !== undefined, host, port, path: '/' };
+  const bound = server.address();
+  if (bound === null || typeof bound === 'string') return undefined;
+  return { secure: 'setSecureContext' in server, host: bound.address, port: bound.port, path };
+}
+
+/** A member keeps its name with its disk, even when the host name or the port changes. */
+async function storedName(dataDir: string | undefined): Promise<string | undefined> {
+  if (dataDir === undefined) return undefined;
+  const storage = diskStorage(dataDir);
+  await storage.untilLeft();
+  return storage.inspect()?.name;
+}
+
+/** What distinguishes this replica from others on the same host. */
+function nameParts(endpoint: Endpoint | undefined, advertise = ''): readonly string[] {
+  if (endpoint === undefined) return [advertise.replace(/^[^:]*:\/*/, '')];
+  const { host, port } = endpoint;
+  const suffix = port === 0 ? systemRandom.nextInt(2 ** 32).toString(16) : String(port);
+  return isWildcard(host) || host === '127.0.0.1' ? [suffix] : [host, suffix];
+}

@@ -1,0 +1,119 @@
+import fs from 'node:fs';
+import { createServer } from 'node:http';
+import os, { type NetworkInterfaceInfo } from 'node:os';
+import path from 'node:path';
+import { checkName } from '@coterie/kv';
+import { describe, expect, test } from 'vitest';
+import { completeOptions } from '../../src/discovery/replica-defaults.js';
+import { openPeer, type ReplicaOptions } from '../../src/index.js';
+import { parseDnsName, serviceNameOf } from '../../src/options/dns-name.js';
+import { defaultName } from '../../src/options/host-defaults.js';
+
+const dns = 'orders.test:7001';
+const kv = { withEncoding: () => undefined };
+
+function host(hostname: string, ...addresses: string[]): NonNullable<Parameters<typeof completeOptions>[1]> {
+  const interfaces = ['127.0.0.1', ...addresses].map(
+    (address, i) =>
+      ({ address, family: address.includes(':') ? 'IPv6' : 'IPv4', internal: i === 0 }) as NetworkInterfaceInfo,
+  );
+  return { hostname, interfaces };
+}
+
+/** Only checks and completes the options, so nothing is bound or resolved. */
+async function complete(options: object, facts = host('web-0', 'fe80::1', 'fd00::4', '10.0.0.4')): Promise<string> {
+  const given = { listen: { port: 7001 }, cluster: { id: 'orders', dns, insecure: true }, ...options };
+  const { name, advertise } = await completeOptions(given as ReplicaOptions, facts);
+  return `${name} ${advertise}`;
+}
+
+describe('bad discovery options name the option', () => {
+  test.each([
+    ['cluster.dns', { dns: '' }, /SRV name .* or host:port/],
+    ['cluster.dns', { dns: 'ws://orders.test:7001' }, /host:port/],
+    ['cluster.dns', { dns: ['orders.test'] }, /host:port/],
+    ['cluster.dns', { dns: '10.0.0.1:7001' }, /cluster\.join/],
+    ['cluster.dns', { dns: 'orders.test:0' }, /1 to 65535/],
+    ['cluster.dns', { dns: '_c._tcp.orders.test:7001' }, /remove ':7001'/],
+    ['cluster.dnsServers', { dns, dnsServers: '127.0.0.1' }, /list of IP addresses/],
+    ['cluster.dnsServers', { dns, dnsServers: [] }, /list of IP addresses/],
+    ['cluster.dnsServers[1]', { dns, dnsServers: ['[::1]:53', 'dns.test'] }, /IP address/],
+    ['cluster.dnsServers[0]', { dns, dnsServers: ['127.0.0.1:0'] }, /IP address/],
+    ['cluster.dnsServers', { discovery: { kv, token: 't' }, dnsServers: ['::1'] }, /without cluster\.dns/],
+    ['cluster.expect', { dns, expect: 0 }, /1 to 9/],
+    ['cluster.expect', { dns, expect: 10 }, /1 to 9/],
+    ['cluster.expect', { dns, expect: '3' }, /Number\(\)/],
+    ['cluster.expect', { join: ['ws://127.0.0.1:1'], expect: 3 }, /without cluster\.dns or cluster\.discovery/],
+    ['cluster.discovery', { discovery: 'token' }, /must be an object/],
+    ['cluster.discovery.kv', { discovery: { token: 't' } }, /must be a Kv/],
+    ['cluster.discovery.kv', { discovery: { kv: Promise.resolve(kv), token: 't' } }, /await it/],
+    ['cluster.discovery.token', { discovery: { kv, token: 'a/b' } }, /letters/],
+    ['cluster.discovery.tokn', { discovery: { kv, tokn: 't' } }, /did you mean cluster\.discovery\.token/],
+    ['cluster', { dns, discovery: { kv, token: 't' } }, /only one of/],
+    ['cluster', { dns, join: ['ws://127.0.0.1:1'] }, /only one of/],
+  ])('%s in %j', async (argument, cluster, message) => {
+    await expect(complete({ cluster: { id: 'orders', ...cluster } })).rejects.toMatchObject({
+      code: 'ERR_INVALID_ARGUMENT',
+      argument,
+      message: expect.stringMatching(message),
+    });
+  });
+
+  test.each([
+    ['name', { name: '' }],
+    ['name', { name: null }],
+    ['name', { cluster: { id: 'orders', peers: { a: 'ws://127.0.0.1:1' }, join: ['ws://127.0.0.1:1'] } }],
+    ['advertise', { listen: { server: createServer(), path: '/coterie' } }],
+    ['advertise', { advertise: 'ws://a.test:1', cluster: { id: 'orders', dns } }],
+    ['cluster.secret', { listen: { port: 7001, tls: { cert: 'c', key: 'k', ca: 'a' } } }],
+    ['cluster.dns', { listen: undefined, transport: { start: () => undefined } }],
+  ])('%s in case %#', async (argument, options) => {
+    await expect(complete(options)).rejects.toMatchObject({ code: 'ERR_INVALID_ARGUMENT', argument });
+  });
+});
+
+describe('default names and addresses', () => {
+  test.each([
+    [{ port: 7001 }, 'web-0-7001 ws://127.0.0.1:7001'],
+    [{ port: 7002, host: '0.0.0.0' }, 'web-0-7002 ws://10.0.0.4:7002'],
+    [{ port: 7001, host: '::', tls: { cert: 'c', key: 'k' } }, 'web-0-7001 wss://10.0.0.4:7001'],
+    [{ port: 7001, host: '127.0.0.2' }, 'web-0-127.0.0.2-7001 ws://127.0.0.2:7001'],
+    [{ port: 7001, host: 'fd00::4' }, 'web-0-fd00-4-7001 ws://[fd00::4]:7001'],
+  ])('follow listen %j', async (listen, expected) => {
+    expect(await complete({ listen })).toBe(expected);
+  });
+
+  test('apply to join too, and give way to explicit values', async () => {
+    const cluster = { id: 'orders', join: ['ws://10.0.0.1:7001'], insecure: true };
+    expect(await complete({ cluster, listen: { port: 7001, host: '0.0.0.0' } })).toBe('web-0-7001 ws://10.0.0.4:7001');
+    expect(await complete({ name: 'a', advertise: 'ws://a.test:1' })).toBe('a ws://a.test:1');
+  });
+
+  test('use IPv6 on a host without IPv4, if the peer listens on it', async () => {
+    const facts = host('web-0', 'fe80::1', 'fd00::4');
+    expect(await complete({ listen: { port: 1, host: '::' } }, facts)).toBe('web-0-1 ws://[fd00::4]:1');
+    await expect(complete({ listen: { port: 1, host: '0.0.0.0' } }, facts)).rejects.toThrow("use '::'");
+  });
+
+  test('keep the name that the data directory has', async () => {
+    const dataDir = fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-name-'));
+    try {
+      await (await openPeer({ name: 'old-host-7001', dataDir, cluster: { id: 'orders', solo: true } })).close();
+      expect(await complete({ dataDir })).toBe('old-host-7001 ws://127.0.0.1:7001');
+    } finally {
+      fs.rmSync(dataDir, { recursive: true, force: true });
+    }
+  });
+
+  test('are valid and distinct for any host names', () => {
+    const hostnames = ['', "Ann's Mac", '東京', '大阪', `${'x'.repeat(200)}1`, `${'x'.repeat(200)}2`, '_db'];
+    const names = hostnames.map((hostname) => defaultName(host(hostname), ['7001']));
+    for (const name of names) checkName('name', name);
+    expect(new Set(names).size).toBe(hostnames.length);
+  });
+
+  test('a shared certificate is for the DNS name without its SRV labels', () => {
+    const names = ['_coterie._tcp.orders.test.', 'orders.test:7001'].map((name) => serviceNameOf(parseDnsName(name)));
+    expect(names).toEqual(['orders.test', 'orders.test']);
+  });
+});
