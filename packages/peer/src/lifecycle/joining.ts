@@ -1,5 +1,5 @@
 import type { CoterieError } from '@coterie/errors';
-import type { NodeId } from '@coterie/raft';
+import type { NodeId, TransportCaller } from '@coterie/raft';
 import type { Identity } from '../data-dir/identity.js';
 import { mayBootstrap } from '../membership/identity-check.js';
 import { Joiner, type JoinerHost } from '../membership/joiner.js';
@@ -36,6 +36,8 @@ export class Joining {
   readonly #timer: unknown;
   readonly #joined: (identity: Identity) => void;
   #done = false;
+  /** The member that last looked for this peer's name here. */
+  #caller: Destination | undefined;
 
   /** @param after why a former member rejoins */
   constructor(host: StageHost, identity: Identity, after: CoterieError | undefined, outcomes: JoiningOutcomes) {
@@ -48,12 +50,16 @@ export class Joining {
     this.#joined = (next) => common.joined(next);
     this.#joiner = directory.others.length === 0 ? undefined : new Joiner(common, identity, directory.url);
     const during = (work: () => void): void => host.runIfCurrent(this, () => void (this.#done || work()));
-    const seeds = (): readonly Destination[] => this.#seeds(identity, common.joinOnly === true);
+    const seeds = (): readonly Destination[] => [
+      ...this.#seeds(identity, common.joinOnly === true),
+      ...(this.#caller === undefined ? [] : [this.#caller]),
+    ];
     const byUrl = new UrlJoiner({ ...common, requests: this.#requests, seeds, during }, identity);
     const reason = after?.code === 'ERR_CORRUPT' ? 'rolled-back' : 'not-admitted';
     const tick = (): void =>
       during(() => {
         if (after !== undefined) view.problems.report({ name: identity.name, reason }, after);
+        if (this.#joiner !== undefined && this.#caller !== undefined && byUrl.knowsLeader) this.#joiner.changed = true;
         this.#joiner?.tick();
         if (transport.carriesRequests && !this.#done) byUrl.tick();
         if (view.changed(undefined)) host.changed();
@@ -64,6 +70,14 @@ export class Joining {
 
   onControl(link: NodeId, message: ControlMessage): void {
     if (!this.#done && link !== 0) this.#joiner?.onControl(link, message);
+  }
+
+  /** A leader calls its silent members. So a wiped member finds its cluster even if its options name only former ones. */
+  onRequest({ credential }: TransportCaller, message: ControlMessage): undefined {
+    const { name } = this.#host.parts;
+    const wanted = credential === 'cluster' && message.book?.members.some((member) => member.name === name) === true;
+    if (wanted && message.type === 'who' && message.url !== undefined)
+      this.#caller = { name: message.name, address: message.url };
   }
 
   /** Discovery has made this peer a founder. */

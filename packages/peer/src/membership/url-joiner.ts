@@ -42,6 +42,10 @@ export class UrlJoiner {
     this.#identity = identity;
   }
 
+  get knowsLeader(): boolean {
+    return this.#leader !== undefined;
+  }
+
   /** Called until this peer is a member. */
   tick(): void {
     if (this.#round !== undefined && this.#host.now() - this.#round.begunMs >= roundMsMax) this.#endRound();

@@ -22,7 +22,7 @@ interface Problem {
 
 interface PeerRecord {
   peer: Link;
-  /** Link faults are not shown before this time. */
+  /** A refusal of the link is not shown before this time. */
   graceUntilMs: number;
   reached: boolean;
   link: Problem | undefined;
@@ -42,6 +42,7 @@ const loggedMax = 8;
 
 /** The two ends of a new link learn of it at different times, and refuse each other until both have. */
 const graceMs = 3000;
+const refusals: readonly (ProblemReason | undefined)[] = ['other-list', 'misdirected', 'one-way', 'unreachable'];
 /** The most peers without a link whose problems are shown. */
 const unlinkedMax = 16;
 
@@ -164,6 +165,7 @@ export class PeerProblems {
     const message = (): string => `this peer does not dial it (${detail}): correct its address with members.update`;
     this.#change(id, (record) => {
       record.reached = false;
+      record.graceUntilMs = 0;
       record.link = { reason: 'unreachable', detail, message };
     });
   }
@@ -235,5 +237,5 @@ function detailOf({ reason, detail, callsFrom = '' }: LinkFault): string {
 function worst({ peer, graceUntilMs, link, report }: PeerRecord, nowMs: number): Problem | undefined {
   // A protocol-level report is more specific than the link's state.
   if (report !== undefined && report.untilMs > nowMs) return report;
-  return peer.quiet === true || graceUntilMs !== 0 ? undefined : link;
+  return peer.quiet === true || (graceUntilMs !== 0 && refusals.includes(link?.reason)) ? undefined : link;
 }
