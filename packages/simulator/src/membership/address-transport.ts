@@ -1,5 +1,6 @@
 import { CoterieError } from '@coterie/errors';
 import type {
+  LinkFaultReason,
   MemoryNetwork,
   Message,
   NodeId,
@@ -8,7 +9,6 @@ import type {
   Transport,
   TransportHandler,
   TransportPeer,
-  UnreachableReason,
 } from '@coterie/raft';
 import type { ProcessTime, VirtualTime } from '@coterie/raft/testing';
 
@@ -40,6 +40,8 @@ export class AddressSpace {
   constructor(
     readonly network: MemoryNetwork,
     readonly time: VirtualTime,
+    /** Whether transports call `onLink`, which is optional. */
+    readonly reportsLinks: boolean,
   ) {}
 }
 
@@ -57,6 +59,8 @@ export class AddressTransport implements Transport {
   /** Settles each open request. */
   readonly #requests = new Map<number, (response: Uint8Array | Error) => void>();
   readonly #refusals = new Set<NodeId>();
+  /** The last reported state of each link: healthy, or the reason of its fault. */
+  readonly #states = new Map<NodeId, LinkFaultReason | 'healthy'>();
   #peers = new Map<NodeId, TransportPeer>();
   #handler: TransportHandler | undefined;
   #self: TransportPeer = { id: 0, name: '', address: '' };
@@ -103,6 +107,7 @@ export class AddressTransport implements Transport {
 
   setPeers(peers: readonly TransportPeer[]): void {
     this.#peers = new Map(peers.map((peer) => [peer.id, peer]));
+    for (const link of this.#states.keys()) if (!this.#peers.has(link)) this.#states.delete(link);
   }
 
   checkAddress(address: string): void {
@@ -184,14 +189,27 @@ export class AddressTransport implements Transport {
     if (peer === undefined || this.#handler === undefined) return undefined;
     const machine = this.#space.machines.get(peer.address);
     const other = this.#listener(machine);
-    if (other === undefined) this.#refuse(link, machine === undefined ? 'unreachable' : 'refused');
-    else if (this.#linkFrom(machine!) === link && other.#linkFrom(this.#machine) !== undefined) return machine;
-    else this.#refuse(link, 'unreachable');
+    if (other === undefined) this.#refuse(link, machine === undefined ? 'no-answer' : 'refused');
+    else if (this.#linkFrom(machine!) !== link) this.#refuse(link, 'misdirected');
+    else if (other.#linkFrom(this.#machine) === undefined) this.#refuse(link, 'other-list');
+    else {
+      this.#report(link, 'healthy');
+      return machine;
+    }
     return undefined;
   }
 
+  #report(link: NodeId, state: LinkFaultReason | 'healthy'): void {
+    if (!this.#space.reportsLinks || this.#states.get(link) === state) return;
+    this.#states.set(link, state);
+    const fault = state === 'healthy' ? undefined : { reason: state, detail: state };
+    this.#process.turns.defer(() => this.#handler?.onLink?.(link, fault));
+  }
+
   /** Reports a failed dial once, however many messages it affects. */
-  #refuse(link: NodeId, reason: UnreachableReason): void {
+  #refuse(link: NodeId, fault: LinkFaultReason): void {
+    const reason = fault === 'refused' ? fault : 'unreachable';
+    this.#report(link, fault);
     if (this.#refusals.has(link)) return;
     this.#refusals.add(link);
     this.#space.time.schedule(1, () => {

@@ -1,3 +1,4 @@
+import { featureLevels } from '@coterie/kv/commands';
 import type { SeededRandom } from '@coterie/raft/testing';
 import { shuffled } from '../faults/fault-family.js';
 import type { Host } from './host.js';
@@ -41,8 +42,11 @@ export class Hosting {
 
   /** @returns whether the host was destroyed */
   destroy(host: Host): boolean {
-    if (!this.#mayTake(host)) return false;
-    this.#world.destroy(host);
+    const world = this.#world;
+    // The level rises only once every member has answered, and below it no member can be removed.
+    const holdsLevel = world.recordOf(host) !== undefined && world.featureLevel < featureLevels.membership;
+    if (holdsLevel || !this.#mayTake(host)) return false;
+    world.destroy(host);
     return true;
   }
 

@@ -22,10 +22,12 @@ export class MembershipWorld extends SimWorld {
   readonly confs = new ConfHistory();
   /** The uid of the only cluster that may exist. */
   uid: number | undefined;
+  /** The highest feature level that a member has applied. */
+  featureLevel = 0;
   /** Adds to the configuration of each process. */
   configure: (host: Host, process: ProcessTime) => Partial<PeerParts> = () => ({});
   readonly #hosts = new Map<string, Host>();
-  readonly #space = new AddressSpace(this.network, this.time);
+  readonly #space = new AddressSpace(this.network, this.time, this.random.chance(0.5));
   readonly #zones = this.random.pick([0, 2, 3]);
   readonly #onConfiguration: ((next: Configuration) => void)[] = [];
   readonly #onProposal: ((leader: SimMember, index: number, change: ConfChange) => void)[] = [];
@@ -188,6 +190,7 @@ export class MembershipWorld extends SimWorld {
       }
     }
     this.confs.applied(event.index);
+    this.featureLevel = Math.max(this.featureLevel, member.engine.replica!.machine.featureLevel);
     const host = this.hostOf(member);
     host.applied = event.index;
     if (event.index > (host.rolledBack?.index ?? Infinity)) host.rolledBack = undefined;

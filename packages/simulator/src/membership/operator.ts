@@ -41,7 +41,7 @@ export class Operator extends FaultFamily {
       promote: () => this.#call({ kind: 'promote', name: this.#anyName() }),
       demote: () => this.#call({ kind: 'demote', name: this.#anyName() }),
       remove: () => this.#call({ kind: 'remove', name: this.#anyName() }),
-      leave: () => this.#leave(),
+      leave: () => void this.#leave(),
       replace: () => this.#replace(),
       move: () => this.#move(),
       restart: () => this.#restart(),
@@ -134,11 +134,15 @@ export class Operator extends FaultFamily {
     this.#later(15_000, () => void (this.#world.recordOf(host) === undefined && this.#hosting.destroy(host)));
   }
 
-  #leave(): void {
+  /** The steps of `Peer.leave`. */
+  async #leave(): Promise<void> {
     const member = this.#anyProcess();
     if (member === undefined) return;
     const { name } = this.#world.hostOf(member);
-    void this.#calls.call(member, { kind: 'leave', name }, this.random.pick(callTimeoutsMs));
+    const timeoutMs = this.random.pick(callTimeoutsMs);
+    if ((await this.#calls.call(member, { kind: 'demote', name }, timeoutMs)) !== 'acknowledged') return;
+    await this.#calls.call(member, { kind: 'leave', name }, timeoutMs);
+    await member.engine.close();
   }
 
   /** Starts a new member and removes an old one, whose machine may already be gone. */
