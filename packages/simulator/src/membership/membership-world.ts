@@ -1,4 +1,4 @@
-import type { Member, PeerParts } from '@coterie/peer/parts';
+import type { DiscoveryParts, Member } from '@coterie/peer/parts';
 import { decodeConfChange, type ConfChange, type NodeId, type RaftEvent } from '@coterie/raft';
 import type { ProcessTime } from '@coterie/raft/testing';
 import { watchedLog } from '../checks/watched-log.js';
@@ -24,8 +24,8 @@ export class MembershipWorld extends SimWorld {
   uid: number | undefined;
   /** The highest feature level that a member has applied. */
   featureLevel = 0;
-  /** Adds to the configuration of each process. */
-  configure: (host: Host, process: ProcessTime) => Partial<PeerParts> = () => ({});
+  /** Set if the peers use DNS or a discovery service. */
+  discoveryOf: ((host: Host, process: ProcessTime) => DiscoveryParts) | undefined;
   readonly #hosts = new Map<string, Host>();
   readonly #space = new AddressSpace(this.network, this.time, this.random.chance(0.5));
   readonly #zones = this.random.pick([0, 2, 3]);
@@ -140,7 +140,7 @@ export class MembershipWorld extends SimWorld {
       transport: (process) => new AddressTransport(this.#space, this.links.get(label)!, process),
       parts: (process) => ({
         ...{ name, url, peers, learner, zone, joinTimeoutMs, join: join && (() => join) },
-        ...this.configure(host, process),
+        discovery: this.discoveryOf?.(host, process),
       }),
     };
   }

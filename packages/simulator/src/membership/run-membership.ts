@@ -14,6 +14,7 @@ import { reportOf, type SimReport } from '../sim-report.js';
 import type { SimOptions } from '../sim-swarm.js';
 import { CallLedger } from './call-ledger.js';
 import { drawMembership } from './draw-membership.js';
+import { setUpFormation } from './formation.js';
 import { HostFaults } from './host-faults.js';
 import { Hosting } from './hosting.js';
 import { isIntact } from './loss-rules.js';
@@ -41,7 +42,7 @@ export async function runMembership(seed: number, options: SimOptions): Promise<
   new StepChecks(world, calls);
   checkRecords(world, calls);
   checkStops(world, calls);
-  const own = [new Operator(world, hosting, calls, chance(1)), new HostFaults(world, hosting, chance(2))];
+  const own = [new Operator(world, hosting, calls, chance(1)), new HostFaults(world, hosting, chance(2)), ...setUpFormation(world, hosting, chance(6))];
   for (const family of own) world.counts.declare(family.counts);
   const shared = (['network', 'clocks', 'disks'] as const).flatMap((name, i) =>
     parameters.families.includes(name) ? [new sharedFamilies[name](world, chance(3 + i), parameters.simulatedMs)] : [],

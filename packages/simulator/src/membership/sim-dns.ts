@@ -1,0 +1,91 @@
+import type { DnsResolver } from '@coterie/peer/parts';
+import type { ProcessTime, SeededRandom } from '@coterie/raft/testing';
+import { FaultFamily } from '../faults/fault-family.js';
+import type { Host } from './host.js';
+import type { MembershipWorld } from './membership-world.js';
+
+/** The name of the headless service. */
+export const dnsName = 'peers.test:7000';
+
+/** A resolver keeps its behavior for up to this long. */
+const moodMs = 8000;
+/** A former anchor's disk is kept for this long, because cached answers still rely on it. */
+const anchorKeptMs = 20_000;
+const anchorEveryMs = 1000;
+
+/** How one host's resolver behaves for a while. */
+interface Mood {
+  readonly kind: 'correct' | 'late' | 'failing' | 'empty' | 'partial' | 'stale';
+  readonly untilMs: number;
+  /** The addresses in a partial or stale answer. */
+  readonly urls: readonly string[];
+}
+
+const faulty = ['late', 'failing', 'empty', 'partial', 'stale'] as const;
+
+/**
+ * The A records of a headless service, as each host's resolver sees them.
+ *
+ * Discovery does not cover views without a common peer. So every answer that has addresses includes one host, the
+ * anchor, which keeps its disk. After the bootstrap, the anchor is a member.
+ */
+export class SimDns extends FaultFamily {
+  override readonly counts = faulty.map((kind) => `DNS answer ${kind}`);
+  readonly #world: MembershipWorld;
+  readonly #kinds: readonly Mood['kind'][];
+  readonly #moods = new Map<Host, Mood>();
+  /** When each host was last the anchor. */
+  readonly #anchoredMs = new Map<Host, number>();
+  #anchor: Host;
+
+  constructor(world: MembershipWorld, random: SeededRandom) {
+    super(world, random, world.parameters.simulatedMs);
+    this.#world = world;
+    this.#anchor = random.pick(world.hosts);
+    this.#kinds = random.pick([['correct'], ['partial'], ['correct', 'correct', 'partial', ...faulty]] as const);
+  }
+
+  override start(): void {
+    const world = this.#world;
+    const members = world.hosts.filter((host) => world.recordOf(host) !== undefined);
+    this.#anchoredMs.set(this.#anchor, world.time.now);
+    if (members.length > 0 && !members.includes(this.#anchor)) this.#anchor = this.random.pick(members);
+    world.time.schedule(anchorEveryMs, () => this.start());
+  }
+
+  /** Whether some view depends on this host's disk and address. */
+  dependsOn(host: Host): boolean {
+    return host === this.#anchor || this.#world.time.now - (this.#anchoredMs.get(host) ?? -Infinity) < anchorKeptMs;
+  }
+
+  resolverOf(host: Host, process: ProcessTime): DnsResolver {
+    return {
+      srv: () => Promise.resolve([]),
+      addresses: (_, family, signal) =>
+        new Promise((resolve, reject) => {
+          const { kind, urls } = this.#moodOf(host);
+          if (kind !== 'correct') this.#world.counts.add(`DNS answer ${kind}`);
+          const answer = (): void => {
+            if (kind === 'failing' || signal.aborted) reject(new Error('SERVFAIL'));
+            else if (kind === 'empty' || family === 6) resolve([]);
+            else resolve([...new Set([...urls, this.#anchor.url])].map((url) => new URL(url).hostname));
+          };
+          this.#world.time.schedule(this.random.nextInt(kind === 'late' ? 4000 : 20), () => process.run(answer));
+        }),
+    };
+  }
+
+  #moodOf(host: Host): Mood {
+    const { hosts, time } = this.#world;
+    const all = hosts.map(({ url }) => url);
+    if (this.stopped) return { kind: 'correct', untilMs: 0, urls: all };
+    let mood = this.#moods.get(host);
+    if (mood === undefined || mood.untilMs <= time.now) {
+      const kind = this.random.pick(this.#kinds);
+      const urls = all.filter((url) => kind !== 'partial' || this.random.chance(url === host.url ? 0.9 : 0.4));
+      mood = { kind, urls, untilMs: time.now + this.random.nextInt(moodMs) };
+      this.#moods.set(host, mood);
+    }
+    return mood.kind === 'partial' || mood.kind === 'stale' ? mood : { ...mood, urls: all };
+  }
+}
