@@ -66,7 +66,7 @@ export class Reconnector {
     const url = message.type === 'who' || message.type === 'iam' ? message.url : undefined;
     if (url === undefined || directory.book === undefined) return;
     const link = directory.book.members.find((each) => each.incarnation === incarnation)?.link ?? 0;
-    if (!addressFaults.has(problems.faultOf(link))) return;
+    if (!addressFaults.has(problems.dialFaultOf(link))) return;
     if (whyBadUrl(url, (address) => transport.checkAddress(address)) === undefined)
       directory.hint(name, incarnation, url);
   }

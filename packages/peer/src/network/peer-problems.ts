@@ -26,6 +26,8 @@ interface PeerRecord {
   graceUntilMs: number;
   reached: boolean;
   link: Problem | undefined;
+  /** When the transport last failed to send to this address, if it reports no link states. */
+  lostAtMs: number;
   report: (Problem & { readonly untilMs: number }) | undefined;
   /** The last reported detail, for change detection. */
   shown: string | undefined;
@@ -77,6 +79,7 @@ export class PeerProblems {
     for (const peer of links) {
       const known = past.get(peer.id);
       const graceUntilMs = book === undefined || peer === self ? 0 : this.#now() + graceMs;
+      if (known !== undefined && known.peer.address !== peer.address) known.lostAtMs = -Infinity;
       next.set(
         peer.id,
         known?.peer.name === peer.name ? Object.assign(known, { peer }) : newRecord(peer, graceUntilMs),
@@ -113,6 +116,12 @@ export class PeerProblems {
   /** The reason of a link's current fault, even if it is not shown. */
   faultOf(link: NodeId): ProblemReason | undefined {
     return this.#records.get(link)?.link?.reason;
+  }
+
+  /** Like {@link faultOf}, but traffic from the peer does not hide that messages to it were lost a moment ago. */
+  dialFaultOf(link: NodeId): ProblemReason | undefined {
+    const lostAtMs = this.#records.get(link)?.lostAtMs ?? -Infinity;
+    return this.faultOf(link) ?? (this.#now() - lostAtMs < this.#reportTtlMs ? 'unreachable' : undefined);
   }
 
   /** Describes each peer's state, for an error message. */
@@ -155,6 +164,7 @@ export class PeerProblems {
     if (this.#linksReported || why === 'overflow') return;
     this.#change(id, (record) => {
       record.reached = false;
+      record.lostAtMs = this.#now();
       const message = `it cannot be reached${why === undefined ? '' : ` (${why})`}: is it running, and is its address right?`;
       record.link = { reason: 'unreachable', detail: message, message: () => message };
     });
@@ -226,7 +236,7 @@ const headlines: Partial<Record<ProblemReason, string>> = {
 };
 
 function newRecord(peer: Link, graceUntilMs: number): PeerRecord {
-  const unknown = { reached: false, link: undefined, report: undefined, shown: undefined };
+  const unknown = { reached: false, link: undefined, lostAtMs: -Infinity, report: undefined, shown: undefined };
   return { ...unknown, peer, graceUntilMs, logged: new Set(), healthySinceMs: Infinity };
 }
 

@@ -113,3 +113,13 @@ describe('a sentence names the cure', () => {
     expect(problems.list()[0]?.message).not.toContain('wss:');
   });
 });
+
+test('traffic from a moved peer does not hide that its old address fails, if the transport reports no link states', () => {
+  const { world, problems } = desk();
+  problems.unreachable(2, 'refused');
+  problems.heard(2);
+  expect(problems.list()).toEqual([]);
+  expect(problems.dialFaultOf(2)).toBe('unreachable');
+  world.nowMs += 3000;
+  expect(problems.dialFaultOf(2)).toBeUndefined();
+});
