@@ -11,6 +11,7 @@ export const layers = [
   'network',
   'replica',
   'membership',
+  'autopilot',
   'discovery',
   'integrity',
   'metrics',

@@ -31,6 +31,7 @@ export type {
   ListenOptions,
   Logger,
   PeerOptions,
+  AutopilotOptions,
   ReplicaOptions,
   DiscoveryService,
 } from '@coterie/peer';

@@ -12,7 +12,7 @@ import { diskStorage, memoryStorage } from './data-dir/port-storage.js';
 import { configuredDiscovery, type ConfiguredDiscovery } from './discovery/configured-source.js';
 import { completeOptions } from './discovery/replica-defaults.js';
 import { EngineMeter } from './metrics/engine-meter.js';
-import { warnOfIgnoredOptions } from './options/ignored-options.js';
+import { autopilotOf, warnOfIgnoredOptions } from './options/ignored-options.js';
 import { advertisedUrl } from './options/join-options.js';
 import { resolvePeerLimits } from './options/peer-limits.js';
 import { asksForCertificates, type PeerOptions, type ReplicaOptions } from './options/peer-options.js';
@@ -72,6 +72,7 @@ export async function openPeerEngine(given: PeerOptions | ReplicaOptions): Promi
   const ownClock = new SystemClock();
   const logger = guardedLogger(options.logger);
   warnOfIgnoredOptions(options, logger);
+  const autopilot = autopilotOf(options, logger);
   const clients = new ClientServer(options.clients, logger, cluster.secret !== undefined);
   const transport =
     cluster.solo === true ? undefined : (options.transport ?? wsTransport(options, clients, logger, discovery));
@@ -84,7 +85,7 @@ export async function openPeerEngine(given: PeerOptions | ReplicaOptions): Promi
     name,
     clusterId: cluster.id,
     ...{ url, peers: { ...peers }, join: join && (() => join), discovery: discovery?.parts },
-    ...{ learner: options.learner ?? cluster.learner, zone: options.zone },
+    ...{ learner: options.learner ?? cluster.learner, zone: options.zone, autopilot },
     ...{ joinTimeoutMs: options.limits?.['joinTimeoutMs'], clientNames: Object.keys(options.clients ?? {}) },
     ports: { clock, turns: systemTurns, wall: systemWall, random: systemRandom },
     storage,

@@ -107,7 +107,7 @@ it('options without effect are warned of in the log, or by the process where the
   const emitWarning = vi.spyOn(process, 'emitWarning').mockImplementation(() => undefined);
   const idle = { ...solo, autopilot: { cleanup: true }, listen: { port: 0 } };
   for (const options of [{ ...idle, logger }, idle, idle, solo]) await (await openPeer(options)).close();
-  const texts = [/option autopilot has no effect in this version/, /option listen has no effect with cluster.solo/];
+  const texts = [/option autopilot has no effect with cluster.solo/, /option listen has no effect with cluster.solo/];
   expect(warn.mock.calls.map(([, text]) => text)).toEqual(texts.map((text) => expect.stringMatching(text)));
   expect(emitWarning.mock.calls.map(([text]) => text)).toEqual(texts.map((text) => expect.stringMatching(text)));
   emitWarning.mockRestore();

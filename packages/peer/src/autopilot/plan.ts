@@ -1,3 +1,4 @@
+import { mayVote } from '../membership/membership-policy.js';
 import type { AutopilotSettings } from '../options/autopilot-options.js';
 import { responds, type Observed, type Step } from './observed.js';
 import { keepsQuorum } from './quorum-guard.js';
@@ -6,7 +7,6 @@ import { keepsQuorum } from './quorum-guard.js';
 const largeCluster = 7;
 
 const stays = (member: Observed): boolean => responds(member) && !member.closing;
-const mayVote = ({ wanted }: Observed): boolean => wanted === undefined || wanted === 'voter';
 const isCandidate = (member: Observed): boolean => !member.voter && mayVote(member) && member.caughtUp && stays(member);
 
 /** The most urgent step that is safe now, or undefined if there is none. */
@@ -16,8 +16,7 @@ export function plan(members: readonly Observed[], settings: AutopilotSettings):
 }
 
 /** Whether a voter that shuts down can give up its vote: to a learner, or because enough voters remain. */
-export function canRetire(members: readonly Observed[], member: Observed, { minVoters }: AutopilotSettings): boolean {
-  if (!member.voter || member.listed === true) return false;
+export function canRetire(members: readonly Observed[], { minVoters }: AutopilotSettings): boolean {
   return members.some(isCandidate) || members.filter(({ voter }) => voter).length > minVoters;
 }
 

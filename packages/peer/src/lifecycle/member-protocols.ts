@@ -1,6 +1,8 @@
 import type { CoterieError } from '@coterie/errors';
 import type { Maintenance } from '@coterie/mvcc';
 import type { NodeId } from '@coterie/raft';
+import { Autopilot } from '../autopilot/autopilot.js';
+import { Retirement } from '../autopilot/retirement.js';
 import { mayBootstrap } from '../membership/identity-check.js';
 import { LogSamples } from '../membership/log-samples.js';
 import { MemberChanges } from '../membership/member-changes.js';
@@ -17,6 +19,8 @@ import type { StageHost } from './stage-host.js';
 export interface MemberProtocols {
   readonly membership: MembershipManager;
   readonly changes: MemberChanges;
+  /** Undefined if autopilot is off. */
+  readonly retirement: Retirement | undefined;
 }
 
 /**
@@ -36,7 +40,9 @@ export function memberProtocols(
   const { directory, problems, health } = view;
   const { clock, random } = parts.ports;
   const { electionTimeoutMs, heartbeatMs } = parts.options;
-  const { join, zone, policy, joinTimeoutMs, clientNames } = parts;
+  const { join, zone, joinTimeoutMs, clientNames } = parts;
+  const autopilot = parts.autopilot && new Autopilot(parts.autopilot, electionTimeoutMs, parts.logger);
+  const policy = parts.policy ?? autopilot;
   const common = {
     ...{ directory, identity, random, electionTimeoutMs, supportedLevel: supportedLevel(parts) },
     now: () => clock.now(),
@@ -67,5 +73,5 @@ export function memberProtocols(
     absent: (status) => changes.leader.absent(status),
     raiseLevel: (level, members) => maintenance.raiseLevel(level, members),
   });
-  return { membership, changes };
+  return { membership, changes, retirement: autopilot && new Retirement({ ...common, autopilot, heartbeatMs }) };
 }

@@ -22,7 +22,7 @@ import { LatestValue } from './latest-value.js';
 import { PeerDiscovery } from './peer-discovery.js';
 import { supportedLevel, type PeerParts } from './peer-parts.js';
 import { PendingCalls } from './pending-calls.js';
-import { prepareToStop } from './prepare-to-stop.js';
+import { prepareToStop, retire } from './prepare-to-stop.js';
 import { RebuildBudget, Rebuilding } from './rebuilding.js';
 import { Running, type RunningHost } from './running.js';
 import type { Stage, Stopped } from './stage.js';
@@ -389,7 +389,10 @@ export class PeerLifecycle {
   async #close(): Promise<null> {
     const closed = closedError();
     const deadlines = this.#deadlines;
-    const { storage, closeTimeoutMs: limitMs } = this.#parts;
+    const { storage, closeTimeoutMs } = this.#parts;
+    const retirement = this.#stage.name === 'running' ? this.#stage.retirement : undefined;
+    const spentMs = retirement && (await retire(retirement, this.#parts, deadlines, closeTimeoutMs / 2));
+    const limitMs = closeTimeoutMs - (spentMs ?? 0);
     const serving = this.#stage.name === 'running' ? this.#stage.replica : undefined;
     await prepareToStop(serving, this.#parts, deadlines, limitMs / 4);
     if (serving !== undefined) await deadlines.within(serving.machine.checkpointIfWorth(), limitMs / 8);

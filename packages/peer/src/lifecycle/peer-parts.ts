@@ -7,6 +7,7 @@ import type { DiscoveryParts } from '../discovery/discovery.js';
 import type { IntegrityOptions } from '../integrity/integrity-monitor.js';
 import type { MembershipPolicy } from '../membership/membership-policy.js';
 import type { EngineMeter } from '../metrics/engine-meter.js';
+import type { AutopilotSettings } from '../options/autopilot-options.js';
 import type { SystemPorts } from '../replica/replica.js';
 
 /** The configuration and dependencies of a `PeerEngine`. */
@@ -33,6 +34,8 @@ export interface PeerParts {
   readonly clientNames?: readonly string[] | undefined;
   /** Default: every learner that may vote is promoted. */
   readonly policy?: MembershipPolicy | undefined;
+  /** Undefined if autopilot is off. `policy` takes precedence. */
+  readonly autopilot?: AutopilotSettings | undefined;
   readonly ports: SystemPorts;
   readonly storage: PeerStorage;
   /** Carries messages between links. Omitted for a solo peer. */

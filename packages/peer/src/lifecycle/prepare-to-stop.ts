@@ -2,6 +2,7 @@ import { featureLevels } from '@coterie/kv/commands';
 import { closeSession } from '@coterie/mvcc';
 import type { Clock } from '@coterie/raft';
 import type { Deadlines } from '@coterie/session';
+import type { Retirement } from '../autopilot/retirement.js';
 import type { PeerStorage } from '../data-dir/storage.js';
 import { tryTransfer } from '../replica/leadership-transfer.js';
 import type { Replica } from '../replica/replica.js';
@@ -13,8 +14,26 @@ interface StopParts {
   readonly options: { readonly electionTimeoutMs: number };
 }
 
-/** The polling interval while the end of the session is being applied. */
+/** The polling interval of these steps. */
 const pollMs = 5;
+
+/**
+ * Gives autopilot time to pass this member's vote on.
+ *
+ * @returns the time spent, at most `timeoutMs`
+ */
+export async function retire(
+  retirement: Retirement,
+  { storage, ports: { clock } }: StopParts,
+  deadlines: Deadlines,
+  timeoutMs: number,
+): Promise<number> {
+  storage.leaving();
+  const begunMs = clock.now();
+  if (!retirement.poll())
+    await deadlines.until('the retirement', {}, timeoutMs, pollMs, () => retirement.poll()).catch(() => undefined);
+  return Math.min(timeoutMs, clock.now() - begunMs);
+}
 
 /**
  * The first steps of a graceful close: announces the release of the data directory, ends this peer's session in the

@@ -1,6 +1,7 @@
 import type { CoterieError } from '@coterie/errors';
 import { Maintenance, whyNoSpace } from '@coterie/mvcc';
 import type { NodeId, RaftEvent, SnapshotMeta, SnapshotSink, TransportCaller } from '@coterie/raft';
+import type { Retirement } from '../autopilot/retirement.js';
 import type { Identity } from '../data-dir/identity.js';
 import { IntegrityMonitor } from '../integrity/integrity-monitor.js';
 import type { FeatureLevelTracker } from '../membership/feature-level-tracker.js';
@@ -55,6 +56,10 @@ export class Running {
 
   get changes(): MemberChanges | undefined {
     return this.#member?.changes;
+  }
+
+  get retirement(): Retirement | undefined {
+    return this.#member?.retirement;
   }
 
   /** Why writes are refused while reads are served. */
@@ -123,6 +128,7 @@ export class Running {
 
   onControl(link: NodeId, message: ControlMessage): void {
     this.#member?.membership.onControl(link, message);
+    this.#member?.retirement?.onControl(link, message);
     this.#member?.integrity.onControl(message);
   }
 

@@ -88,6 +88,8 @@ export type ControlMessage = Sender &
     | { readonly type: 'declined'; readonly nonce: number; readonly error: PlainError }
     /** From the leader, a report. To the leader, a request for one. */
     | { readonly type: 'health'; readonly report?: HealthReport }
+    /** To the leader: the sender is shutting down. From the leader: whether to wait until its vote is passed on. */
+    | { readonly type: 'closing'; readonly wait?: boolean }
     /** Requests a snapshot. The sender has lost its state, and its log starts at `minIndex`. */
     | { readonly type: 'rebuild'; readonly memberId: number; readonly minIndex: number }
     /** The sender's state hashes, in the given format. */
@@ -151,7 +153,7 @@ export function encodeControl(message: ControlMessage): Uint8Array {
 
 const types = new Set([
   ...['who', 'iam', 'promise', 'join', 'joined', 'refused', 'rebuild', 'hashes', 'standing'],
-  ...['change', 'declined', 'health'],
+  ...['change', 'declined', 'health', 'closing'],
 ]);
 const addressed = new Set(['promise', 'joined', 'refused']);
 const states = new Set(['empty', 'promised', 'member']);

@@ -1,6 +1,6 @@
 import { invalid } from '@coterie/errors';
 import { checkOptionNames, shown } from '@coterie/kv';
-import { isObject } from './value-checks.js';
+import { isObject, votersMax } from './value-checks.js';
 
 /** Settings of autopilot, which maintains the set of voters. Give all members the same. See `docs/autopilot.md`. */
 export interface AutopilotOptions {
@@ -21,7 +21,6 @@ export interface AutopilotSettings {
 }
 
 const known: Readonly<Record<keyof AutopilotOptions, true>> = { voters: true, minVoters: true, deadAfterMs: true };
-const votersMax = 9;
 
 /**
  * @param byDefault whether autopilot is on without the option

@@ -1,4 +1,5 @@
 import type { Logger } from '@coterie/kv';
+import { autopilotSettings, type AutopilotSettings } from './autopilot-options.js';
 import type { PeerOptions } from './peer-options.js';
 
 /** The process warnings that were already emitted. */
@@ -8,10 +9,28 @@ const warned = new Set<string>();
 function ignoredOptions({ autopilot, cluster, listen, transport }: PeerOptions): Readonly<Record<string, string>> {
   const alone = 'has no effect with cluster.solo: a solo peer does not use the network';
   return {
-    ...(autopilot === undefined ? {} : { autopilot: 'has no effect in this version' }),
+    ...(cluster.solo === true && autopilot !== undefined && autopilot !== false ? { autopilot: alone } : {}),
     ...(cluster.solo === true && listen !== undefined ? { listen: alone } : {}),
     ...(cluster.solo === true && transport !== undefined ? { transport: alone } : {}),
   };
+}
+
+/**
+ * The settings of autopilot, or undefined if it is off. Released builds ignored the option, so invalid values only warn
+ * in the configurations that they supported.
+ *
+ * @throws CoterieError ERR_INVALID_ARGUMENT that names the option
+ */
+export function autopilotOf(options: PeerOptions, logger: Logger): AutopilotSettings | undefined {
+  const { cluster } = options;
+  if (cluster.solo === true) return undefined;
+  try {
+    return autopilotSettings(options.autopilot, cluster.dns !== undefined || cluster.discovery !== undefined);
+  } catch (error) {
+    if (cluster.peers === undefined) throw error;
+    warnOfIgnored('autopilot', `openPeer: autopilot stays off: ${(error as Error).message}`, options.logger && logger);
+    return undefined;
+  }
 }
 
 /** Warns of options that have no effect, or that weaken authentication. */

@@ -6,10 +6,11 @@ import { isLoopback, type CertificateFiles } from '@coterie/transport-ws';
 import type { Server as HttpServer } from 'node:http';
 import type { Server as HttpsServer } from 'node:https';
 import type { SecureContextOptions } from 'node:tls';
+import type { AutopilotOptions } from './autopilot-options.js';
 import { checkClients, type ClientAccount } from './client-accounts.js';
 import { checkDiscoveryOptions, type DiscoveryService } from './discovery-options.js';
 import { checkJoin, checkRole } from './join-options.js';
-import { checkedSecrets, isObject } from './value-checks.js';
+import { checkedSecrets, isObject, votersMax } from './value-checks.js';
 
 interface ClusterBase {
   /** The cluster's name. Peers with another id are refused. */
@@ -127,8 +128,11 @@ export interface PeerOptions {
   logger?: Logger | undefined;
   clock?: Clock | undefined;
   limits?: Readonly<Record<string, number | undefined>> | undefined;
-  /** Reserved. `openPeer` ignores it with a warning. */
-  autopilot?: Readonly<Record<string, unknown>> | undefined;
+  /**
+   * Maintains the set of voters, and removes dead members (`docs/autopilot.md`). Default: on with `cluster.dns` and
+   * `cluster.discovery`, otherwise off. With a static list, invalid values only cause a warning.
+   */
+  autopilot?: boolean | AutopilotOptions | Readonly<Record<string, unknown>> | undefined;
 }
 
 /** Options of {@link openPeer} that all replicas can share, with `cluster.dns`, `cluster.discovery` or `cluster.join`. */
@@ -162,8 +166,8 @@ const aloneExample = "{ id: 'orders', solo: true }";
 const peersExample = "{ a: 'ws://127.0.0.1:7001', b: 'ws://127.0.0.1:7002' }";
 const listExample = `{ id: 'orders', peers: ${peersExample} }`;
 
-/** The most peers in a static list. More would slow every commit for no gain in safety (etcd advises at most 7). */
-export const peersMax = 9;
+/** The most peers in a static list. All of them vote. */
+export const peersMax: number = votersMax;
 
 /**
  * Checks everything before anything is opened, written or bound.

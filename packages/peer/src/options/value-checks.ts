@@ -17,3 +17,6 @@ export function checkedSecrets(argument: string, given: unknown): readonly strin
 export function isObject(value: unknown): value is Record<string, unknown> {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
+
+/** More voters would slow every commit for no gain in safety (etcd advises at most 7). */
+export const votersMax = 9;

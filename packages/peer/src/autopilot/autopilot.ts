@@ -1,0 +1,101 @@
+import type { Logger } from '@coterie/kv';
+import type { CoreStatus, NodeId } from '@coterie/raft';
+import type { MembershipPolicy, MemberState } from '../membership/membership-policy.js';
+import type { AutopilotSettings } from '../options/autopilot-options.js';
+import type { Condition, Observed, Step } from './observed.js';
+import { canRetire, plan } from './plan.js';
+
+/** A member is stable after responding for this many election timeouts. */
+const stableTimeouts = 3;
+/** A member that still responds this many election timeouts after its last notice has restarted. */
+const closingTimeouts = 3;
+
+/** Maintains the set of voters. It runs on the leader, and observes members only while this peer leads. */
+export class Autopilot implements MembershipPolicy {
+  readonly #settings: AutopilotSettings;
+  readonly #electionTimeoutMs: number;
+  readonly #logger: Logger;
+  readonly #upSinceMs = new Map<NodeId, number>();
+  /** When each closing member last announced it. */
+  readonly #noticeMs = new Map<NodeId, number>();
+  #members: readonly Observed[] = [];
+  #observedMs = -Infinity;
+  #observingSinceMs = -Infinity;
+  #logged = '';
+
+  constructor(settings: AutopilotSettings, electionTimeoutMs: number, logger: Logger) {
+    this.#settings = settings;
+    this.#electionTimeoutMs = electionTimeoutMs;
+    this.#logger = logger;
+  }
+
+  next(states: readonly MemberState[], nowMs: number): Step | undefined {
+    if (this.#isOutdated(nowMs)) {
+      this.#upSinceMs.clear();
+      this.#observingSinceMs = nowMs;
+    }
+    this.#observedMs = nowMs;
+    for (const times of [this.#upSinceMs, this.#noticeMs])
+      for (const id of times.keys()) if (!states.some((state) => state.id === id)) times.delete(id);
+    // A member that was added but has not started yet has a deadline of its own.
+    this.#members = states.filter(({ incarnation }) => incarnation !== '').map((state) => this.#observe(state, nowMs));
+    const step = plan(this.#members, this.#settings);
+    this.#log(step, states);
+    return step;
+  }
+
+  /**
+   * Records that a member is shutting down.
+   *
+   * @returns whether it should wait, because its vote may still be passed on
+   */
+  closing(id: NodeId, nowMs: number): boolean {
+    this.#noticeMs.set(id, nowMs);
+    const members = this.#members.map((each) => ({ ...each, closing: this.#noticeMs.has(each.id) }));
+    const member = members.find((each) => each.id === id);
+    if (this.#isOutdated(nowMs) || member === undefined) return true;
+    // A new leader may not have heard from the learners yet.
+    const isNew = nowMs - this.#observingSinceMs < this.#electionTimeoutMs;
+    return member.voter && member.listed !== true && (isNew || canRetire(members, this.#settings));
+  }
+
+  /** Whether no leader could pass on a vote in this configuration. */
+  isAtMinimum({ voters, learners }: CoreStatus['conf']): boolean {
+    return learners.length === 0 && voters.length <= this.#settings.minVoters;
+  }
+
+  /** Whether the last observation is from an earlier term of leadership, or from before a pause. */
+  #isOutdated(nowMs: number): boolean {
+    return nowMs - this.#observedMs > this.#electionTimeoutMs;
+  }
+
+  #observe(state: MemberState, nowMs: number): Observed {
+    const { id, healthy } = state;
+    if (!healthy) this.#upSinceMs.delete(id);
+    else if (!this.#upSinceMs.has(id)) this.#upSinceMs.set(id, nowMs);
+    if (healthy && nowMs - (this.#noticeMs.get(id) ?? nowMs) > closingTimeouts * this.#electionTimeoutMs)
+      this.#noticeMs.delete(id);
+    // Only peers of a static list have records in the format of levels 1 to 4.
+    const listed = state.listed === true || state.rev === undefined;
+    return { ...state, listed, condition: this.#conditionOf(state, nowMs), closing: this.#noticeMs.has(id) };
+  }
+
+  #conditionOf({ id, silentMs }: MemberState, nowMs: number): Condition {
+    const upSinceMs = this.#upSinceMs.get(id);
+    if (upSinceMs !== undefined) return nowMs - upSinceMs >= stableTimeouts * this.#electionTimeoutMs ? 'stable' : 'up';
+    // A new leader has heard from no member yet, so a shorter time would remove live ones.
+    return silentMs >= Math.max(this.#settings.deadAfterMs, 2 * this.#electionTimeoutMs) ? 'dead' : 'silent';
+  }
+
+  /** The same step is planned until it is applied, and is logged once. */
+  #log(step: Step | undefined, states: readonly MemberState[]): void {
+    const text = JSON.stringify(step ?? null);
+    if (step !== undefined && text !== this.#logged) {
+      const { reason, ...changes } = step;
+      const nameOf = (id: NodeId): string | undefined => states.find((state) => state.id === id)?.name;
+      const named = Object.fromEntries(Object.entries(changes).map(([change, ids]) => [change, ids.map(nameOf)]));
+      this.#logger.info({ event: 'autopilot', reason, ...named }, 'autopilot is changing the members');
+    }
+    this.#logged = text;
+  }
+}

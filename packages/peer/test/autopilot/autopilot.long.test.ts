@@ -1,0 +1,62 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { expect, test } from 'vitest';
+import type { Peer } from '../../src/index.js';
+import { until } from '../integrity/small-cluster.js';
+import { GrowingCluster, roster, untilRoster } from '../membership/growing-cluster.js';
+
+const deadAfterMs = 2000;
+const voters = (peer: Peer) => peer.status().members.filter(({ voter }) => voter);
+
+/** The listed founder `a`, and members that join in order. */
+async function grown(cluster: GrowingCluster, names: readonly string[]): Promise<Peer> {
+  const [a] = await cluster.found(['a']);
+  for (const name of names) await cluster.join(name, ['a']);
+  return a!;
+}
+
+test('a dead voter is replaced, and rejoins with its disk as a learner', async () => {
+  await using cluster = new GrowingCluster({ autopilot: { deadAfterMs } });
+  const a = await grown(cluster, ['b']);
+  // Without autopilot, it stops without notice, as if it had crashed.
+  const c = await cluster.join('c', ['a'], { autopilot: false });
+  await cluster.join('d', ['a']);
+  await untilRoster(a, 'a b c d?');
+  await c.close();
+  expect(roster(a)).toBe('a b c d?');
+  await untilRoster(a, 'a b d');
+  await a.put('key', 'written meanwhile');
+  const back = await cluster.join('c', ['a']);
+  expect((await back.get('key'))?.value).toBe('written meanwhile');
+  await untilRoster(a, 'a b c? d');
+});
+
+test('voters that close together pass on their votes first, the leader too', async () => {
+  await using cluster = new GrowingCluster({ autopilot: { deadAfterMs: 60_000 } });
+  const a = await grown(cluster, ['b', 'c', 'd', 'e']);
+  await untilRoster(a, 'a b c d? e?');
+  await a.transferLeadership({ to: 'b' });
+  await Promise.all(['b', 'c'].map((name) => cluster.peers.get(name)!.close()));
+  await untilRoster(a, 'a b? c? d e');
+  expect(await a.put('key', 'value')).toMatchObject({ ok: true });
+});
+
+test('listed peers and demoted members stay as they are', async () => {
+  await using cluster = new GrowingCluster({ autopilot: { voters: 3, minVoters: 1, deadAfterMs } });
+  const [a, , c] = await cluster.found(['a', 'b', 'c']);
+  await cluster.join('d', ['a']);
+  await a!.members.promote('d');
+  await a!.members.demote('d');
+  await c!.close();
+  await sleep(2 * deadAfterMs);
+  expect(roster(a!)).toBe('a b c d?');
+});
+
+test('voters spread over the zones of members that join later', async () => {
+  await using cluster = new GrowingCluster({ autopilot: true, zone: 'east' });
+  const a = await grown(cluster, ['b', 'c']);
+  await cluster.join('d', ['a'], { zone: 'west' });
+  await cluster.join('e', ['a'], { zone: 'north' });
+  const zones = () => voters(a).map(({ zone }) => zone);
+  await until('three zones vote', () => new Set(zones()).size === 3 && zones().length === 3);
+  expect(zones().sort()).toEqual(['east', 'north', 'west']);
+});
