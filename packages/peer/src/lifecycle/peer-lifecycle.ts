@@ -220,7 +220,7 @@ export class PeerLifecycle {
     let answer: ControlMessage | undefined;
     this.#runIfCurrent(stage, () => {
       if (this.#isMember) this.#host.reconnector.observe(message, caller);
-      if (stage.name === 'running') answer = stage.onRequest(caller, message);
+      if (stage.name === 'running' || stage.name === 'joining') answer = stage.onRequest(caller, message);
     });
     return answer ?? this.#identity.describe(this.view.directory);
   }
