@@ -11,7 +11,7 @@ import { afterEach, describe, expect, test } from 'vitest';
 import { openPeer, type MemberInfo } from '../../src/index.js';
 import { childFile, endProcesses, PeerProcess } from '../e2e/processes/peer-process.js';
 import { until } from '../e2e/processes/until.js';
-import { Dnsmasq } from './dnsmasq.js';
+import { Dnsmasq, hasDnsmasq } from './dnsmasq.js';
 
 /** `COTERIE_DISCOVERY_ROUNDS=20` is the full size. */
 const rounds = Array.from({ length: Number(process.env['COTERIE_DISCOVERY_ROUNDS'] ?? 2) }, (_, i) => i + 1);
@@ -71,7 +71,7 @@ async function foreignServer(host: string, port: number): Promise<AsyncDisposabl
 }
 
 describe.each(rounds)('five identical processes form one cluster, round %i', { timeout: 2 * limitMs }, (round) => {
-  test('through SRV records, started at once', async () => {
+  test.skipIf(!hasDnsmasq)('through SRV records, started at once', async () => {
     await using dns = await Dnsmasq.create();
     const ports = await freePorts(5);
     await dns.setHosts({ 'host.test': ['127.0.0.1'] });
@@ -80,7 +80,7 @@ describe.each(rounds)('five identical processes form one cluster, round %i', { t
     await expectOneCluster({ cluster, listen: (i) => ({ port: ports[i] }) });
   });
 
-  test('through A records, in random order, while stale records expire', async () => {
+  test.skipIf(!hasDnsmasq)('through A records, in random order, while stale records expire', async () => {
     await using dns = await Dnsmasq.create();
     const port = await freePort();
     await using _foreign = await foreignServer('127.0.0.21', port);

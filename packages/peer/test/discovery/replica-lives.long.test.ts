@@ -9,7 +9,7 @@ import { openStore } from '@coterie/mvcc';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { openPeer, type Peer } from '../../src/index.js';
 import { until } from '../e2e/processes/until.js';
-import { Dnsmasq } from './dnsmasq.js';
+import { Dnsmasq, hasDnsmasq } from './dnsmasq.js';
 
 const base = { id: 'orders', secret: 'a secret of sixteen' };
 const patient = { timeoutMs: 40_000 };
@@ -46,7 +46,7 @@ function untilProblem(peer: Peer, text: RegExp): Promise<unknown> {
   return until(String(text), async () => peer.status().problems?.find(({ message }) => text.test(message)));
 }
 
-describe('replicas behind a DNS name', { timeout: 90_000 }, () => {
+describe.skipIf(!hasDnsmasq)('replicas behind a DNS name', { timeout: 90_000 }, () => {
   test('keep their names and data when all come back at new addresses', async () => {
     await using dns = await Dnsmasq.create();
     await dns.start();

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { DnsSource } from '../../src/discovery/dns-source.js';
 import { SystemDns } from '../../src/discovery/system-dns.js';
-import { Dnsmasq } from './dnsmasq.js';
+import { Dnsmasq, hasDnsmasq } from './dnsmasq.js';
 
 const { signal } = new AbortController();
 
@@ -16,7 +16,7 @@ function lookup(dns: Dnsmasq, host: string): Promise<unknown> {
   });
 }
 
-test('address records take the scheme, path and address family of the local URL', async () => {
+test.skipIf(!hasDnsmasq)('address records take the scheme, path and address family of the local URL', async () => {
   await using dns = await Dnsmasq.create();
   await dns.setHosts({ 'dual.test': ['127.0.0.2', '127.0.0.3', '::1'], 'six.test': ['::1'] });
   await dns.start();
@@ -27,7 +27,7 @@ test('address records take the scheme, path and address family of the local URL'
   expect(await list(dns, '_missing._tcp.dual.test')).toEqual([]);
 });
 
-test('an SRV answer that is too large for a datagram arrives whole', async () => {
+test.skipIf(!hasDnsmasq)('an SRV answer that is too large for a datagram arrives whole', async () => {
   await using dns = await Dnsmasq.create();
   const targets = Array.from({ length: 64 }, (_, i) => `orders-${i}.orders.a-namespace-with-a-long-name.svc.test`);
   await dns.start(targets.map((target) => ({ name: '_coterie._tcp.orders.test', target, port: 7001 })));
@@ -36,15 +36,18 @@ test('an SRV answer that is too large for a datagram arrives whole', async () =>
   );
 });
 
-test('each lookup sees the current records, and a failure is not mistaken for a refused connection', async () => {
-  await using dns = await Dnsmasq.create();
-  await dns.start();
-  expect(await lookup(dns, 'pod.test')).toBe('ENOTFOUND');
-  for (const address of ['127.0.0.2', '127.0.0.3']) {
-    await dns.setHosts({ 'pod.test': [address] });
-    expect(await lookup(dns, 'pod.test')).toEqual([{ address, family: 4 }]);
-  }
-  await dns.stop();
-  expect(await lookup(dns, 'pod.test')).toBe('EAI_AGAIN');
-  await expect(list(dns, 'pod.test:7001')).rejects.toThrow('ECONNREFUSED');
-});
+test.skipIf(!hasDnsmasq)(
+  'each lookup sees the current records, and a failure is not mistaken for a refused connection',
+  async () => {
+    await using dns = await Dnsmasq.create();
+    await dns.start();
+    expect(await lookup(dns, 'pod.test')).toBe('ENOTFOUND');
+    for (const address of ['127.0.0.2', '127.0.0.3']) {
+      await dns.setHosts({ 'pod.test': [address] });
+      expect(await lookup(dns, 'pod.test')).toEqual([{ address, family: 4 }]);
+    }
+    await dns.stop();
+    expect(await lookup(dns, 'pod.test')).toBe('EAI_AGAIN');
+    await expect(list(dns, 'pod.test:7001')).rejects.toThrow('ECONNREFUSED');
+  },
+);
