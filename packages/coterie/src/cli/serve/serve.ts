@@ -66,7 +66,8 @@ async function start(settings: Settings, logger: Logger, opened: Opened): Promis
       await applyQuota(peer, plan.quotaBytes).catch((error: unknown) => {
         logger.error({ error }, `${settings.origin('quota-backend-bytes')} could not be applied`);
       });
-      process.stdout.write(greeting(served, plan.peer));
+      const url = served.url ?? peer.status().members.find(({ name }) => name === peer.name)?.url;
+      process.stdout.write(greeting({ ...served, url }, plan.peer));
     },
     // The member keeps running: `peer.closed` reports a failure that it cannot recover from.
     (error: unknown) => {
