@@ -9,6 +9,9 @@ import {
 } from '@coterie/session';
 import { replacedText, type ClusterHistory } from './cluster-history.js';
 
+/** The most time that is reserved for a member's response to reach the client. */
+const responseMsMax = 1_000;
+
 /** Calls a member, and calls another one if the connection is lost before the response. */
 export type Failover = <T extends object | null>(
   what: string,
@@ -70,7 +73,7 @@ export class RemoteManagement implements ManagementEngine {
           throw new CoterieError('ERR_NO_LEADER', { message: `the connection was lost during ${what}` });
         unsettled++;
         try {
-          return await ask(engine, left);
+          return await ask(engine, earlier(left));
         } catch (error) {
           if (error instanceof CoterieError && error.outcome === 'not-applied') unsettled--;
           if (!isUnknownCall(error)) throw error;
@@ -82,6 +85,12 @@ export class RemoteManagement implements ManagementEngine {
       throw error instanceof CoterieError ? withOutcome(error, unsettled > 0 ? 'unknown' : 'not-applied') : error;
     }
   }
+}
+
+/** The member gives up shortly before the client does, so that the caller gets its reason instead of a timeout. */
+function earlier(control: CallControl): CallControl {
+  const { timeoutMs = 0 } = control;
+  return { ...control, timeoutMs: Math.ceil(timeoutMs - Math.min(responseMsMax, timeoutMs / 5)) };
 }
 
 /** How releases up to 0.2.0 answer these calls. */

@@ -6,6 +6,13 @@ import type { ClientPorts, FoundMember, MemberLink } from './ports.js';
 
 /** How long the client's own cluster may be without a leader before another can replace it: an election or restart. */
 export const replaceAfterMs = 3_000;
+/**
+ * The same, if one of its members still runs and the other cluster was bootstrapped rather than restored. That is most
+ * likely a wiped founder, and the client's cluster is about to regain its quorum.
+ */
+export const strayAfterMs = 30_000;
+/** By default, a restore and a forced recovery advance the revision by this much. */
+const restoredRevisionMin = 1_000_000_000;
 /** How often an address that may be a load balancer is dialled, to reach different members behind it. */
 const balancerDials = 8;
 
@@ -36,7 +43,7 @@ export class ReplacementCheck {
       new Error(`it belongs to another cluster (uid ${other.history?.uid}), ${why}`);
     if (!this.#addresses.vouchesFor(url, other.name)) throw refusal('at the address of a former member');
     const { voters } = this.#addresses;
-    const waited = (): boolean => this.#history.leaderlessMs >= replaceAfterMs;
+    const waited = (ms = replaceAfterMs): boolean => this.#history.leaderlessMs >= ms;
     // A cluster that has all the same voters has taken their place, so they are not about to return.
     const inPlace = voters.length > 0 && voters.every((voter) => other.members.some(({ name }) => name === voter));
     const tooEarly = "and this client's cluster may still elect a leader";
@@ -46,7 +53,8 @@ export class ReplacementCheck {
     if (led !== undefined) return led;
     signal.throwIfAborted();
     const running = voters.filter((voter) => leaderless.has(voter));
-    if (2 * running.length > voters.length || (leaderless.size > 0 && !waited())) throw refusal(tooEarly);
+    const patienceMs = (other.history?.revision ?? 0) >= restoredRevisionMin ? replaceAfterMs : strayAfterMs;
+    if (2 * running.length > voters.length || (leaderless.size > 0 && !waited(patienceMs))) throw refusal(tooEarly);
     return undefined;
   }
 

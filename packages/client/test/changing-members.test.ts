@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { replaceAfterMs } from '../src/replacement-check.js';
+import { replaceAfterMs, strayAfterMs } from '../src/replacement-check.js';
 import { World, type Member } from './pool-world.js';
 
 const a: Member = { name: 'a', uid: 1, led: true };
@@ -32,7 +32,7 @@ describe('a member of another history', () => {
   });
 
   it('takes over from a member that was left running without a quorum, whose connection closes at once', async () => {
-    const world = new World({ a: { ...a, led: false }, b: { name: 'b', uid: 2, led: true } });
+    const world = new World({ a: { ...a, led: false }, b: { name: 'b', uid: 2, led: true, revision: 1_000_000_007 } });
     expect(await world.after(replaceAfterMs - 100)).toEqual(['a', 0]);
     expect(await world.after(3_000)).toEqual(['b', 1]);
     expect(world.open.size).toBe(1);
@@ -106,6 +106,12 @@ describe('a wiped founder that has bootstrapped a cluster of its own', () => {
   it('is not followed during an election of any length, while a majority is running', async () => {
     const world = await afterWipe({ b: own('b', false), c: own('c', false) });
     expect((await world.after(30_000))[1]).toBe(0);
+  });
+
+  it('is followed only after a long wait while a minority is running', async () => {
+    const world = await afterWipe({ b: own('b', false) });
+    expect(await world.after(strayAfterMs - 500)).toEqual(['b', 0]);
+    expect(await world.after(4_000)).toEqual(['a', 1]);
   });
 
   it('is not followed during a restart of the other members', async () => {

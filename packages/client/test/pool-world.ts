@@ -15,6 +15,7 @@ export interface Member {
   readonly voters?: readonly string[];
   readonly learners?: readonly string[];
   readonly featureLevel?: number;
+  readonly revision?: number;
   readonly dialMs?: number;
 }
 
@@ -23,8 +24,9 @@ export type Route = Member | readonly Member[] | 'drops packets' | 'rejects the 
 
 const dialTimeoutMs = 2_000;
 
-function newsOf({ name, uid, led, leader = name, voters = [], learners = [], featureLevel = 4 }: Member): MemberNews {
-  const history = uid === undefined ? {} : { history: uid === null ? null : { uid, revision: 1, compactRevision: 0 } };
+function newsOf(member: Member): MemberNews {
+  const { name, uid, led, leader = name, voters = [], learners = [], featureLevel = 4, revision = 1 } = member;
+  const history = uid === undefined ? {} : { history: uid === null ? null : { uid, revision, compactRevision: 0 } };
   const members = [...voters, ...learners].map((each) => ({ name: each, url: each, voter: voters.includes(each) }));
   return { name, state: 'ready', members, featureLevel, ...(led ? { leader } : {}), ...history };
 }

@@ -32,8 +32,9 @@ export function memberCalls(engine: Pick<ManagementEngine, 'members' | 'changeMe
   return {
     list: async (opts) => engine.members(null, callControl(opts)),
     add: async (name, url, opts) => {
-      const control = callControl(opts);
-      const learner = opts?.learner;
+      // Only this call has the option, and `callControl` refuses it.
+      const { learner, ...common } = opts ?? {};
+      const control = callControl(typeof opts === 'object' && opts !== null && 'learner' in opts ? common : opts);
       await engine.changeMembers({ kind: 'add', name, url, ...(learner === undefined ? {} : { learner }) }, control);
     },
     promote: named('promote'),

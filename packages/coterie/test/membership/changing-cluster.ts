@@ -73,7 +73,13 @@ export class ChangingCluster implements AsyncDisposable {
   /** Opens these peers at the same time, and resolves when all are ready. */
   async start(names: readonly string[], seeds: Seeds, command?: readonly string[]): Promise<void> {
     await Promise.all(names.map((name) => this.open(name, seeds, command)));
-    await Promise.all(names.map((name) => this.at(name).call('ready', { timeoutMs: 60_000 })));
+    for (const name of names) {
+      await this.at(name)
+        .call('ready', { timeoutMs: 60_000 })
+        .catch(async (cause: unknown) => {
+          throw new Error(`${name} is not ready: ${JSON.stringify(await this.status(name))}`, { cause });
+        });
+    }
   }
 
   /** Closes the peers, whose processes must then exit by themselves. */

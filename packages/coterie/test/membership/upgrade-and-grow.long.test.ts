@@ -51,7 +51,7 @@ test(
     const tooEarly = { code: 'ERR_FEATURE_LEVEL', outcome: 'not-applied' };
     await expect(client.transferLeadership()).rejects.toMatchObject(tooEarly);
     for (const name of founders) {
-      await expect(client.members.add('d', cluster.url('d'))).rejects.toMatchObject(tooEarly);
+      await expect(client.members.add('d', cluster.url('d'), { timeoutMs: 5_000 })).rejects.toMatchObject(tooEarly);
       await cluster.stop(name);
       await cluster.start([name], { peers: founders });
       await writer.progress(30);
