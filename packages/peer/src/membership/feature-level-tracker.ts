@@ -28,7 +28,11 @@ export class FeatureLevelTracker {
   /** Asks all other members for their levels. The answers arrive through {@link record}. */
   readonly poll: () => void;
 
-  constructor(host: FeatureLevelHost, poll: () => void) {
+  readonly #assumed: (member: NodeId) => number;
+
+  /** @param assumed the level of a member without a fresh report; 0 if it is unknown */
+  constructor(host: FeatureLevelHost, poll: () => void, assumed: (member: NodeId) => number = () => 0) {
+    this.#assumed = assumed;
     this.#host = host;
     this.poll = poll;
   }
@@ -53,7 +57,9 @@ export class FeatureLevelTracker {
     for (const known of this.#reports.keys()) if (!members.includes(known)) this.#reports.delete(known);
     if (host.featureLevel() >= host.supportedLevel) return false;
     const absent = host.absent?.(status) ?? [];
-    const level = Math.min(...members.map((id) => this.#levelOf(id) ?? (absent.includes(id) ? Infinity : 0)));
+    const level = Math.min(
+      ...members.map((id) => this.#levelOf(id) ?? (absent.includes(id) ? Infinity : this.#assumed(id))),
+    );
     if (members.length === 0 || level <= host.featureLevel()) return false;
     host.raiseLevel(level, members);
     return true;

@@ -1,4 +1,5 @@
 import { CoterieError } from '@coterie/errors';
+import { featureLevels } from '@coterie/kv/commands';
 import type { CoreStatus, NodeId, TransportCaller } from '@coterie/raft';
 import type { Identity } from '../data-dir/identity.js';
 import { senderOf, type ControlMessage, type ControlMessageOf, type Sender } from '../network/control-message.js';
@@ -37,6 +38,8 @@ type Answer = ControlMessageOf<'iam'>;
 
 /** The interval at which a member polls the others, in heartbeats. */
 const askEveryTicks = 10;
+/** A new leader waits this many heartbeats for a discovered founder to report its feature level. */
+const founderPatienceTicks = 30;
 
 /**
  * The membership protocol of a running member. It answers other peers' control messages, reports misconfigured peers,
@@ -56,7 +59,11 @@ export class MembershipManager {
 
   constructor(host: MembershipHost) {
     this.#host = host;
-    this.levels = new FeatureLevelTracker(host, () => this.#askAll());
+    this.levels = new FeatureLevelTracker(
+      host,
+      () => this.#askAll(),
+      (member) => this.#assumedLevel(member),
+    );
   }
 
   /** @param link 0 for the answer to a request */
@@ -111,6 +118,15 @@ export class MembershipManager {
   elected(): void {
     this.#leaderTicks = 0;
     this.levels.raise();
+  }
+
+  /**
+   * Only a build with run-time membership can bootstrap through discovery. If such a founder is lost before its first
+   * report, the level must still rise, because below it the founder can be neither replaced nor removed.
+   */
+  #assumedLevel(member: NodeId): number {
+    const discovered = this.#host.identity.founders?.[member - 1]?.link !== undefined;
+    return discovered && this.#leaderTicks > founderPatienceTicks ? featureLevels.membership : 0;
   }
 
   #me(): Sender {

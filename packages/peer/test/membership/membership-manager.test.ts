@@ -104,3 +104,25 @@ test('a member that has just joined is not told it was removed by one that has n
   manager.onControl(1, iam({ members: [voter(1, 'a'), voter(2, 'b'), voter(3, 'c')], appliedIndex: 50 }));
   expect(removals()).toBe(0);
 });
+
+test('a discovered founder that never answers does not keep the cluster below the level of membership changes', () => {
+  const raisedAfter = (heartbeats: number, link: object): number | undefined => {
+    const founders = ['a', 'b', 'c'].map((name) => ({ name, url: `m://${name}`, incarnation: `${name}1`, ...link }));
+    const conf = { ...nobody, voters: [1, 2, 3] };
+    let raised: number | undefined;
+    const manager = new MembershipManager({
+      directory: directoryOf('c', []),
+      identity: { format: 1, clusterId: 'x', name: 'c', incarnation: 'c1', uid: 7, memberId: 3, founders },
+      status: () => ({ id: 3, role: 'leader', leader: 3, applied: 1, commit: 1, conf, progress: [] }) as never,
+      ...{ send: () => undefined, removed: () => undefined, replaced: () => undefined, problem: () => undefined },
+      ...{ now: () => 0, supportedLevel: 6, featureLevel: () => 1, raiseLevel: (level) => void (raised = level) },
+    });
+    manager.levels.record(1, 6);
+    for (let i = 0; i < heartbeats; i++) manager.tick();
+    return raised;
+  };
+  expect(raisedAfter(10, { link: 2000 })).toBeUndefined();
+  expect(raisedAfter(50, { link: 2000 })).toBe(5);
+  // A listed founder may run an older build.
+  expect(raisedAfter(50, {})).toBeUndefined();
+});
