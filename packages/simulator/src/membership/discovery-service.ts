@@ -29,7 +29,8 @@ export class DiscoveryService extends FaultFamily {
     this.strikes(this.random.pick([500, 5000]), () => {
       const { names, time } = this.world;
       const untilMs = time.now + this.random.nextInt(outageMs);
-      for (const label of this.random.chance(0.1) ? names : [this.random.pick(names)]) this.#outages.set(label, untilMs);
+      for (const label of this.random.chance(0.1) ? names : [this.random.pick(names)])
+        this.#outages.set(label, untilMs);
     });
   }
 

@@ -43,8 +43,11 @@ export class Hosting {
   /** @returns whether the host was destroyed */
   destroy(host: Host): boolean {
     const world = this.#world;
-    // The level rises only once every member has answered, and below it no member can be removed.
-    const holdsLevel = world.recordOf(host) !== undefined && world.featureLevel < featureLevels.membership;
+    // The level rises only once every listed member has answered, and below it no member can be removed.
+    const holdsLevel =
+      world.membership.formation === 'static' &&
+      world.recordOf(host) !== undefined &&
+      world.featureLevel < featureLevels.membership;
     if (holdsLevel || !this.#mayTake(host)) return false;
     world.destroy(host);
     return true;

@@ -135,11 +135,11 @@ export class MembershipWorld extends SimWorld {
   /** The network and the configuration of the host's next process. */
   placementOf(host: Host): Placement {
     const { label, name, url, peers, join, learner, zone } = host;
-    const { joinTimeoutMs } = this.membership;
+    const { joinTimeoutMs, autopilot } = this.membership;
     return {
       transport: (process) => new AddressTransport(this.#space, this.links.get(label)!, process),
       parts: (process) => ({
-        ...{ name, url, peers, learner, zone, joinTimeoutMs, join: join && (() => join) },
+        ...{ name, url, peers, learner, zone, joinTimeoutMs, autopilot, join: join && (() => join) },
         discovery: this.discoveryOf?.(host, process),
       }),
     };

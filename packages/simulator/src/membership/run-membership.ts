@@ -42,7 +42,11 @@ export async function runMembership(seed: number, options: SimOptions): Promise<
   new StepChecks(world, calls);
   checkRecords(world, calls);
   checkStops(world, calls);
-  const own = [new Operator(world, hosting, calls, chance(1)), new HostFaults(world, hosting, chance(2)), ...setUpFormation(world, hosting, chance(6))];
+  const own = [
+    new Operator(world, hosting, calls, chance(1)),
+    new HostFaults(world, hosting, chance(2)),
+    ...setUpFormation(world, hosting, chance(6)),
+  ];
   for (const family of own) world.counts.declare(family.counts);
   const shared = (['network', 'clocks', 'disks'] as const).flatMap((name, i) =>
     parameters.families.includes(name) ? [new sharedFamilies[name](world, chance(3 + i), parameters.simulatedMs)] : [],
