@@ -47,11 +47,13 @@ export async function serveEtcd(peer: Peer, options: EtcdOptions = {}): Promise<
   const dispatcher = new Dispatcher(peer, authenticator, settings.origins, logger);
   const http2 = new GrpcTransport(routes, dispatcher, settings.limits);
   const http1 = new JsonTransport(routes, dispatcher, health, settings);
+  const stopping = new AbortController();
   let listener: Listener | undefined;
   let hook: Disposable | undefined;
   let closing: Promise<void> | undefined;
   const stop = async (): Promise<void> => {
     hook?.[Symbol.dispose]();
+    stopping.abort();
     const closed = listener?.close(closeGraceMs);
     for (const part of [dispatcher, http2, http1]) part.close();
     await Promise.allSettled([closed, advertise(engine, settings, [])]);
@@ -66,6 +68,10 @@ export async function serveEtcd(peer: Peer, options: EtcdOptions = {}): Promise<
     const name = address === '0.0.0.0' || address === '::' ? ownHost(host.url) : settings.host;
     const url = `${settings.tls === undefined ? 'http' : 'https'}://${isIPv6(name) ? `[${name}]` : name}:${port}`;
     await advertise(engine, settings, settings.advertise.length > 0 ? settings.advertise : [url]);
+    // Members exchange their URLs once a leader is known, so that each can still list another that fails later.
+    engine
+      .roster({ consistency: 'linearizable', poll: true }, { timeoutMs: 0, signal: stopping.signal })
+      .catch(() => undefined);
     return { port, url, close, [Symbol.asyncDispose]: close };
   } catch (error) {
     await close();

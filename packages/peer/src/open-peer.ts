@@ -6,13 +6,20 @@ import { inRootContext, SystemClock, systemRandom, systemTurns, systemWall } fro
 import { WsTransport } from '@coterie/transport-ws';
 import type { Peer } from './api/peer.js';
 import { PeerEngine } from './calls/peer-engine.js';
+import { PeerGatewayEngine } from './calls/peer-gateway-engine.js';
 import { PeerHandle } from './calls/peer-handle.js';
 import { ClientServer } from './clients/client-server.js';
+import { withGatewayHost } from './clients/gateway-host.js';
 import { diskStorage, memoryStorage } from './data-dir/port-storage.js';
 import { configuredDiscovery, type ConfiguredDiscovery } from './discovery/configured-source.js';
 import { completeOptions } from './discovery/replica-defaults.js';
 import { EngineMeter } from './metrics/engine-meter.js';
+<<<<<<< Updated upstream
 import { autopilotOf, warnOfIgnoredOptions } from './options/ignored-options.js';
+=======
+import { keptHistory } from './options/auto-compact.js';
+import { warnOfIgnoredOptions } from './options/ignored-options.js';
+>>>>>>> Stashed changes
 import { advertisedUrl } from './options/join-options.js';
 import { resolvePeerLimits } from './options/peer-limits.js';
 import { asksForCertificates, type PeerOptions, type ReplicaOptions } from './options/peer-options.js';
@@ -33,7 +40,7 @@ export function openPeer(options: PeerOptions | ReplicaOptions): Promise<Peer> {
 async function openPeerHandle(options: PeerOptions | ReplicaOptions): Promise<Peer> {
   const open = await openPeerEngine(options);
   const closeTimeoutMs = options.closeTimeoutMs ?? 5000;
-  return new PeerHandle({
+  const peer = new PeerHandle({
     name: open.engine.status.name,
     engine: open.engine,
     limits: open.limits,
@@ -45,6 +52,12 @@ async function openPeerHandle(options: PeerOptions | ReplicaOptions): Promise<Pe
     keepAlive: (on) => {
       open.keepAlive(on);
     },
+  });
+  return withGatewayHost(peer, {
+    engine: new PeerGatewayEngine(open.engine),
+    accounts: { ...options.clients },
+    url: options.advertise ?? options.cluster.peers?.[peer.name] ?? '',
+    logger: open.logger,
   });
 }
 
@@ -93,7 +106,7 @@ export async function openPeerEngine(given: PeerOptions | ReplicaOptions): Promi
     options: limits.node,
     ...(limits.core === undefined ? {} : { core: limits.core }),
     limits: limits.kv,
-    history: limits.history,
+    history: keptHistory(options, limits.history),
     integrity: { scrub: limits.scrub },
     featureLevel: newestFeatureLevel,
     featureLevelMax: heldLevel(options.featureLevelMax),

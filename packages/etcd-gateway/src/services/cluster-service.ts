@@ -51,7 +51,7 @@ export class ClusterService {
     const { id, name } = find(await this.#members(), ID);
     // Read first, because a member that removes itself cannot answer afterwards.
     const { header, members } = await this.list(false);
-    await this.#peer.members.remove(name);
+    await keepingQuorum(this.#peer.members.remove(name));
     return { header, members: members.filter((member) => member.ID !== id) };
   }
 
@@ -73,7 +73,7 @@ export class ClusterService {
       await this.#peer.members.promote(name);
     } catch (error) {
       // Tools repeat the call for as long as they receive this error.
-      throw hasCode(error, 'ERR_CONFLICT') ? etcdError('learnerNotReady') : error;
+      throw isConflict(error, /not caught up|does not respond/) ? etcdError('learnerNotReady') : error;
     }
     return this.list(true);
   }
@@ -81,6 +81,19 @@ export class ClusterService {
   async #members(): Promise<readonly RosterMember[]> {
     const { result } = await this.#engine.roster({ consistency: 'linearizable', poll: false }, defaultControl);
     return result.members;
+  }
+}
+
+function isConflict(error: unknown, cause: RegExp): boolean {
+  return hasCode(error, 'ERR_CONFLICT') && cause.test(error.message);
+}
+
+/** etcd has one error for every change that would cost the quorum. */
+async function keepingQuorum(change: Promise<unknown>): Promise<void> {
+  try {
+    await change;
+  } catch (error) {
+    throw isConflict(error, /lose its quorum|last voter/) ? etcdError('unhealthy') : error;
   }
 }
 

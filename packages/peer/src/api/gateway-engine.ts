@@ -48,9 +48,8 @@ export interface Roster {
   readonly leader: number;
   readonly commitIndex: number;
   readonly appliedIndex: number;
-  /** The live bytes of the store, and its quota. */
+  /** The size of all current keys and values. */
   readonly liveBytes: number;
-  readonly quotaBytes: number;
 }
 
 /** Selects the watches that `requestProgress` marks. */

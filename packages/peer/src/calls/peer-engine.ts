@@ -72,6 +72,12 @@ export class PeerEngine implements Engine {
     return this.#lifecycle.status.value;
   }
 
+  /** What a gateway needs to list the members. */
+  get network(): Pick<PeerLifecycle, 'clientUrls' | 'view'> & { readonly deadlines: Deadlines } {
+    const { clientUrls, view } = this.#lifecycle;
+    return { clientUrls, view, deadlines: this.#deadlines };
+  }
+
   /** The local replica, once this peer is a member. */
   get replica(): Replica | undefined {
     return this.#lifecycle.stage.replica;

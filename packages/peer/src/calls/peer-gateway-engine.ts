@@ -3,18 +3,19 @@ import type { CallControl, Consistency, EngineStream, RangeRequest, RawBatch, Ra
 import { onlyKey, type WriteRequest, type WriteResult } from '@coterie/kv/commands';
 import type { ProgressWatch } from '@coterie/mvcc';
 import type { GatewayEngine, Position, Positioned, ProgressRequest, Roster } from '../api/gateway-engine.js';
-import { decodeMember } from '../network/member-record.js';
 import type { Replica } from '../replica/replica.js';
 import { deferredStream } from './deferred-stream.js';
 import type { PeerEngine } from './peer-engine.js';
 
 const local = { consistency: 'serializable' } as const;
+/** How long the member list waits for other members' client URLs, and how often it checks. */
+const answerMs = 500;
+const answerPollMs = 5;
 
 /** Serves the calls of protocol gateways from a peer's engine. */
 export class PeerGatewayEngine implements GatewayEngine {
   readonly #engine: PeerEngine;
   readonly #watches = new Map<number, ProgressWatch>();
-  #clientUrls: readonly string[] = [];
 
   constructor(engine: PeerEngine) {
     this.#engine = engine;
@@ -79,21 +80,35 @@ export class PeerGatewayEngine implements GatewayEngine {
   async roster(request: Parameters<GatewayEngine['roster']>[0], control: CallControl): Promise<Positioned<Roster>> {
     const replica = await this.#engine.fresh('the member list', request, control);
     const { node, machine } = replica;
+    const { clientUrls, view } = this.#engine.network;
+    if (request.poll) await this.#pollClientUrls();
     const { conf, leader, commit, id: self } = node.status();
-    const members = (node.cluster?.members ?? []).map(decodeMember).map(({ id, name, url, incarnation }) => ({
-      ...{ id, name, url },
-      voter: conf.voters.includes(id) || conf.votersOutgoing.includes(id),
-      started: incarnation !== '',
-      clientUrls: id === self ? this.#clientUrls : [],
+    const members = view.directory.members.map((member) => ({
+      ...{ id: member.id, name: member.name, url: view.directory.urlOf(member) },
+      voter: conf.voters.includes(member.id) || conf.votersOutgoing.includes(member.id),
+      started: member.incarnation !== '',
+      clientUrls: member.id === self ? clientUrls.own : clientUrls.of(member.id),
     }));
-    const sizes = { liveBytes: machine.liveBytes, quotaBytes: machine.quotas()[0]?.bytes ?? 0 };
-    const result = { members, leader, commitIndex: commit, appliedIndex: node.appliedIndex, ...sizes };
+    const { liveBytes } = machine;
+    const result = { members, leader, commitIndex: commit, appliedIndex: node.appliedIndex, liveBytes };
     return { result, position: positionOf(replica) };
   }
 
   async advertise({ urls }: { readonly urls: readonly string[] }): Promise<null> {
-    this.#clientUrls = urls;
+    this.#engine.network.clientUrls.own = urls;
     return null;
+  }
+
+  /** Waits briefly for the members that are not known to be down. */
+  async #pollClientUrls(): Promise<void> {
+    const { clientUrls, view, deadlines } = this.#engine.network;
+    const isExpected = clientUrls.poll();
+    const isDown = (name: string): boolean => this.#engine.status.problems?.some((each) => each.name === name) === true;
+    const answered = (): boolean =>
+      !view.directory.members.some(
+        ({ id, name, incarnation }) => incarnation !== '' && isExpected(id) && !isDown(name),
+      );
+    if (!answered()) await deadlines.until('client URLs', {}, answerMs, answerPollMs, answered).catch(() => undefined);
   }
 }
 

@@ -113,6 +113,10 @@ export class PeerLifecycle {
     return this.#transport.traces.commits;
   }
 
+  get clientUrls(): MemberTransport['clientUrls'] {
+    return this.#transport.clientUrls;
+  }
+
   get stage(): Stage {
     return this.#stage;
   }

@@ -13,6 +13,7 @@ import type {
   UnreachableReason,
 } from '@coterie/raft';
 import { AckTracker } from './ack-tracker.js';
+import { ClientUrls, clientUrlsKind } from './client-urls.js';
 import { decodeControl, encodeControl, type ControlMessage } from './control-message.js';
 import type { LinkDirectory } from './link-directory.js';
 import type { PeerProblems } from './peer-problems.js';
@@ -61,6 +62,7 @@ export class MemberTransport implements Transport {
   });
   /** The bytes of the current snapshot that each member has been sent. They show progress while its log has none. */
   readonly snapshotBytes = new Map<NodeId, number>();
+  readonly clientUrls: ClientUrls;
   readonly #links: Transport;
   readonly #directory: LinkDirectory;
   readonly #clusterId: string;
@@ -76,6 +78,7 @@ export class MemberTransport implements Transport {
     this.#directory = directory;
     this.#clusterId = clusterId;
     this.#problems = problems;
+    this.clientUrls = new ClientUrls(directory, (link, bytes) => links.sendBytes(link, bytes));
     directory.sparse = this.carriesRequests;
   }
 
@@ -262,6 +265,7 @@ export class MemberTransport implements Transport {
         this.#handler.onControl(link, message);
       return;
     }
+    if (bytes[0] === clientUrlsKind) this.clientUrls.receive(link, bytes);
     if (bytes[0] === tracesKind) this.traces.receive(bytes);
     if (bytes[0] !== forwardedKind || bytes.length < forwardedHeadBytes) return;
     const uid = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength).getFloat64(1, true);

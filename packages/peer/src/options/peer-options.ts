@@ -125,6 +125,11 @@ export interface PeerOptions {
    * that this build supports.
    */
   featureLevelMax?: number | undefined;
+  /**
+   * Whether this peer compacts old history while it leads. Default true. With `false` on every member, history grows
+   * until `compact()` is called, as in etcd.
+   */
+  autoCompact?: boolean | undefined;
   logger?: Logger | undefined;
   clock?: Clock | undefined;
   limits?: Readonly<Record<string, number | undefined>> | undefined;
@@ -152,7 +157,7 @@ const known: {
     ...{ name: true, dataDir: true, listen: true, transport: true, advertise: true, cluster: true, clock: true },
     ...{ heartbeatMs: true, electionTimeoutMs: true, requestTimeoutMs: true, closeTimeoutMs: true, logger: true },
     ...{ leaseReads: true, leaseDriftPercent: true, leaderPriority: true, limits: true, autopilot: true },
-    ...{ featureLevelMax: true, clients: true, learner: true, zone: true },
+    ...{ featureLevelMax: true, autoCompact: true, clients: true, learner: true, zone: true },
   },
   cluster: {
     ...{ id: true, secret: true, lenient: true, insecure: true, learner: true },
