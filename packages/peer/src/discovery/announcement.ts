@@ -27,6 +27,14 @@ const announcementBytesMax = 64 * 1024;
 /** The longest name, incarnation or URL. */
 const textLengthMax = 2048;
 
+/** A member announces only who and where it is. */
+export function memberAnnouncement(
+  { name, incarnation, uid }: { readonly name: string; readonly incarnation: string; readonly uid: number },
+  url: string,
+): Announcement {
+  return { name, incarnation, url, epoch: 0, memberOf: uid };
+}
+
 export function encodeAnnouncement(announcement: Announcement): Uint8Array {
   return Buffer.from(JSON.stringify(announcement), 'utf8');
 }

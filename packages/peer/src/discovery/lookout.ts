@@ -1,5 +1,5 @@
 import type { PeerProblem } from '../api/engine.js';
-import type { Announcement } from './announcement.js';
+import { memberAnnouncement, type Announcement } from './announcement.js';
 import type { Contact } from './contacts.js';
 import { sourceProblem, type Surroundings } from './surroundings.js';
 
@@ -34,8 +34,7 @@ export class Lookout {
   }
 
   announcement(): Announcement {
-    const { name, incarnation, uid } = this.#host;
-    return { name, incarnation, url: this.#host.url(), epoch: 0, memberOf: uid };
+    return memberAnnouncement(this.#host, this.#host.url());
   }
 
   /** The addresses of the other members of this cluster. A member without a leader asks there. */

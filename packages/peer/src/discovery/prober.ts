@@ -62,7 +62,10 @@ export class Prober {
   }
 }
 
-const unintelligible: LinkFault = { reason: 'foreign', detail: 'its answer is not a discovery announcement' };
+const unintelligible: LinkFault = {
+  reason: 'no-answer',
+  detail: 'it is still starting, or is forming a cluster without discovery',
+};
 
 function faultOf(error: unknown): LinkFault {
   // The transport refuses to dial the address.

@@ -1,6 +1,7 @@
 import type { TransportCaller } from '@coterie/raft';
 import type { Deadlines } from '@coterie/session';
 import type { Identity } from '../data-dir/identity.js';
+import { encodeAnnouncement, memberAnnouncement } from '../discovery/announcement.js';
 import { Discovery, type DiscoveryParts } from '../discovery/discovery.js';
 import type { StageHost } from './stage-host.js';
 
@@ -46,4 +47,13 @@ export class PeerDiscovery extends Discovery {
     await deadlines.within(Promise.allSettled([this.#parts.source.close?.(abort.signal)]), limitMs);
     abort.abort();
   }
+}
+
+/**
+ * The answer of a peer that does not use discovery, so that replicas can find and join a cluster that was formed in
+ * another way. Until it is a member, its answer is empty, which keeps them from bootstrapping.
+ */
+export function answerProbe(bytes: Uint8Array, identity: Identity | undefined, url: string): Uint8Array {
+  if (bytes[0] !== discoveryKind || identity?.memberId === undefined) return new Uint8Array();
+  return encodeAnnouncement(memberAnnouncement({ ...identity, uid: identity.uid! }, url));
 }

@@ -19,7 +19,7 @@ import { asCoterieError, closedError, DamagedStore, removedError } from '../repl
 import type { Replica } from '../replica/replica.js';
 import { Joining } from './joining.js';
 import { LatestValue } from './latest-value.js';
-import { PeerDiscovery } from './peer-discovery.js';
+import { answerProbe, PeerDiscovery } from './peer-discovery.js';
 import { supportedLevel, type PeerParts } from './peer-parts.js';
 import { PendingCalls } from './pending-calls.js';
 import { prepareToStop, retire } from './prepare-to-stop.js';
@@ -203,7 +203,8 @@ export class PeerLifecycle {
       onForwarded: (bytes) => this.#stage.replica?.node.receiveForwarded(bytes),
       onControl: (link, message) => this.#onControl(link, message),
       onRequest: (caller, message) => this.#onRequest(caller, message),
-      onOtherRequest: (caller, bytes) => this.#discovery?.onRequest(caller, bytes) ?? new Uint8Array(),
+      onOtherRequest: (caller, bytes) =>
+        this.#discovery?.onRequest(caller, bytes) ?? answerProbe(bytes, this.#identity.value, this.view.directory.url),
       onSnapshot: (from, meta) =>
         this.#stage.onSnapshot?.(from, meta) ?? Promise.reject(new Error('no snapshot is wanted now')),
       onUnreachable: (member, reason) => this.#stage.replica?.node.unreachable(member, reason),

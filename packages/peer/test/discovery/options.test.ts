@@ -7,7 +7,7 @@ import { describe, expect, test } from 'vitest';
 import { completeOptions } from '../../src/discovery/replica-defaults.js';
 import { openPeer, type ReplicaOptions } from '../../src/index.js';
 import { parseDnsName, serviceNameOf } from '../../src/options/dns-name.js';
-import { defaultName } from '../../src/options/host-defaults.js';
+import { defaultName, withBoundPort } from '../../src/options/host-defaults.js';
 
 const dns = 'orders.test:7001';
 const kv = { withEncoding: () => undefined };
@@ -103,6 +103,12 @@ describe('default names and addresses', () => {
     } finally {
       fs.rmSync(dataDir, { recursive: true, force: true });
     }
+  });
+
+  test('take the port that the system has assigned', async () => {
+    const [, url = ''] = (await complete({ listen: { port: 0, host: '0.0.0.0' } })).split(' ');
+    expect(withBoundPort(url, 'ws://localhost:4321')).toBe('ws://10.0.0.4:4321');
+    expect(withBoundPort('ws://[fd00::0]:80/c', 'ws://localhost:4321/c')).toBe('ws://[fd00::0]:80/c');
   });
 
   test('are valid and distinct for any host names', () => {

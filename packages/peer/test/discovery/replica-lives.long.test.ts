@@ -109,6 +109,18 @@ describe.skipIf(!hasDnsmasq)('replicas behind a DNS name', { timeout: 90_000 }, 
     expect(await c.get('kept', { consistency: 'serializable' })).toBeDefined();
   });
 
+  test('join a cluster that has a static list, without expect', async () => {
+    await using dns = await Dnsmasq.create();
+    const port = await freePort();
+    await dns.setHosts({ 'orders.test': ['127.0.0.2', '127.0.0.3'] });
+    await dns.start();
+    const cluster = { ...base, dns: `orders.test:${port}`, dnsServers: dns.servers };
+    const replica = await open('new', { listen: { host: '127.0.0.3', port }, cluster });
+    const listed = { ...base, peers: { a: `ws://127.0.0.2:${port}` } };
+    const founder = await open('a', { name: 'a', listen: { host: '127.0.0.2', port }, cluster: listed });
+    await expectShared([founder, replica], 'k');
+  });
+
   test('share one certificate for the service name', async () => {
     await using dns = await Dnsmasq.create();
     const port = await freePort();
