@@ -14,12 +14,8 @@ import { diskStorage, memoryStorage } from './data-dir/port-storage.js';
 import { configuredDiscovery, type ConfiguredDiscovery } from './discovery/configured-source.js';
 import { completeOptions } from './discovery/replica-defaults.js';
 import { EngineMeter } from './metrics/engine-meter.js';
-<<<<<<< Updated upstream
 import { autopilotOf, warnOfIgnoredOptions } from './options/ignored-options.js';
-=======
 import { keptHistory } from './options/auto-compact.js';
-import { warnOfIgnoredOptions } from './options/ignored-options.js';
->>>>>>> Stashed changes
 import { advertisedUrl } from './options/join-options.js';
 import { resolvePeerLimits } from './options/peer-limits.js';
 import { asksForCertificates, type PeerOptions, type ReplicaOptions } from './options/peer-options.js';

@@ -1,0 +1,84 @@
+import { describe, expect, it } from 'vitest';
+import { GrowingCluster, untilRoster } from '../../peer/test/membership/growing-cluster.js';
+import { serveEtcd } from '../src/index.js';
+import { EtcdClient, etcdStatus, type Message } from './gateway.js';
+
+const patiently = { timeout: 30_000 };
+const membersOf = async (client: EtcdClient): Promise<Message[]> =>
+  (await client.call('Cluster/MemberList'))['members'];
+
+async function threeGateways(cluster: GrowingCluster) {
+  const peers = await cluster.found(['a', 'b', 'c']);
+  const gateways = await Promise.all(peers.map((peer) => serveEtcd(peer, { port: 0, open: true })));
+  return { peers, gateways, clients: gateways.map(({ port }) => new EtcdClient(port)) };
+}
+
+describe('a cluster with a gateway on every member', () => {
+  it("lists every member's client URL, also after that member has stopped or moved", async () => {
+    await using cluster = new GrowingCluster();
+    const { peers, gateways, clients } = await threeGateways(cluster);
+    const urlsAt = async (client: EtcdClient) =>
+      (await membersOf(client)).flatMap((member) => member['clientURLs'] ?? []);
+    const urls = gateways.map(({ url }) => url);
+    for (const client of clients) await expect.poll(() => urlsAt(client), patiently).toEqual(urls);
+    await peers[2]!.close();
+    expect(await urlsAt(clients[0]!)).toEqual(urls);
+    const [restarted] = await cluster.found(['a', 'b', 'c'], ['c']);
+    await serveEtcd(restarted!, { port: 0, open: true, advertise: 'http://c.example:2379' });
+    await expect.poll(() => urlsAt(clients[0]!), patiently).toEqual([urls[0], urls[1], 'http://c.example:2379']);
+  });
+
+  it('adds a member by its peer URL alone, then promotes and removes it', async () => {
+    await using cluster = new GrowingCluster();
+    const { peers, clients } = await threeGateways(cluster);
+    const client = clients[0]!;
+    const peerURLs = [(await cluster.url('d')).replace('ws:', 'http:')];
+    const { member } = await client.call('Cluster/MemberAdd', { peerURLs, isLearner: true });
+    expect(member).toEqual({ ID: expect.any(Number), name: '', peerURLs, isLearner: true });
+    const refused = (method: string, request: Message, code: number, text: string) =>
+      expect(client.call(`Cluster/${method}`, request)).rejects.toMatchObject(etcdStatus(code, text));
+    await refused('MemberAdd', { peerURLs }, 9, 'Peer URLs already exists');
+    await refused('MemberAdd', { peerURLs: ['d:2380'] }, 3, 'given member URLs are invalid');
+    await refused(
+      'MemberPromote',
+      { ID: member.ID },
+      9,
+      'can only promote a learner member which is in sync with leader',
+    );
+    await refused('MemberPromote', { ID: 1 }, 9, 'can only promote a learner member');
+    await refused('MemberRemove', { ID: 999 }, 5, 'member not found');
+    await cluster.join('d', ['a']);
+    await untilRoster(peers[0]!, 'a b c d?');
+    const { ID } = (await membersOf(client)).find(({ name }) => name === 'd')!;
+    await expect.poll(() => client.call('Cluster/MemberPromote', { ID }), patiently).toBeDefined();
+    await untilRoster(peers[0]!, 'a b c d');
+    expect((await client.call('Cluster/MemberRemove', { ID }))['members']).toHaveLength(3);
+    await untilRoster(peers[0]!, 'a b c');
+    const moved = (await cluster.url('elsewhere')).replace('ws:', 'http:');
+    const added = await client.call('Cluster/MemberAdd', { peerURLs });
+    const { members } = await client.call('Cluster/MemberUpdate', { ID: added['member'].ID, peerURLs: [moved] });
+    expect(members.at(-1).peerURLs).toEqual([moved]);
+  });
+
+  it('moves leadership, and fails calls that require a leader once the quorum is lost', async () => {
+    await using cluster = new GrowingCluster({ electionTimeoutMs: 1_000 });
+    const { peers, gateways, clients } = await threeGateways(cluster);
+    const { leader, raftTerm } = await clients[0]!.call('Maintenance/Status');
+    const targetID = (leader % 3) + 1;
+    const move = (id: number) => clients[id - 1]!.call('Maintenance/MoveLeader', { targetID });
+    await expect(move(targetID)).rejects.toMatchObject(etcdStatus(9, 'not leader'));
+    await move(leader);
+    const client = clients[targetID - 1]!;
+    expect((await client.call('KV/Put', { key: 'a' }))['header'].raft_term).toBeGreaterThan(raftTerm);
+
+    client.metadata.set('hasleader', 'true');
+    const stream = client.stream();
+    await stream.ask({ create_request: { key: 'a' } });
+    await Promise.all(peers.filter((_, at) => at !== targetID - 1).map((peer) => peer.close()));
+    await expect(stream.next()).rejects.toMatchObject(etcdStatus(14, 'no leader'));
+    await expect(client.call('KV/Put', { key: 'a' })).rejects.toMatchObject(etcdStatus(14, 'no leader'));
+    client.metadata.remove('hasleader');
+    expect(await client.call('KV/Range', { key: 'a', serializable: true })).toMatchObject({ count: 1 });
+    expect((await fetch(`${gateways[targetID - 1]!.url}/health`)).status).toBe(503);
+  });
+});
