@@ -73,6 +73,7 @@ describe('flags, variables and files', () => {
   test.each([
     ['--data-dri d', 'did you mean --data-dir?'],
     ['--secret x', 'COTERIE_SECRET or --secret-file'],
+    ['--ca-file=', '--ca-file is empty'],
     ['--data-dir=', '--data-dir is empty'],
     ['--name --cluster x', '--name needs a value'],
     ['serve.yaml', 'pass a file with --config'],

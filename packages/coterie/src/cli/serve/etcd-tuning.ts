@@ -5,13 +5,14 @@ import type { Peer, PeerOptions } from '@coterie/peer';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { etcdFlags, unsupported } from './etcd-flags.js';
-import { isMapping, type Settings } from './settings.js';
+import { isMapping, type Setting, type Settings } from './settings.js';
 import { hasOwnAddresses } from './sources.js';
 
 /** Whether this is an etcd start command, to which etcd's defaults apply. */
 export function isEtcdCommand(settings: Settings): boolean {
-  const ofEtcd = (name: string): boolean => Object.hasOwn(etcdFlags, name) || unsupported(name) !== undefined;
-  return !hasOwnAddresses(settings) && [...settings.all.keys()].some(ofEtcd);
+  const ofEtcd = ([name, { origin }]: readonly [string, Setting]): boolean =>
+    Object.hasOwn(etcdFlags, name) || unsupported(name) !== undefined || origin.startsWith('ETCD_');
+  return !hasOwnAddresses(settings) && [...settings.all].some(ofEtcd);
 }
 
 /** Warns of each etcd flag that has no effect. @throws CoterieError ERR_INVALID_ARGUMENT if it cannot be ignored */
@@ -37,7 +38,10 @@ export function checkEtcdFlags(settings: Settings, logger: Logger): void {
     );
 }
 
-/** A member would start empty beside etcd's files, as if the data were lost. @throws CoterieError ERR_INVALID_ARGUMENT */
+/**
+ * A member would start empty beside etcd's files, as if the data were lost.
+ * @throws CoterieError ERR_INVALID_ARGUMENT
+ */
 export function refuseEtcdData(settings: Settings, dataDir: string): void {
   if (existsSync(join(dataDir, 'member', 'snap')) || existsSync(join(dataDir, 'member', 'wal')))
     throw invalid(

@@ -55,8 +55,7 @@ function parseFlags(args: readonly string[]): Source {
     const value = given ?? 'true';
     checkArgumentText(origin, value);
     // An empty value is usually an unset shell variable. Its default could start a second cluster or an empty member.
-    if (value === '' && Object.hasOwn(serveFlags, name) && !name.endsWith('-file')) throw invalid(origin, 'is empty');
-    if (value === '' && name.endsWith('secret-file')) throw invalid(origin, 'is empty');
+    if (value === '' && Object.hasOwn(serveFlags, name)) throw invalid(origin, 'is empty');
     if (value === '') continue;
     const earlier = spec?.list === true ? source.get(name)?.value : undefined;
     source.set(name, { origin, value: typeof earlier === 'string' ? `${earlier},${value}` : value });
