@@ -3,6 +3,16 @@ import path from 'node:path';
 
 const guide = new URL('../../docs/getting-started.md', import.meta.url);
 
+/** Starting a gateway loads gRPC and parses the .proto files. */
+const gatewayProgram = `import { openPeer } from 'coterie';
+import { serveEtcd } from 'coterie/etcd';
+const peer = await openPeer({ name: 'a', cluster: { id: 'example', solo: true } });
+const { url } = await serveEtcd(peer, { port: 0, open: true });
+const response = await fetch(url + '/v3/lease/timetolive', { method: 'POST', body: '{"ID":"9000000000000000001"}' });
+console.log((await response.json()).ID);
+await peer.close();
+`;
+
 /**
  * Bundles the quick start with the command of the guide, and runs it where nothing else is installed than what the
  * command leaves outside. Spoils the folder.
@@ -15,13 +25,25 @@ export function bundled(folder) {
   if (command === undefined) throw new Error('the guide does not say how to bundle');
   if (process.platform === 'win32') return 'not bundled: the command is one for other shells';
   folder.npm('install', '--no-audit', '--no-fund', '--no-save', 'esbuild@0.28');
-  const said = folder.run('sh', '-c', `${command.replace('service.mjs', 'quick-start.mjs')} --log-level=warning 2>&1`);
-  if (said !== '') throw new Error(`esbuild said ${said}`);
-  for (const name of ['coterie', '@coterie', 'ws', 'msgpackr'])
+  fs.writeFileSync(path.join(folder.path, 'gateway.mjs'), gatewayProgram);
+  const runsGateway = (/** @type {string} */ file) => {
+    const id = folder.run(folder.runtime.node, file);
+    if (id !== '9000000000000000001\n') throw new Error(`${file} printed ${JSON.stringify(id)}`);
+  };
+  runsGateway('gateway.mjs');
+  for (const each of [
+    command.replace('service.mjs', 'quick-start.mjs'),
+    command.replace('service.mjs', 'gateway.mjs').replace('bundle.mjs', 'gateway-bundle.mjs'),
+  ]) {
+    const said = folder.run('sh', '-c', `${each} --log-level=warning 2>&1`);
+    if (said !== '') throw new Error(`esbuild said ${said}`);
+  }
+  for (const name of ['coterie', '@coterie', 'ws', 'msgpackr', '@grpc', 'protobufjs', 'long'])
     fs.rmSync(path.join(folder.path, 'node_modules', name), { recursive: true });
   fs.rmSync(path.join(folder.path, 'data'), { recursive: true, force: true });
   const printed = folder.run(folder.runtime.node, 'bundle.mjs');
   if (!printed.startsWith('hello\ntrue\n'))
     throw new Error(`the bundled quick start printed ${JSON.stringify(printed)}`);
-  return 'the quick start runs as one file of esbuild';
+  runsGateway('gateway-bundle.mjs');
+  return 'the quick start and the etcd gateway each run as one file of esbuild';
 }

@@ -1,5 +1,5 @@
 import { readFileSync } from 'node:fs';
-import { get } from 'node:https';
+import { Agent, get, request } from 'node:https';
 import { fileURLToPath } from 'node:url';
 import { credentials } from '@grpc/grpc-js';
 import { describe, expect, it } from 'vitest';
@@ -132,6 +132,26 @@ describe('access', () => {
     await expect(new EtcdClient(port, certificateOf('n3-foreign')).call('KV/Put', { key: 'a' })).rejects.toMatchObject(
       anonymous,
     );
+  });
+
+  it('does not take a resumed TLS session for a client certificate', async () => {
+    const { port } = await serveEtcd(await openSolo(), { port: 0, tls });
+    // The agent opens a connection for each request, and resumes the previous session.
+    const target = {
+      host: '127.0.0.1',
+      port,
+      path: '/v3/kv/put',
+      method: 'POST',
+      ca,
+      servername: 'n1',
+      agent: new Agent(),
+    };
+    const put = () =>
+      new Promise((resolve, reject) => {
+        const sent = request(target, (response) => resolve(response.resume().statusCode));
+        sent.on('error', reject).end('{"key":"YQ=="}');
+      });
+    expect([await put(), await put()]).toEqual([400, 400]);
   });
 
   it('refuses browser pages unless their origin is listed', async () => {

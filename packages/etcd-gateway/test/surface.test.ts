@@ -72,6 +72,20 @@ describe('the JSON API', () => {
     await gateway.close();
     expect(await next()).toMatchObject({ error: { code: 14, grpc_code: 14, message: 'etcdserver: server stopped' } });
   });
+
+  it('releases the watches of a connection that closes, pipelined ones included', async () => {
+    const { gateway, client } = await serve({}, { limits: { watches: 2 } });
+    const body = '{"create_request":{"key":"YQ=="}}';
+    const socket = connect(gateway.port, '127.0.0.1');
+    socket.write(`POST /v3/watch HTTP/1.1\r\nhost: a\r\ncontent-length: ${body.length}\r\n\r\n${body}`.repeat(2));
+    await once(socket, 'data');
+    socket.destroy();
+    const stream = client.stream();
+    const create = () => stream.ask({ create_request: { key: 'a' } });
+    for (let i = 0; i < 2; i++)
+      await expect.poll(create, { interval: 5, timeout: 20_000 }).not.toHaveProperty('canceled');
+    expect(await create()).toMatchObject({ canceled: true });
+  });
 });
 
 describe('the surface', () => {

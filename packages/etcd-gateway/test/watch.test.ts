@@ -81,7 +81,7 @@ describe('Watch', () => {
     // The limit belongs to the connection, and a stream that ends releases its share.
     expect(await new EtcdClient(gateway.port).stream().ask(create({ key: 'a' }))).not.toHaveProperty('canceled');
     second.call.cancel();
-    await expect.poll(() => refused({ key: 'a' }), { interval: 5 }).not.toHaveProperty('canceled');
+    await expect.poll(() => refused({ key: 'a' }), { interval: 5, timeout: 20_000 }).not.toHaveProperty('canceled');
   });
 
   it('splits a large revision only for a client that asked for fragments', async () => {

@@ -41,7 +41,7 @@ const targets = [
   ['lease', 'lease'],
 ] as const;
 
-/** Stands for ids that no lease can have, so that they fail where etcd would look them up. It is never granted. */
+/** Stands for ids that no lease can have, so that they fail where etcd would look them up. The gateway never grants it. */
 export const noSuchLease = Number.MAX_SAFE_INTEGER;
 
 /** @throws StatusError */

@@ -1,6 +1,6 @@
 /*
- * etcd's Go client up to 3.4 opens a separate connection for each Status, Defragment or Authenticate call, and sends the
- * whole endpoint URL as `:authority`. That is invalid (RFC 9113 §8.3.1). Go servers accept it, but Node resets the
+ * etcd's Go client up to 3.4 opens a separate connection for each Status, Defragment or Authenticate call, and sends
+ * the whole endpoint URL as `:authority`. That is invalid (RFC 9113 §8.3.1). Go servers accept it, but Node resets the
  * stream and has no option against that. So the header is replaced in the connection's first request, before Node's
  * HTTP/2 server receives the bytes. The gateway does not use it.
  *

@@ -31,7 +31,7 @@ export class JsonTransport {
   readonly #dispatcher: Dispatcher;
   readonly #health: HealthService;
   readonly #settings: Settings;
-  readonly #connections = new Map<Socket, { readonly connection: Connection; calls: number }>();
+  readonly #connections = new Map<Socket, { readonly connection: Connection; readonly calls: Set<ServerResponse> }>();
   #closing = false;
 
   constructor(routes: readonly Route[], dispatcher: Dispatcher, health: HealthService, settings: Settings) {
@@ -48,8 +48,13 @@ export class JsonTransport {
   }
 
   accept(socket: Socket, connection: Connection): void {
-    this.#connections.set(socket, { connection, calls: 0 });
-    socket.once('close', () => this.#connections.delete(socket));
+    const calls = new Set<ServerResponse>();
+    this.#connections.set(socket, { connection, calls });
+    socket.once('close', () => {
+      this.#connections.delete(socket);
+      // Node does not notify a pipelined response that still waits for the socket, so its stream would never end.
+      for (const response of calls) if (response.socket === null) response.emit('close');
+    });
     this.#server.emit('connection', socket);
     socket.resume();
   }
@@ -57,7 +62,7 @@ export class JsonTransport {
   /** Closes each connection when its calls have ended. */
   close(): void {
     this.#closing = true;
-    for (const [socket, { calls }] of this.#connections) if (calls === 0) socket.destroySoon();
+    for (const [socket, { calls }] of this.#connections) if (calls.size === 0) socket.destroySoon();
   }
 
   async #serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
@@ -81,12 +86,13 @@ export class JsonTransport {
   #track(socket: Socket, response: ServerResponse): Connection {
     const state = this.#connections.get(socket);
     if (state === undefined) throw etcdError('stopped');
-    state.calls++;
+    state.calls.add(response);
     response.once('close', () => {
-      if (--state.calls === 0 && this.#closing) socket.destroySoon();
+      state.calls.delete(response);
+      if (state.calls.size === 0 && this.#closing) socket.destroySoon();
     });
     // Only pipelining can reach this limit.
-    if (state.calls > this.#settings.limits.streams) throw etcdError('tooManyRequests');
+    if (state.calls.size > this.#settings.limits.streams) throw etcdError('tooManyRequests');
     return state.connection;
   }
 

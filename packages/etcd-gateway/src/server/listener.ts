@@ -103,11 +103,14 @@ export class Listener {
     socket.once('close', () => this.#undecided.delete(socket));
     sniff(socket, (protocol) => {
       this.#undecided.delete(socket);
-      const trusted = socket instanceof TLSSocket && socket.authorized;
-      this.#sinks[protocol].accept(socket, {
-        certificate: trusted ? socket.getPeerCertificate() : undefined,
-        watches: 0,
-      });
+      this.#sinks[protocol].accept(socket, { certificate: trustedCertificateOf(socket), watches: 0 });
     });
   }
+}
+
+function trustedCertificateOf(socket: Socket): Connection['certificate'] {
+  if (!(socket instanceof TLSSocket) || !socket.authorized) return undefined;
+  // Node reports a resumed TLS 1.3 session as authorized even if it never had a certificate.
+  const certificate = socket.getPeerCertificate();
+  return certificate.raw === undefined ? undefined : certificate;
 }

@@ -4,7 +4,9 @@ const accounts = "users and roles are set in the peer's clients option";
 const hashes = 'members compare their state hashes automatically';
 const clientSide = "use the client library's recipe, as etcdctl lock and etcdctl elect do";
 
-/** Calls of etcd that the gateway does not serve: the service, the reason, and each method with its path below `/v3/`. */
+/**
+ * Calls of etcd that the gateway does not serve: the service, the reason, and each method with its path below `/v3/`.
+ */
 const groups: readonly (readonly [service: string, reason: string, methods: Readonly<Record<string, string>>])[] = [
   ['etcdserverpb.KV', 'use Range with a limit', { RangeStream: '' }],
   ['etcdserverpb.Maintenance', hashes, { Hash: 'maintenance/hash', HashKV: 'maintenance/hashkv' }],

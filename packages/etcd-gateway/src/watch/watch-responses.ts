@@ -42,7 +42,10 @@ export function* groupsOf(batches: readonly RawBatch[]): Generator<EventGroup, v
     yield { revision: run.at(-1)!.revision, events: run.flatMap(({ events }) => events) };
 }
 
-/** The `events` and `fragment` fields of a group's responses. There is one response unless the client asked for fragments. */
+/**
+ * The `events` and `fragment` fields of a group's responses. There is one response unless the client asked for
+ * fragments.
+ */
 export function fragmentsOf({ events }: EventGroup, fragment: boolean): readonly object[] {
   const parts = fragment ? [...runsOf(events, bytesOf)] : [events];
   return parts.map((part, at) => ({ events: part.map(eventOf), fragment: at < parts.length - 1 }));
