@@ -55,7 +55,7 @@ export function decodeAnnouncement(bytes: Uint8Array): Announcement | undefined 
     optional(value['peers'], (peers) => isList(peers, isUrl)) &&
     optional(value['promise'], isProposal) &&
     optional(value['vote'], isVote);
-  return wellFormed ? (value as unknown as Announcement) : undefined;
+  return wellFormed ? (value as Announcement) : undefined;
 }
 
 type Check = (value: unknown) => boolean;

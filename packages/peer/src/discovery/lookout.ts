@@ -11,7 +11,9 @@ export interface LookoutHost extends Surroundings {
   hasLeader(): boolean;
 }
 
-/** Probe intervals: without a leader, for an address that is not yet known as a fellow member's, and for one that is. */
+/**
+ * Probe intervals: without a leader, for an address that is not yet known as a fellow member's, and for one that is.
+ */
 const leaderlessMs = 1000;
 const unknownMs = 5000;
 const fellowMs = 60_000;

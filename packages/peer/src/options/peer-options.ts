@@ -36,8 +36,8 @@ interface ClusterBase {
 
 /**
  * The cluster to belong to: a static list (`peers`), the addresses of members to join through (`join`), a DNS name
- * (`dns`), a discovery service (`discovery`), or a single peer (`solo`). With `join`, also beside `peers`, an empty data
- * directory never bootstraps a cluster. See `docs/cluster-formation.md` for `dns` and `discovery`.
+ * (`dns`), a discovery service (`discovery`), or a single peer (`solo`). With `join`, also beside `peers`, an empty
+ * data directory never bootstraps a cluster. See `docs/cluster-formation.md` for `dns` and `discovery`.
  */
 export type ClusterOptions = ClusterBase &
   (
@@ -140,7 +140,9 @@ export interface PeerOptions {
   autopilot?: boolean | AutopilotOptions | Readonly<Record<string, unknown>> | undefined;
 }
 
-/** Options of {@link openPeer} that all replicas can share, with `cluster.dns`, `cluster.discovery` or `cluster.join`. */
+/**
+ * Options of {@link openPeer} that all replicas can share, with `cluster.dns`, `cluster.discovery` or `cluster.join`.
+ */
 export interface ReplicaOptions extends Omit<PeerOptions, 'name'> {
   /** Default: the name in `dataDir`, or else the host name followed by the listening address and port. */
   name?: string | undefined;

@@ -7,7 +7,7 @@ import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { freePort, freePorts } from '@coterie/examples/free-ports';
 import { DataDir, diskPorts } from '@coterie/mvcc';
-import { afterEach, describe, expect, test } from 'vitest';
+import { afterEach, describe, expect, onTestFinished, test } from 'vitest';
 import { openPeer, type MemberInfo } from '../../src/index.js';
 import { childFile, endProcesses, PeerProcess } from '../e2e/processes/peer-process.js';
 import { until } from '../e2e/processes/until.js';
@@ -64,10 +64,10 @@ async function expectOneCluster({ cluster, listen, command, before }: Replicas):
 }
 
 /** A web server that has taken over the address in a stale record. */
-async function foreignServer(host: string, port: number): Promise<AsyncDisposable> {
+async function foreignServer(host: string, port: number): Promise<void> {
   const server = createServer((_request, response) => response.writeHead(404).end()).listen(port, host);
   await once(server, 'listening');
-  return { [Symbol.asyncDispose]: async () => void server.close().closeAllConnections() };
+  onTestFinished(() => server.close().closeAllConnections());
 }
 
 describe.each(rounds)('five identical processes form one cluster, round %i', { timeout: 2 * limitMs }, (round) => {
@@ -83,7 +83,7 @@ describe.each(rounds)('five identical processes form one cluster, round %i', { t
   test.skipIf(!hasDnsmasq)('through A records, in random order, while stale records expire', async () => {
     await using dns = await Dnsmasq.create();
     const port = await freePort();
-    await using _foreign = await foreignServer('127.0.0.21', port);
+    await foreignServer('127.0.0.21', port);
     const hostOf = (i: number): string => `127.0.0.${2 + i}`;
     const records = new Set(['127.0.0.20', '127.0.0.21']);
     await dns.setHosts({ 'orders.test': [...records] });
@@ -114,7 +114,7 @@ describe.each(rounds)('five identical processes form one cluster, round %i', { t
     const [port = 0, dead = 0, foreign = 0, ...ports] = await freePorts(8);
     const url = `ws://127.0.0.1:${port}`;
     await using service = await openPeer({ name: 's', listen: { port }, cluster: { id: 'infra', peers: { s: url } } });
-    await using _foreign = await foreignServer('127.0.0.1', foreign);
+    await foreignServer('127.0.0.1', foreign);
     const token = `orders-${round}`;
     const before = async (i: number): Promise<void> => {
       for (const stale of i === 0 ? [dead, foreign] : []) {

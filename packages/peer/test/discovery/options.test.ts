@@ -5,7 +5,7 @@ import path from 'node:path';
 import { checkName } from '@coterie/kv';
 import { describe, expect, test } from 'vitest';
 import { completeOptions } from '../../src/discovery/replica-defaults.js';
-import { openPeer, type ReplicaOptions } from '../../src/index.js';
+import { openPeer } from '../../src/index.js';
 import { parseDnsName, serviceNameOf } from '../../src/options/dns-name.js';
 import { defaultName, withBoundPort } from '../../src/options/host-defaults.js';
 
@@ -23,7 +23,7 @@ function host(hostname: string, ...addresses: string[]): NonNullable<Parameters<
 /** Only checks and completes the options, so nothing is bound or resolved. */
 async function complete(options: object, facts = host('web-0', 'fe80::1', 'fd00::4', '10.0.0.4')): Promise<string> {
   const given = { listen: { port: 7001 }, cluster: { id: 'orders', dns, insecure: true }, ...options };
-  const { name, advertise } = await completeOptions(given as ReplicaOptions, facts);
+  const { name, advertise } = await completeOptions(given, facts);
   return `${name} ${advertise}`;
 }
 

@@ -1,5 +1,5 @@
-// An `openPeer` for peer-child.mjs. A `Kv` cannot cross the IPC channel, so `cluster.discovery.kv` arrives as the options
-// of a client.
+// An `openPeer` for peer-child.mjs. A `Kv` cannot cross the IPC channel, so `cluster.discovery.kv` arrives as the
+// options of a client.
 import { connect } from '@coterie/client';
 import { openPeer as open } from '@coterie/peer';
 
