@@ -32,7 +32,7 @@ export class RemoteManagement implements ManagementEngine {
   members(_: null, control: CallControl): Promise<readonly MemberInfo[]> {
     return this.#failover('the member list', control, async (engine, left) => {
       try {
-        return await engine.members(null, left);
+        return await managementOf(engine).members(null, left);
       } catch (error) {
         if (!isUnknownCall(error)) throw error;
         const status = await engine.status(null, left);
@@ -60,7 +60,7 @@ export class RemoteManagement implements ManagementEngine {
     what: string,
     idempotent: boolean,
     control: CallControl,
-    ask: (engine: MemberEngine, control: CallControl) => Promise<null>,
+    ask: (engine: ManagementEngine, control: CallControl) => Promise<null>,
   ): Promise<null> {
     const { epoch } = this.#history;
     /** The attempts that were sent and not refused. */
@@ -73,7 +73,7 @@ export class RemoteManagement implements ManagementEngine {
           throw new CoterieError('ERR_NO_LEADER', { message: `the connection was lost during ${what}` });
         unsettled++;
         try {
-          return await ask(engine, earlier(left));
+          return await ask(managementOf(engine), earlier(left));
         } catch (error) {
           if (error instanceof CoterieError && error.outcome === 'not-applied') unsettled--;
           if (!isUnknownCall(error)) throw error;
@@ -85,6 +85,12 @@ export class RemoteManagement implements ManagementEngine {
       throw error instanceof CoterieError ? withOutcome(error, unsettled > 0 ? 'unknown' : 'not-applied') : error;
     }
   }
+}
+
+/** Custom ports that were written for release 0.2.0 lack these calls. */
+function managementOf(engine: MemberEngine): ManagementEngine {
+  if (engine.changeMembers !== undefined) return engine as ManagementEngine;
+  throw new CoterieError('ERR_PROTOCOL', { message: 'the member has no management calls', outcome: 'not-applied' });
 }
 
 /** The member gives up shortly before the client does, so that the caller gets its reason instead of a timeout. */

@@ -86,7 +86,7 @@ export interface IteratePage {
  * What a member serves to remote clients: the reads of a `KvEngine`, and a session for writes. The session lets a write
  * that was lost with one member continue through another.
  */
-export interface MemberEngine extends Omit<KvEngine, 'write' | 'iterate'>, ManagementEngine {
+export interface MemberEngine extends Omit<KvEngine, 'write' | 'iterate'>, Partial<ManagementEngine> {
   /** Streams the current status, then the latest one after each change. */
   news(request: null): EngineStream<MemberNews>;
   /** Follows the session with this nonce, and those that are opened through this connection. */
