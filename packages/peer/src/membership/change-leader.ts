@@ -38,10 +38,14 @@ interface Request {
   readonly sinceMs: number;
   /** The members that have answered since it arrived. */
   readonly answered: Set<NodeId>;
+  /** How often it was evaluated. A paused leader lets time pass without reading any answer. */
+  rounds: number;
   refusal?: CoterieError | undefined;
 }
 
 const defaultJoinTimeoutMs = 60_000;
+/** A request is evaluated at least this often before silent members count as down. */
+const roundsMin = 10;
 /** The most requests that are remembered. */
 const requestsMax = 256;
 /** A joining member that is silent for this many election timeouts does not hold back the feature level. */
@@ -146,8 +150,9 @@ export class ChangeLeader {
       member.leader || request.answered.has(member.id) ? member : { ...member, healthy: false, caughtUp: false },
     );
     const plan = planChange(change, members, host.clientNames ?? []);
+    const waited = ++request.rounds > roundsMin && host.now() - request.sinceMs > host.electionTimeoutMs;
     if ('edit' in plan) this.#propose(plan.edit, status, members);
-    else if (!plan.transient || host.now() - request.sinceMs > host.electionTimeoutMs) return plan.refusal;
+    else if (!plan.transient || waited) return plan.refusal;
     else for (const m of members) if (!m.healthy && (m.voter || m.name === change.name)) host.ping(m.id);
     return undefined;
   }
@@ -156,7 +161,7 @@ export class ChangeLeader {
     let request = this.#requests.get(nonce);
     if (request === undefined) {
       if (this.#requests.size >= requestsMax) this.#requests.delete(this.#requests.keys().next().value!);
-      this.#requests.set(nonce, (request = { sinceMs: this.#host.now(), answered: new Set() }));
+      this.#requests.set(nonce, (request = { sinceMs: this.#host.now(), answered: new Set(), rounds: 0 }));
     }
     return request;
   }

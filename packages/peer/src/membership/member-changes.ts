@@ -3,6 +3,7 @@ import { featureLevels } from '@coterie/kv/commands';
 import type { CoreStatus, NodeId } from '@coterie/raft';
 import type { Identity } from '../data-dir/identity.js';
 import { senderOf, type ControlMessage, type HealthReport, type Sender } from '../network/control-message.js';
+import { revOf } from '../network/link-table.js';
 import type { ProblemReport } from '../network/peer-problems.js';
 import { ChangeLeader, type ChangeLeaderHost } from './change-leader.js';
 import { ChangeRequests, type ChangeRequestsHost, type PendingChange } from './change-requests.js';
@@ -72,16 +73,31 @@ export class MemberChanges {
   /** Called on every heartbeat. */
   tick(status: CoreStatus): void {
     const again = this.#ticks++ % reportEveryTicks === 0;
+    if (this.stopIfFromBeforeGrowth()) return;
     if (status.role === 'leader') {
-      if (this.#isFromBeforeGrowth(status)) {
-        this.#host.diverged(beforeGrowthError());
-        return;
-      }
       this.leader.tick(status);
       this.announce(status, again);
     }
     if (again) this.#adviseJoin();
     this.#describe(status);
+  }
+
+  /**
+   * A sole voter commits every change itself, so no other member can know a later configuration. If one does, this
+   * disk was rolled back to a time when it had no other voter to ask. Call it as soon as a newer address book arrives,
+   * because the book opens links over which the real leader would depose this member.
+   *
+   * @returns whether the peer was stopped
+   */
+  stopIfFromBeforeGrowth(): boolean {
+    const { book, version } = this.#host.directory;
+    if (book === undefined || book.version <= version) return false;
+    const status = this.#host.status();
+    const sole = status.role === 'leader' && status.conf.voters.length === 1 && status.conf.votersOutgoing.length === 0;
+    // An unsettled leader may have yet to apply that change, if it is in its log.
+    if (!sole || (!this.leader.isSettled(status) && revOf(book) <= status.lastIndex)) return false;
+    this.#host.diverged(beforeGrowthError());
+    return true;
   }
 
   /** Sends the leader's health report if it has changed. Its version also makes removed members ask for their fate. */
@@ -126,16 +142,6 @@ export class MemberChanges {
     this.#describing?.close();
     this.#describing = undefined;
     if (movedTo === own.url) this.#host.saveUrl(movedTo);
-  }
-
-  /**
-   * A sole voter commits every change itself, so no other member can know a later configuration. If one does, this
-   * disk was rolled back to a time when it had no other voter to ask.
-   */
-  #isFromBeforeGrowth(status: CoreStatus): boolean {
-    const { book, version } = this.#host.directory;
-    const sole = status.conf.voters.length === 1 && status.applied === status.commit;
-    return sole && (book?.version ?? 0) > version && this.leader.isSettled(status);
   }
 
   #adviseJoin(): void {

@@ -69,6 +69,7 @@ export class MembershipManager {
   /** @param link 0 for the answer to a request */
   onControl(link: NodeId, message: ControlMessage): void {
     const { rollback, changes, directory, identity } = this.#host;
+    if (changes?.stopIfFromBeforeGrowth() === true) return;
     if (link !== 0) {
       rollback?.onControl(link, message);
       changes?.onControl(link, message);
@@ -90,8 +91,13 @@ export class MembershipManager {
 
   /** Answers a request. @param trusted whether the sender may be believed, and not only answered */
   onRequest(message: ControlMessage, { credential }: TransportCaller, trusted: boolean): ControlMessage {
+    if (this.#host.changes?.stopIfFromBeforeGrowth() === true) return this.#iam(message);
     if (message.type === 'who' && trusted) this.#onQuestion(message);
-    return (message.type === 'join' ? this.#onJoin(message, { credential }) : undefined) ?? this.#iam(message);
+    const answer = message.type === 'join' ? this.#onJoin(message, { credential }) : undefined;
+    if (answer !== undefined) return answer;
+    const iam = this.#iam(message);
+    const leaderUrl = this.#host.directory.linkNamed(iam.leader ?? '')?.address;
+    return leaderUrl === undefined ? iam : { ...iam, leaderUrl };
   }
 
   /**
@@ -135,13 +141,12 @@ export class MembershipManager {
     return { ...senderOf(identity, directory.names), supports: supportedLevel, ...version };
   }
 
-  #iam(asker: ControlMessage): ControlMessage {
+  #iam(asker: ControlMessage): Answer {
     const { directory, identity } = this.#host;
     const status = this.#host.status();
     const voters = new Set([...status.conf.voters, ...status.conf.votersOutgoing]);
     const { members, book } = directory;
     const leader = members.find((member) => member.id === status.leader);
-    const leaderUrl = leader && (directory.linkNamed(leader.name)?.address ?? leader.url);
     const id = asker.type === 'who' && asker.uid === identity.uid ? asker.memberId : undefined;
     const missing = id !== undefined && !members.some((member) => member.id === id);
     return {
@@ -153,7 +158,7 @@ export class MembershipManager {
       members: members.map(({ id, name, incarnation }) => ({ id, name, incarnation, voter: voters.has(id) })),
       appliedIndex: status.applied,
       featureLevel: this.#host.featureLevel(),
-      ...(leader === undefined ? {} : { leader: leader.name, leaderUrl: leaderUrl! }),
+      ...(leader === undefined ? {} : { leader: leader.name }),
       ...(book !== undefined && book.version > (asker.version ?? 0) ? { book } : {}),
       ...(missing ? { fate: [id, wasRemoved(removalsOf(members), asker.name, id) ? 'removed' : 'dropped'] } : {}),
     };
@@ -221,7 +226,9 @@ export class MembershipManager {
 
   #ask(link: NodeId): void {
     const { directory, identity } = this.#host;
-    this.#host.send(link, { ...this.#me(), type: 'who', url: directory.url, memberId: identity.memberId! });
+    // Without an address book, the message is the one that older builds send.
+    const details = directory.book === undefined ? {} : { url: directory.url, memberId: identity.memberId! };
+    this.#host.send(link, { ...this.#me(), type: 'who', ...details });
   }
 
   /** Without a leader, a wiped peer cannot be admitted, and the survivors may wait for its vote in vain. */

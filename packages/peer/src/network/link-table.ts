@@ -50,6 +50,11 @@ export function bookOf(
   };
 }
 
+/** The log index of the change that a book describes. */
+export function revOf({ version }: AddressBook): number {
+  return Math.floor(version / 2);
+}
+
 /**
  * The address of a member: from the static list if that names it, or else from its record. A founder's entry in the
  * list does not apply to a later member that only reuses the name.

@@ -48,7 +48,7 @@ describe.concurrent('joins', { timeout: 90_000 }, () => {
   });
 
   test('a second process with the name of a live member waits, and replaces it only once it is down', async () => {
-    await using cluster = new GrowingCluster({ electionTimeoutMs: 1000 });
+    await using cluster = new GrowingCluster();
     const [a, , c] = await cluster.found(['a', 'b', 'c']);
     const twin = await cluster.start('c', ['a'], {}, 'twin');
     await untilProblem(twin, /a member named 'c' is running/);
@@ -63,7 +63,7 @@ describe.concurrent('joins', { timeout: 90_000 }, () => {
   });
 
   test('a join that cannot finish blocks no other, is dropped, and succeeds once its address is corrected', async () => {
-    await using cluster = new GrowingCluster({ limits: { joinTimeoutMs: 4000 } });
+    await using cluster = new GrowingCluster({ limits: { joinTimeoutMs: 6000 } });
     const [a] = await cluster.found(['a']);
     const stuck = await cluster.start('x', ['a'], { advertise: await cluster.url('nowhere') });
     await untilRoster(a!, 'a x?');
