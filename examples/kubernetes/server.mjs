@@ -23,6 +23,7 @@ const peer = await openPeer({
     dnsServers: env['DNS_SERVERS']?.split(','),
     expect: 3,
   },
+  logger: console,
   autopilot: { deadAfterMs: Number(env['DEAD_AFTER_MS']) },
 });
 

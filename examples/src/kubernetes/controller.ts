@@ -12,7 +12,7 @@ import { environmentOf, portOf, readManifest, type Container, type Manifest } fr
 import { Pod } from './pod.js';
 
 /** Shorter than in the manifests, to keep the run short. */
-export const deadAfterMs = 8000;
+const deadAfterMs = 8000;
 
 /** Plays the part of Kubernetes for one manifest: its workload's controller, the kubelet and the cluster's DNS. */
 export class Controller {
@@ -35,7 +35,7 @@ export class Controller {
     this.#host = `${manifest.service.metadata.name}.default.svc.cluster.local`;
   }
 
-  /** Applies the manifest, and resolves once its pods are ready. */
+  /** Applies the manifest, calls `work` once its pods are ready, and then deletes everything. */
   static async play(name: string, work: (controller: Controller) => Promise<void>): Promise<void> {
     const manifest = readManifest(name, await freePorts(2));
     const { service, workload } = manifest;
@@ -43,12 +43,18 @@ export class Controller {
     if (workload.kind === 'StatefulSet' && workload.spec.podManagementPolicy !== 'Parallel')
       throw new Error('the first pod would wait for the others, and they for it');
     const controller = new Controller(manifest, await Dnsmasq.create());
+    const interrupt = (): void => void controller.#close().finally(() => process.exit(1));
+    process.once('SIGINT', interrupt).once('SIGTERM', interrupt);
     try {
       await controller.#dns.start();
       await controller.#makeCertificate();
       await controller.scale(workload.spec.replicas);
       await work(controller);
+    } catch (error) {
+      for (const pod of controller.pods) console.error(`--- ${pod.name}\n${pod.log}`);
+      throw error;
     } finally {
+      process.off('SIGINT', interrupt).off('SIGTERM', interrupt);
       await controller.#close();
     }
   }

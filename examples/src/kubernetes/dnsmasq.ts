@@ -1,4 +1,4 @@
-import { spawn, type ChildProcess } from 'node:child_process';
+import { spawn, spawnSync, type ChildProcess } from 'node:child_process';
 import { Resolver } from 'node:dns/promises';
 import { once } from 'node:events';
 import fs from 'node:fs';
@@ -9,6 +9,9 @@ import { until } from './until.js';
 
 /** Debian installs it outside the PATH of ordinary users. */
 const program = fs.existsSync('/usr/sbin/dnsmasq') ? '/usr/sbin/dnsmasq' : 'dnsmasq';
+
+/** Whether dnsmasq is installed. Tests that need it are skipped otherwise. */
+export const hasDnsmasq: boolean = spawnSync(program, ['--version']).status === 0;
 
 /** An SRV record. */
 export interface Service {

@@ -6,6 +6,8 @@ import { until } from './until.js';
 
 const guard = new URL('../job-runner/end-with-parent.js', import.meta.url).href;
 
+const logLength = 3000;
+
 /** A process that plays a pod, on a loopback address of its own. */
 export class Pod {
   readonly name: string;
@@ -13,6 +15,7 @@ export class Pod {
   readonly exited: Promise<unknown>;
   readonly #container: Container;
   readonly #child: ChildProcess;
+  #log = '';
 
   constructor(name: string, ip: string, container: Container, env: Readonly<Record<string, string>>) {
     this.name = name;
@@ -21,13 +24,20 @@ export class Pod {
     this.#child = spawn(process.execPath, ['--import', guard, ...container.command.slice(1)], {
       cwd: fileURLToPath(manifestFolder),
       env,
-      stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
+      stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
     });
+    for (const output of [this.#child.stdout!, this.#child.stderr!])
+      output.on('data', (chunk: Buffer) => (this.#log = (this.#log + String(chunk)).slice(-logLength)));
     this.exited = once(this.#child, 'exit');
   }
 
   get pid(): number {
     return this.#child.pid!;
+  }
+
+  /** The end of its output. */
+  get log(): string {
+    return this.#log;
   }
 
   /** Resolves once both probes pass. */
