@@ -97,7 +97,7 @@ export async function openGateway(peer: Peer, options: EtcdOptions, settings: Se
     return await serveEtcd(peer, options);
   } catch (error) {
     if (!(error instanceof CoterieError) || error.code !== 'ERR_INVALID_ARGUMENT') throw error;
-    const { argument = '', message } = error;
+    const { argument, message } = error;
     const name = settingOfOption[argument];
     throw name === undefined ? error : invalid(settings.origin(name), message.replace(`${argument} `, ''), error);
   }
