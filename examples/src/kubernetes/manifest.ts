@@ -1,4 +1,5 @@
 import fs from 'node:fs';
+import path from 'node:path';
 import { parseAllDocuments } from 'yaml';
 
 /** The parts of a StatefulSet or Deployment that the script acts on. */
@@ -47,12 +48,12 @@ export interface Manifest {
 }
 
 /** The folder of the manifests and the program that they run. */
-export const manifestFolder = new URL('../../kubernetes/', import.meta.url);
+export const manifestFolder: string = path.join(import.meta.dirname, '..', '..', 'kubernetes');
 
 /** Reads a manifest, with free ports in place of its own. */
 export function readManifest(name: string, [peerPort, httpPort]: readonly number[]): Manifest {
   const text = fs
-    .readFileSync(new URL(`${name}.yaml`, manifestFolder), 'utf8')
+    .readFileSync(path.join(manifestFolder, `${name}.yaml`), 'utf8')
     .replace(/\b(7001|8080)\b/g, (port) => String(port === '7001' ? peerPort : httpPort));
   const objects = parseAllDocuments(text).map((document) => document.toJS() as { kind: string });
   const ofKind = (pattern: RegExp): unknown => objects.find(({ kind }) => pattern.test(kind));

@@ -1,6 +1,5 @@
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { fileURLToPath } from 'node:url';
 import { manifestFolder, portOf, type Container, type Probe } from './manifest.js';
 import { until } from './until.js';
 
@@ -22,7 +21,7 @@ export class Pod {
     this.ip = ip;
     this.#container = container;
     this.#child = spawn(process.execPath, ['--import', guard, ...container.command.slice(1)], {
-      cwd: fileURLToPath(manifestFolder),
+      cwd: manifestFolder,
       env,
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
     });
