@@ -1,7 +1,7 @@
 import { measureDiskSync } from '../disk-sync.js';
 import { medianRow, printRows, type Row } from '../row.js';
 import { inFolder, type Suite, type SuiteOptions } from '../suite.js';
-import { coterie, coterieRemote, coterieTls } from '../systems/coterie.js';
+import { coterie, coterieEtcd, coterieRemote, coterieTls } from '../systems/coterie.js';
 import { etcd } from '../systems/etcd.js';
 import { goBenchmark, measureGo } from '../systems/etcd-go.js';
 import { floor } from '../systems/floor.js';
@@ -14,7 +14,7 @@ const keys = 100_000;
 const manyKeys = 1_000_000;
 const fewKeys = 1_000;
 const valueBytes = 256;
-const systems: readonly System[] = [coterie, coterieTls, coterieRemote, floor, etcd];
+const systems: readonly System[] = [coterie, coterieTls, coterieRemote, floor, coterieEtcd, etcd];
 const goSystem = 'etcd-go';
 const cases = ['put', 'put-spread', 'put-existing', 'put-open', 'put-pool'] as const;
 type Case = (typeof cases)[number];
@@ -103,8 +103,8 @@ class CommitRun {
 
   async spread(): Promise<void> {
     if (!this.#wanted('put-spread')) return;
-    const there = [coterie, etcd].filter((system) => this.#available(system));
-    if (there.length === 0) this.#without('put-spread', `${coterie.name} or ${etcd.name}`);
+    const there = [coterie, coterieEtcd, etcd].filter((system) => this.#available(system));
+    if (there.length === 0) this.#without('put-spread', `${coterie.name}, ${coterieEtcd.name} or ${etcd.name}`);
     for (const clients of clientCounts.slice(1)) {
       for (const system of there) {
         await this.#measure(system, [{ case: 'put-spread', clients, keys, valueBytes, spread: true }]);

@@ -44,7 +44,7 @@ export async function measureRow(
   if (cell.burn !== undefined) await all[0]!.call({ type: 'burn', jobs: cell.burn });
   await sleep(pace.warmUpMs, undefined, { signal });
   const before = await running.mark();
-  const note = await untilDone(all, loaders, before, pace, signal);
+  const note = await untilDone((await running.members?.()) ?? all, loaders, before, pace, signal);
   const after = await running.mark();
   if (cell.burn !== undefined) await all[0]!.call({ type: 'relax' });
   await Promise.all(loaders.map((worker) => worker.call({ type: 'unload' })));
@@ -53,10 +53,11 @@ export async function measureRow(
 
 /** Waits until a system has digested what was filled in. */
 export async function settled(workers: readonly Worker[], signal: AbortSignal): Promise<void> {
-  await digested(async () => {
-    const progress = await Promise.all(workers.map((worker) => worker.call<Progress>({ type: 'progress' })));
-    return progress.map(({ cpuMicros }) => cpuMicros);
-  }, signal);
+  await digested(async () => (await progressOf(workers)).map(({ cpuMicros }) => cpuMicros), signal);
+}
+
+function progressOf(workers: readonly Worker[]): Promise<Progress[]> {
+  return Promise.all(workers.map((worker) => worker.call<Progress>({ type: 'progress' })));
 }
 
 async function begin(loaders: readonly Worker[], { clients, keys, valueBytes, perSecond }: Cell): Promise<void> {
@@ -73,7 +74,7 @@ async function begin(loaders: readonly Worker[], { clients, keys, valueBytes, pe
 
 /** @returns what is to be said of a row that ends before its checkpoints */
 async function untilDone(
-  all: readonly Worker[],
+  members: readonly Worker[],
   loaders: readonly Worker[],
   { checkpoints }: SystemMark,
   { minMs, minCheckpoints, maxMs }: Pace,
@@ -82,10 +83,10 @@ async function untilDone(
   const begun = performance.now();
   for (;;) {
     await sleep(progressEveryMs, undefined, { signal });
-    const progress = await Promise.all(all.map((worker) => worker.call<Progress>({ type: 'progress' })));
+    const [ofMembers, ofLoaders] = await Promise.all([progressOf(members), progressOf(loaders)]);
     const ms = performance.now() - begun;
-    const made = Math.min(...progress.map((one) => one.checkpoints));
-    showProgress(ms, progress.slice(0, loaders.length), made);
+    const made = Math.min(...ofMembers.map((one) => one.checkpoints));
+    showProgress(ms, ofLoaders, made);
     const enough = checkpoints === undefined || made >= minCheckpoints;
     if ((ms < minMs || !enough) && ms < maxMs) continue;
     clearProgress();

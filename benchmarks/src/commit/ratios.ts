@@ -31,6 +31,10 @@ export function printRatios(rows: readonly Row[]): string {
   for (const clients of [1, 64, 1000])
     for (const other of ['etcd3', 'etcd-go'])
       add(`op/s with ${clients} remote clients, of ${other}`, remote(clients), find('put', clients, other), rate);
+  for (const clients of [1, 64, 1000]) {
+    const [gateway, etcd] = [find('put', clients, 'coterie-etcd3'), find('put', clients, 'etcd3')];
+    add(`op/s with ${clients} etcd3 clients on the gateway, of etcd`, gateway, etcd, rate);
+  }
   for (const clients of [64, 1000])
     add(`op/s spread over three, of the leader's ${clients}`, find('put-spread', clients), find('put', clients), rate);
   const [few, many] = [1_000, 1_000_000];

@@ -17,14 +17,21 @@ export interface CoterieMemberOptions {
   readonly peers: Readonly<Record<string, string>>;
   /** With it the links are encrypted, and a secret is proved. */
   readonly tls?: { readonly certFile: string; readonly keyFile: string; readonly caFile: string } | undefined;
+  /** The port of an etcd gateway. */
+  readonly etcdPort?: number | undefined;
 }
 
-const { name, port, dataDir, peers, tls } = JSON.parse(process.argv[2] ?? '{}') as CoterieMemberOptions;
+const { name, port, dataDir, peers, tls, etcdPort } = JSON.parse(process.argv[2] ?? '{}') as CoterieMemberOptions;
 const times = new ThreadTimes();
 const peer = await openPeer({
   ...{ name, dataDir, listen: { port, host: '127.0.0.1', tls } },
   cluster: { id: 'bench', peers, ...(tls === undefined ? {} : { secret: 'of the benchmarks alone' }) },
 });
+if (etcdPort !== undefined) {
+  // Loaded here, so that it adds nothing to the memory of other rows.
+  const { serveEtcd } = await import('coterie/etcd');
+  await serveEtcd(peer, { port: etcdPort, open: true });
+}
 
 serveWorker({
   load: (options) => new PutLoad((key, value) => peer.put(key, value), options),

@@ -8,11 +8,13 @@ import type { Mark, WorkerStatus } from '../load/worker-messages.js';
 import { startWorkers, Worker } from '../load/worker.js';
 import type { CoterieClientOptions } from './coterie-client.js';
 import type { CoterieMemberOptions } from './coterie-member.js';
+import type { EtcdClientOptions } from './etcd-client.js';
 import { canRun } from './server-process.js';
 import type { RunningSystem, System, SystemMark, SystemOptions } from './system.js';
 
 const memberModule = new URL('./coterie-member.js', import.meta.url);
 const clientModule = new URL('./coterie-client.js', import.meta.url);
+const etcdClientModule = new URL('./etcd-client.js', import.meta.url);
 const readyMsMax = 20_000;
 const names = ['a', 'b', 'c'];
 
@@ -31,7 +33,7 @@ export function coterieOf(checkout: string): System {
     ...coterie,
     unavailable: () =>
       fs.existsSync(module) ? undefined : `${checkout} is not a built checkout: run npm run build there`,
-    start: (options) => CoterieCluster.start(options, undefined, module),
+    start: (options) => CoterieCluster.start(options, { module }),
   };
 }
 
@@ -40,7 +42,7 @@ export const coterieTls: System = {
   ...coterie,
   name: 'coterie-tls',
   unavailable: () => (canRun('openssl', 'version') ? undefined : 'there is no openssl to make a certificate with'),
-  start: (options) => CoterieCluster.start(options, certificateIn(options.folder)),
+  start: (options) => CoterieCluster.start(options, { tls: certificateIn(options.folder) }),
 };
 
 /** The same members, and clients without a replica in processes of their own, as those of etcd are. */
@@ -49,16 +51,23 @@ export const coterieRemote: System = {
   name: 'coterie-remote',
   async start(options) {
     const cluster = await CoterieCluster.start(options);
-    const clients = names.map((name) => {
+    return RemoteLoad.start(cluster, (name) => {
       const given: CoterieClientOptions = { urls: cluster.urls };
-      return new Worker(`clients ${name}`, clientModule, given, options.execArgv);
+      return new Worker(name, clientModule, given, options.execArgv);
     });
-    try {
-      return new RemoteLoad(cluster, await startWorkers(clients));
-    } catch (error) {
-      await cluster.close();
-      throw error;
-    }
+  },
+};
+
+/** The same members with etcd gateways, and the client processes of the system `etcd3`. */
+export const coterieEtcd: System = {
+  ...coterie,
+  name: 'coterie-etcd3',
+  async start(options) {
+    const cluster = await CoterieCluster.start(options, { gateways: true });
+    return RemoteLoad.start(cluster, (name) => {
+      const given: EtcdClientOptions = { url: cluster.gatewayUrls.get(name)! };
+      return new Worker(name, etcdClientModule, given);
+    });
   },
 };
 
@@ -76,8 +85,16 @@ function certificateIn(folder: string): CoterieMemberOptions['tls'] {
   return { certFile, keyFile, caFile: certFile };
 }
 
+interface Variant {
+  readonly tls?: CoterieMemberOptions['tls'];
+  readonly module?: URL;
+  readonly gateways?: boolean;
+}
+
 class CoterieCluster implements RunningSystem {
   readonly urls: readonly string[];
+  /** By member name. */
+  readonly gatewayUrls = new Map<string, string>();
   readonly #members: readonly Worker[];
   readonly #signal: AbortSignal;
   #leader: Worker;
@@ -91,18 +108,20 @@ class CoterieCluster implements RunningSystem {
 
   static async start(
     { folder, signal, execArgv }: SystemOptions,
-    tls?: CoterieMemberOptions['tls'],
-    module = memberModule,
+    { tls, module = memberModule, gateways = false }: Variant = {},
   ): Promise<CoterieCluster> {
-    const ports = await freePorts(names.length);
+    const ports = await freePorts(2 * names.length);
+    const etcdPorts = gateways ? ports.slice(names.length) : [];
     const peers = Object.fromEntries(
       names.map((name, i) => [name, `${tls === undefined ? 'ws' : 'wss'}://127.0.0.1:${ports[i]!}`]),
     );
     const workers = names.map((name, i) => {
       const options: CoterieMemberOptions = { name, port: ports[i]!, dataDir: path.join(folder, name), peers, tls };
-      return new Worker(name, module, options, execArgv);
+      return new Worker(name, module, { ...options, etcdPort: etcdPorts[i] }, execArgv);
     });
-    return new CoterieCluster(await startWorkers(workers), Object.values(peers), signal);
+    const cluster = new CoterieCluster(await startWorkers(workers), Object.values(peers), signal);
+    for (const [i, port] of etcdPorts.entries()) cluster.gatewayUrls.set(names[i]!, `http://127.0.0.1:${port}`);
+    return cluster;
   }
 
   async loaders(): Promise<readonly Worker[]> {
@@ -145,21 +164,34 @@ class RemoteLoad implements RunningSystem {
   readonly #cluster: CoterieCluster;
   readonly #clients: readonly Worker[];
 
-  constructor(cluster: CoterieCluster, clients: readonly Worker[]) {
+  private constructor(cluster: CoterieCluster, clients: readonly Worker[]) {
     this.#cluster = cluster;
     this.#clients = clients;
   }
 
+  /** @param clientOf starts the client process for a member, under that member's name */
+  static async start(cluster: CoterieCluster, clientOf: (name: string) => Worker): Promise<RemoteLoad> {
+    try {
+      return new RemoteLoad(cluster, await startWorkers(names.map(clientOf)));
+    } catch (error) {
+      await cluster.close();
+      throw error;
+    }
+  }
+
+  members(): Promise<readonly Worker[]> {
+    return this.#cluster.loaders();
+  }
+
   async loaders(): Promise<readonly Worker[]> {
-    await this.#cluster.loaders();
-    return this.#clients;
+    return (await this.members()).map((member) => this.#clients.find(({ name }) => name === member.name)!);
   }
 
   async mark(): Promise<SystemMark> {
     const members = await this.#cluster.mark();
     return {
       ...members,
-      loaders: await Promise.all(this.#clients.map((client) => client.call<Mark>({ type: 'mark' }))),
+      loaders: await Promise.all((await this.loaders()).map((client) => client.call<Mark>({ type: 'mark' }))),
     };
   }
 

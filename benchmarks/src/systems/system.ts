@@ -35,6 +35,8 @@ export interface SystemMark {
 export interface RunningSystem {
   /** The processes that can carry load; the first one has the leader in it, or nearest. Waits for a leader. */
   loaders(): Promise<readonly Worker[]>;
+  /** The processes that make checkpoints, if they are not the loaders. */
+  members?(): Promise<readonly Worker[]>;
   mark(): Promise<SystemMark>;
   close(): Promise<void>;
 }
