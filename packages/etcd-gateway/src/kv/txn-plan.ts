@@ -41,7 +41,7 @@ const targets = [
   ['lease', 'lease'],
 ] as const;
 
-/** Stands for ids that no lease can have, so that they fail where etcd would look them up. The gateway never grants it. */
+/** Replaces an id that no lease can have, so that it fails where etcd looks it up. The gateway never grants it. */
 export const noSuchLease = Number.MAX_SAFE_INTEGER;
 
 /** @throws StatusError */
