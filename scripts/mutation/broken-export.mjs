@@ -16,6 +16,11 @@ export function originalOf({ name, place: [file, path] }, module) {
   throw new Error(`the mutant '${name}' has lost its place: ${file} exports no ${path}`);
 }
 
+/** One entry for each module that a mutant changes. @param {Mutant} mutant @returns {Mutant[]} */
+export function changesOf(mutant) {
+  return mutant.also === undefined ? [mutant] : [mutant, { ...mutant, ...mutant.also }];
+}
+
 /** @param {Function | undefined} type @param {string} method */
 const propertyOf = (type, method) => Object.getOwnPropertyDescriptor(type?.prototype ?? {}, method);
 

@@ -1,15 +1,15 @@
-// Module hooks (node:module `register`): one module is served from another text than the one on disk.
+// Module hooks (node:module `register`): some modules are served from other source than that on disk.
 
-/** @type {{ url: string, source: string } | undefined} */
-let changed;
+/** The source by URL. @type {Record<string, string>} */
+let changed = {};
 
-/** @param {{ url: string, source: string }} data */
+/** @param {Record<string, string>} data */
 export function initialize(data) {
   changed = data;
 }
 
 /** @type {import('node:module').LoadHook} */
 export async function load(url, context, nextLoad) {
-  if (url !== changed?.url) return nextLoad(url, context);
-  return { format: 'module', source: changed.source, shortCircuit: true };
+  const source = changed[url];
+  return source === undefined ? nextLoad(url, context) : { format: 'module', source, shortCircuit: true };
 }

@@ -1,6 +1,7 @@
 // `node --conditions=@coterie/modules mutant-world.mjs NAME SEED [sound]`: runs one seed in the world of a mutant and
 // prints what went wrong first, if anything did. The mutant is in it, unless it is to be `sound`.
 import { register } from 'node:module';
+import { changesOf } from './broken-export.mjs';
 import { mutants } from './mutants.mjs';
 
 const [name, seed, sound] = process.argv.slice(2);
@@ -8,18 +9,20 @@ const mutant = mutants.find((each) => each.name === name);
 if (mutant === undefined) throw new Error(`there is no mutant '${name}'`);
 
 if (sound === undefined) {
-  const [file, path] = mutant.place;
-  const url = new URL(`../../packages/${file.replace('/', '/build/')}.js`, import.meta.url).href;
-  const here = (/** @type {string} */ module) => new URL(module, import.meta.url).href;
-  // With a query it is another module to Node: the one on disk, which the broken one stands on.
-  const source = `
-    import * as original from '${url}?original';
-    import { brokenExport } from '${here('broken-export.mjs')}';
-    import { mutants } from '${here('mutants.mjs')}';
-    export * from '${url}?original';
-    const broken = brokenExport(mutants.find(({ name }) => name === '${name}'), original);
-    export { broken as ${path.split('.')[0]} };`;
-  register('./module-hooks.mjs', import.meta.url, { data: { url, source } });
+  const changed = changesOf(mutant).map(({ place: [file, path] }, i) => {
+    const url = new URL(`../../packages/${file.replace('/', '/build/')}.js`, import.meta.url).href;
+    const here = (/** @type {string} */ module) => new URL(module, import.meta.url).href;
+    // With a query it is another module to Node: the one on disk, which the broken one stands on.
+    const source = `
+      import * as original from '${url}?original';
+      import { brokenExport, changesOf } from '${here('broken-export.mjs')}';
+      import { mutants } from '${here('mutants.mjs')}';
+      export * from '${url}?original';
+      const broken = brokenExport(changesOf(mutants.find(({ name }) => name === '${name}'))[${i}], original);
+      export { broken as ${path.split('.')[0]} };`;
+    return [url, source];
+  });
+  register('./module-hooks.mjs', import.meta.url, { data: Object.fromEntries(changed) });
 }
 
 /** What a broken stack throws where nobody waits is a finding like any other. @type {string | undefined} */

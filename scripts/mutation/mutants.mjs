@@ -1,4 +1,5 @@
 import { configMutants } from './config-mutants.mjs';
+import { membershipMutants } from './membership-mutants.mjs';
 
 /** @typedef {import('../../packages/simulator/build/index.js').SimOptions} World */
 
@@ -10,6 +11,7 @@ import { configMutants } from './config-mutants.mjs';
  * @property {readonly [module: string, path: string]} place a module, from its package on, and an exported function,
  *   a class, or `Class.method`; a getter counts as a method
  * @property {(original: any) => (this: any, ...args: any[]) => any} broken what takes its place
+ * @property {Pick<Mutant, 'place' | 'broken'>} [also] a second guard of the same rule, in another module
  * @property {string} why what goes wrong, and who has made this mistake
  * @property {number} seed one that finds it
  * @property {World} world in which it is likely to matter
@@ -350,4 +352,13 @@ const clients = [
   },
 ];
 
-export const mutants = [...durability, ...consensus, ...reads, ...state, ...recipes, ...clients, ...configMutants];
+export const mutants = [
+  ...durability,
+  ...consensus,
+  ...reads,
+  ...state,
+  ...recipes,
+  ...clients,
+  ...configMutants,
+  ...membershipMutants,
+];

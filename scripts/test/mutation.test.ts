@@ -2,7 +2,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it } from 'vitest';
-import { originalOf } from '../mutation/broken-export.mjs';
+import { changesOf, originalOf } from '../mutation/broken-export.mjs';
 import { mutants } from '../mutation/mutants.mjs';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
@@ -12,7 +12,7 @@ describe('the mutants of the simulator', () => {
     expect(new Set(mutants.map(({ name }) => name)).size).toBe(mutants.length);
   });
 
-  it.each(mutants)('$name takes the place of something that exists', async (mutant) => {
+  it.each(mutants.flatMap(changesOf))('$name takes the place of something that exists', async (mutant) => {
     const file = path.join(root, 'packages', `${mutant.place[0].replace('/', '/src/')}.ts`);
     expect(typeof originalOf(mutant, await import(file))).toBe('function');
   });

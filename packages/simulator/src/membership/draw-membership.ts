@@ -40,13 +40,18 @@ export function drawMembership(seed: number, choice: SimOptions): MembershipRun 
     actionEveryMs: random.pick([700, 1500, 3000]),
     faults: faults.filter(() => random.chance(0.7)),
     faultEveryMs: random.pick([2000, 5000, 10_000]),
+    dnsViews: new SeededRandom(seed ^ 0xd25).pick(['correct', 'partial', 'faulty', 'faulty', 'split'] as const),
     ...choice.membership,
   };
+  const split = formation === 'dns' && membership.dnsViews === 'split' && membership.founders <= 3;
   const simulatedMs = choice.simulatedMs ?? Math.round((choice.meanMs ?? defaultMeanMs) * (0.5 + random.next()));
   const chances = { network: 0.8, clocks: 0.3, disks: 0.2 };
   const parameters = drawParameters(seed, {
     ...{ simulatedMs, clients: 2, paceMs: 400, lateMembers: 0, remotes: 0, leaseClients: 0, leaderPriorities: [] },
-    members: membership.founders + (isStatic ? 0 : random.pick([0, 1, 2, 4])),
+    members: Math.max(
+      split ? 2 * membership.founders + 1 : 0,
+      membership.founders + (isStatic ? 0 : random.pick([0, 1, 2, 4])),
+    ),
     heldMs: isStatic && random.chance(0.15) ? 1 + random.nextInt(Math.ceil(simulatedMs / 2)) : 0,
     families: (['network', 'clocks', 'disks'] as const).filter((name) => random.chance(chances[name])),
     integrity: { scrub: { periodMs: 0, bytesPerSecond: 1 }, hashEvery: 32 },

@@ -4,6 +4,11 @@ export interface MembershipParameters {
   readonly formation: 'static' | 'dns' | 'service';
   /** The length of the static list, or `cluster.expect`. */
   readonly founders: number;
+  /**
+   * What the hosts' resolvers return. With `split`, two groups of hosts share only one peer, which is cut off from the
+   * first group as soon as it has promised.
+   */
+  readonly dnsViews: 'correct' | 'partial' | 'faulty' | 'split';
   /** Autopilot's settings. Undefined if it is off. */
   readonly autopilot:
     { readonly voters: number | undefined; readonly minVoters: number; readonly deadAfterMs: number } | undefined;

@@ -36,6 +36,7 @@ export async function runMembership(seed: number, options: SimOptions): Promise<
   const parameters = drawMembership(seed, options);
   const chance = (stream: number): SeededRandom => new SeededRandom((seed ^ 0x3e3b) * 31 + stream);
   const world = new MembershipWorld(seed, parameters);
+  const inherited = Object.keys(world.counts.all);
   const history = new ClientHistory();
   const calls = new CallLedger(world);
   const hosting = new Hosting(world, chance(0));
@@ -67,7 +68,10 @@ export async function runMembership(seed: number, options: SimOptions): Promise<
   const recovered = await recover(world, new Repairs(world, hosting, calls), () => quorumLost);
   if (recovered) checkHistory(history, world.recorder.log, (problem) => world.report(problem));
   else if (quorumLost) world.counts.add('run ended early: a disk was lost just before a change');
-  return reportOf(seed, world, history);
+  const report = reportOf(seed, world, history);
+  // The static world declares events that cannot happen here, such as those of leases.
+  const counts = Object.entries(report.counts).filter(([name, times]) => times > 0 || !inherited.includes(name));
+  return { ...report, counts: Object.fromEntries(counts) };
 }
 
 /** Restarts the founder that holds the feature level back. */

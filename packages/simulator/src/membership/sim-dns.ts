@@ -3,6 +3,7 @@ import type { ProcessTime, SeededRandom } from '@coterie/raft/testing';
 import { FaultFamily } from '../faults/fault-family.js';
 import type { Host } from './host.js';
 import type { MembershipWorld } from './membership-world.js';
+import { SplitViews } from './split-views.js';
 
 /** The name of the headless service. */
 export const dnsName = 'peers.test:7000';
@@ -30,27 +31,52 @@ const faulty = ['late', 'failing', 'empty', 'partial', 'stale'] as const;
  * anchor, which keeps its disk. After the bootstrap, the anchor is a member.
  */
 export class SimDns extends FaultFamily {
-  override readonly counts = faulty.map((kind) => `DNS answer ${kind}`);
+  override readonly counts = [
+    ...faulty.map((kind) => `DNS answer ${kind}`),
+    'DNS views split',
+    'shared peer changed sides',
+  ];
   readonly #world: MembershipWorld;
   readonly #kinds: readonly Mood['kind'][];
   readonly #moods = new Map<Host, Mood>();
   /** When each host was last the anchor. */
   readonly #anchoredMs = new Map<Host, number>();
   #anchor: Host;
+  #split: SplitViews | undefined;
 
   constructor(world: MembershipWorld, random: SeededRandom) {
     super(world, random, world.parameters.simulatedMs);
     this.#world = world;
     this.#anchor = random.pick(world.hosts);
-    this.#kinds = random.pick([['correct'], ['partial'], ['correct', 'correct', 'partial', ...faulty]] as const);
+    const { dnsViews } = world.membership;
+    this.#kinds = (
+      {
+        correct: ['correct'],
+        partial: ['partial'],
+        split: ['correct'],
+        faulty: ['correct', 'correct', 'partial', ...faulty],
+      } as const
+    )[dnsViews];
   }
 
   override start(): void {
+    if (this.#world.membership.dnsViews === 'split')
+      this.#split = new SplitViews(this.#world, this.#anchor, this.random);
+    this.#keepAnchor();
+  }
+
+  override stop(): void {
+    super.stop();
+    this.#split?.end();
+  }
+
+  #keepAnchor(): void {
     const world = this.#world;
     const members = world.hosts.filter((host) => world.recordOf(host) !== undefined);
     this.#anchoredMs.set(this.#anchor, world.time.now);
-    if (members.length > 0 && !members.includes(this.#anchor)) this.#anchor = this.random.pick(members);
-    world.time.schedule(anchorEveryMs, () => this.start());
+    const outdated = members.length > 0 && !members.includes(this.#anchor);
+    if (outdated && this.#split?.viewOf(this.#anchor) === undefined) this.#anchor = this.random.pick(members);
+    world.time.schedule(anchorEveryMs, () => this.#keepAnchor());
   }
 
   /** Whether some view depends on this host's disk and address. */
@@ -79,6 +105,8 @@ export class SimDns extends FaultFamily {
     const { hosts, time } = this.#world;
     const all = hosts.map(({ url }) => url);
     if (this.stopped) return { kind: 'correct', untilMs: 0, urls: all };
+    const side = this.#split?.viewOf(host);
+    if (side !== undefined) return { kind: 'partial', untilMs: 0, urls: side };
     let mood = this.#moods.get(host);
     if (mood === undefined || mood.untilMs <= time.now) {
       const kind = this.random.pick(this.#kinds);
