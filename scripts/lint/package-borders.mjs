@@ -51,6 +51,7 @@ const borders = {
       'cockatiel',
       'croner',
       'dotenv',
+      'lru-cache',
       'properties-file/escape',
       'properties-file/parser',
       'yaml',

@@ -34,6 +34,7 @@ export { jsonText } from './api/encoding/json-text.js';
 export type { AnyKv, Consistency, GetOptions, Kv, PutOptions, RangeOptions, UpdateOptions, Updated } from './api/kv.js';
 export { KvHandle, type KvHandleParts } from './api/kv-handle.js';
 export type { AttachLeaseOptions, Lease, LeaseInfo, LeaseOptions, NewLeaseOptions } from './api/lease/lease.js';
+export { leaseAgeMs } from './api/lease/lease-age.js';
 export { KvLifecycle } from './api/runtime/lifecycle.js';
 export { defaultKvLimits, resolveKvLimits, type KvLimits } from './api/limits.js';
 export { guardedLogger, type Logger } from './api/logger.js';

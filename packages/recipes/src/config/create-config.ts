@@ -13,7 +13,7 @@ import { checkSchema, type StandardSchema } from './schema.js';
 import { checkCipher, Secrets, type ConfigCipher } from './secrets.js';
 import type { AuditEntry } from './storage/audit-entry.js';
 import { configArea, keysOf, namespaceOf } from './storage/keys.js';
-import { systemRandomBytes } from './system-random-bytes.js';
+import { systemRandomBytes } from '../kernel/system-random-bytes.js';
 import { checkInteger, checkName } from './values.js';
 
 /** Options that `createConfig()` sets for all namespaces, and that `namespace()` can override. */

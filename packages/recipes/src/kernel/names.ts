@@ -9,6 +9,7 @@ const area = '~recipes';
 /** The kinds of things that recipes keep. */
 export type Kind =
   | 'barrier'
+  | 'cache'
   | 'counter'
   | 'cron'
   | 'cron-runs'
@@ -17,6 +18,7 @@ export type Kind =
   | 'election'
   | 'ids'
   | 'latch'
+  | 'limiter'
   | 'mutex'
   | 'notice'
   | 'rw'
@@ -25,7 +27,8 @@ export type Kind =
   | 'service'
   | 'service-leaving'
   | 'service-readers'
-  | 'singleton';
+  | 'singleton'
+  | 'topic';
 
 /** Beyond it a key would be too long for the store in the end, and in the middle of something. */
 const nameBytesMax = 1_024;

@@ -43,6 +43,8 @@ export class KvLease implements Lease {
   readonly id: number;
   readonly generation: number;
   readonly ttlMs: number;
+  /** Read by `leaseAgeMs`. */
+  readonly ageMs: number;
   readonly keepAlive: boolean;
   /** Whether a renewal is in flight. */
   renewing = false;
@@ -65,6 +67,7 @@ export class KvLease implements Lease {
     this.id = term.id;
     this.generation = term.generation;
     this.ttlMs = term.ttlMs;
+    this.ageMs = Math.max(0, term.ttlMs - term.remainingMs);
     this.keepAlive = policy.keepAlive;
     this.#closeRevokes = policy.closeRevokes;
     this.#term = { since: sent, heldMs: heldMs(term.remainingMs) };

@@ -1,0 +1,129 @@
+import type { Kv } from '@coterie/kv';
+import { startIdleTimer } from '../kernel/background.js';
+import { Backoff } from '../kernel/backoff.js';
+import { isForbidden, storeIsClosed } from '../kernel/lasting-faults.js';
+import { warn } from '../kernel/report.js';
+import { sleep } from '../kernel/waiting.js';
+import type { CacheSettings } from './cache-options.js';
+import { allKeys, logTtlMs } from './invalidation-log.js';
+
+/** What a feed reports to its cache. */
+export interface FeedListener {
+  /** @param revision Infinity if invalidations may have been missed */
+  invalidated(id: string, revision: number): void;
+  /** The feed has become current, or has been refused. */
+  settled(): void;
+  storeClosed(): void;
+}
+
+const heartbeatMsMax = 1_000;
+const readTimeoutMs = 5_000;
+
+/**
+ * Follows the invalidations of a cache, and measures how far behind it may be.
+ *
+ * A silent watch may be idle or partitioned. To tell which, a linearizable read of the log key runs periodically. Once
+ * the watch has delivered what that read saw, the cache is known to be current as of the time the read was sent.
+ */
+export class InvalidationFeed {
+  /** All invalidations up to this revision are applied. */
+  revision = 0;
+  /** All invalidations that were committed before this time are applied. */
+  currentAtMs = -Infinity;
+  /** Set while this client may not read the cache's keys. */
+  refusal: Error | undefined;
+  readonly #kv: Kv;
+  readonly #key: string;
+  readonly #settings: CacheSettings;
+  readonly #listener: FeedListener;
+  /** Ends the present watch. */
+  #watching: AbortController | undefined;
+  #awaited: { readonly revision: number; readonly sentMs: number } | undefined;
+  #reading = false;
+
+  constructor(kv: Kv, key: string, settings: CacheSettings, listener: FeedListener) {
+    this.#kv = kv;
+    this.#key = key;
+    this.#settings = settings;
+    this.#listener = listener;
+  }
+
+  /** Runs until the signal aborts or the store closes. */
+  async run(signal: AbortSignal): Promise<void> {
+    const { clock, logger, name, maxStaleMs } = this.#settings;
+    const timer = startIdleTimer(clock, () => void this.#heartbeat(), Math.min(heartbeatMsMax, maxStaleMs / 4));
+    const stop = (): void => {
+      clock.clearInterval(timer);
+      this.#watching?.abort();
+    };
+    signal.addEventListener('abort', stop);
+    const backoff = new Backoff();
+    while (!signal.aborted) {
+      try {
+        await this.#follow(signal, backoff);
+      } catch (error) {
+        if (storeIsClosed(error)) this.#listener.storeClosed();
+        if (signal.aborted) break;
+        this.refusal = isForbidden(error) ? error : undefined;
+        if (this.refusal !== undefined) this.#listener.settled();
+        warn(logger, { cache: name, error: String(error) }, 'the cache cannot follow invalidations, and will retry');
+      }
+      this.#watching = this.#awaited = undefined;
+      this.currentAtMs = -Infinity;
+      this.#listener.invalidated(allKeys, Infinity);
+      await sleep(backoff.next(), clock, signal);
+    }
+    stop();
+  }
+
+  /** Starts at the present revision, so the cache must be empty. The watch itself resumes after a reconnect. */
+  async #follow(signal: AbortSignal, backoff: Backoff): Promise<void> {
+    const sentMs = this.#settings.clock.now();
+    const { revision } = await this.#read(signal);
+    if (signal.aborted) return;
+    this.#watching = new AbortController();
+    this.revision = revision;
+    this.refusal = undefined;
+    this.currentAtMs = sentMs;
+    this.#listener.settled();
+    backoff.reset();
+    const opts = { fromRevision: revision + 1, signal: this.#watching.signal };
+    for await (const batch of this.#kv.watch(this.#key, opts)) {
+      for (const event of batch.events)
+        if (event.type === 'put') this.#listener.invalidated(event.entry.value, batch.revision);
+      this.revision = batch.revision;
+      this.#confirm();
+    }
+  }
+
+  #read(signal: AbortSignal) {
+    return this.#kv.range({ gte: this.#key, lte: this.#key }, { signal, timeoutMs: readTimeoutMs, keysOnly: true });
+  }
+
+  async #heartbeat(): Promise<void> {
+    const { clock } = this.#settings;
+    const watching = this.#watching;
+    if (watching === undefined || this.#reading) return;
+    this.#reading = true;
+    const [sentMs, applied] = [clock.now(), this.revision];
+    // A failed read needs no handling: the cache becomes stale.
+    const read = await this.#read(watching.signal).catch(() => undefined);
+    this.#reading = false;
+    if (read === undefined || watching !== this.#watching) return;
+    // After a long gap, the log key may have been written and have expired unseen. A lower revision means that the
+    // cluster was bootstrapped again.
+    if (clock.now() - this.currentAtMs > 0.8 * logTtlMs || read.revision < applied) {
+      watching.abort();
+      return;
+    }
+    this.#awaited ??= { revision: read.entries[0]?.modRevision ?? 0, sentMs };
+    this.#confirm();
+  }
+
+  #confirm(): void {
+    if (this.#awaited === undefined || this.#awaited.revision > this.revision) return;
+    this.currentAtMs = this.#awaited.sentMs;
+    this.#awaited = undefined;
+    this.#listener.settled();
+  }
+}

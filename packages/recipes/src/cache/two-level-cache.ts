@@ -1,0 +1,283 @@
+import { CoterieError } from '@coterie/errors';
+import { jsonText, type AnyKv, type CallOptions } from '@coterie/kv';
+import { inRootContext } from '@coterie/system';
+import { callOptions } from '../kernel/arguments.js';
+import { closedError } from '../kernel/background.js';
+import { Call } from '../kernel/call.js';
+import { report } from '../kernel/report.js';
+import { systemRandom } from '../kernel/system-random.js';
+import { placeIn } from '../kernel/unfenced.js';
+import { idOfKey } from '../kernel/user-keys.js';
+import type { CacheSettings } from './cache-options.js';
+import { frozenValue, type CachedValue } from './cached-value.js';
+import { InvalidationFeed } from './invalidation-feed.js';
+import { allKeys, InvalidationLog } from './invalidation-log.js';
+import { LevelOne, type Fill } from './level-one.js';
+import { LevelTwo } from './level-two.js';
+
+/** One attempt to get a key's value, shared by all callers. */
+interface Flight {
+  readonly fill: Fill;
+  /** `revision` is one that was committed before the value was read. */
+  readonly result: Promise<{ readonly value: unknown; readonly revision: number }>;
+}
+
+/** How long the first calls wait for the cluster before they bypass the cache. */
+const firstWaitMs = 2_000;
+/** The most loads that one `get` waits for. A key may be invalidated faster than it can be loaded. */
+const flightsMax = 4;
+
+/** Implements `Cache`. */
+export class TwoLevelCache {
+  readonly name: string;
+  readonly #kv: AnyKv;
+  readonly #settings: CacheSettings;
+  readonly #log: InvalidationLog;
+  readonly #feed: InvalidationFeed;
+  readonly #l1: LevelOne;
+  readonly #l2: LevelTwo | undefined;
+  readonly #flights = new Map<string, Flight>();
+  readonly #closing = new AbortController();
+  #onClose: Disposable | undefined;
+  #running: Promise<void> | undefined;
+  #starting: Promise<unknown> | undefined;
+  #settled: { readonly promise: Promise<void>; readonly resolve: () => void } | undefined;
+  /** The revision of this process's last invalidation, which its feed may not have reached yet. */
+  #written = 0;
+  /** The revision of the last `clear`, which is reported twice if this process made it. */
+  #cleared = 0;
+
+  constructor(kv: AnyKv, settings: CacheSettings) {
+    const view = kv.withEncoding({ key: 'utf8', value: 'utf8' });
+    this.name = settings.name;
+    this.#kv = view;
+    this.#settings = settings;
+    this.#log = new InvalidationLog(view, settings.prefix);
+    this.#l1 = new LevelOne(settings);
+    this.#l2 = settings.l2 && new LevelTwo(settings.l2, this.#log, settings, placeIn(kv).namespace);
+    this.#feed = new InvalidationFeed(view, this.#log.key, settings, {
+      invalidated: (id, revision) => {
+        // The feed starts again, perhaps in a cluster with lower revisions.
+        if (revision === Infinity) this.#written = this.#cleared = 0;
+        this.#invalidated(id, revision);
+      },
+      settled: () => this.#wake(),
+      storeClosed: () => void this.close(),
+    });
+  }
+
+  get staleMs(): number {
+    return this.#settings.clock.now() - this.#feed.currentAtMs;
+  }
+
+  get revision(): number {
+    return this.#feed.revision;
+  }
+
+  get size(): number {
+    return this.#l1.size;
+  }
+
+  get #isCurrent(): boolean {
+    return this.#feed.currentAtMs > this.#settings.clock.now() - this.#settings.maxStaleMs;
+  }
+
+  async ready(opts?: CallOptions): Promise<void> {
+    const call = this.#call(opts);
+    void this.#start();
+    while (!this.#isCurrent) {
+      this.#assertUsable();
+      await call.wait(this.#nextSettled());
+    }
+  }
+
+  async get(key: string, opts?: CallOptions): Promise<unknown> {
+    const id = idOfKey(key);
+    const call = opts === undefined ? undefined : this.#call(opts);
+    const entry = this.#l1.get(id);
+    const nowMs = this.#settings.clock.now();
+    if (entry === undefined || nowMs >= entry.usableUntilMs) return this.#miss(key, id, call);
+    if (nowMs - this.#feed.currentAtMs >= this.#settings.maxStaleMs) return this.#miss(key, id, call);
+    if (nowMs >= entry.freshUntilMs) this.#revalidate(key, id);
+    return entry.value;
+  }
+
+  async set(key: string, value: unknown, opts?: CallOptions): Promise<void> {
+    const id = idOfKey(key);
+    const cached = this.#fresh(jsonText(value, 'value'));
+    const call = this.#call(opts);
+    await call.wait(this.#start());
+    // The epoch must be older than the invalidation, whose revision the new value gets.
+    const epoch = this.#l2 && (await call.wait(this.#l2.epoch(this.revision)));
+    const fill = this.#l1.beginFill(id);
+    let revision: number;
+    try {
+      const followed = this.#isCurrent;
+      revision = await this.#invalidate(id, call);
+      if (followed) this.#l1.store(fill, revision, frozenValue(cached.text), cached);
+    } finally {
+      this.#l1.endFill(fill);
+    }
+    if (epoch !== undefined) await this.#l2?.set(id, cached, { ...epoch, revision });
+  }
+
+  async invalidate(key: string, opts?: CallOptions): Promise<void> {
+    const id = idOfKey(key);
+    await this.#invalidate(id, this.#call(opts));
+    await this.#l2?.delete(id);
+  }
+
+  async clear(opts?: CallOptions): Promise<void> {
+    await this.#invalidate(allKeys, this.#call(opts));
+  }
+
+  close(): Promise<void> {
+    this.#closing.abort();
+    this.#onClose?.[Symbol.dispose]();
+    this.#feed.currentAtMs = -Infinity;
+    this.#l1.invalidate(allKeys, Infinity);
+    this.#wake();
+    return Promise.resolve();
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  #call(opts: CallOptions | undefined): Call {
+    const call = new Call(callOptions(opts), this.#settings.clock);
+    if (this.#closing.signal.aborted) throw closedError(`the cache '${this.name}'`);
+    return call;
+  }
+
+  #assertUsable(): void {
+    if (this.#closing.signal.aborted) throw closedError(`the cache '${this.name}'`);
+    if (this.#feed.refusal !== undefined) throw this.#feed.refusal;
+  }
+
+  /** Starts the feed at the first use. Resolves when it is current, or after `firstWaitMs`. */
+  #start(): Promise<unknown> {
+    if (this.#running !== undefined) return this.#starting!;
+    const { clock, logger } = this.#settings;
+    this.#onClose = this.#kv.onClose(() => this.close());
+    this.#running = inRootContext(() => this.#l1.open().then(() => this.#feed.run(this.#closing.signal)));
+    this.#running.catch((error: unknown) => report(logger, `the cache '${this.name}' cannot start`, error));
+    this.#starting = new Call({ timeoutMs: firstWaitMs }, clock).wait(this.#nextSettled()).catch(() => undefined);
+    return this.#starting;
+  }
+
+  #nextSettled(): Promise<void> {
+    if (this.#settled !== undefined) return this.#settled.promise;
+    let resolve!: () => void;
+    const promise = new Promise<void>((done) => (resolve = done));
+    this.#settled = { promise, resolve };
+    return promise;
+  }
+
+  #wake(): void {
+    this.#settled?.resolve();
+    this.#settled = undefined;
+  }
+
+  /** Commits an invalidation, and applies it here without waiting for the feed. */
+  async #invalidate(id: string, call: Call): Promise<number> {
+    // After an error, the invalidation may still be committed at any revision.
+    let revision = Infinity;
+    try {
+      revision = await (id === allKeys ? this.#log.clear(call) : this.#log.invalidate(id, call));
+      this.#written = Math.max(this.#written, revision);
+      return revision;
+    } finally {
+      this.#invalidated(id, revision);
+    }
+  }
+
+  #invalidated(id: string, revision: number): void {
+    if (id === allKeys) {
+      if (revision === this.#cleared) return;
+      if (revision !== Infinity) this.#cleared = revision;
+      this.#l2?.endEpoch();
+    }
+    this.#l1.invalidate(id, revision);
+  }
+
+  async #miss(key: string, id: string, call = this.#call(undefined)): Promise<unknown> {
+    await call.wait(this.#start());
+    for (let flights = 1; ; flights++) {
+      this.#assertUsable();
+      const entry = this.#l1.get(id);
+      if (entry !== undefined && this.#isCurrent && this.#settings.clock.now() < entry.freshUntilMs) return entry.value;
+      const { fill, result } = this.#flights.get(id) ?? this.#fly(key, id, true);
+      const { value, revision } = await call.wait(result);
+      // Every flight but the first began after this call, so its value is no older than the call.
+      if (fill.invalidatedAt <= revision || flights === flightsMax) return value;
+    }
+  }
+
+  #revalidate(key: string, id: string): void {
+    if (this.#flights.has(id) || this.#settings.load === undefined) return;
+    inRootContext(() => this.#fly(key, id, false)).result.catch((error: unknown) => {
+      report(this.#settings.logger, `the cache '${this.name}' failed to reload a stale value`, error);
+    });
+  }
+
+  #fly(key: string, id: string, acceptsStale: boolean): Flight {
+    const fill = this.#l1.beginFill(id);
+    const result = this.#fetch(key, fill, acceptsStale).finally(() => {
+      this.#l1.endFill(fill);
+      this.#flights.delete(id);
+    });
+    const flight = { fill, result };
+    this.#flights.set(id, flight);
+    // Callers get the error themselves. A value from level 2 may already be stale.
+    result.then(
+      () => {
+        const isStale = (this.#l1.get(id)?.freshUntilMs ?? Infinity) < this.#settings.clock.now();
+        if (acceptsStale && isStale) this.#revalidate(key, id);
+      },
+      () => undefined,
+    );
+    return flight;
+  }
+
+  async #fetch(key: string, fill: Fill, acceptsStale: boolean): Flight['result'] {
+    const { id } = fill;
+    let revision = Math.max(this.revision, this.#written);
+    // Without a current feed, nothing that is cached can be trusted, and nothing is stored.
+    if (!this.#isCurrent) return { value: frozenValue((await this.#load(key)).text), revision };
+    const l2 = this.#l2;
+    let cached = l2 && (await l2.get(id, revision));
+    const loads = cached === undefined || (cached.freshMs <= 0 && !acceptsStale);
+    const epoch = loads && l2 !== undefined && this.#settings.load !== undefined ? await l2.epoch(revision) : undefined;
+    revision = Math.max(revision, epoch?.revision ?? 0);
+    if (loads || cached === undefined) cached = await this.#load(key);
+    const value = frozenValue(cached.text);
+    this.#l1.store(fill, revision, value, cached);
+    if (epoch !== undefined && fill.invalidatedAt <= revision) await l2?.set(id, cached, { ...epoch, revision });
+    return { value, revision };
+  }
+
+  async #load(key: string): Promise<CachedValue> {
+    const { load, loadTimeoutMs, negativeTtlMs, clock } = this.#settings;
+    if (load === undefined) return { text: undefined, freshMs: 0 };
+    const timeout = new AbortController();
+    const loading = (async () => load(key, { signal: timeout.signal }))();
+    const settled = loading.then(
+      () => true,
+      () => true,
+    );
+    if (!(await new Call({ timeoutMs: loadTimeoutMs }, clock).wait(settled).catch(() => false))) {
+      const message = `a load of the cache '${this.name}' exceeded loadTimeoutMs (${loadTimeoutMs})`;
+      timeout.abort(new CoterieError('ERR_TIMEOUT', { message }));
+      throw timeout.signal.reason;
+    }
+    const value = await loading;
+    if (value === undefined) return { text: undefined, freshMs: negativeTtlMs };
+    return this.#fresh(jsonText(value, 'the result of load'));
+  }
+
+  #fresh(text: string): CachedValue {
+    const { ttlMs, jitter } = this.#settings;
+    return { text, freshMs: jitter === 0 ? ttlMs : ttlMs * (1 - jitter * systemRandom()) };
+  }
+}

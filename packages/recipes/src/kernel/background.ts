@@ -1,0 +1,38 @@
+import { CoterieError } from '@coterie/errors';
+import type { Logger } from '@coterie/kv';
+import { inRootContext } from '@coterie/system';
+import { checkObject } from './arguments.js';
+import { startTimer, systemClock, type RecipeClock } from './system-clock.js';
+
+/** Options of recipes that work in the background without a session. */
+export interface BackgroundOptions {
+  /** Receives background errors. By default, nothing is logged. */
+  logger?: Logger | undefined;
+  /** Default: the system clock. */
+  clock?: RecipeClock | undefined;
+}
+
+/** Checked {@link BackgroundOptions}. */
+export interface Background {
+  readonly logger: Logger | undefined;
+  readonly clock: RecipeClock;
+}
+
+/** @throws CoterieError ERR_INVALID_ARGUMENT */
+export function backgroundOf({ logger, clock = systemClock }: BackgroundOptions): Background {
+  checkObject(clock, 'clock', ['now', 'setInterval', 'clearInterval']);
+  if (logger !== undefined) checkObject(logger, 'logger', ['warn', 'error']);
+  return { logger, clock };
+}
+
+/** Starts an interval for housekeeping. It keeps neither the process nor the caller's async context alive. */
+export function startIdleTimer(clock: RecipeClock, fn: () => void, ms: number): unknown {
+  const timer = inRootContext(() => startTimer(clock, fn, ms));
+  (timer as { unref?: () => void } | undefined)?.unref?.();
+  return timer;
+}
+
+/** The error of a call on a closed recipe. */
+export function closedError(what: string): CoterieError {
+  return new CoterieError('ERR_CLOSED', { message: `${what} is closed`, outcome: 'not-applied' });
+}

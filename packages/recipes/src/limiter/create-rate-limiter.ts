@@ -1,0 +1,83 @@
+import { CoterieError } from '@coterie/errors';
+import type { AnyKv, CallOptions } from '@coterie/kv';
+import { callOptions, checkKv } from '../kernel/arguments.js';
+import { Call } from '../kernel/call.js';
+import { integerIn } from '../kernel/numbers.js';
+import { idOfKey } from '../kernel/user-keys.js';
+import { Availability } from './availability.js';
+import { KeyLimiter, type LimiterContext, type TakeResult } from './key-limiter.js';
+import { limiterSettings, type RateLimiterOptions } from './limiter-options.js';
+import type { BucketRecord } from './shared-bucket.js';
+
+/** A rate limit per key, shared by all processes. It needs no closing. */
+export interface RateLimiter {
+  readonly name: string;
+  /**
+   * Takes permits for a key if they are available. It does not wait for a refill.
+   *
+   * @param key any non-empty string, such as a user id or an IP address
+   * @param cost the number of permits, from 1 (default) to `burst`
+   * @throws CoterieError ERR_INVALID_ARGUMENT, ERR_PERMISSION, ERR_CLOSED; ERR_OVERLOADED if 100,000 takes are waiting;
+   *   ERR_ABORTED or ERR_TIMEOUT from `opts`, in which case the permits may be consumed
+   */
+  take(key: string, cost?: number, opts?: CallOptions): Promise<TakeResult>;
+}
+
+/** Memory holds two generations of this many keys. A forgotten key is read from the store again. */
+const generationKeys = 25_000;
+const waitingMax = 100_000;
+
+/**
+ * Creates a rate limiter. In any period, each key gets at most `burst` permits plus `rate` per `perMs`.
+ *
+ * @throws CoterieError ERR_INVALID_ARGUMENT
+ * @example
+ * ```ts
+ * import type { Kv } from '@coterie/kv';
+ * import { createRateLimiter } from '@coterie/recipes';
+ *
+ * export function loginGuard(kv: Kv): (user: string) => Promise<boolean> {
+ *   const limiter = createRateLimiter(kv, { name: 'login', rate: 5, perMs: 60_000 });
+ *   return async (user) => (await limiter.take(user)).ok;
+ * }
+ * ```
+ */
+export function createRateLimiter(kv: AnyKv, opts: RateLimiterOptions): RateLimiter {
+  checkKv(kv);
+  const settings = limiterSettings(opts);
+  const records = kv.withEncoding({ key: 'utf8' }).withEncoding<BucketRecord>({ value: 'json' });
+  const context: LimiterContext = {
+    kv: records,
+    settings,
+    availability: new Availability(records, settings),
+    waiting: 0,
+  };
+  let recent = new Map<string, KeyLimiter>();
+  let older = new Map<string, KeyLimiter>();
+
+  function limiterOf(id: string): KeyLimiter {
+    let limiter = recent.get(id);
+    if (limiter !== undefined) return limiter;
+    limiter = older.get(id) ?? new KeyLimiter(context, id);
+    if (recent.size >= generationKeys) [older, recent] = [recent, new Map<string, KeyLimiter>()];
+    recent.set(id, limiter);
+    return limiter;
+  }
+
+  return {
+    name: settings.name,
+    async take(key, cost = 1, limits) {
+      const id = idOfKey(key);
+      integerIn(cost, 'cost', 1, settings.burst);
+      const call = limits === undefined ? undefined : new Call(callOptions(limits), settings.clock);
+      const limiter = limiterOf(id);
+      const result = limiter.tryTake(cost);
+      if (result !== undefined) return result;
+      if (context.waiting >= waitingMax) {
+        const message = `${waitingMax} takes of the rate limiter '${settings.name}' are waiting for the cluster`;
+        throw new CoterieError('ERR_OVERLOADED', { message, outcome: 'not-applied' });
+      }
+      return call === undefined ? limiter.take(cost) : call.wait(limiter.take(cost));
+    },
+  };
+}

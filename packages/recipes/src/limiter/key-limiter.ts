@@ -1,0 +1,171 @@
+import type { Kv } from '@coterie/kv';
+import { inRootContext } from '@coterie/system';
+import { Call } from '../kernel/call.js';
+import { sleep } from '../kernel/waiting.js';
+import type { Availability } from './availability.js';
+import { Bucket } from './bucket.js';
+import type { LimiterSettings } from './limiter-options.js';
+import { SharedBucket, type BucketRecord } from './shared-bucket.js';
+
+/** The result of a take. */
+export interface TakeResult {
+  /** Whether the permits were granted. A denied take consumes nothing. */
+  readonly ok: boolean;
+  /** The permits that are left for the key, as far as this process knows. */
+  readonly remaining: number;
+  /** 0 if `ok`. Otherwise the time until the same take can succeed, unless other takes come first. */
+  readonly retryAfterMs: number;
+  /** Set if the cluster was unavailable, so that `onUnavailable` decided. */
+  readonly degraded?: true;
+}
+
+/** What all keys of a limiter share. */
+export interface LimiterContext {
+  readonly kv: Kv<string, BucketRecord>;
+  readonly settings: LimiterSettings;
+  readonly availability: Availability;
+  /** The number of takes that wait for the cluster. */
+  waiting: number;
+}
+
+interface Waiter {
+  readonly cost: number;
+  readonly sinceMs: number;
+  readonly resolve: (result: TakeResult) => void;
+  readonly reject: (error: unknown) => void;
+}
+
+/** How long takes are denied from memory before the record is read again. */
+const trustMs = 1_000;
+/** The `retryAfterMs` of a take that is denied because the cluster is unavailable. */
+const outageRetryMs = 1_000;
+
+/** The takes of one key in one process. It has one commit in flight, which serves all takes that were waiting. */
+export class KeyLimiter {
+  readonly #context: LimiterContext;
+  readonly #shared: SharedBucket;
+  #local: Bucket | undefined;
+  #waiters: Waiter[] = [];
+  #draining = false;
+  /** Permits that are committed and not yet spent. */
+  #leased = 0;
+  #leasedUntilMs = -Infinity;
+  #lastBlock = 0;
+
+  constructor(context: LimiterContext, id: string) {
+    this.#context = context;
+    this.#shared = new SharedBucket(context.kv, context.settings, id);
+  }
+
+  /** Answers from memory if it can. */
+  tryTake(cost: number): TakeResult | undefined {
+    const nowMs = this.#context.settings.clock.now();
+    this.#advance(nowMs);
+    if (cost <= this.#leased) {
+      this.#leased -= cost;
+      return this.#granted(0);
+    }
+    // Other processes can only lower the level, so a denial needs no round trip.
+    if (cost > this.#leased + this.#shared.permits && nowMs - this.#shared.seenAtMs < trustMs)
+      return this.#denied(cost);
+    return this.#context.availability.isDown(nowMs) ? this.#degraded(cost) : undefined;
+  }
+
+  take(cost: number): Promise<TakeResult> {
+    return new Promise((resolve, reject) => {
+      this.#context.waiting++;
+      this.#waiters.push({ cost, sinceMs: this.#context.settings.clock.now(), resolve, reject });
+      if (!this.#draining) void inRootContext(() => this.#drain());
+    });
+  }
+
+  #advance(nowMs: number): void {
+    this.#shared.refill(nowMs);
+    if (nowMs >= this.#leasedUntilMs) this.#leased = this.#lastBlock = 0;
+  }
+
+  async #drain(): Promise<void> {
+    const { settings, availability } = this.#context;
+    this.#draining = true;
+    try {
+      await this.#shared.read(this.#call());
+      while (this.#waiters.length > 0) {
+        const pauseMs = await this.#round();
+        if (pauseMs > 0) await sleep(pauseMs, settings.clock, new AbortController().signal);
+      }
+    } catch (error) {
+      const unavailable = availability.failed(error);
+      for (const { cost, resolve, reject } of this.#dequeue(this.#waiters.length)) {
+        if (unavailable) resolve(this.#degraded(cost));
+        else reject(error);
+      }
+    }
+    this.#draining = false;
+  }
+
+  /** The time that the oldest take has left. */
+  #call(): Call {
+    const { clock, timeoutMs } = this.#context.settings;
+    return new Call({ timeoutMs: Math.max(0, this.#waiters[0]!.sinceMs + timeoutMs - clock.now()) }, clock);
+  }
+
+  /** Tries to answer all waiting takes with one commit. @returns how long to pause for another process */
+  async #round(): Promise<number> {
+    const { clock, blockSize, leaseMs } = this.#context.settings;
+    this.#advance(clock.now());
+    const available = this.#leased + this.#shared.permits;
+    let needed = 0;
+    const grants = this.#waiters.map(({ cost }) => {
+      const fits = needed + cost <= available;
+      if (fits) needed += cost;
+      return fits;
+    });
+    let pauseMs: number | undefined = 0;
+    if (needed > this.#leased) {
+      // Blocks double while they are used up in time, so a key with few takes wastes no permits.
+      const wanted = Math.max(needed - this.#leased, Math.min(blockSize, 2 * this.#lastBlock));
+      const block = Math.min(wanted, this.#shared.permits);
+      // New takes must not spend the leftover that this round counts on.
+      const leftover = this.#leased;
+      this.#leased = 0;
+      pauseMs = await this.#shared.commit(block, this.#call());
+      this.#leased = leftover;
+      if (pauseMs === undefined) return 0;
+      this.#leased += block;
+      this.#lastBlock = block;
+      this.#leasedUntilMs = clock.now() + leaseMs;
+    }
+    this.#leased -= needed;
+    this.#dequeue(grants.length).forEach(({ cost, resolve }, i) => {
+      if (grants[i] === true) resolve(this.#granted((needed -= cost)));
+      else resolve(this.#denied(cost));
+    });
+    return pauseMs;
+  }
+
+  #dequeue(count: number): readonly Waiter[] {
+    this.#context.waiting -= count;
+    return this.#waiters.splice(0, count);
+  }
+
+  /** @param later the permits of later takes in the same commit */
+  #granted(later: number): TakeResult {
+    return { ok: true, remaining: this.#leased + this.#shared.permits + later, retryAfterMs: 0 };
+  }
+
+  #denied(cost: number): TakeResult {
+    const retryAfterMs = this.#shared.msUntil(cost);
+    return { ok: false, remaining: Math.min(cost - 1, this.#leased + this.#shared.permits), retryAfterMs };
+  }
+
+  #degraded(cost: number): TakeResult {
+    const { onUnavailable, local, clock } = this.#context.settings;
+    if (onUnavailable === 'allow') return { ok: true, remaining: 0, retryAfterMs: 0, degraded: true };
+    if (onUnavailable === 'deny') return { ok: false, remaining: 0, retryAfterMs: outageRetryMs, degraded: true };
+    const bucket = (this.#local ??= new Bucket(local, clock.now()));
+    bucket.refill(clock.now());
+    const ok = cost <= bucket.permits;
+    if (ok) bucket.level -= cost;
+    return { ok, remaining: bucket.permits, retryAfterMs: ok ? 0 : bucket.msUntil(cost), degraded: true };
+  }
+}

@@ -1,0 +1,125 @@
+import { CoterieError } from '@coterie/errors';
+import { leaseAgeMs, type Entry, type Kv } from '@coterie/kv';
+import type { Call } from '../kernel/call.js';
+import { Bucket } from './bucket.js';
+import type { LimiterSettings } from './limiter-options.js';
+
+/** The stored state of a key. A missing record is a full bucket. */
+export interface BucketRecord {
+  /** The permits taken since the record was created. */
+  readonly taken: number;
+  /** The permits that were left after the last take. */
+  readonly level: number;
+}
+
+/** A record outlives its refill by this much, so that a busy key is not created again for every take. */
+const lingerMs = 1_000;
+/** A record that is at most this old is not worth a commit to measure its age. */
+const youngMs = 100;
+/** The longest pause for a process that keeps losing the compare-and-swap. */
+const yieldMsMax = 200;
+
+/**
+ * One process's lower bound on the permits of a key.
+ *
+ * It never compares the clocks of two processes. The level is the highest of three bounds, each of which is safe:
+ *
+ * - the level in the record;
+ * - this process's previous level, refilled by its monotonic clock, minus the permits that others took meanwhile;
+ * - the level in the record, refilled for the record's age in log time.
+ */
+export class SharedBucket extends Bucket {
+  /** When the record was last read or written. */
+  seenAtMs = -Infinity;
+  readonly #kv: Kv<string, BucketRecord>;
+  readonly #settings: LimiterSettings;
+  readonly #id: string;
+  #taken = 0;
+  #createRevision = 0;
+  #modRevision = 0;
+  #losses = 0;
+  #roundTripMs = 0;
+
+  constructor(kv: Kv<string, BucketRecord>, settings: LimiterSettings, id: string) {
+    super(settings, settings.clock.now());
+    this.#kv = kv;
+    this.#settings = settings;
+    this.#id = id;
+  }
+
+  get #key(): string {
+    return `${this.#settings.prefix}keys/${this.#id}`;
+  }
+
+  /** Reads the local replica. A stale result is harmless, because `commit` compares revisions. */
+  async read(call: Call): Promise<void> {
+    const { clock, permitsPerMs, burst } = this.#settings;
+    const entry = await this.#kv.get(this.#key, { ...call.rest(), consistency: 'serializable' });
+    const unseenMs = clock.now() - this.seenAtMs;
+    if (entry !== undefined && entry.modRevision <= this.#modRevision) {
+      this.seenAtMs = clock.now();
+      return;
+    }
+    this.#observe(entry);
+    if (entry?.lease === undefined || unseenMs < Math.max(youngMs, 1 / permitsPerMs) || this.level >= burst) return;
+    try {
+      const lease = await this.#kv.attachLease(entry.lease, call.rest());
+      await lease.close();
+      this.refill(clock.now());
+      this.raiseTo(entry.value.level + leaseAgeMs(lease) * permitsPerMs);
+    } catch (error) {
+      // The record has just expired or been replaced.
+      if (!(error instanceof CoterieError) || error.code !== 'ERR_LEASE_NOT_FOUND') throw error;
+    }
+  }
+
+  /**
+   * Takes permits, unless another process has changed the record.
+   *
+   * A process next to the leader could win every compare-and-swap. So a process that loses repeatedly leaves a note,
+   * and the next winner pauses long enough for it to get through.
+   *
+   * @returns how long to pause before the next commit, or undefined if nothing was taken
+   */
+  async commit(permits: number, call: Call): Promise<number | undefined> {
+    const { clock, prefix, burst, permitsPerMs } = this.#settings;
+    const { op, cmp } = this.#kv;
+    const notes = this.#kv.withEncoding<number>({ value: 'json' }).op;
+    const noteKey = `${prefix}waiting/${this.#id}`;
+    const note = notes.put(noteKey, Math.min(yieldMsMax, Math.ceil(3 * this.#roundTripMs) + 1), { ttlMs: lingerMs });
+    const record = { taken: this.#taken + permits, level: this.level - permits };
+    const ttlMs = Math.ceil((burst - record.level) / permitsPerMs) + lingerMs;
+    const sentMs = clock.now();
+    const done = await this.#kv.txn(
+      {
+        compare: [cmp.modRevision(this.#key, '==', this.#modRevision)],
+        success: [op.put(this.#key, record, { ttlMs }), notes.delete(noteKey, { prev: true })],
+        failure: this.#losses > 0 ? [op.get(this.#key), note] : [op.get(this.#key)],
+      },
+      call.rest(),
+    );
+    this.#roundTripMs = clock.now() - sentMs;
+    if (!done.succeeded) {
+      this.#losses++;
+      this.#observe(done.results[0]);
+      return undefined;
+    }
+    this.#losses = 0;
+    this.#createRevision ||= done.revision;
+    this.#observe({ value: record, createRevision: this.#createRevision, modRevision: done.revision });
+    return done.results[1].prev?.[0]?.value ?? 0;
+  }
+
+  #observe(entry: Pick<Entry<string, BucketRecord>, 'value' | 'createRevision' | 'modRevision'> | undefined): void {
+    this.seenAtMs = this.#settings.clock.now();
+    this.refill(this.seenAtMs);
+    const { taken, level } = entry?.value ?? { taken: 0, level: this.#settings.burst };
+    // The count starts again when the record expires, and goes back when the cluster is restored from a backup.
+    const continues = entry?.createRevision === this.#createRevision && taken >= this.#taken;
+    this.level = continues ? this.level - (taken - this.#taken) : -Infinity;
+    this.raiseTo(level);
+    this.#taken = taken;
+    this.#createRevision = entry?.createRevision ?? 0;
+    this.#modRevision = entry?.modRevision ?? 0;
+  }
+}

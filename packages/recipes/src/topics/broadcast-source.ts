@@ -1,0 +1,57 @@
+import { CoterieError } from '@coterie/errors';
+import { MessageReader } from './message-reader.js';
+import type { MessageSource, TopicMessage } from './message.js';
+import { beginning, revisionAt, startOf, trimmedOf, type Position } from './positions.js';
+import type { SubscribeSettings, TopicPlace } from './topic-options.js';
+
+/** The position after which a new subscriber or group starts. */
+export async function startingPoint(
+  place: TopicPlace,
+  from: SubscribeSettings['from'],
+  signal: AbortSignal,
+): Promise<Position> {
+  if (from !== 'latest') return from === 'earliest' || from === 0 ? beginning : startOf(from);
+  // A transaction is ordered before this process's later writes, which a read is not. So a `publish` directly after
+  // `subscribe` is delivered.
+  const { revision } = await place.kv.txn({ success: [place.kv.op.get(trimmedOf(place))] }, { signal });
+  return startOf(revision + 1);
+}
+
+/** Thrown through the reader and the retry loop, to end a subscription with its `cause`. */
+export class SubscriptionFailure extends Error {}
+
+const done = (): Promise<void> => Promise.resolve();
+
+/** The messages of a subscriber without a group. It stores nothing. */
+export class BroadcastSource implements MessageSource {
+  readonly #place: TopicPlace;
+  readonly #from: SubscribeSettings['from'];
+  readonly #signal: AbortSignal;
+  #reader: MessageReader | undefined;
+
+  constructor(place: TopicPlace, { from }: SubscribeSettings, signal: AbortSignal) {
+    this.#place = place;
+    this.#from = from;
+    this.#signal = signal;
+  }
+
+  async start(): Promise<void> {
+    const after = await startingPoint(this.#place, this.#from, this.#signal);
+    this.#reader = new MessageReader(this.#place, { after, live: this.#from === 'latest' }, this.#signal, (trimmed) => {
+      const compactRevision = revisionAt(trimmed) + 1;
+      const message =
+        `retention deleted unread messages of the topic '${this.#place.name}' before revision ${compactRevision}; ` +
+        "subscribe from 'earliest' to continue";
+      throw new SubscriptionFailure(message, {
+        cause: new CoterieError('ERR_COMPACTED', { message, compactRevision }),
+      });
+    });
+  }
+
+  async next(): Promise<TopicMessage<unknown>> {
+    const { position, text } = await this.#reader!.next();
+    return { data: JSON.parse(text), id: position, revision: revisionAt(position), attempt: 1, ack: done, nack: done };
+  }
+
+  release = done;
+}

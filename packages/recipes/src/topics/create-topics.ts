@@ -1,0 +1,126 @@
+import { jsonText, type AnyKv, type AnyOp, type CallOptions, type Kv } from '@coterie/kv';
+import { callOptions, checkFunction, checkKv, optionsOf } from '../kernel/arguments.js';
+import { backgroundOf, type BackgroundOptions } from '../kernel/background.js';
+import { keyOf } from '../kernel/names.js';
+import { systemRandomBytes } from '../kernel/system-random-bytes.js';
+import { BroadcastSource } from './broadcast-source.js';
+import { GroupSource } from './group-source.js';
+import type { TopicSubscription } from './message.js';
+import { groupOf } from './positions.js';
+import { Publisher } from './publisher.js';
+import { Subscription } from './subscription.js';
+import { groupPart, retentionOf, subscribeSettings } from './topic-options.js';
+import type { SubscribeOptions, TopicOptions, TopicPlace } from './topic-options.js';
+
+/** A durable, ordered sequence of JSON messages. */
+export interface Topic<T> {
+  readonly name: string;
+  /**
+   * Appends a message. Resolves once a quorum has stored it.
+   *
+   * @throws CoterieError ERR_INVALID_ARGUMENT, ERR_TOO_LARGE above 256 KiB; and the errors of any write
+   */
+  publish(data: T, opts?: CallOptions): Promise<{ readonly revision: number }>;
+  /**
+   * Builds a transaction operation that publishes the message if its branch runs. Running the same operation again
+   * publishes nothing, as long as the message is retained.
+   *
+   * @throws CoterieError ERR_INVALID_ARGUMENT, ERR_TOO_LARGE, ERR_CLOSED
+   */
+  publishOp(data: T): AnyOp;
+  /**
+   * Starts a subscription.
+   *
+   * @throws CoterieError ERR_INVALID_ARGUMENT, ERR_CLOSED
+   */
+  subscribe(opts?: SubscribeOptions): TopicSubscription<T>;
+  /**
+   * Returns the topic that receives the messages that a group failed to process. It has the same retention.
+   *
+   * @throws CoterieError ERR_INVALID_ARGUMENT
+   */
+  deadLetters(group: string): Topic<T>;
+  /** Deletes a group's position and its unacknowledged messages. Close its subscriptions first. */
+  deleteGroup(group: string, opts?: CallOptions): Promise<void>;
+}
+
+/** Creates topics by name. */
+export interface Topics {
+  /**
+   * Returns the topic with this name. The type of its messages is not checked at run time.
+   *
+   * @throws CoterieError ERR_INVALID_ARGUMENT
+   */
+  topic<T = unknown>(name: string, opts?: TopicOptions): Topic<T>;
+}
+
+/** Options of `createTopics`. */
+export interface TopicsOptions extends BackgroundOptions {
+  /** The source of message ids, for simulations. It must never repeat. Default: `crypto.randomBytes`. */
+  randomBytes?: ((length: number) => Uint8Array) | undefined;
+}
+
+function topicAt<T>(place: TopicPlace, publisher: Publisher): Topic<T> {
+  const publishOp = (data: T): AnyOp => publisher.operation(place, jsonText(data, 'data'));
+  const deadLettersOf = (group: string): TopicPlace => ({
+    ...place,
+    prefix: `${place.prefix}dead/${groupPart(group)}/`,
+    name: `${place.name} (dead letters of ${group})`,
+  });
+  return {
+    name: place.name,
+    publishOp,
+    async publish(data, opts) {
+      const limits = callOptions(opts);
+      const { revision } = await place.kv.txn({ success: [publishOp(data)] }, limits);
+      await publisher.keepUp(place);
+      return { revision };
+    },
+    subscribe(opts) {
+      const settings = subscribeSettings(opts);
+      const { group } = settings;
+      return new Subscription(place, settings.signal, (signal) =>
+        group === undefined
+          ? new BroadcastSource(place, settings, signal)
+          : new GroupSource(place, settings, signal, (text) => publisher.operation(deadLettersOf(group), text)),
+      ) as TopicSubscription<T>;
+    },
+    deadLetters: (group) => topicAt(deadLettersOf(group), publisher),
+    async deleteGroup(group, opts) {
+      await place.kv.delete({ prefix: groupOf(place, group) }, callOptions(opts));
+    },
+  };
+}
+
+/**
+ * Creates topics on a store. Uses no resources until one is used.
+ *
+ * @throws CoterieError ERR_INVALID_ARGUMENT
+ * @example
+ * ```ts
+ * import type { Kv } from '@coterie/kv';
+ * import { createTopics } from '@coterie/recipes';
+ *
+ * export async function mailOrders(kv: Kv, send: (order: string) => Promise<void>): Promise<void> {
+ *   for await (const message of createTopics(kv).topic<string>('orders').subscribe({ group: 'mailer' })) {
+ *     await send(message.data);
+ *     await message.ack();
+ *   }
+ * }
+ * ```
+ */
+export function createTopics(kv: AnyKv, opts?: TopicsOptions): Topics {
+  checkKv(kv);
+  const { randomBytes = systemRandomBytes, ...given } = optionsOf(opts, ['logger', 'clock', 'randomBytes']);
+  checkFunction(randomBytes, 'randomBytes');
+  const background = backgroundOf(given);
+  const view: Kv = kv.withEncoding({ key: 'utf8', value: 'utf8' });
+  const publisher = new Publisher(Buffer.from(randomBytes(12)).toString('base64url'));
+  return {
+    topic: (name, options) =>
+      topicAt(
+        { ...background, kv: view, name, prefix: `${keyOf('topic', name)}/`, retention: retentionOf(options) },
+        publisher,
+      ),
+  };
+}

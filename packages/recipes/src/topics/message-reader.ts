@@ -1,0 +1,116 @@
+import type { Watch } from '@coterie/kv';
+import { closedError } from '../kernel/background.js';
+import { revisionIsGone } from '../kernel/lasting-faults.js';
+import { beginning, listPositions, messageKeyAt, messagesOf, positionOf, revisionAt, trimmedOf } from './positions.js';
+import type { Position } from './positions.js';
+import type { TopicPlace } from './topic-options.js';
+
+/** A message as it is stored. */
+export interface StoredMessage {
+  readonly position: Position;
+  readonly text: string;
+}
+
+/**
+ * Reads a topic's messages in order, on demand, so a slow consumer buffers nothing here.
+ *
+ * It follows the store's history with a watch. Where that history is compacted, it lists the retained messages instead.
+ * After an error, `next` can be called again and continues at the same position.
+ */
+export class MessageReader {
+  /** Messages up to here are skipped. It may be moved forward. */
+  after: Position;
+  readonly #place: TopicPlace;
+  readonly #signal: AbortSignal;
+  readonly #onGap: (trimmed: Position) => void;
+  /** In reverse order. A listed message has no text yet. */
+  #backlog: { readonly position: Position; readonly text?: string }[] = [];
+  /** The revision up to which messages are consumed or in the backlog. Undefined if they must be listed. */
+  #revision: number | undefined;
+  #watch: Watch | undefined;
+  /** A revision that the store is known to have reached. */
+  #reached = 0;
+
+  /**
+   * @param live whether `after` is the start of a revision that was current a moment ago
+   * @param onGap called if retention has deleted unread messages; what it throws, `next` throws
+   */
+  constructor(
+    place: TopicPlace,
+    start: { readonly after: Position; readonly live: boolean },
+    signal: AbortSignal,
+    onGap: (trimmed: Position) => void,
+  ) {
+    this.#place = place;
+    this.after = start.after;
+    this.#revision = start.live ? revisionAt(start.after) - 1 : undefined;
+    this.#signal = signal;
+    this.#onGap = onGap;
+  }
+
+  async next(): Promise<StoredMessage> {
+    for (;;) {
+      try {
+        const message = await this.#step();
+        if (message === undefined || message.position <= this.after) continue;
+        this.after = message.position;
+        return message;
+      } catch (error) {
+        void this.#watch?.close();
+        this.#watch = undefined;
+        if (revisionIsGone(error)) {
+          this.#revision = undefined;
+          this.#backlog = [];
+        }
+        throw error;
+      }
+    }
+  }
+
+  async #step(): Promise<StoredMessage | undefined> {
+    const next = this.#backlog.at(-1);
+    if (next === undefined) {
+      await (this.#revision === undefined ? this.#list() : this.#follow(this.#revision));
+      return undefined;
+    }
+    const { position } = next;
+    const text = position <= this.after ? undefined : (next.text ?? (await this.#read(position)));
+    this.#backlog.pop();
+    return text === undefined ? undefined : { position, text };
+  }
+
+  /** Reads at the revision of the list, which any replica can answer, even if the message was deleted since. */
+  async #read(position: Position): Promise<string | undefined> {
+    const revision = this.#revision;
+    const opts = { signal: this.#signal, revision, minRevision: revision, consistency: 'serializable' } as const;
+    return (await this.#place.kv.get(messageKeyAt(this.#place, position), opts))?.value;
+  }
+
+  async #list(): Promise<void> {
+    const signal = this.#signal;
+    const { revision, positions } = await listPositions(this.#place, { signal });
+    const trimmed = await this.#place.kv.get(trimmedOf(this.#place), { signal, revision });
+    // The cluster was bootstrapped again, so all its messages are new.
+    if (revision < this.#reached) this.after = beginning;
+    this.#reached = revision;
+    if (trimmed !== undefined && this.after !== beginning && trimmed.value > this.after) this.#onGap(trimmed.value);
+    this.#backlog = positions
+      .filter((position) => position > this.after)
+      .map((position) => ({ position }))
+      .reverse();
+    this.#revision = revision;
+  }
+
+  async #follow(revision: number): Promise<void> {
+    const place = this.#place;
+    const opts = { fromRevision: revision + 1, only: 'put', progress: true, signal: this.#signal } as const;
+    this.#reached = revision;
+    this.#watch ??= place.kv.watch({ prefix: messagesOf(place) }, opts);
+    const next = await this.#watch.next();
+    if (next.done === true) throw closedError('the store');
+    this.#backlog = next.value.events
+      .flatMap(({ type, entry }) => (type === 'put' ? [{ position: positionOf(place, entry), text: entry.value }] : []))
+      .sort((a, b) => (a.position < b.position ? 1 : -1));
+    this.#revision = next.value.revision;
+  }
+}

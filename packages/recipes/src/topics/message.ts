@@ -1,0 +1,36 @@
+import type { CallOptions, Closable } from '@coterie/kv';
+
+/** A message of a topic. */
+export interface TopicMessage<T> {
+  readonly data: T;
+  /** Unique within the topic, and the same in every delivery. Ids sort in the topic's order. */
+  readonly id: string;
+  /** The revision that published it. Messages of one transaction share it. */
+  readonly revision: number;
+  /** 1 at the first delivery to a group, and always 1 without a group. */
+  readonly attempt: number;
+  /** Marks the message as processed by the group. Idempotent. Without a group, it does nothing. */
+  ack(opts?: CallOptions): Promise<void>;
+  /** Has the message delivered to the group again, after `delayMs` (default 0). Without a group, it does nothing. */
+  nack(opts?: CallOptions & { delayMs?: number | undefined }): Promise<void>;
+}
+
+/**
+ * A stream of messages for one consumer. It waits through outages. It ends normally when its signal aborts, on
+ * `close()`, when a `for await` loop exits, and when the store closes.
+ *
+ * Iteration can throw `ERR_PERMISSION`. Without a group, it throws `ERR_COMPACTED` if `retention.count` has deleted
+ * messages that the subscriber has not received.
+ */
+export interface TopicSubscription<T> extends AsyncIterableIterator<TopicMessage<T>>, Closable {
+  /** Resolves once the starting point is fixed, or the subscription is closed. Awaiting it is optional. */
+  readonly ready: Promise<void>;
+}
+
+/** Where a subscription gets its messages. After an error, a method is called again. */
+export interface MessageSource {
+  start(): Promise<void>;
+  next(): Promise<TopicMessage<unknown>>;
+  /** Called once, after the source's signal has aborted. Does not reject. */
+  release(): Promise<void>;
+}

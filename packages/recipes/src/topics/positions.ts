@@ -1,0 +1,53 @@
+import type { CallOptions, KeyEntry } from '@coterie/kv';
+import { sortable } from '../kernel/numbers.js';
+import { groupPart, type TopicPlace } from './topic-options.js';
+
+/**
+ * A place in a topic: `<revision>-<id>`, which sorts in delivery order.
+ *
+ * A message's key has only its unique id, because a publisher cannot know its position before the commit. That lets
+ * any transaction publish without contention. Readers sort by revision.
+ */
+export type Position = string;
+
+/** Before all messages. */
+export const beginning: Position = '';
+
+const pageKeys = 1_000;
+const revisionLength = sortable(0).length;
+
+/** After all messages of earlier revisions, and before all of this one. */
+export const startOf = (revision: number): Position => sortable(revision);
+
+export const revisionAt = (position: Position): number => Number(position.slice(0, revisionLength));
+
+export const messagesOf = ({ prefix }: TopicPlace): string => `${prefix}messages/`;
+
+/** The key with the position of the newest message that was deleted because of `retention.count`. */
+export const trimmedOf = ({ prefix }: TopicPlace): string => `${prefix}trimmed`;
+
+export const groupOf = ({ prefix }: TopicPlace, group: string): string => `${prefix}groups/${groupPart(group)}/`;
+
+export const messageKeyAt = (place: TopicPlace, position: Position): string =>
+  messagesOf(place) + position.slice(revisionLength + 1);
+
+export const positionOf = (place: TopicPlace, { key, modRevision }: KeyEntry): Position =>
+  `${sortable(modRevision)}-${key.slice(messagesOf(place).length)}`;
+
+/** Lists the retained messages in order, at one revision. */
+export async function listPositions(
+  place: TopicPlace,
+  opts: CallOptions,
+): Promise<{ readonly revision: number; readonly positions: Position[] }> {
+  const prefix = messagesOf(place);
+  const positions: Position[] = [];
+  let revision: number | undefined;
+  for (let gt: string | undefined = prefix; gt !== undefined;) {
+    const range: { prefix: string; gt: string } = { prefix, gt };
+    const page = await place.kv.range(range, { ...opts, revision, keysOnly: true, limit: pageKeys });
+    revision = page.revision;
+    for (const entry of page.entries) positions.push(positionOf(place, entry));
+    gt = page.more ? page.entries.at(-1)!.key : undefined;
+  }
+  return { revision: revision!, positions: positions.sort() };
+}

@@ -1,0 +1,117 @@
+import { CoterieError } from '@coterie/errors';
+import { op, type AnyOp } from '@coterie/kv';
+import { inRootContext } from '@coterie/system';
+import { startIdleTimer } from '../kernel/background.js';
+import { storeIsClosed } from '../kernel/lasting-faults.js';
+import { sortable } from '../kernel/numbers.js';
+import { warn } from '../kernel/report.js';
+import { listPositions, messageKeyAt, messagesOf, trimmedOf } from './positions.js';
+import type { TopicPlace } from './topic-options.js';
+
+/** A topic that has new messages since it was last trimmed. */
+interface Untrimmed {
+  readonly place: TopicPlace;
+  readonly timer: unknown;
+  readonly onClose: Disposable;
+  messages: number;
+}
+
+const messageBytesMax = 256 * 1024;
+/** A topic is trimmed this long after a message, or when it has grown by a tenth. */
+const trimDelayMs = 5_000;
+const trimMessagesMin = 16;
+const deletesPerTxn = 120;
+
+/** Builds the writes of messages, and enforces `retention.count` on the topics that it wrote to. */
+export class Publisher {
+  readonly #unique: string;
+  readonly #untrimmed = new Map<string, Untrimmed>();
+  readonly #trimming = new Map<string, Promise<void>>();
+  #sequence = 0;
+
+  /** @param unique differs from that of every other publisher */
+  constructor(unique: string) {
+    this.#unique = unique;
+  }
+
+  /**
+   * The operation adds its message only once, so a transaction with an unknown outcome can be sent again.
+   *
+   * @throws CoterieError ERR_TOO_LARGE, ERR_CLOSED
+   */
+  operation(place: TopicPlace, text: string): AnyOp {
+    const bytes = Buffer.byteLength(text);
+    if (bytes > messageBytesMax) {
+      const message = `a message of the topic '${place.name}' has ${bytes} bytes; the limit is ${messageBytesMax}`;
+      throw new CoterieError('ERR_TOO_LARGE', { message, outcome: 'not-applied' });
+    }
+    const { kv, retention } = place;
+    const key = `${messagesOf(place)}${this.#unique}-${sortable(this.#sequence++)}`;
+    this.#count(place);
+    const success = [kv.op.put(key, text, { ttlMs: retention.ms })];
+    return op.txn({ compare: [kv.cmp.version(key, '==', 0)], success });
+  }
+
+  /** Resolves when the topic is not far above its limit, so that publishing cannot outrun trimming. */
+  async keepUp(place: TopicPlace): Promise<void> {
+    while ((this.#untrimmed.get(place.prefix)?.messages ?? 0) >= stepOf(place)) {
+      const running = this.#trimming.get(place.prefix);
+      if (running === undefined) void this.#trim(place.prefix);
+      else await running;
+    }
+  }
+
+  #count(place: TopicPlace): void {
+    const { prefix, kv, clock } = place;
+    let topic = this.#untrimmed.get(prefix);
+    if (topic === undefined) {
+      // A short-lived process trims before it exits.
+      const onClose = kv.onClose(
+        () => this.#trimming.get(prefix)?.then(() => this.#trim(prefix)) ?? this.#trim(prefix),
+      );
+      const timer = startIdleTimer(clock, () => void this.#trim(prefix), trimDelayMs);
+      this.#untrimmed.set(prefix, (topic = { place, timer, onClose, messages: 0 }));
+    }
+    topic.messages++;
+  }
+
+  async #trim(prefix: string): Promise<void> {
+    const topic = this.#untrimmed.get(prefix);
+    if (topic === undefined || this.#trimming.has(prefix)) return;
+    const { place, timer, onClose } = topic;
+    this.#untrimmed.delete(prefix);
+    place.clock.clearInterval(timer);
+    const trimming = inRootContext(() => trim(place))
+      .catch((error: unknown) => {
+        if (!storeIsClosed(error)) warn(place.logger, { topic: place.name, error: String(error) }, 'trimming failed');
+      })
+      .finally(() => {
+        this.#trimming.delete(prefix);
+        onClose[Symbol.dispose]();
+      });
+    this.#trimming.set(prefix, trimming);
+    await trimming;
+  }
+}
+
+const stepOf = ({ retention }: TopicPlace): number => Math.max(trimMessagesMin, retention.count / 10);
+
+/** Deletes the oldest messages beyond `retention.count`. Several processes may do so at once. */
+async function trim(place: TopicPlace): Promise<void> {
+  const { kv, retention } = place;
+  const { count } = await kv.range({ prefix: messagesOf(place) }, { countOnly: true });
+  if (count <= retention.count) return;
+  const excess = (await listPositions(place, {})).positions.slice(0, -retention.count);
+  const key = trimmedOf(place);
+  const deletions: Promise<unknown>[] = [];
+  for (let at = 0; at < excess.length; at += deletesPerTxn) {
+    const positions = excess.slice(at, at + deletesPerTxn);
+    const last = positions.at(-1)!;
+    const record = op.txn({
+      compare: [kv.cmp.value(key, '>=', last)],
+      failure: [kv.op.put(key, last, { ttlMs: retention.ms })],
+    });
+    deletions.push(kv.txn({ success: [record, ...positions.map((each) => kv.op.delete(messageKeyAt(place, each)))] }));
+  }
+  await Promise.all(deletions);
+}
