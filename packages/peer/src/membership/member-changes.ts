@@ -120,8 +120,11 @@ export class MemberChanges {
   /** The advertised address, if it has changed since the record was last up to date. */
   get #movedTo(): string | undefined {
     const { url, founders, name } = this.#host.stored();
-    const now = this.#host.directory.url;
-    return now === '' || now === (url ?? founders?.find((founder) => founder.name === name)?.url) ? undefined : now;
+    const { url: now, members } = this.#host.directory;
+    if (now === '') return undefined;
+    // A directory that was restored without a peer list has no address in its record.
+    if (members.findLast((member) => member.name === name)?.url === '') return now;
+    return now === (url ?? founders?.find((founder) => founder.name === name)?.url) ? undefined : now;
   }
 
   /**
