@@ -1,0 +1,113 @@
+import { expect, it } from 'vitest';
+import { createRateLimiter, type RateLimiter, type RateLimiterOptions } from '../../src/index.js';
+import { failure, threeProcesses, type Process } from '../world.js';
+
+const limiterIn = ({ kv, clock }: Process, opts: Partial<RateLimiterOptions> = {}) =>
+  createRateLimiter(kv, { name: 'api', rate: 10, perMs: 1_000, burst: 5, clock, ...opts });
+
+async function granted(limiters: readonly RateLimiter[], each: number): Promise<number> {
+  const takes = limiters.flatMap((limiter) => Array.from({ length: each }, () => limiter.take('k')));
+  return (await Promise.all(takes)).filter(({ ok }) => ok).length;
+}
+
+it('grants the burst, then one permit per interval, separately for each key', async () => {
+  const { world, a } = threeProcesses();
+  const limiter = limiterIn(a);
+  for (const remaining of [4, 3, 2, 1, 0])
+    expect(await limiter.take('k')).toEqual({ ok: true, remaining, retryAfterMs: 0 });
+  const { writes } = a;
+  expect(await limiter.take('k', 2)).toEqual({ ok: false, remaining: 0, retryAfterMs: 200 });
+  expect(a.writes).toBe(writes);
+  expect((await limiter.take('other', 5)).ok).toBe(true);
+  await world.pass(200);
+  expect([(await limiter.take('k', 2)).ok, (await limiter.take('k')).ok]).toEqual([true, false]);
+});
+
+it('serves a hot key in a few commits, without conflicts', async () => {
+  const { a, b, c } = threeProcesses();
+  const limiters = [a, b, c].map((process) => limiterIn(process, { burst: 2_500 }));
+  expect(await granted(limiters, 1_000)).toBe(2_500);
+  expect(a.writes + b.writes + c.writes).toBeLessThan(12);
+});
+
+it('credits the refill to a process that has never seen the key', async () => {
+  const { world, a, b } = threeProcesses();
+  await limiterIn(a, { burst: 100 }).take('k', 100);
+  await world.pass(3_000);
+  expect(await limiterIn(b, { burst: 100 }).take('k')).toMatchObject({ ok: true, remaining: 29 });
+});
+
+it.each([
+  ['exact', {}, 0],
+  ['leased', { mode: 'leased', blockSize: 4 }, 3 * 4],
+] as const)('keeps every window within the limit in %s mode, whatever the clocks show', async (_mode, opts, slack) => {
+  const { world, a, b, c } = threeProcesses();
+  b.clock.wallMs += 3_600_000;
+  c.clock.ms += 3_600_000;
+  const limiters = [a, b, c].map((process) => limiterIn(process, { rate: 40, burst: 20, ...opts }));
+  const steps: number[] = [];
+  for (let step = 0; step < 200; step++) {
+    const isIdle = step % 100 >= 85;
+    steps.push(isIdle ? 0 : await granted([limiters[(step * step + (step >> 3)) % 3]!], 1 + ((step * 7) % 9)));
+    await world.pass(50);
+  }
+  const sum = (counts: readonly number[]) => counts.reduce((total, count) => total + count, 0);
+  let excess = -Infinity;
+  for (let from = 0; from < steps.length; from++)
+    for (let to = from; to < steps.length; to++)
+      excess = Math.max(excess, sum(steps.slice(from, to + 1)) - 2 * (to - from));
+  expect(excess).toBeLessThanOrEqual(20 + slack);
+  expect(sum(steps)).toBeGreaterThan(0.9 * 2 * 170);
+});
+
+it('spends leased blocks from memory, and wastes nothing on a slow key', async () => {
+  const { world, a } = threeProcesses();
+  const busy = limiterIn(a, { mode: 'leased', burst: 10_000, blockSize: 500 });
+  for (let i = 0; i < 5_000; i++) await busy.take('busy');
+  expect(a.writes).toBeLessThan(25);
+  const slow = limiterIn(a, { name: 'slow', mode: 'leased', rate: 1, perMs: 3_600_000, burst: 8, blockSize: 8 });
+  for (let i = 0; i < 8; i++) {
+    expect((await slow.take('k')).ok).toBe(true);
+    await world.pass(300);
+  }
+});
+
+it.each([
+  ['deny', 0],
+  ['allow', 10],
+  ['local', 2],
+] as const)("follows onUnavailable: '%s' without a quorum, and recovers", async (onUnavailable, expected) => {
+  const { world, a } = threeProcesses();
+  const limiter = limiterIn(a, { onUnavailable, burst: 6, timeoutMs: 200 });
+  a.cut = true;
+  const waiting = granted([limiter], 10);
+  await world.settle();
+  await world.pass(200);
+  expect(await waiting).toBe(expected);
+  expect((await limiter.take('other')).degraded).toBe(true);
+  a.cut = false;
+  await world.pass(1_100);
+  expect(await limiter.take('k')).toEqual({ ok: true, remaining: 5, retryAfterMs: 0 });
+});
+
+it('accepts keys of any shape, and leaves nothing behind', async () => {
+  const { world, a } = threeProcesses();
+  const limiter = limiterIn(a);
+  for (const key of ['__proto__', 'a/b', '\ud800', '\ud801', 'x'.repeat(50_000), 'x'.repeat(50_001)])
+    expect((await limiter.take(key, 5)).ok).toBe(true);
+  await world.pass(1_600);
+  expect([await world.keys(), a.clock.timers.size]).toEqual([[], 0]);
+});
+
+it('refuses bad input and a closed store', async () => {
+  const { world, a } = threeProcesses();
+  const numbers = [{ rate: 0 }, { rate: '5' }, { perMs: NaN }, { burst: 0.5 }, { blockSize: 2 }];
+  for (const bad of [...numbers, { name: 7 }, { mode: 'fast' }, { onUnavailable: 'open' }, { window: 1 }])
+    expect(() => limiterIn(a, bad as never)).toThrow(expect.objectContaining({ code: 'ERR_INVALID_ARGUMENT' }));
+  const limiter = limiterIn(a, { onUnavailable: 'allow' });
+  const takes = [limiter.take(undefined as never), limiter.take(''), limiter.take('k', 6), limiter.take('k', -1)];
+  for (const error of await Promise.all(takes.map(failure))) expect(error.code).toBe('ERR_INVALID_ARGUMENT');
+  expect(await world.keys()).toEqual([]);
+  await a.close();
+  expect((await failure(limiter.take('k'))).code).toBe('ERR_CLOSED');
+});
