@@ -4,7 +4,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
-import { Dnsmasq } from '../../../peer/test/discovery/dnsmasq.js';
+import { Dnsmasq } from '@coterie/examples/dnsmasq';
 import { readerSecret, run, secret } from './command.js';
 import { ready, servedMembers, stop } from './served-members.js';
 

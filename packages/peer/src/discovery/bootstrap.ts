@@ -23,6 +23,8 @@ export interface BootstrapView {
 
 /** A proposal that makes no progress is challenged after one to two times this long. */
 export const patienceMs = 3000;
+/** The wait grows with each failed attempt, up to this factor, so that slow peers finish in the end. */
+const patienceFactorMax = 10;
 
 /**
  * Bootstraps a cluster from discovered peers, whose views may differ and change.
@@ -166,7 +168,10 @@ export class Bootstrap {
   /** The wait starts at the first call after a change. It is random, so that founders do not keep outbidding. */
   #isOverdue(): boolean {
     const nowMs = this.#host.now();
-    this.#deadlineMs ??= nowMs + patienceMs + this.#host.random.nextInt(patienceMs);
+    const { epoch, promise, vote } = this.#record;
+    const attempts = Math.floor(epoch / 2) + Math.floor((vote?.round ?? 0) / (promise?.founders.length ?? 1));
+    const waitMs = patienceMs * Math.min(patienceFactorMax, 1 + attempts);
+    this.#deadlineMs ??= nowMs + waitMs + this.#host.random.nextInt(waitMs);
     return nowMs >= this.#deadlineMs;
   }
 

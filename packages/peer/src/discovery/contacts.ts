@@ -8,8 +8,10 @@ export interface Contact {
   listedAtMs: number;
   /** When another peer last mentioned it. */
   mentionedAtMs: number;
-  /** When its last probe ended. */
+  /** When its last probe ended. Before the first, when it was found. */
   probedAtMs: number;
+  /** An addition to its probe interval: jitter, and a backoff after slow probes. */
+  delayMs: number;
   probing: boolean;
   /** The result of the last probe: an answer or a fault. Both are undefined before the first. */
   answer: Announcement | undefined;
@@ -82,7 +84,7 @@ export class Contacts {
         this.#droppedAtMs = nowMs;
         return [];
       }
-      const times = { listedAtMs: -Infinity, mentionedAtMs: -Infinity, probedAtMs: -Infinity };
+      const times = { listedAtMs: -Infinity, mentionedAtMs: -Infinity, probedAtMs: nowMs, delayMs: 0 };
       const contact: Contact = { url, ...times, probing: false, answer: undefined, fault: undefined };
       this.#byUrl.set(keyOf(url), contact);
       return contact;

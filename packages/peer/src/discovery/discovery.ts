@@ -32,6 +32,8 @@ export interface DiscoveryHost extends DiscoveryParts {
   /** The URL that the local peer advertises. */
   url(): string;
   hasLeader(): boolean;
+  /** The addresses of the known members. */
+  memberUrls(): readonly string[];
   /** Durable when it returns. */
   persist(identity: Identity): void;
   /** This peer is a founder of a new cluster. */
@@ -70,7 +72,7 @@ export class Discovery {
   #sourceWasDown = false;
 
   constructor(host: DiscoveryHost) {
-    const { source, clock, ask } = host;
+    const { source, clock, random, ask } = host;
     const contacts = new Contacts();
     const calls = new TimedCalls(clock);
     const poller = new SourcePoller(source, clock, calls, (listing) => {
@@ -81,7 +83,7 @@ export class Discovery {
     this.#calls = calls;
     this.#surroundings = { source, poller, contacts, url: () => host.url(), now: () => clock.now() };
     this.#prober = new Prober({
-      ...{ clock, calls, contacts, ask },
+      ...{ clock, random, calls, contacts, ask },
       announcement: () => this.#role!.announcement(),
       probed: ({ answer }) => this.#guard((role) => this.#heard(role, answer)),
     });
@@ -94,8 +96,12 @@ export class Discovery {
     const former = this.#identity;
     this.#identity = identity;
     if (memberId !== undefined) {
-      const hasLeader = (): boolean => this.#host.hasLeader();
-      this.#role = new Lookout({ ...this.#surroundings, name, incarnation, uid: uid!, hasLeader });
+      this.#role = new Lookout({
+        ...{ ...this.#surroundings, name, incarnation, uid: uid! },
+        isNew: former !== undefined && former.memberId === undefined,
+        hasLeader: () => this.#host.hasLeader(),
+        memberUrls: () => this.#host.memberUrls(),
+      });
     } else {
       const search = (this.#role = this.#search(identity));
       // A peer takes a new incarnation, or keeps an address book, only after contact with a cluster.
@@ -163,7 +169,7 @@ export class Discovery {
     this.#role?.step();
     if (this.#role !== role) return;
     poller.poll({ name: this.#identity!.name, url: this.#host.url() }, pollMs);
-    this.#prober.tick(role.intervals());
+    this.#prober.tick(role.pace());
     this.#report();
     if (role instanceof Lookout) this.#logOutage();
   }

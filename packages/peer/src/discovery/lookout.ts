@@ -1,6 +1,7 @@
 import type { PeerProblem } from '../api/engine.js';
 import { memberAnnouncement, type Announcement } from './announcement.js';
-import type { Contact } from './contacts.js';
+import { keyOf } from './contacts.js';
+import type { ProbePace } from './prober.js';
 import { sourceProblem, type Surroundings } from './surroundings.js';
 
 /** The dependencies of a {@link Lookout}. */
@@ -8,19 +9,25 @@ export interface LookoutHost extends Surroundings {
   readonly name: string;
   readonly incarnation: string;
   readonly uid: number;
+  /** Whether this peer has only just become a member. */
+  readonly isNew: boolean;
   hasLeader(): boolean;
+  /** The addresses of this cluster's members, its own included. */
+  memberUrls(): readonly string[];
 }
 
-/**
- * Probe intervals: without a leader, for an address that is not yet known as a fellow member's, and for one that is.
- */
-const leaderlessMs = 1000;
-const unknownMs = 5000;
-const fellowMs = 60_000;
-/** The time per address that bounds the probe rate in a large fleet without a leader. */
-const perContactMs = 200;
+/** Probe intervals with a leader: for a member of another cluster, of this cluster, and for any other address. */
+const rivalMs = 5000;
+const fellowMs = 300_000;
+const unknownMs = 15_000;
+/** With a leader, probes are rare, and a new address is left alone at first, because it is probably about to join. */
+const ledPace = { gapMs: 2000, firstMs: 5000 };
+const leaderlessPace: ProbePace = { intervalMs: () => 2000, gapMs: 300 };
+/** A member waits this long for a leader before it searches, and a new member, whose addresses are fresh, longer. */
+const leaderWaitMs = 2000;
+const firstLeaderWaitMs = 15_000;
 /** A member of another cluster is reported for this long after it was last heard. */
-const rivalTtlMs = 3 * unknownMs;
+const rivalTtlMs = 3 * rivalMs;
 const rivalsMax = 64;
 
 /**
@@ -30,9 +37,12 @@ const rivalsMax = 64;
 export class Lookout {
   readonly #host: LookoutHost;
   readonly #rivals = new Map<string, { readonly member: Announcement; readonly atMs: number }>();
+  /** When a member without a leader starts to search. */
+  #searchFromMs: number;
 
   constructor(host: LookoutHost) {
     this.#host = host;
+    this.#searchFromMs = host.now() + (host.isNew ? firstLeaderWaitMs : leaderWaitMs);
   }
 
   announcement(): Announcement {
@@ -55,17 +65,26 @@ export class Lookout {
   step(): void {
     const { contacts, poller, uid } = this.#host;
     const nowMs = this.#host.now();
+    if (this.#host.hasLeader()) this.#searchFromMs = nowMs + leaderWaitMs;
     contacts.prune(nowMs, () => false);
     for (const [url, { atMs }] of this.#rivals) if (nowMs - atMs > rivalTtlMs) this.#rivals.delete(url);
     // The token lacks the uid if the cluster was formed in another way, or if the service has lost its data.
     if (poller.isCurrent) poller.record(uid);
   }
 
-  intervals(): (contact: Contact) => number {
-    const { contacts, uid } = this.#host;
-    const searchMs = Math.max(leaderlessMs, contacts.all.length * perContactMs);
-    if (!this.#host.hasLeader()) return () => searchMs;
-    return ({ answer }) => (answer?.memberOf === uid ? fellowMs : unknownMs);
+  pace(): ProbePace {
+    const host = this.#host;
+    if (!host.hasLeader()) return host.now() < this.#searchFromMs ? { intervalMs: () => Infinity } : leaderlessPace;
+    // The links watch these addresses.
+    const linked = new Set(host.memberUrls().map(keyOf));
+    return {
+      ...ledPace,
+      intervalMs: ({ url, answer }) => {
+        if (linked.has(keyOf(url))) return Infinity;
+        if (answer?.memberOf === undefined) return unknownMs;
+        return answer.memberOf === host.uid ? fellowMs : rivalMs;
+      },
+    };
   }
 
   problems(): readonly PeerProblem[] {

@@ -1,5 +1,5 @@
 import { CoterieError } from '@coterie/errors';
-import type { Clock, LinkFault } from '@coterie/raft';
+import type { Clock, LinkFault, Random } from '@coterie/raft';
 import { decodeAnnouncement, encodeAnnouncement, type Announcement } from './announcement.js';
 import type { Contact, Contacts } from './contacts.js';
 import { messageOf } from './source-poller.js';
@@ -11,6 +11,7 @@ export type Ask = (url: string, request: Uint8Array, signal: AbortSignal) => Pro
 /** The dependencies of a {@link Prober}. */
 export interface ProberHost {
   readonly clock: Clock;
+  readonly random: Random;
   readonly calls: TimedCalls;
   readonly contacts: Contacts;
   readonly ask: Ask;
@@ -19,40 +20,73 @@ export interface ProberHost {
   probed(contact: Contact): void;
 }
 
-const probeTimeoutMs = 3000;
-/** The most probes that start in one tick. It spreads the handshakes of a large fleet over time. */
-const probesPerTickMax = 8;
+/** How often to probe. */
+export interface ProbePace {
+  /** The time between two probes of one contact. Infinity skips it. */
+  intervalMs(contact: Contact): number;
+  /** The wait before a new contact's first probe. Default 0. */
+  readonly firstMs?: number;
+  /** The least time between any two probes. Default 0. */
+  readonly gapMs?: number;
+}
+
+const probeTimeoutMs = 5000;
+/** Each probe costs both ends a handshake. Few at a time let a peer that is short of CPU finish them. */
+const inFlightMax = 3;
+/** A probe that takes longer than this delays the contact's next one, by its own duration. Timeouts double that delay. */
+const slowMs = 500;
+const backoffMsMax = 8000;
+const jitterMs = 50;
 
 /** Exchanges announcements with the contacts. */
 export class Prober {
   readonly #host: ProberHost;
+  #inFlight = 0;
+  #begunAtMs = -Infinity;
 
   constructor(host: ProberHost) {
     this.#host = host;
   }
 
-  /** Probes the contacts that have waited longest beyond their interval. */
-  tick(intervalMs: (contact: Contact) => number): void {
+  /** Probes the contacts that have been due for longest. */
+  tick(pace: ProbePace): void {
     const { contacts, clock } = this.#host;
+    const { firstMs = 0, gapMs = 0 } = pace;
     const nowMs = clock.now();
+    const dueMsOf = (contact: Contact): number => {
+      const intervalMs = pace.intervalMs(contact);
+      const isNew = (contact.answer ?? contact.fault) === undefined && intervalMs < Infinity;
+      return contact.probedAtMs + (isNew ? firstMs : intervalMs + contact.delayMs);
+    };
     const due = contacts.all
       .filter(({ probing }) => !probing)
-      .map((contact) => ({ contact, dueMs: Math.max(contact.probedAtMs, -Number.MAX_VALUE) + intervalMs(contact) }))
+      .map((contact) => ({ contact, dueMs: dueMsOf(contact) }))
       .filter(({ dueMs }) => dueMs <= nowMs)
       .sort((a, b) => a.dueMs - b.dueMs);
-    for (const { contact } of due.slice(0, probesPerTickMax)) this.#probe(contact);
+    for (const { contact } of due) {
+      if (this.#inFlight >= inFlightMax || nowMs - this.#begunAtMs < gapMs) return;
+      this.#probe(contact);
+    }
   }
 
   #probe(contact: Contact): void {
-    const { calls, clock, ask } = this.#host;
+    const { calls, clock, random, ask } = this.#host;
     const request = encodeAnnouncement(this.#host.announcement());
+    const begunMs = (this.#begunAtMs = clock.now());
     contact.probing = true;
+    this.#inFlight++;
     calls.run(
       probeTimeoutMs,
       (signal) => ask(contact.url, request, signal),
       (result) => {
         contact.probing = false;
+        this.#inFlight--;
         contact.probedAtMs = clock.now();
+        const tookMs = contact.probedAtMs - begunMs;
+        const backoffMs = Math.ceil(
+          Math.min(backoffMsMax, Math.max(tookMs, 'error' in result ? 2 * contact.delayMs : 0)),
+        );
+        contact.delayMs = tookMs > slowMs ? backoffMs - random.nextInt(backoffMs >> 2) : random.nextInt(jitterMs);
         contact.answer = 'value' in result ? decodeAnnouncement(result.value) : undefined;
         if ('error' in result) contact.fault = faultOf(result.error);
         else contact.fault = contact.answer === undefined ? unintelligible : undefined;

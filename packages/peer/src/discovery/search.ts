@@ -2,8 +2,8 @@ import type { PeerProblem } from '../api/engine.js';
 import type { BootstrapRecord, Proposal } from '../data-dir/bootstrap-record.js';
 import type { Announcement } from './announcement.js';
 import { Bootstrap, type BootstrapHost } from './bootstrap.js';
-import type { Contact } from './contacts.js';
 import { candidatesOf, chooseFounders, type FounderChoice } from './founder-choice.js';
+import type { ProbePace } from './prober.js';
 import { sourceProblem, viewProblems, type Surroundings } from './surroundings.js';
 
 /** The dependencies of a {@link Search}. */
@@ -22,6 +22,8 @@ const eagerMs = 150;
 const silentMs = 400;
 const answeringMs = 1500;
 const perContactMs = 150;
+/** The time between any two probes once a member has answered. The join needs the CPU more than the search does. */
+const joiningGapMs = 2500;
 
 /** Discovery on a peer that is not a member yet. It finds a cluster to join, or else bootstraps one. */
 export class Search {
@@ -86,20 +88,21 @@ export class Search {
     host.found(committed);
   }
 
-  /** Returns the probe interval of each contact. The proposer needs news from everyone, and the others from it. */
-  intervals(): (contact: Contact) => number {
+  /** The proposer needs news from everyone, and the others from it. */
+  pace(): ProbePace {
+    if (this.joinUrls().length > 0) return { intervalMs: () => joiningGapMs, gapMs: joiningGapMs };
     const { promise, existing } = this.#bootstrap.record;
     const { incarnation, contacts } = this.#host;
     const first = candidatesOf([this.#self(), ...this.#others()])[0]?.incarnation;
     const awaited = new Set([first, ...(promise?.founders.map((founder) => founder.incarnation) ?? [])]);
-    const count = contacts.all.length;
-    const joining = this.joinUrls().length > 0;
-    return ({ answer }) => {
-      if (answer === undefined) return Math.max(silentMs, (count * perContactMs) / 4);
-      if (answer.incarnation === incarnation || joining) return Math.max(answeringMs, count * perContactMs);
-      if (awaited.has(answer.incarnation) || (first === incarnation && existing === undefined))
-        return Math.max(eagerMs, (count * perContactMs) / 8);
-      return Math.max(answeringMs, count * perContactMs);
+    const isAwaited = (other: string): boolean =>
+      existing === undefined && other !== incarnation && (first === incarnation || awaited.has(other));
+    const roundMs = contacts.all.length * perContactMs;
+    return {
+      intervalMs: ({ answer }) => {
+        if (answer === undefined) return Math.max(silentMs, roundMs / 4);
+        return isAwaited(answer.incarnation) ? Math.max(eagerMs, roundMs / 8) : Math.max(answeringMs, roundMs);
+      },
     };
   }
 

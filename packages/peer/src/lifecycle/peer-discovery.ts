@@ -27,6 +27,7 @@ export class PeerDiscovery extends Discovery {
         transport.request({ address }, Buffer.concat([Uint8Array.of(discoveryKind), request]), { signal }),
       url: () => view.directory.url,
       hasLeader: () => host.status().leader !== undefined,
+      memberUrls: () => host.status().members.map(({ url }) => url),
       persist: (identity) => host.saveIdentity(identity),
       report: (problems) => {
         view.problems.discovered = problems;

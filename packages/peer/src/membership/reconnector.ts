@@ -24,6 +24,12 @@ export interface ReconnectorHost {
 
 /** The most addresses that one round asks. The next round continues with the others. */
 const probesPerRound = 4;
+/** A round starts only while fewer requests than this are in flight. */
+const pendingMax = 2;
+/** After a request that took longer than this, the rounds shrink to one request, with a pause of the same length. */
+const slowMs = 1000;
+/** A member that has applied no configuration waits this long for the leader to connect before it searches. */
+const firstContactMs = 3000;
 
 /** Faults that mean that the member is not at the dialed address. */
 const addressFaults: ReadonlySet<ProblemReason | undefined> = new Set<ProblemReason>([
@@ -45,6 +51,9 @@ export class Reconnector {
   readonly #host: ReconnectorHost;
   readonly #requests: Requests;
   #next = 0;
+  /** Set after a slow request: when the next round may start. */
+  #slowUntilMs: number | undefined;
+  #waitingSinceMs: number | undefined;
 
   constructor(host: ReconnectorHost) {
     this.#host = host;
@@ -78,8 +87,11 @@ export class Reconnector {
 
   /** Asks some of the addresses at which members were last known, or may be found. */
   search(): void {
-    const { directory, problems, join } = this.#host;
+    const { directory, problems, join, clock } = this.#host;
     const { book, self } = directory;
+    const waiting = book !== undefined && directory.members.length === 0;
+    this.#waitingSinceMs = waiting ? (this.#waitingSinceMs ?? clock.now()) : undefined;
+    if (clock.now() - (this.#waitingSinceMs ?? -Infinity) < firstContactMs) return;
     const known = book?.members.filter(({ link, incarnation }) => link !== self.id && incarnation !== '');
     const members = known?.map((member) => ({ name: member.name, address: directory.urlOf(member) }));
     const seeds = (join?.() ?? []).map((address) => ({ address }));
@@ -88,17 +100,22 @@ export class Reconnector {
 
   /** Sends the address book to some of the given addresses, and asks for theirs. */
   probe(targets: readonly Destination[]): void {
-    const { directory, transport, supportedLevel } = this.#host;
+    const { directory, transport, supportedLevel, clock } = this.#host;
     const identity = this.#host.identity();
     if (identity?.memberId === undefined || !transport.carriesRequests) return;
+    const begunMs = clock.now();
+    if (this.#requests.pending >= pendingMax || begunMs < (this.#slowUntilMs ?? -Infinity)) return;
+    const size = this.#slowUntilMs === undefined ? probesPerRound : 1;
     const { book, url } = directory;
     const who: ControlMessage = {
       ...{ ...senderOf(identity, directory.names), type: 'who', url, memberId: identity.memberId },
       ...{ supports: supportedLevel, ...(book === undefined ? {} : { book, version: book.version }) },
     };
     const others = targets.filter(({ address }) => address !== url);
-    for (let count = 0; count < Math.min(probesPerRound, others.length); count++) {
+    for (let count = 0; count < Math.min(size, others.length); count++) {
       this.#requests.send(others[this.#next++ % others.length]!, who, (answer) => {
+        const tookMs = clock.now() - begunMs;
+        this.#slowUntilMs = tookMs > slowMs ? clock.now() + tookMs : undefined;
         if (answer instanceof Error || answer.type !== 'iam' || answer.incarnation === identity.incarnation) return;
         this.#host.answered(answer);
       });
@@ -108,5 +125,6 @@ export class Reconnector {
   /** Abandons the requests in flight. */
   cancel(): void {
     this.#requests.cancel();
+    this.#waitingSinceMs = undefined;
   }
 }

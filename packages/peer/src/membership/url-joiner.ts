@@ -4,6 +4,7 @@ import { senderOf, type ControlMessage, type ControlMessageOf, type Sender } fro
 import type { Destination } from '../network/member-transport.js';
 import type { ProblemReport } from '../network/peer-problems.js';
 import type { Requests } from '../network/requests.js';
+import { RetryPace } from '../network/retry-pace.js';
 import { joinedIdentity, joinFields, onRefused, type JoinerHost } from './joiner.js';
 
 /** The dependencies of a {@link UrlJoiner}. */
@@ -18,8 +19,8 @@ export interface UrlJoinerHost extends JoinerHost {
 type Answer = ControlMessageOf<'iam'> & { readonly from: Destination };
 
 /** The most addresses that one round asks. The next round continues with the others. */
-const asksPerRound = 8;
-/** A round waits this long for slow addresses, which may belong to a second cluster. */
+const asksPerRound = 3;
+/** A round that has an answer waits this long for slow addresses, which may belong to a second cluster. */
 const roundMsMax = 1000;
 
 const noCluster = 'it is not a member of a cluster yet, and a peer with cluster.join never bootstraps one';
@@ -31,15 +32,19 @@ const noCluster = 'it is not a member of a cluster yet, and a peer with cluster.
 export class UrlJoiner {
   readonly #host: UrlJoinerHost;
   readonly #identity: Identity;
+  readonly #pace: RetryPace;
   /** Addresses from the members' answers. They outlast the seeds, which may be replaced during the join. */
   #learned: readonly Destination[] = [];
-  #round: { readonly begunMs: number; readonly answers: Answer[] } | undefined;
+  #round: { readonly begunMs: number; readonly answers: Answer[]; readonly last: boolean } | undefined;
   #leader: Destination | undefined;
+  /** The name of the leader that was last asked for admission. */
+  #lastAsked: string | undefined;
   #next = 0;
 
   constructor(host: UrlJoinerHost, identity: Identity) {
     this.#host = host;
     this.#identity = identity;
+    this.#pace = new RetryPace(identity.incarnation);
   }
 
   get knowsLeader(): boolean {
@@ -48,9 +53,15 @@ export class UrlJoiner {
 
   /** Called until this peer is a member. */
   tick(): void {
-    if (this.#round !== undefined && this.#host.now() - this.#round.begunMs >= roundMsMax) this.#endRound();
-    else if (this.#leader !== undefined) this.#requestJoin(this.#leader);
-    else if (this.#round === undefined) this.#beginRound();
+    const { requests } = this.#host;
+    const nowMs = this.#host.now();
+    const round = this.#round;
+    if (round !== undefined) {
+      if (requests.pending === 0 || (round.answers.length > 0 && nowMs - round.begunMs >= roundMsMax)) this.#endRound();
+    } else if (this.#pace.isDue(nowMs)) {
+      if (this.#leader === undefined) this.#beginRound();
+      else this.#requestJoin(this.#leader);
+    }
   }
 
   #beginRound(): void {
@@ -58,7 +69,8 @@ export class UrlJoiner {
     const all = new Map([...this.#learned, ...host.seeds()].map((to) => [to.address, to]));
     const targets = [...all.values()].filter(({ address }) => address !== host.directory.url);
     if (targets.length === 0) return;
-    const round = (this.#round = { begunMs: host.now(), answers: [] as Answer[] });
+    const last = (this.#next % targets.length) + asksPerRound >= targets.length;
+    const round = (this.#round = { begunMs: host.now(), answers: [] as Answer[], last });
     for (let count = 0; count < Math.min(asksPerRound, targets.length); count++) {
       const from = targets[this.#next++ % targets.length]!;
       this.#send({ ...from, anyName: true }, { ...this.#me(), type: 'who' }, (answer) => {
@@ -70,12 +82,14 @@ export class UrlJoiner {
   }
 
   #endRound(): void {
-    const { answers } = this.#round!;
+    const { answers, begunMs, last } = this.#round!;
     this.#round = undefined;
     const led = answers.filter(({ leader }) => leader !== undefined);
     const best = led.find(({ name, leader }) => name === leader) ?? led[0] ?? answers[0];
+    const other = led.find(({ uid }) => uid !== best?.uid);
+    // Addresses that have not been asked yet are asked without a wait.
+    if (other !== undefined || (led.length === 0 && last)) this.#pace.failed(begunMs, this.#host.now());
     if (best === undefined) return;
-    const other = led.find(({ uid }) => uid !== best.uid);
     if (other !== undefined) {
       const message = `it belongs to another cluster '${this.#identity.clusterId}' than '${best.name}' does: stop the one that was bootstrapped by mistake, or remove it from cluster.join`;
       this.#report(other.from, 'other-founding', message);
@@ -96,11 +110,16 @@ export class UrlJoiner {
 
   #requestJoin(leader: Destination): void {
     const host = this.#host;
+    const begunMs = host.now();
+    // The wait for a leader says nothing about how long its admission takes.
+    if (leader.name !== this.#lastAsked) this.#pace.reset();
+    this.#lastAsked = leader.name;
     this.#leader = leader;
     this.#send(leader, { ...this.#me(), type: 'join', ...joinFields(host) }, (answer) => {
       const mine = answer !== undefined && 'to' in answer && answer.to === this.#identity.incarnation;
       const leads = answer?.type === 'iam' && answer.leader === answer.name;
       if (!leads) this.#leader = undefined;
+      this.#pace.failed(begunMs, host.now());
       if (mine && answer.type === 'refused') onRefused(host, this.#identity, answer);
       const joined =
         mine && answer.type === 'joined' ? joinedIdentity(this.#identity, answer, host.directory.url) : undefined;

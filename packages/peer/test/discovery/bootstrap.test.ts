@@ -251,7 +251,7 @@ describe('bootstrap under random schedules', () => {
       for (let i = world.random.nextInt(20 * names.length); i > 0; i--) world.disturb(world.pick(names), names);
       let left = names;
       while (left.length > world.expect) left = left.replace(world.pick(left.slice(0, 3)), '');
-      for (let round = 0; round < 100 && world.outcomes(left).includes(undefined); round++) {
+      for (let round = 0; round < 400 && world.outcomes(left).includes(undefined); round++) {
         for (const name of left) {
           const uid = world.outcomes(left).find((outcome) => outcome !== undefined);
           if (uid !== undefined) world.at(name).bootstrap.sawCluster(uid);

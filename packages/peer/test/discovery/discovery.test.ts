@@ -23,7 +23,7 @@ describe('discovery through DNS', () => {
     const [e] = startAll(world, 'edcba', () => 'abcde');
     await world.run(3000);
     expect(world.clusters()).toEqual(['abc']);
-    expect(e!.discovery.joinUrls()).toContain('ws://a:1');
+    expect(e!.discovery.joinUrls()).toContainEqual(expect.stringMatching(/^ws:..[abc]:1$/));
     expect([...world.byUrl.values()].map(problemsOf)).toEqual(Array(5).fill(''));
     expect(world.logged).toEqual([]);
   });
@@ -147,6 +147,29 @@ describe('discovery through DNS', () => {
     world.start('a', { source: srv(() => 'ab'), expect: 2, url: 'ws://b:1' });
     await world.run(3000);
     expect(problemsOf(a)).toContain("both use the name 'a'");
+  });
+
+  test('a replica that has found a member hardly probes, and members do not probe each other', async () => {
+    const world = new Replicas();
+    let hosts = 'abc';
+    startAll(world, hosts, () => hosts);
+    await world.run(3000);
+    world.probes = 0;
+    await world.run(20_000);
+    expect(world.probes).toBe(0);
+    hosts = 'abcdefghijklm';
+    startAll(world, hosts.slice(3), () => hosts);
+    await world.run(4000);
+    expect(world.probes).toBeLessThanOrEqual(10 * 5);
+  });
+
+  test('peers that answer slowly get three probes at a time, and still form a cluster', async () => {
+    const world = new Replicas();
+    world.latencyMs = 2000;
+    startAll(world, 'abcdefg', () => 'abcdefg');
+    while (world.clusters().length === 0 && world.time.now < 120_000) await world.run(1000);
+    expect(world.clusters()).toHaveLength(1);
+    expect(world.probes / 7).toBeLessThanOrEqual(3 * (1 + world.time.now / world.latencyMs));
   });
 
   test('a caller without the right to join changes nothing', async () => {

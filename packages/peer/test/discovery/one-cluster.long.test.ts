@@ -5,13 +5,13 @@ import { createServer } from 'node:http';
 import os from 'node:os';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { Dnsmasq, hasDnsmasq } from '@coterie/examples/dnsmasq';
 import { freePort, freePorts } from '@coterie/examples/free-ports';
 import { DataDir, diskPorts } from '@coterie/mvcc';
 import { afterEach, describe, expect, onTestFinished, test } from 'vitest';
 import { openPeer, type MemberInfo } from '../../src/index.js';
 import { childFile, endProcesses, PeerProcess } from '../e2e/processes/peer-process.js';
 import { until } from '../e2e/processes/until.js';
-import { Dnsmasq, hasDnsmasq } from './dnsmasq.js';
 
 /** `COTERIE_DISCOVERY_ROUNDS=20` is the full size. */
 const rounds = Array.from({ length: Number(process.env['COTERIE_DISCOVERY_ROUNDS'] ?? 2) }, (_, i) => i + 1);

@@ -4,12 +4,12 @@ import { createServer } from 'node:http';
 import os from 'node:os';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { Dnsmasq, hasDnsmasq } from '@coterie/examples/dnsmasq';
 import { freePort, freePorts } from '@coterie/examples/free-ports';
 import { openStore } from '@coterie/mvcc';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { openPeer, type Peer } from '../../src/index.js';
 import { until } from '../e2e/processes/until.js';
-import { Dnsmasq, hasDnsmasq } from './dnsmasq.js';
 
 const base = { id: 'orders', secret: 'a secret of sixteen' };
 const patient = { timeoutMs: 40_000 };

@@ -31,6 +31,8 @@ export class Replicas {
   /** The logged warnings and errors. */
   readonly logged: string[] = [];
   probes = 0;
+  /** How long each probe takes. */
+  latencyMs = 0;
 
   start(name: string, options: ReplicaOptions): Replica {
     const { source, expect, url = `ws://${name}:1`, aliases = [], mayFound = true } = options;
@@ -40,6 +42,7 @@ export class Replicas {
       logger: guardedLogger({ debug() {}, info() {}, warn: log, error: log }),
       url: () => url,
       hasLeader: () => true,
+      memberUrls: () => replica.identity.founders?.map((founder) => founder.url) ?? [],
       ask: (to, request) => this.#ask(to, request),
       persist: (identity) => (replica.identity = identity),
       founded: (identity) => discovery.follow((replica.identity = identity)),
@@ -77,7 +80,9 @@ export class Replicas {
 
   async #ask(url: string, request: Uint8Array): Promise<Uint8Array> {
     this.probes++;
-    await Promise.resolve();
+    await new Promise<void>((resolve) =>
+      this.latencyMs === 0 ? resolve() : this.time.schedule(this.latencyMs, resolve),
+    );
     const replica = this.byUrl.get(url);
     if (replica !== undefined) return replica.discovery.answer(request, true);
     throw Object.assign(new Error('refused'), { fault: { reason: 'refused', detail: 'nothing listens there' } });

@@ -1,7 +1,7 @@
+import { Dnsmasq, hasDnsmasq } from '@coterie/examples/dnsmasq';
 import { expect, test } from 'vitest';
 import { DnsSource } from '../../src/discovery/dns-source.js';
 import { SystemDns } from '../../src/discovery/system-dns.js';
-import { Dnsmasq, hasDnsmasq } from './dnsmasq.js';
 
 const { signal } = new AbortController();
 
