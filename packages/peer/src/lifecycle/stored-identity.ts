@@ -1,7 +1,8 @@
 import type { Logger } from '@coterie/kv';
 import type { Random } from '@coterie/raft';
-import { freshIdentity, type Identity } from '../data-dir/identity.js';
+import type { Identity } from '../data-dir/identity.js';
 import type { PeerStorage } from '../data-dir/storage.js';
+import { emptyIdentity } from '../membership/identity-check.js';
 import { senderOf, type ControlMessage } from '../network/control-message.js';
 import type { LinkDirectory } from '../network/link-directory.js';
 
@@ -35,9 +36,10 @@ export class StoredIdentity {
   }
 
   /** Replaces the identity with a new incarnation. It keeps the link, and the addresses of the cluster's members. */
-  renew({ self }: LinkDirectory, random: Random): Identity {
-    const { clusterId, name, book } = this.value!;
-    this.save({ ...freshIdentity(clusterId, name, random), ...(book === undefined ? {} : { book, link: self.id }) });
+  renew(directory: LinkDirectory, random: Random): Identity {
+    const { clusterId, book } = this.value!;
+    const known = book === undefined ? {} : { book, link: directory.self.id };
+    this.save({ ...emptyIdentity(clusterId, directory, random), ...known });
     return this.value!;
   }
 

@@ -12,10 +12,11 @@ import type { LinkDirectory } from '../network/link-directory.js';
 export function startingIdentity(
   found: Identity | undefined,
   clusterId: string,
-  { links, self }: LinkDirectory,
+  directory: LinkDirectory,
   random: Random,
 ): Identity {
-  if (found === undefined) return freshIdentity(clusterId, self.name, random);
+  const { links, self } = directory;
+  if (found === undefined) return emptyIdentity(clusterId, directory, random);
   if (found.memberId === undefined || found.founders !== undefined) return found;
   const founders = links.map((link) => ({
     name: link.name,
@@ -23,6 +24,12 @@ export function startingIdentity(
     incarnation: link === self ? found.incarnation : '',
   }));
   return { ...found, founders };
+}
+
+/** A new incarnation. An unlisted peer stores its first address, because the leader may record it before a restart. */
+export function emptyIdentity(clusterId: string, { self, listed, url }: LinkDirectory, random: Random): Identity {
+  const identity = freshIdentity(clusterId, self.name, random);
+  return Object.hasOwn(listed, self.name) || url === '' ? identity : { ...identity, url };
 }
 
 /**

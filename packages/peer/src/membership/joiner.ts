@@ -246,12 +246,13 @@ export function joinFields(host: JoinerHost): Pick<ControlMessageOf<'join'>, 'ur
 
 /** The identity of a peer that the leader has admitted. Nothing remains of a promise or of an earlier membership. */
 export function joinedIdentity(
-  { format, clusterId, name, incarnation }: Identity,
+  { format, clusterId, name, incarnation, url: firstUrl }: Identity,
   { state, uid, memberId, founders, link, book }: ControlMessageOf<'joined'>,
   url: string,
 ): Identity | undefined {
   if (state !== 'member' || uid === undefined) return undefined;
-  const changed = link === undefined || book === undefined ? {} : { link, book, url };
+  // The peer may have moved since the leader admitted it. It then has to update its record.
+  const changed = link === undefined || book === undefined ? {} : { link, book, url: firstUrl ?? url };
   return { format, clusterId, name, incarnation, uid, memberId, founders, ...changed };
 }
 
