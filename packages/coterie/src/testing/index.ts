@@ -12,4 +12,4 @@
  * ```
  */
 export { runSeed, type SimReport } from '@coterie/simulator';
-export type { SimOptions, SimParameters } from '@coterie/simulator';
+export type { MembershipParameters, SimOptions, SimParameters } from '@coterie/simulator';

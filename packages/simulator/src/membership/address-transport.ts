@@ -32,7 +32,9 @@ export function isDialable(address: string): boolean {
 export class AddressSpace {
   /** The machine that has each address now. */
   readonly machines = new Map<string, NodeId>();
-  /** The latest transport of each machine. It stays after its process has ended, because its frames may still arrive. */
+  /**
+   * The latest transport of each machine. It stays after its process has ended, because its frames may still arrive.
+   */
   readonly transports = new Map<NodeId, AddressTransport>();
   /** Numbers all requests, so that a late response never matches a request of a later process. */
   requests = 0;

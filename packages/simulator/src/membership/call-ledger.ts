@@ -57,6 +57,11 @@ export class CallLedger {
     return this.#callsOf(asked, name).some(({ outcome }) => outcome !== 'refused');
   }
 
+  /** Whether the address in a record may come from an `update` or an `add`. */
+  wasSet({ name, url }: Member): boolean {
+    return this.#callsOf(['update', 'add'], name).some(({ request }) => 'url' in request && request.url === url);
+  }
+
   /** Never settles if the caller's process dies. */
   async call(caller: SimMember, request: Request, timeoutMs: number): Promise<Outcome> {
     const call = this.#begin(caller, request);

@@ -1,4 +1,6 @@
+import type { MemberChange } from '@coterie/peer';
 import type { Member } from '@coterie/peer/parts';
+import type { SimMember } from '../sim-member.js';
 import { isDialable } from './address-transport.js';
 import type { CallLedger } from './call-ledger.js';
 import type { Host } from './host.js';
@@ -17,14 +19,13 @@ export class Repairs {
   readonly #world: MembershipWorld;
   readonly #hosting: Hosting;
   readonly #calls: CallLedger;
-  #removing = false;
+  #caller: SimMember | undefined;
   #stopped = false;
 
   constructor(world: MembershipWorld, hosting: Hosting, calls: CallLedger) {
     this.#world = world;
     this.#hosting = hosting;
     this.#calls = calls;
-    world.onDeath(() => (this.#removing = false));
   }
 
   start(): void {
@@ -86,6 +87,9 @@ export class Repairs {
       }
     }
     world.ensureRunning(host);
+    // A member does not override an address that an operator has set, even if it was meant for a duplicate.
+    if (record !== undefined && record.url !== host.url && this.#calls.wasSet(record))
+      this.#call({ kind: 'update', name: host.name, url: host.url });
   }
 
   #removeDead(): void {
@@ -94,22 +98,20 @@ export class Repairs {
     const automatic = ({ joining, listed, wanted }: Member): boolean =>
       joining === true || (autopilot !== undefined && listed !== true && wanted !== 'demoted');
     const dead = world.confs.members.find(
-      (member) => !automatic(member) && !world.hosts.some((host) => replaces(host, member)),
+      (member) => !automatic(member) && !world.hosts.some((host) => host.name === member.name),
     );
-    const { leader } = world;
-    if (dead === undefined || leader === undefined || this.#removing) return;
-    this.#removing = true;
-    void this.#calls.call(leader, { kind: 'remove', name: dead.name }, callTimeoutMs).then(() => {
-      this.#removing = false;
-    });
+    if (dead !== undefined) this.#call({ kind: 'remove', name: dead.name });
+  }
+
+  /** One call at a time, on the leader. */
+  #call(change: MemberChange): void {
+    const { leader } = this.#world;
+    if (leader === undefined || this.#caller?.dead === false) return;
+    this.#caller = leader;
+    void this.#calls.call(leader, change, callTimeoutMs).then(() => (this.#caller = undefined));
   }
 }
 
 function mayVote(member: Member | undefined): boolean {
   return member?.wanted !== 'learner' && member?.wanted !== 'demoted';
-}
-
-/** Whether the host is this member, or will take its place. */
-function replaces(host: Host, member: Member): boolean {
-  return host.name === member.name;
 }
