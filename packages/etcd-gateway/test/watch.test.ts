@@ -87,7 +87,7 @@ describe('Watch', () => {
   it('splits a large revision only for a client that asked for fragments', async () => {
     const { client, peer } = await serve();
     for (const key of 'abc') await peer.put(key, 'x'.repeat(600_000));
-    await peer.txn({ success: [...'abc'].map((key) => op.put(key, '')) });
+    await peer.txn({ success: ['a', 'b', 'c'].map((key) => op.put(key, '')) });
     const stream = client.stream();
     const request = { key: 'a', range_end: 'z', start_revision: 5, prev_kv: true };
     await stream.ask(create(request));
