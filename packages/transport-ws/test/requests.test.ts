@@ -71,6 +71,6 @@ test('a host name is resolved again at every dial', async () => {
   };
   const [a, b] = [await open('a', { lookup, insecure: true }), await open('b')];
   const address = b.address!.replace('127.0.0.1', 'b.test');
-  for (const _ of [1, 2]) await ask(a, b, { address });
+  for (let dial = 0; dial < 2; dial++) await ask(a, b, { address });
   expect(asked).toEqual(['b.test', 'b.test']);
 });

@@ -49,7 +49,7 @@ export class Joining {
     const common = this.#joinerHost(identity, outcomes);
     this.#joined = (next) => common.joined(next);
     this.#joiner = directory.others.length === 0 ? undefined : new Joiner(common, identity, directory.url);
-    const during = (work: () => void): void => host.runIfCurrent(this, () => void (this.#done || work()));
+    const during = (work: () => void): void => host.runIfCurrent(this, () => (this.#done ? undefined : work()));
     const seeds = (): readonly Destination[] => [
       ...this.#seeds(identity, common.joinOnly === true),
       ...(this.#caller === undefined ? [] : [this.#caller]),
@@ -72,7 +72,9 @@ export class Joining {
     if (!this.#done && link !== 0) this.#joiner?.onControl(link, message);
   }
 
-  /** A leader calls its silent members. So a wiped member finds its cluster even if its options name only former ones. */
+  /**
+   * A leader calls its silent members. So a wiped member finds its cluster even if its options name only former ones.
+   */
   onRequest({ credential }: TransportCaller, message: ControlMessage): undefined {
     const { name } = this.#host.parts;
     const wanted = credential === 'cluster' && message.book?.members.some((member) => member.name === name) === true;

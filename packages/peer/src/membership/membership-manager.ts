@@ -242,7 +242,10 @@ export class MembershipManager {
     this.#host.problem(new CoterieError('ERR_NO_LEADER', { message }), { name, reason: 'wiped' });
   }
 
-  /** A member always has the founders' list. An empty directory can start with another, and is admitted only if it was added. */
+  /**
+   * A member always has the founders' list. An empty directory can start with another, and is admitted only if it was
+   * added.
+   */
   #compareLists({ name, names }: ControlMessage): void {
     const { directory } = this.#host;
     if (directory.isSameList(names) || directory.book !== undefined) return;

@@ -91,16 +91,16 @@ export function roster(peer: Peer): string {
 }
 
 export async function untilRoster(peer: Peer, expected: string): Promise<void> {
-  await until(`the members are ${expected}`, () => roster(peer) === expected).catch((error: Error) => {
-    throw new Error(`${error.message}: ${JSON.stringify(peer.status())}`);
+  await until(`the members are ${expected}`, () => roster(peer) === expected).catch((error: unknown) => {
+    throw new Error(`${String(error)}: ${JSON.stringify(peer.status())}`);
   });
 }
 
 /** Waits for a problem in a peer's status whose reason or message matches. */
 export async function untilProblem(peer: Peer, pattern: RegExp): Promise<void> {
   const found = (): boolean => peer.status().problems?.some((p) => pattern.test(`${p.reason} ${p.message}`)) === true;
-  await until(`the problem ${pattern}`, found).catch((error: Error) => {
-    throw new Error(`${error.message}: ${JSON.stringify(peer.status())}`);
+  await until(`the problem ${pattern}`, found).catch((error: unknown) => {
+    throw new Error(`${String(error)}: ${JSON.stringify(peer.status())}`);
   });
 }
 

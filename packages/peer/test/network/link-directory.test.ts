@@ -52,7 +52,7 @@ test('an older book is ignored, and the link of a removed member is kept only br
 test('a reported address is tried, and given up if it keeps failing', () => {
   const directory = directoryOf({ members: [entry(1, 'a'), entry(9, 'd')], retired: ['b', 'c'] });
   directory.hint('d', 'another incarnation', 'ws://other');
-  for (const _ of [1, 2]) directory.hint('d', 'd', 'ws://moved');
+  for (let report = 0; report < 2; report++) directory.hint('d', 'd', 'ws://moved');
   expect(dialed(directory)).toEqual(['ws://moved']);
   for (let tick = 0; tick < 30; tick++) directory.tick();
   directory.hint('d', 'd', 'ws://moved');

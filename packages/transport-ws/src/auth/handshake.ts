@@ -97,8 +97,8 @@ export class Handshake {
   credentialOf(hello: Hello, listed: readonly TransportPeer[]): TransportCaller['credential'] {
     const { secret, mutual, lenient } = this.#rules;
     if (secret.isSet ? this.#matched !== undefined : !mutual && !lenient) return 'cluster';
-    if (!mutual || !this.#isTrusted) return 'none';
-    const socket = this.#socket as TLSSocket;
+    const socket = this.#socket;
+    if (!mutual || !(socket instanceof TLSSocket) || !socket.authorized) return 'none';
     if (isNamed(socket, { id: 0, name: hello.from.name, address: '' })) return 'name';
     return listed.some((peer) => isNamed(socket, peer)) ? 'host' : 'none';
   }
