@@ -32,6 +32,7 @@ export { isLoopback, parsePeerAddress } from './address.js';
 export type { ClientService, RemoteClient } from './clients/client-gate.js';
 export { lastingFault, MemberDialler, type MemberDiallerOptions } from './clients/member-dialler.js';
 export type { ClientPort } from './clients/client-port.js';
+export { trustedCertificateOf } from './auth/trusted-certificate.js';
 export { Credentials, type CertificateFiles } from './auth/credentials.js';
 export { decodeMessages, encodeMessages } from './wire/frame.js';
 export type { Logger } from './logger.js';

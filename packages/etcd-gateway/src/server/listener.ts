@@ -1,9 +1,9 @@
 import { createServer, type AddressInfo, type Server, type Socket } from 'node:net';
-import { createServer as createTlsServer, TLSSocket, type TlsOptions } from 'node:tls';
+import { createServer as createTlsServer, type TlsOptions } from 'node:tls';
 import { CoterieError } from '@coterie/errors';
 import type { Logger } from '@coterie/kv';
 import { clearInterval, clearTimeout, setInterval, setTimeout } from '@coterie/system';
-import { Credentials } from '@coterie/transport-ws';
+import { Credentials, trustedCertificateOf } from '@coterie/transport-ws';
 import type { Connection } from '../call.js';
 import type { EtcdTlsOptions, Settings } from '../options.js';
 import { sniff } from './sniff.js';
@@ -106,11 +106,4 @@ export class Listener {
       this.#sinks[protocol].accept(socket, { certificate: trustedCertificateOf(socket), watches: 0 });
     });
   }
-}
-
-function trustedCertificateOf(socket: Socket): Connection['certificate'] {
-  if (!(socket instanceof TLSSocket) || !socket.authorized) return undefined;
-  // Node reports a resumed TLS 1.3 session as authorized even if it never had a certificate.
-  const certificate = socket.getPeerCertificate();
-  return certificate.raw === undefined ? undefined : certificate;
 }

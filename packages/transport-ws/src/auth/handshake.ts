@@ -3,6 +3,7 @@ import { checkServerIdentity, TLSSocket } from 'node:tls';
 import type { TransportCaller, TransportPeer } from '@coterie/raft';
 import { hostOf } from '../address.js';
 import { channelOf, type ClusterSecret, type Prover, type Transcript } from './cluster-secret.js';
+import { trustedCertificateOf } from './trusted-certificate.js';
 import {
   encodeHello,
   encodeWelcome,
@@ -98,7 +99,7 @@ export class Handshake {
     const { secret, mutual, lenient } = this.#rules;
     if (secret.isSet ? this.#matched !== undefined : !mutual && !lenient) return 'cluster';
     const socket = this.#socket;
-    if (!mutual || !(socket instanceof TLSSocket) || !socket.authorized) return 'none';
+    if (!mutual || !(socket instanceof TLSSocket) || !this.#isTrusted) return 'none';
     if (isNamed(socket, { id: 0, name: hello.from.name, address: '' })) return 'name';
     return listed.some((peer) => isNamed(socket, peer)) ? 'host' : 'none';
   }
@@ -111,7 +112,7 @@ export class Handshake {
   }
 
   get #isTrusted(): boolean {
-    return this.#socket instanceof TLSSocket && this.#socket.authorized;
+    return trustedCertificateOf(this.#socket) !== undefined;
   }
 
   /**
@@ -125,7 +126,7 @@ export class Handshake {
     const { mutual, lenient, secret } = this.#rules;
     if (unproven !== undefined || (!certified && (!mutual || lenient))) return unproven;
     const socket = this.#socket;
-    if (!(socket instanceof TLSSocket) || !socket.authorized) return 'a certificate that is trusted here is missing';
+    if (!(socket instanceof TLSSocket) || !this.#isTrusted) return 'a certificate that is trusted here is missing';
     if (!certified && secret.isSet) return undefined;
     const { name } = hello.from;
     const owners = certified ? [{ id: 0, name, address: '' }] : [...peers];
@@ -161,7 +162,7 @@ export class Handshake {
     const { mutual, lenient, serviceName } = this.#rules;
     if (!mutual || lenient) return undefined;
     const socket = this.#socket;
-    if (!(socket instanceof TLSSocket) || !socket.authorized) return 'a certificate that is trusted here is missing';
+    if (!(socket instanceof TLSSocket) || !this.#isTrusted) return 'a certificate that is trusted here is missing';
     const shared = serviceName !== undefined && isNamed(socket, { id: 0, name: serviceName, address: '' });
     return shared || isNamed(socket, peer) ? undefined : 'the certificate is for another name';
   }

@@ -1,4 +1,5 @@
-import { checkServerIdentity, TLSSocket } from 'node:tls';
+import { checkServerIdentity } from 'node:tls';
+import { trustedCertificateOf } from '../auth/trusted-certificate.js';
 import type { OpenSocket } from '../connection/connection.js';
 import type { Handshake } from '../auth/handshake.js';
 import type { Keepalive } from '../connection/keepalive.js';
@@ -43,8 +44,7 @@ export class ClientPorts {
     port.on('close', () => this.#open.delete(port));
     const tcp = socket.socket;
     // Read now: a closed socket no longer has it, and the client's last requests may still be running.
-    const certificate =
-      name !== '' && tcp instanceof TLSSocket && tcp.authorized ? tcp.getPeerCertificate() : undefined;
+    const certificate = name === '' ? undefined : trustedCertificateOf(tcp);
     const isCertifiedFor = (host: string): boolean =>
       certificate !== undefined && checkServerIdentity(host, certificate) === undefined;
     this.#gate.accept(port, { name, address: tcp.remoteAddress ?? '', isCertifiedFor });
