@@ -78,13 +78,14 @@ export function attend(
 }
 
 async function retried(change: () => Promise<void>): Promise<null> {
-  for (const endMs = performance.now() + changeMsMax; ; await sleep(retryMs)) {
+  for (const endMs = performance.now() + changeMsMax; ;) {
     try {
       await change();
       return null;
     } catch (error) {
       if (!(error instanceof CoterieError && transient.includes(error.code)) || performance.now() > endMs) throw error;
     }
+    await sleep(retryMs);
   }
 }
 

@@ -114,7 +114,10 @@ export class MemberFinder {
           const due = urls.filter((url) => this.isWorthTrying(url));
           const found = await this.first(due, 'use', signal);
           untried.delete(group);
-          if (found !== undefined || (untried.size === 0 && this.refusedByAll)) return finish(found);
+          if (found !== undefined || (untried.size === 0 && this.refusedByAll)) {
+            finish(found);
+            return;
+          }
           startOthers();
           await this.#scope.pause(this.#msUntilNextTry(urls));
         }

@@ -1,10 +1,10 @@
+import { Certificates } from '@coterie/examples/certificates';
 import { freePort } from '@coterie/examples/free-ports';
 import { connect, type ClusterClient, type PeerOptions, type PeerStatus } from 'coterie';
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { expect } from 'vitest';
-import { Certificates } from '../../../../examples/src/chaos/certificates.js';
 import { PeerProcess } from '../../../peer/test/e2e/processes/peer-process.js';
 import { until } from '../../../peer/test/e2e/processes/until.js';
 
