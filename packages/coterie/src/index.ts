@@ -60,6 +60,8 @@ export type {
   EncodingName,
   EndlessOptions,
   Entry,
+  ExpireOptions,
+  ExtendedKv,
   GetOp,
   GetOptions,
   Json,

@@ -17,13 +17,15 @@ export const featureLevels = {
   reach: 4,
   /** Members are added and removed at run time. Their records store a link id, a wanted role, a zone and removals. */
   membership: 5,
+  /** Keys with a TTL have limits of their own, instead of counting as leases. */
+  expiry: 6,
 } as const;
 
 /** The level that a new cluster begins at. */
 export const firstFeatureLevel: number = featureLevels.base;
 
 /** The highest level that this build knows. */
-export const newestFeatureLevel: number = featureLevels.membership;
+export const newestFeatureLevel: number = featureLevels.expiry;
 
 /** The level from which on a request means something. Below it, it is bytes that nobody can read. */
 export function levelOf(request: WriteRequest): number {

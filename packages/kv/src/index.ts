@@ -32,6 +32,8 @@ export type {
 export type { AddResult, DeleteDone, Entry, KeyEntry, PutDone, RangeResult, Refused } from './api/entry.js';
 export { jsonText } from './api/encoding/json-text.js';
 export type { AnyKv, Consistency, GetOptions, Kv, PutOptions, RangeOptions, UpdateOptions, Updated } from './api/kv.js';
+export type { ExpireOptions, ExtendedKv } from './api/extended-kv.js';
+export { expireKey } from './api/update/expire-key.js';
 export { KvHandle, type KvHandleParts } from './api/kv-handle.js';
 export type { AttachLeaseOptions, Lease, LeaseInfo, LeaseOptions, NewLeaseOptions } from './api/lease/lease.js';
 export { leaseAgeMs } from './api/lease/lease-age.js';

@@ -38,8 +38,12 @@ export const replicatedLimits = {
   openOperations: 4_096,
   /** Bytes of results that one session keeps. */
   sessionResultBytes: 1 * MiB,
-  /** Leases of the cluster, those of keys' own among them. */
+  /** Leases of the cluster. Below the feature level `expiry`, each key with a TTL counts as one. */
   leases: 100_000,
+  /** Keys with a TTL. */
+  ttlKeys: 1_500_000,
+  /** Bytes of all keys with a lease or a TTL, without their values. Every checkpoint lists these keys. */
+  ttlKeyBytes: 256 * MiB,
   /** Keys of one lease: they all go in one revision. Their bytes are bounded by `revisionBytes` for the same reason. */
   leaseKeys: 10_000,
   /** Ranges that the keys of a lease may have to be in for it to end. */
@@ -49,7 +53,7 @@ export const replicatedLimits = {
   leaseTtlMsMax: 9_000_000_000_000,
   /** Leases that one command renews. */
   renewalsPerCommand: 2_048,
-  /** Leases whose end one log entry brings. */
+  /** Leases that one expiry command ends. */
   expiriesPerEntry: 128,
   /** Keys that the ends of leases delete in one entry, beyond which the later ones come with a later entry. */
   leaseDeletesPerEntry: 1_000,

@@ -25,6 +25,7 @@ import {
 import type { CallControl, EngineStream, IterateRequest, RawLease, WatchRequest } from '@coterie/kv';
 import type { MvccStateMachineOptions } from './machine-options.js';
 import { LeaseReads } from './read/lease-reads.js';
+import { attachedKeys } from './apply/lease/lease-record.js';
 import type { DueLease } from './apply/lease/lease-table.js';
 import { Scrub, type ScrubStep } from './integrity/scrub.js';
 import { refusingQuota } from './apply/quota/refusing-quota.js';
@@ -75,6 +76,7 @@ export class MvccStateMachine implements Required<StateMachine>, SnapshotStore, 
   readonly #waiters: RevisionWaiters;
   readonly #leaseReads: LeaseReads;
   readonly #scrub: Scrub;
+  readonly #defer: (run: () => void) => void;
   #host: StateMachineHost | undefined;
   #damage: CoterieError | undefined;
   readonly #listeners: SessionListener[] = [];
@@ -84,8 +86,9 @@ export class MvccStateMachine implements Required<StateMachine>, SnapshotStore, 
     const { store, clock, scheduler } = options;
     const limits = resolveLimits(options.limits);
     this.#store = store;
+    this.#defer = (run) => scheduler.defer(run);
     this.#state = new ReplicatedState(store, supportedLevel(options.featureLevel), options.hashEvery);
-    this.#commands = new EntryCommands((lease) => this.#state.leases.find(lease)?.keys ?? []);
+    this.#commands = new EntryCommands((lease) => attachedKeys(this.#state.leases.find(lease)));
     this.#loading = new EntryPrefetch(store, this.#commands);
     this.#reads = new Reads(store, this.#state, limits, scheduler);
     this.#waiters = new RevisionWaiters(clock, limits.revisionWaiters);
@@ -192,7 +195,7 @@ export class MvccStateMachine implements Required<StateMachine>, SnapshotStore, 
   backup(origin: BackupOrigin): EngineStream<BackupChunk> {
     // Taken between two applies, so state and keys are of one entry.
     const view = this.#store.view();
-    return backupStream({ header: { ...origin, revision: this.#state.revision }, state: this.#state.freeze(), view });
+    return backupStream({ origin, state: this.#state.freezeSliced(), view, defer: this.#defer });
   }
 
   async openSnapshot(): Promise<{ readonly meta: SnapshotMeta; readonly source: SnapshotSource }> {
@@ -260,14 +263,9 @@ export class MvccStateMachine implements Required<StateMachine>, SnapshotStore, 
 
   // ------------------------------------------------------------------------------------------------------------ leases
 
-  /**
-   * Leases whose time is over at this log time, for a leader to propose their end by `encodeExpireLeases`: as many as
-   * one entry may end, so that many which end at once do so over some time. What was named is not named again for a
-   * second.
-   */
-  takeDueLeases(logTimeMs: number): readonly DueLease[] {
-    const { expiriesPerEntry, leaseDeletesPerEntry } = replicatedLimits;
-    return this.#state.leases.takeDue(logTimeMs, expiriesPerEntry, leaseDeletesPerEntry);
+  /** Up to `max` expired leases, for a leader to propose their end. None is returned again within a second. */
+  takeDueLeases(logTimeMs: number, max: number = replicatedLimits.expiriesPerEntry): readonly DueLease[] {
+    return this.#state.leases.takeDue(logTimeMs, max, replicatedLimits.leaseDeletesPerEntry);
   }
 
   /** About when a lease will end next, in log time; `Infinity` without any. */
@@ -418,7 +416,8 @@ export class MvccStateMachine implements Required<StateMachine>, SnapshotStore, 
 
   /** @throws CoterieError as `get`, and ERR_TOO_LARGE; `revision` of the result is that of the state which was read */
   range(request: LocalRange): Promise<{ readonly revision: number } & RawRange> {
-    return this.#reads.range(request);
+    const read = this.#reads.range(request);
+    return request.ttl === true ? read.then((found) => this.#leaseReads.withTtl(found)) : read;
   }
 
   /**

@@ -27,6 +27,7 @@ export type { FileStep, FileWalk, OrderedStore, OrderedStores } from './ordered/
 export { recordChecksum } from './memory/record-checksum.js';
 export { checkRecord, decodeRecord, encodeRecord } from './memory/record-codec.js';
 export { blockHeadBytes, decodeItems, encodeItem } from './snapshot/snapshot-format.js';
+export { stateBlock } from './snapshot/state-block.js';
 export type { Store, StoreHost } from './store.js';
 export { StoreBuilder } from './store-builder.js';
 export type { StoreLimits } from './store-limits.js';

@@ -254,7 +254,8 @@ export class LevelStore implements Store {
     const { checkpointImage: image, checkpoint, history } = this.#current;
     if (image === undefined) throw storageError('cannot export a snapshot', this.#fault);
     const { state } = checkpoint;
-    const source = await this.#exports.open({ state, image, history, sliceBytes: this.#ports.limits.sliceBytes });
+    const { limits, defer } = this.#ports;
+    const source = await this.#exports.open({ state, image, history, sliceBytes: limits.sliceBytes, defer });
     return { state, meta: { index: state.appliedIndex, term: state.appliedTerm, size: source.size }, source };
   }
 

@@ -61,6 +61,8 @@ export interface FrozenPart {
   step(): boolean;
   /** Encodes the rest, and returns all bytes. */
   finish(): Uint8Array;
+  /** Releases a part whose bytes are no longer needed. */
+  abandon?(): void;
 }
 
 /** A state as of one moment, not all of which is encoded yet. */

@@ -1,6 +1,6 @@
 import type { KvEngine } from '../engine/engine.js';
 import { keyCodec, valueCodec } from './encoding/codecs.js';
-import type { Kv } from './kv.js';
+import type { ExtendedKv } from './extended-kv.js';
 import { LeaseKeeper } from './lease/lease-keeper.js';
 import { KvLifecycle } from './runtime/lifecycle.js';
 import { resolveKvLimits, type KvLimits } from './limits.js';
@@ -59,13 +59,13 @@ class RootView extends KvView {
  *
  * The methods are those of `Kv`; its overloads and type parameters exist for the compiler alone, hence the cast.
  */
-export const KvRoot = RootView as unknown as new (engine: KvEngine, options?: CreateKvOptions) => Kv;
+export const KvRoot = RootView as unknown as new (engine: KvEngine, options?: CreateKvOptions) => ExtendedKv;
 
 /**
  * Creates a view of a whole store, with string keys and values.
  *
  * @throws CoterieError ERR_INVALID_ARGUMENT for an invalid limit
  */
-export function createKv(engine: KvEngine, options?: CreateKvOptions): Kv {
+export function createKv(engine: KvEngine, options?: CreateKvOptions): ExtendedKv {
   return new KvRoot(engine, options);
 }

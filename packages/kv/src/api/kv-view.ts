@@ -9,7 +9,9 @@ import { keyCodec, valueCodec } from './encoding/codecs.js';
 import type { KeyEncoding, ValueEncoding } from './encoding/encoding.js';
 import type { AddResult, DeleteDone, Entry, PutDone, RangeResult, Refused } from './entry.js';
 import { iterateEntries } from './iterate-entries.js';
-import type { GetOptions, PutOptions, RangeOptions, Updated, UpdateOptions } from './kv.js';
+import type { ExpireOptions } from './extended-kv.js';
+import { readKeys, readTtl } from './key-reads.js';
+import type { AnyKv, GetOptions, PutOptions, RangeOptions, Updated, UpdateOptions } from './kv.js';
 import { KvWatch, type InvalidWatch } from './watch/kv-watch.js';
 import { type AttachLeaseOptions, type Lease, type LeaseInfo, type NewLeaseOptions } from './lease/lease.js';
 import type { LeaseKeeper } from './lease/lease-keeper.js';
@@ -23,11 +25,13 @@ import * as request from './requests.js';
 import * as result from './results.js';
 import type { Compares, Ops } from './txn/transaction.js';
 import { TxnCompiler, type TxnPlan } from './txn/txn-request.js';
-import { updateKey, type UpdateCall } from './update/update-key.js';
+import { expireWith } from './update/expire-key.js';
+import { deadline, updateKey, type UpdateCall } from './update/update-key.js';
 import { updateChoice } from './update/update-loop.js';
 import { ViewCodec } from './encoding/view-codec.js';
 import { WatchHandle } from './watch/watch-handle.js';
 import type { Watch, WatchOptions } from './watch/watch.js';
+import { callChannel, traceCall } from '../tracing/channels.js';
 import { handoverSymbol } from '../tracing/handover.js';
 import { lookUpHandover } from '../tracing/traced-engine.js';
 
@@ -159,6 +163,33 @@ export class KvView implements Placed {
     const control = callControl(opts);
     const { entry } = await engine.get(checked, control);
     return entry === undefined ? undefined : codec.entry(entry);
+  }
+
+  async getMany(keys: unknown, opts?: GetOptions): Promise<(Entry<unknown, unknown> | undefined)[]> {
+    const { engine, lifecycle, pacer } = this.#core;
+    lifecycle.assertOpen();
+    const codec = this.#codec;
+    const checked = request.getManyRequest(codec, keys, opts);
+    const found = await readKeys(engine, checked.keys, checked.read, deadline(callControl(opts), pacer));
+    return pacer.map(found, (entry) => (entry === undefined ? undefined : codec.entry(entry)));
+  }
+
+  async ttl(key: unknown, opts?: CallOptions): Promise<number | undefined> {
+    const { engine, lifecycle, pacer } = this.#core;
+    lifecycle.assertOpen();
+    return readTtl(engine, this.#codec.key(key, 'key'), deadline(callControl(opts), pacer));
+  }
+
+  async expire(key: unknown, opts: ExpireOptions): Promise<boolean> {
+    const { pacer, random, member } = this.#core;
+    const binary = beforeSending(() => this.#codec.key(key, 'key'));
+    const retries = { pacer, random, attempts: this.#codec.limits.updateAttempts };
+    // The key is copied now, because the caller may reuse its bytes before the last step.
+    const copied = this.#codec.withKeys(keyCodec('bytes'));
+    const view = new KvView(this.#core, copied) as unknown as AnyKv;
+    const run = () => expireWith(view, copied.decodeKey(binary, 0), opts, retries);
+    if (!callChannel.hasSubscribers) return run();
+    return traceCall({ operation: 'expire', member, key: Buffer.from(binary, 'latin1').toString() }, run);
   }
 
   async range(range: unknown, opts?: RangeOptions): Promise<RangeResult<unknown>> {

@@ -1,4 +1,5 @@
 import { invalid } from '@coterie/errors';
+import type { BinaryKey } from '../command/binary-key.js';
 import type { WriteRequest } from '../command/operation.js';
 import type { GetRequest, IterateRequest, RangeRequest, ReadRequest, WatchRequest } from '../engine/engine.js';
 import { choice, flag, integer, isPlainObject, kindOf, optionalInteger, options } from './options/arguments.js';
@@ -80,6 +81,21 @@ export function getRequest(codec: ViewCodec, key: unknown, given: GetOptions | u
   const binary = codec.key(key, 'key');
   if (given === undefined) return { consistency: 'linearizable', key: binary };
   return { ...readRequest(options(given)), key: binary };
+}
+
+export function getManyRequest(
+  codec: ViewCodec,
+  keys: unknown,
+  given: GetOptions | undefined,
+): { readonly keys: readonly BinaryKey[]; readonly read: ReadRequest } {
+  if (!Array.isArray(keys)) throw invalid('keys', `must be an array, not ${kindOf(keys)}`);
+  const { rangeEntries } = codec.limits;
+  if (keys.length > rangeEntries) throw tooLarge(`keys has ${keys.length} elements`, 'rangeEntries', rangeEntries);
+  const binary = Array.from(keys, (key: unknown, i) => codec.key(key, `keys[${i}]`));
+  const bytes = binary.reduce((sum, key) => sum + key.length, 0);
+  const { commandBytes } = codec.limits;
+  if (bytes > commandBytes) throw tooLarge(`keys has ${bytes} bytes`, 'commandBytes', commandBytes);
+  return { keys: binary, read: readRequest(options(given)) };
 }
 
 export function rangeRequest(codec: ViewCodec, range: unknown, given: RangeOptions | undefined): RangeRequest {

@@ -124,6 +124,10 @@ export interface RawRange {
   readonly more: boolean;
   /** With countOnly: how many keys the range has. */
   readonly count?: number;
+  /** The entries are those of the request's `keys`, in any order. */
+  readonly byKeys?: boolean;
+  /** With `ttl`: the time until the first entry expires. */
+  readonly remainingMs?: number;
 }
 
 /** The result of an operation within a txn. */

@@ -32,7 +32,9 @@ const texts: Readonly<Record<Refusal['code'], string>> = {
   ERR_CORRUPT: 'the command cannot be decoded by this version',
   ERR_LEASE_NOT_FOUND: 'the lease expired, was revoked or never existed',
   ERR_LEASE_EXISTS: 'a lease with this id already exists',
-  ERR_OVERLOADED: `the cluster already has ${replicatedLimits.leases} leases (limit leases): revoke some, or let them expire`,
+  ERR_OVERLOADED:
+    `the cluster already has ${replicatedLimits.leases} leases (limit leases), or too many keys with a TTL ` +
+    `(limits ttlKeys and ttlKeyBytes; below feature level 6 they count as leases): delete some, or let them expire`,
   ERR_PERMISSION: 'the lease has keys that this client may not write',
   ERR_ABORTED: 'the call was canceled before it was sent',
 };

@@ -46,6 +46,10 @@ export interface RangeRequest extends ReadRequest {
   readonly reverse: boolean;
   readonly keysOnly: boolean;
   readonly countOnly: boolean;
+  /** Reads these keys instead of the range. An engine that supports this answers with `byKeys`. */
+  readonly keys?: readonly BinaryKey[];
+  /** Also asks for `remainingMs`. An engine may ignore this. */
+  readonly ttl?: boolean;
 }
 /** A list of all leases; `timeoutMs` is how long it may wait until it begins. */
 export interface LeasesRequest {

@@ -1,7 +1,7 @@
 import { inRootContext } from '@coterie/system';
 import type { BinaryKey } from '../command/binary-key.js';
 import type { WriteRequest } from '../command/operation.js';
-import type { KvEngine } from '../engine/engine.js';
+import type { KvEngine, RangeRequest } from '../engine/engine.js';
 import { callChannel, traceCall } from './channels.js';
 import { currentHandover } from './handover.js';
 import { isSampled, type TraceContext, type WriteTrace } from './trace-context.js';
@@ -32,7 +32,7 @@ export function tracedEngine(engine: KvEngine, member: string | undefined): KvEn
   };
   const get: KvEngine['get'] = (request, control) => traced('get', request.key, () => engine.get(request, control));
   const range: KvEngine['range'] = (request, control) =>
-    traced('range', request.range.start, () => engine.range(request, control));
+    traced(rangeOperation(request), request.range.start, () => engine.range(request, control));
   const lease: KvEngine['lease'] = (request, control) =>
     traced('getLease', undefined, () => engine.lease(request, control));
   return {
@@ -63,6 +63,11 @@ function withTrace(request: WriteRequest, context?: TraceContext, handover?: Tra
   // An unsampled context is handed over too, so that the other process does not start a trace of its own.
   if (write === undefined && handover === undefined) return request;
   return { ...request, trace: { ...(write && { write }), ...(handover && { handover }) } };
+}
+
+function rangeOperation({ keys, ttl }: RangeRequest): string {
+  if (ttl === true) return 'ttl';
+  return keys === undefined ? 'range' : 'getMany';
 }
 
 function keyOf(request: WriteRequest): BinaryKey | undefined {

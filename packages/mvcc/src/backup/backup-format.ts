@@ -21,8 +21,10 @@ export type BackupKind = (typeof backupKinds)[keyof typeof backupKinds];
 const headBytes = 9;
 /** Content that closes a block of keys. */
 export const backupBlockBytes = 64 * 1024;
-/** A block that claims more is damaged: no state and no record comes near it. */
+/** A block that claims more is damaged: no record comes near it. */
 const blockBytesMax = 64 * 1024 * 1024;
+/** The state lists every key that has a lease. */
+const stateBytesMax = 2 ** 31 - 1;
 
 /** The origin of a backup, stored in the file as one line of JSON. Readers ignore unknown fields. */
 export interface BackupHeader {
@@ -82,7 +84,8 @@ export function decodeBackupBlock(bytes: Uint8Array, at: number): BackupBlock | 
   if (there < headBytes) return { need: headBytes };
   const view = new DataView(bytes.buffer, bytes.byteOffset + at, there);
   const length = view.getUint32(0, true);
-  if (length > blockBytesMax) throw corruptBackup(`a block claims ${length} bytes`);
+  const max = view.getUint8(8) === backupKinds.state ? stateBytesMax : blockBytesMax;
+  if (length > max) throw corruptBackup(`a block claims ${length} bytes`);
   const end = headBytes + length;
   if (there < end) return { need: end };
   if (crc32c(bytes, 0, at + 8, at + end) !== view.getUint32(4, true)) {

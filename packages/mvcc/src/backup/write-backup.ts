@@ -1,13 +1,6 @@
 import type { EngineStream } from '@coterie/kv';
 import { crc32c } from '@coterie/wal';
-import {
-  emptyManifest,
-  encodeCheckpoint,
-  encodeItem,
-  type KeyedRecord,
-  type StoreState,
-  type StoreView,
-} from '@coterie/store';
+import { encodeItem, type FrozenPart, type FrozenState, type KeyedRecord, stateBlock, type StoreView } from '@coterie/store';
 import {
   backupBlockBytes,
   backupKinds,
@@ -30,9 +23,11 @@ export type BackupOrigin = Omit<BackupHeader, 'revision'>;
 
 /** A state and the view of its keys, taken between the same two applies. */
 export interface BackupSource {
-  readonly header: BackupHeader;
-  readonly state: StoreState;
+  readonly origin: BackupOrigin;
+  readonly state: FrozenState;
   readonly view: StoreView;
+  /** Runs a function in the next event-loop iteration. */
+  readonly defer: (run: () => void) => void;
 }
 
 const noSessions = new Uint8Array(0);
@@ -43,11 +38,12 @@ const noSessions = new Uint8Array(0);
  * Sessions are left out: they are of processes that speak to this cluster and cannot speak to a restored one.
  */
 export function backupStream(source: BackupSource): EngineStream<BackupChunk> {
-  const { view } = source;
+  const { view, state } = source;
   const chunks = backupChunks(source);
   let ended = false;
   const end = (): void => {
     ended = true;
+    if (!(state.leases instanceof Uint8Array)) state.leases.abandon?.();
     void view.close();
   };
   return {
@@ -69,7 +65,8 @@ export function backupStream(source: BackupSource): EngineStream<BackupChunk> {
   };
 }
 
-async function* backupChunks({ header, state, view }: BackupSource): AsyncGenerator<Uint8Array, void, undefined> {
+async function* backupChunks(source: BackupSource): AsyncGenerator<Uint8Array, void, undefined> {
+  const { origin, state, view, defer } = source;
   let bytes = 0;
   let sum = 0;
   const counted = (chunk: Uint8Array): Uint8Array => {
@@ -79,17 +76,22 @@ async function* backupChunks({ header, state, view }: BackupSource): AsyncGenera
   };
   const block = (kind: BackupKind, content: Uint8Array): Uint8Array => counted(encodeBackupBlock(kind, content));
   yield counted(encodePrefix());
-  yield block(backupKinds.header, encodeHeader(header));
-  yield block(
-    backupKinds.state,
-    encodeCheckpoint({ state: { ...state, sessions: noSessions }, history: emptyManifest }),
-  );
+  yield block(backupKinds.header, encodeHeader({ ...origin, revision: state.revision }));
+  const leases = state.leases instanceof Uint8Array ? state.leases : await encoded(state.leases, defer);
+  for (const piece of await stateBlock(backupKinds.state, { ...state, sessions: noSessions, leases }, defer)) {
+    yield counted(piece);
+  }
   let keys = 0;
   for await (const page of view.scan({ range: { start: '' }, reverse: false, pageBytes: backupBlockBytes })) {
     keys += page.length;
     yield block(backupKinds.keys, encodePage(page));
   }
   yield encodeBackupBlock(backupKinds.end, encodeEnd({ keys, bytes, crc32c: sum }));
+}
+
+async function encoded(part: FrozenPart, defer: BackupSource['defer']): Promise<Uint8Array> {
+  while (!part.step()) await new Promise<void>((resolve) => defer(resolve));
+  return part.finish();
 }
 
 function encodePage(page: readonly KeyedRecord[]): Uint8Array {

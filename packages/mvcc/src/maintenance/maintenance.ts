@@ -1,9 +1,10 @@
 import type { SubmitResult } from '@coterie/raft';
-import { encodeEndSession, encodeExpireLeases } from '@coterie/kv/commands';
+import { encodeEndSession } from '@coterie/kv/commands';
 import type { Logger } from '@coterie/kv';
 import type { MvccStateMachine } from '../machine.js';
 import type { Proposer } from '@coterie/session';
 import { CheckpointRetry } from './checkpoint-retry.js';
+import { LeaseExpiry } from './lease-expiry.js';
 import { compactionDue, type History, type HistoryLimits } from './auto-compaction.js';
 
 /** How often sessions and history are checked. */
@@ -16,7 +17,7 @@ type Used = 'takeDueLeases' | 'expiredSessions' | 'quotaCounts' | 'historyFrom' 
 
 /** What maintenance reads and proposes through: a cluster member or a single-process store. */
 export interface MaintenanceHost {
-  readonly machine: Pick<MvccStateMachine, Used> & Partial<Pick<MvccStateMachine, 'look'>> & History;
+  readonly machine: Pick<MvccStateMachine, Used> & Partial<Pick<MvccStateMachine, 'look' | 'featureLevel'>> & History;
   readonly proposer: Pick<Proposer, 'write'>;
   /** The timestamp of the next entry, or undefined if this process is not the leader. */
   logTimeMs(): number | undefined;
@@ -36,6 +37,7 @@ export class Maintenance {
   readonly #history: HistoryLimits;
   readonly #logger: Logger;
   readonly #checkpointRetry: CheckpointRetry;
+  readonly #expiry: LeaseExpiry;
   #counting = false;
   #raising = false;
   /** The tasks that the owner must run, and their intervals. */
@@ -48,6 +50,7 @@ export class Maintenance {
     this.#host = host;
     this.#history = history;
     this.#checkpointRetry = new CheckpointRetry(host.machine, logger);
+    this.#expiry = new LeaseExpiry(host);
     this.#logger = logger;
   }
 
@@ -59,8 +62,7 @@ export class Maintenance {
       this.#host.follow?.();
       return;
     }
-    const due = this.#host.machine.takeDueLeases(logTimeMs);
-    if (due.length > 0) this.#host.submit([encodeExpireLeases(due)]);
+    this.#expiry.propose(logTimeMs);
   }
 
   /** Runs the tasks of each second. Only the leader proposes anything. */

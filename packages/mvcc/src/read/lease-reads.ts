@@ -1,6 +1,6 @@
 import type { Clock } from '@coterie/raft';
 import type { EngineStream, RawLease } from '@coterie/kv';
-import type { BinaryKey } from '@coterie/kv/commands';
+import type { BinaryKey, RawRange } from '@coterie/kv/commands';
 import type { LeaseStatus, LeaseRecord } from '../apply/lease/lease-record.js';
 import type { LeaseTable } from '../apply/lease/lease-table.js';
 
@@ -40,6 +40,12 @@ export class LeaseReads {
     const { leases } = this.#source;
     const lease: LeaseRecord | undefined = leases.find(id);
     return lease === undefined ? undefined : { ...this.#raw(lease), keys: leases.keysOf(id) };
+  }
+
+  /** Adds the remaining time of the first entry's lease, unless that has ended since the read. */
+  withTtl<T extends RawRange>(found: T): T {
+    const lease = this.#source.leases.find(found.entries[0]?.lease ?? 0);
+    return lease === undefined ? found : { ...found, remainingMs: this.#raw(lease).remainingMs };
   }
 
   list(): EngineStream<RawLease> {

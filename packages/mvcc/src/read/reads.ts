@@ -13,6 +13,8 @@ import { ViewQueue } from './view-queue.js';
 export type LocalRange = Omit<RangeRequest, 'consistency' | 'minRevision'>;
 
 const pageBytes = 256 * 1024;
+/** Keys of one request that are read at the same time. */
+const concurrentKeys = 64;
 const emptyValue = new Uint8Array(0);
 
 /** The current and the oldest readable revision. */
@@ -82,6 +84,7 @@ export class Reads {
 
   async range(request: LocalRange): Promise<{ readonly revision: number } & RawRange> {
     return this.#withView(request.revision, async (view) => {
+      if (request.keys !== undefined) return { revision: view.revision, ...(await this.#pick(view, request)) };
       const found = request.countOnly ? await count(view, request.range) : await this.#collect(view, request);
       return { revision: view.revision, ...found };
     });
@@ -142,6 +145,28 @@ export class Reads {
       const record = await view.get(key);
       return record === undefined ? { revision } : { revision, entry: rawEntry(key, record) };
     });
+  }
+
+  /** Reads the keys that the request lists. */
+  async #pick(view: StoreView, { keys = [], keysOnly }: LocalRange): Promise<RawRange> {
+    const { rangeEntries, rangeBytes } = this.#limits;
+    if (keys.length > rangeEntries) throw tooLarge(`more than ${rangeEntries} entries`, rangeEntries);
+    const entries: RawEntry[] = [];
+    let bytes = 0;
+    const get = async (key: BinaryKey): Promise<void> => {
+      const turn = this.#pacer.take();
+      if (turn !== undefined) await turn;
+      const record = await view.get(key);
+      if (record === undefined) return;
+      const entry = rawEntry(key, keysOnly ? { ...record, value: emptyValue } : record);
+      bytes += entryBytes(key, entry);
+      entries.push(entry);
+    };
+    for (let at = 0; at < keys.length; at += concurrentKeys) {
+      await Promise.all(keys.slice(at, at + concurrentKeys).map(get));
+      if (bytes > rangeBytes) throw tooLarge(`more than ${rangeBytes} bytes`, rangeBytes);
+    }
+    return { entries, more: false, byKeys: true };
   }
 
   async #collect(view: StoreView, request: LocalRange): Promise<RawRange> {

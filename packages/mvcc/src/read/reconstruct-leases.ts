@@ -19,6 +19,8 @@ export async function reconstructLeases(request: WriteRequest, after: StoreView)
   }
   return {
     count: 0,
+    ownCount: 0,
+    keyBytes: 0,
     usage: () => emptyLease,
     keysOf: () => [],
     nextGeneration: (key, last) => (key === undefined ? undefined : own.get(key)) ?? last + 1,

@@ -36,7 +36,10 @@ const freshness = {
 /** The required shape of each request. An authenticated client may still run another build. */
 const requests = {
   get: shape({ ...freshness, key }),
-  range: shape({ ...freshness, range, limit: whole, reverse: flag, keysOnly: flag, countOnly: flag }),
+  range: shape({
+    ...{ ...freshness, range, limit: whole, reverse: flag, keysOnly: flag, countOnly: flag },
+    ...{ keys: optional(listOf(key, 1 << 20)), ttl: optional(flag) },
+  }),
   iterate: shape({ range, reverse: flag, revision: optional(whole) }),
   watch: shape({
     ranges: listOf(range, 1 << 16),

@@ -75,7 +75,7 @@ export class ClientHandler extends ClientManagement implements MemberEngine {
 
   async range(request: RangeRequest, control: CallControl): Promise<{ readonly revision: number } & RawRange> {
     checkRead('range', request);
-    this.#authorizeRead([request.range]);
+    this.#authorizeRead(request.keys?.map(keyAlone) ?? [request.range]);
     return this.#engine.range(request, control);
   }
 

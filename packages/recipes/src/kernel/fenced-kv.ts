@@ -5,6 +5,9 @@ import {
   type AnyOp,
   type CallOptions,
   type Entry,
+  expireKey,
+  type ExpireOptions,
+  type ExtendedKv,
   type Kv,
   type Lease,
   notSent,
@@ -34,7 +37,8 @@ type ValueOf<T> = T extends Kv<any, infer V> ? V : never;
  * It has the encoding and namespace of the `Kv` that the recipe was created with. Views derived from it are also
  * fenced.
  */
-export type FencedKv<T extends AnyKv> = Kv<KeyOf<T>, ValueOf<T>>;
+export type FencedKv<T extends AnyKv> = Kv<KeyOf<T>, ValueOf<T>> &
+  Pick<T, keyof T & ('getMany' | 'ttl' | 'expire')>;
 
 interface Done {
   readonly succeeded: boolean;
@@ -168,6 +172,12 @@ class Fenced {
     return this.#kv.lease(...args);
   }
 
+  expire(key: unknown, opts: ExpireOptions): Promise<boolean> {
+    return expireKey(this as unknown as AnyKv, key, opts);
+  }
+
+  getMany: ExtendedKv['getMany'] = (...args) => (this.#kv as ExtendedKv).getMany(...args);
+  ttl: ExtendedKv['ttl'] = (...args) => (this.#kv as ExtendedKv).ttl(...args);
   get: AnyKv['get'] = (...args) => this.#kv.get(...args);
   range: any = (...args: Parameters<AnyKv['range']>) => this.#kv.range(...args);
   iterate: AnyKv['iterate'] = (...args) => this.#kv.iterate(...args);

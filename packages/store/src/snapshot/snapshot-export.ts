@@ -1,12 +1,11 @@
 import { CoterieError } from '@coterie/errors';
 import { type BackgroundFiles, type FileHandle, storageError } from '@coterie/wal';
-import { encodeCheckpoint } from '../checkpoint/checkpoint-record.js';
-import { completion } from '../completion.js';
+import { completion, type Defer } from '../completion.js';
 import { ContentSum } from '../memory/content-sum.js';
 import type { DiskImage } from '../images/disk-image.js';
 import { ListedRun } from '../history/change-run.js';
 import type { History } from '../history/history.js';
-import { emptyManifest, type HistoryManifest } from '../history/manifest.js';
+import type { HistoryManifest } from '../history/manifest.js';
 import type { StoreState } from '../types.js';
 import {
   blockBytes,
@@ -17,6 +16,7 @@ import {
   type BlockKind,
   type SnapshotTotals,
 } from './snapshot-format.js';
+import { stateBlock } from './state-block.js';
 
 /** The last durable checkpoint, to be exported. */
 export interface ExportSource {
@@ -25,6 +25,7 @@ export interface ExportSource {
   readonly history: History;
   /** Bytes of one read. */
   readonly sliceBytes: number;
+  readonly defer: Defer;
 }
 
 type HeldSource = ExportSource & { readonly manifest: HistoryManifest };
@@ -40,8 +41,7 @@ type HeldSource = ExportSource & { readonly manifest: HistoryManifest };
  */
 export async function writeExport(files: BackgroundFiles, file: FileHandle, source: HeldSource): Promise<number> {
   const writer = new BlockWriter(files, file);
-  await writer.put(blockKinds.state, encodeCheckpoint({ state: source.state, history: emptyManifest }));
-  await writer.flush();
+  for (const piece of await stateBlock(blockKinds.state, source.state, source.defer)) await writer.append(piece);
   const keys = await exportKeys(writer, source);
   const events = await exportEvents(writer, source);
   const totals: SnapshotTotals = { keys, events };
@@ -119,6 +119,11 @@ class BlockWriter {
     const block = encodeBlock(this.#kind, Buffer.concat(this.#items, this.#bytes));
     this.#items = [];
     this.#bytes = 0;
+    await this.append(block);
+  }
+
+  /** Writes encoded bytes. */
+  async append(block: Uint8Array): Promise<void> {
     const position = this.size;
     this.size += block.length;
     try {

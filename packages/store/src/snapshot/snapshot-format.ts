@@ -57,6 +57,12 @@ export function decodeBlock(bytes: Uint8Array): Block | undefined {
   return { kind: kind as BlockKind, content: bytes.subarray(blockHeadBytes, end) };
 }
 
+/** How many bytes the block at the front of `bytes` still lacks. 0 if its length is not known yet. */
+export function missingBytes(bytes: Uint8Array): number {
+  if (bytes.length < blockHeadBytes) return 0;
+  return blockHeadBytes + new DataView(bytes.buffer, bytes.byteOffset).getUint32(0, true) - bytes.length;
+}
+
 /** One key and its newest version, as a block has it. */
 export function encodeItem({ key, record }: KeyedRecord): Uint8Array {
   const bytes = Buffer.allocUnsafe(itemHeadBytes + key.length + record.value.length);

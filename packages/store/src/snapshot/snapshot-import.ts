@@ -20,6 +20,7 @@ import {
   decodeBlock,
   decodeItems,
   decodeTotals,
+  missingBytes,
   type Block,
   type SnapshotTotals,
 } from './snapshot-format.js';
@@ -46,7 +47,9 @@ export class SnapshotImport implements SnapshotSink {
   readonly #writer: HistoryWriter;
   readonly #batches: SyncedBatches;
   readonly #assembler = new ChangeAssembler(0);
-  #unread: Uint8Array = new Uint8Array(0);
+  /** The start of an incomplete block. Joined only when it is complete, because a state may span hundreds of chunks. */
+  #unread: Uint8Array[] = [];
+  #missing = 0;
   #offset = 0;
   #state: StoreState | undefined;
   #totals: SnapshotTotals | undefined;
@@ -85,7 +88,13 @@ export class SnapshotImport implements SnapshotSink {
     await this.#guard(async () => {
       if (this.#offset + chunk.length > this.meta.size)
         throw corruptSnapshot(`it is longer than ${this.meta.size} bytes`);
-      let bytes: Uint8Array = this.#unread.length === 0 ? chunk : Buffer.concat([this.#unread, chunk]);
+      if (chunk.length < this.#missing) {
+        this.#unread.push(Uint8Array.from(chunk));
+        this.#missing -= chunk.length;
+        this.#offset += chunk.length;
+        return;
+      }
+      let bytes: Uint8Array = this.#unread.length === 0 ? chunk : Buffer.concat([...this.#unread, chunk]);
       for (let block = decodeBlock(bytes); block !== undefined; block = decodeBlock(bytes)) {
         await this.#take(block);
         await nextTurn(this.target.defer);
@@ -93,7 +102,8 @@ export class SnapshotImport implements SnapshotSink {
         bytes = bytes.subarray(blockHeadBytes + block.content.length);
       }
       // Copied: the chunk belongs to the transport's frame.
-      this.#unread = Uint8Array.from(bytes);
+      this.#unread = bytes.length === 0 ? [] : [Uint8Array.from(bytes)];
+      this.#missing = missingBytes(bytes);
       this.#offset += chunk.length;
     });
   }

@@ -61,8 +61,8 @@ function seenBy(
   return { revision, entry: entry === undefined ? undefined : beforeSending(() => codec.entry(entry)) };
 }
 
-/** `timeoutMs` covers the whole update, so each step gets the remaining time. */
-function deadline(control: CallControl, pacer: Pacer): () => CallControl {
+/** `timeoutMs` covers the whole call, so each step gets the remaining time. */
+export function deadline(control: CallControl, pacer: Pacer): () => CallControl {
   const { timeoutMs, signal } = control;
   const until = timeoutMs === undefined || timeoutMs === 0 ? undefined : pacer.now() + timeoutMs;
   return () => {
@@ -72,7 +72,7 @@ function deadline(control: CallControl, pacer: Pacer): () => CallControl {
     // Never pass 0, which means "no timeout" to the engine.
     if (left <= 0)
       throw new CoterieError('ERR_TIMEOUT', {
-        message: `the update took longer than ${timeoutMs} ms`,
+        message: `the call took longer than ${timeoutMs} ms`,
         outcome: 'not-applied',
       });
     return { signal, timeoutMs: left };

@@ -18,9 +18,10 @@ export class DeadlineHeap<T extends HeapItem> {
     this.#up(item);
   }
 
+  /** Does nothing if the item is not in this heap. */
   remove(item: T): void {
     const at = item.heapAt;
-    if (at < 0) return;
+    if (at < 0 || this.#items[at] !== item) return;
     item.heapAt = -1;
     const last = this.#items.pop() as T;
     if (last === item) return;

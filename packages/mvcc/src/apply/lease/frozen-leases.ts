@@ -15,22 +15,30 @@ const stepBytes = 128 * 1024;
  * here, and new ones have none.
  */
 export class FrozenLeases implements FrozenPart {
-  /** In the order of granting, which is that of generations. */
-  readonly #leases: readonly LeaseRecord[];
+  /** Pages of leases in the order of generations. None is empty. */
+  #pages: readonly (readonly LeaseRecord[])[];
   readonly #out: ByteWriter;
   readonly #saved = new Map<LeaseRecord, Uint8Array>();
   readonly #lastGeneration: number;
+  #page = 0;
   #at = 0;
   #doneGeneration = 0;
 
-  constructor(generation: number, leases: readonly LeaseRecord[]) {
-    this.#leases = leases;
+  constructor(generation: number, pages: readonly (readonly LeaseRecord[])[], keyBytes: number) {
+    this.#pages = pages;
     this.#lastGeneration = generation;
-    this.#out = writeLeasesHead(generation, leases.length);
+    const count = pages.reduce((sum, page) => sum + page.length, 0);
+    this.#out = writeLeasesHead(generation, count, keyBytes);
   }
 
   get done(): boolean {
-    return this.#at === this.#leases.length;
+    return this.#page >= this.#pages.length;
+  }
+
+  /** Stops the encoding, whose result must not be used. */
+  abandon(): void {
+    this.#pages = [];
+    this.#saved.clear();
   }
 
   /** A lease is about to change. */
@@ -45,7 +53,12 @@ export class FrozenLeases implements FrozenPart {
   step(): boolean {
     const { length } = this.#out;
     for (let more = stepLeases; more > 0 && !this.done && this.#out.length - length < stepBytes; more--) {
-      const lease = this.#leases[this.#at++] as LeaseRecord;
+      const page = this.#pages[this.#page]!;
+      const lease = page[this.#at++]!;
+      if (this.#at === page.length) {
+        this.#page++;
+        this.#at = 0;
+      }
       const saved = this.#saved.get(lease);
       if (saved === undefined) writeLease(this.#out, lease);
       else this.#out.raw(saved);

@@ -1,5 +1,5 @@
-import { type BinaryKey, ByteReader, ByteWriter, corrupt, replicatedLimits } from '@coterie/kv/commands';
-import type { LeaseRecord } from './lease-record.js';
+import { ByteReader, ByteWriter, corrupt, replicatedLimits } from '@coterie/kv/commands';
+import { attachedKeys, attachKey, keyCount, type LeaseRecord } from './lease-record.js';
 
 const format = 1;
 /** What a lease takes beside its keys, about. */
@@ -12,9 +12,9 @@ export function writeLeases(generation: number, count: number, leases: Iterable<
   return out.finish();
 }
 
-/** What stands before the leases. */
-export function writeLeasesHead(generation: number, count: number): ByteWriter {
-  const out = new ByteWriter(64 + count * recordBytes);
+/** The bytes before the leases. @param keyBytes about the total size of their keys, to size the buffer */
+export function writeLeasesHead(generation: number, count: number, keyBytes = 0): ByteWriter {
+  const out = new ByteWriter(64 + count * recordBytes + keyBytes);
   out.u8(format);
   out.uint(generation);
   out.uint(count);
@@ -29,8 +29,8 @@ export function writeLease(out: ByteWriter, lease: LeaseRecord): void {
   out.f64(lease.deadlineMs);
   out.u8(lease.own ? 1 : 0);
   out.uint(lease.bytes);
-  out.uint(lease.keys.size);
-  for (const key of lease.keys) out.text(key);
+  out.uint(keyCount(lease));
+  for (const key of attachedKeys(lease)) out.text(key);
 }
 
 /** @throws CoterieError ERR_CORRUPT */
@@ -40,7 +40,11 @@ export function readLeases(bytes: Uint8Array): { readonly generation: number; re
   if (found !== format) throw corrupt(`format ${found} of the leases`);
   const generation = from.uint();
   const leases: LeaseRecord[] = [];
-  for (let count = from.uint(replicatedLimits.leases); count > 0; count--) leases.push(readLease(from));
+  for (let count = from.uint(replicatedLimits.leases + replicatedLimits.ttlKeys); count > 0; count--) {
+    const lease = readLease(from);
+    if (lease.generation <= (leases.at(-1)?.generation ?? -1)) throw corrupt('the leases are not in order');
+    leases.push(lease);
+  }
   from.end();
   return { generation, leases };
 }
@@ -53,9 +57,9 @@ function readLease(from: ByteReader): LeaseRecord {
   if (!Number.isFinite(deadlineMs)) throw corrupt(`a deadline of ${deadlineMs}`);
   const own = from.flag();
   const bytes = from.uint(replicatedLimits.revisionBytes);
-  const keys = new Set<BinaryKey>();
+  const lease = { id, generation, ttlMs, deadlineMs, own, attached: undefined, bytes, heapMs: deadlineMs, heapAt: -1 };
   const count = from.uint(replicatedLimits.leaseKeys);
-  for (let more = count; more > 0; more--) keys.add(from.text(replicatedLimits.keyBytes));
-  if (keys.size !== count) throw corrupt('a lease has a key twice');
-  return { id, generation, ttlMs, deadlineMs, own, keys, bytes, heapMs: deadlineMs, heapAt: -1 };
+  for (let more = count; more > 0; more--) attachKey(lease, from.text(replicatedLimits.keyBytes));
+  if (keyCount(lease) !== count) throw corrupt('a lease has a key twice');
+  return lease;
 }

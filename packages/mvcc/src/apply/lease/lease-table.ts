@@ -3,22 +3,17 @@ import { type BinaryKey, compareKeys, corrupt, replicatedLimits } from '@coterie
 import type { FrozenPart, RevisionEvents } from '@coterie/store';
 import type { LeaseGrant, LeaseUsage, LeaseView } from '../txn/execution.js';
 import { entryBytes } from '../txn/record.js';
-import { DeadlineHeap } from './deadline-heap.js';
+import { ExpiryQueue } from './expiry-queue.js';
 import { FrozenLeases } from './frozen-leases.js';
 import { readLeases, writeLeases } from './lease-codec.js';
-import type { LeaseRecord, LeaseStatus } from './lease-record.js';
+import { LeaseIndex } from './lease-index.js';
+import { attachedKeys, attachKey, detachKey, keyCount, type LeaseRecord, type LeaseStatus } from './lease-record.js';
 
 /** Ids that the store picks are above it, so that they stay clear of small ones that an application gives. */
 export const pickedIdsAbove = 2 ** 32;
 
 /** Leases that are encoded in one go: half a millisecond. */
 const encodedAtOnceMax = 1_000;
-
-/** Leases that one look for expired ones moves at the most: a look must not hold a turn. */
-const lookMax = 2_048;
-
-/** A lease whose end was offered and did not come about is offered again after so much log time. */
-const offerAgainMs = 1_000;
 
 /** A lease whose time is over, for the leader to propose its end. */
 export interface DueLease {
@@ -33,16 +28,15 @@ export interface DueLease {
  * Deadlines are log time, so they move on with the log and stand still without a leader (etcd keeps them in its
  * leader's memory and prolongs every lease with each election, etcd issues #9888 and #9395). Which keys a lease has
  * follows from the changes as they are committed: nothing has to be scanned for it.
- *
- * The heap that finds the next deadline is derived. A renewal does not touch it: deadlines only move on, so what the
- * heap has is a lower bound, and is put right when it comes up.
  */
 export class LeaseTable implements LeaseView {
-  /** In the order of granting, which is that of generations, on every member. */
-  readonly #leases = new Map<number, LeaseRecord>();
-  readonly #heap = new DeadlineHeap<LeaseRecord>();
+  readonly #leases = new LeaseIndex();
+  readonly #queue = new ExpiryQueue();
   #generation = pickedIdsAbove;
-  #frozen: FrozenLeases | undefined;
+  #ownCount = 0;
+  #keyBytes = 0;
+  /** Encodings in progress: of a checkpoint, and of backups. */
+  #frozen: readonly FrozenLeases[] = [];
 
   /** @throws CoterieError ERR_CORRUPT */
   static decode(bytes: Uint8Array): LeaseTable {
@@ -51,8 +45,9 @@ export class LeaseTable implements LeaseView {
     const { generation, leases } = readLeases(bytes);
     table.#generation = generation;
     for (const lease of leases) {
-      if (table.#leases.has(lease.id)) throw corrupt(`lease ${lease.id} stands here twice`);
+      if (table.#leases.get(lease.id) !== undefined) throw corrupt(`lease ${lease.id} stands here twice`);
       table.#add(lease);
+      for (const key of attachedKeys(lease)) table.#keyBytes += key.length;
     }
     return table;
   }
@@ -67,26 +62,33 @@ export class LeaseTable implements LeaseView {
     return writeLeases(this.#generation + gap, leases.length, leases);
   }
 
-  /** As `encode`, in slices where there are many: the table may change meanwhile. One at a time. */
+  /** As `encode`, in slices where there are many: the table may change meanwhile. */
   freeze(): Uint8Array | FrozenPart {
-    // Nobody goes on with the one before; if somebody did, it would have to be told of every change.
-    this.#frozen?.finish();
-    this.#frozen = undefined;
     if (this.#leases.size <= encodedAtOnceMax) return this.encode();
-    this.#frozen = new FrozenLeases(this.#generation, [...this.#leases.values()]);
-    return this.#frozen;
+    const frozen = new FrozenLeases(this.#generation, this.#leases.copy(), this.#keyBytes);
+    this.#frozen = [...this.#frozen.filter(({ done }) => !done), frozen];
+    return frozen;
   }
 
   /** Before every change of a lease. */
   #changing(lease: LeaseRecord): void {
-    if (this.#frozen === undefined) return;
-    if (this.#frozen.done) this.#frozen = undefined;
-    else this.#frozen.changing(lease);
+    for (const frozen of this.#frozen) {
+      if (frozen.done) this.#frozen = this.#frozen.filter((other) => other !== frozen);
+      else frozen.changing(lease);
+    }
   }
 
-  /** When the one that is looked at next ends: no later than most of them, as each renewal moves an end on. */
+  /** About when the next lease ends, in log time. */
   get nextEndMs(): number {
-    return this.#heap.first?.deadlineMs ?? Infinity;
+    return this.#queue.nextEndMs;
+  }
+
+  get ownCount(): number {
+    return this.#ownCount;
+  }
+
+  get keyBytes(): number {
+    return this.#keyBytes;
   }
 
   get count(): number {
@@ -100,19 +102,18 @@ export class LeaseTable implements LeaseView {
   usage(id: number): LeaseUsage | undefined {
     const lease = this.#leases.get(id);
     if (lease === undefined) return undefined;
-    const { generation, ttlMs, deadlineMs, own, bytes, keys } = lease;
-    return { generation, ttlMs, deadlineMs, own, bytes, keys: keys.size };
+    const { generation, ttlMs, deadlineMs, own, bytes } = lease;
+    return { generation, ttlMs, deadlineMs, own, bytes, keys: keyCount(lease) };
   }
 
   /** The keys of a lease in order. */
   keysOf(id: number): readonly BinaryKey[] {
-    const lease = this.#leases.get(id);
-    return lease === undefined ? [] : [...lease.keys].sort(compareKeys);
+    return [...attachedKeys(this.#leases.get(id))].sort(compareKeys);
   }
 
   nextGeneration(_key: BinaryKey | undefined, after: number): number {
     let next = Math.max(after, this.#generation) + 1;
-    while (this.#leases.has(next)) next++;
+    while (this.#leases.get(next) !== undefined) next++;
     return next;
   }
 
@@ -126,10 +127,11 @@ export class LeaseTable implements LeaseView {
   // ------------------------------------------------------------------------------------------------------------- apply
 
   grant({ id, generation, ttlMs, own }: LeaseGrant, nowMs: number): void {
-    invariant(!this.#leases.has(id) && generation > this.#generation, 'a lease is granted once', { id, generation });
+    const unused = this.#leases.get(id) === undefined;
+    invariant(unused && generation > this.#generation, 'a lease is granted once', { id, generation });
     this.#generation = generation;
     const deadlineMs = nowMs + ttlMs;
-    this.#add({ id, generation, ttlMs, deadlineMs, own, keys: new Set(), bytes: 0, heapMs: deadlineMs, heapAt: -1 });
+    this.#add({ id, generation, ttlMs, deadlineMs, own, attached: undefined, bytes: 0, heapMs: deadlineMs, heapAt: -1 });
   }
 
   renew(id: number, nowMs: number): void {
@@ -149,9 +151,10 @@ export class LeaseTable implements LeaseView {
   end(id: number): void {
     const lease = this.#leases.get(id);
     if (lease === undefined) return;
-    invariant(lease.keys.size === 0, 'a lease ends after its keys', { id, keys: lease.keys.size });
-    this.#leases.delete(id);
-    this.#heap.remove(lease);
+    invariant(keyCount(lease) === 0, 'a lease ends after its keys', { id, keys: keyCount(lease) });
+    this.#leases.delete(lease);
+    this.#queue.remove(lease);
+    if (lease.own) this.#ownCount--;
   }
 
   /** Keys come to leases and leave them. */
@@ -173,47 +176,37 @@ export class LeaseTable implements LeaseView {
    * named is named again only after a second of log time, so that one end is under way at a time.
    */
   takeDue(nowMs: number, max: number, keysMax: number): readonly DueLease[] {
-    const due: DueLease[] = [];
-    let keys = 0;
-    for (let looked = 0; looked < lookMax && due.length < max; looked++) {
-      const lease = this.#heap.first;
-      if (lease === undefined || lease.heapMs > nowMs) break;
-      if (lease.deadlineMs > nowMs) {
-        this.#heap.postpone(lease, lease.deadlineMs);
-        continue;
-      }
-      if (due.length > 0 && keys + lease.keys.size > keysMax) break;
-      keys += lease.keys.size;
-      due.push({ id: lease.id, generation: lease.generation });
-      this.#heap.postpone(lease, nowMs + offerAgainMs);
-    }
-    return due;
+    return this.#queue.take(nowMs, max, keysMax).map(({ id, generation }) => ({ id, generation }));
   }
 
   #add(lease: LeaseRecord): void {
-    this.#leases.set(lease.id, lease);
-    this.#heap.add(lease);
+    this.#leases.add(lease);
+    this.#queue.add(lease);
+    if (lease.own) this.#ownCount++;
   }
 
   #join(id: number, key: BinaryKey, bytes: number): void {
     const lease = this.#leases.get(id);
     invariant(lease !== undefined, 'a key comes to a lease that is there', { id });
     this.#changing(lease);
-    lease.keys.add(key);
+    attachKey(lease, key);
+    this.#keyBytes += key.length;
     lease.bytes += bytes;
-    invariant(lease.keys.size <= replicatedLimits.leaseKeys, 'a lease has no more keys than a revision can delete');
+    invariant(keyCount(lease) <= replicatedLimits.leaseKeys, 'a lease has no more keys than a revision can delete');
   }
 
   #leave(id: number, key: BinaryKey, bytes: number): void {
     const lease = this.#leases.get(id);
-    invariant(lease?.keys.has(key) === true, 'a key leaves a lease that has it', { id });
+    invariant(lease !== undefined, 'a key leaves a lease that exists', { id });
     this.#changing(lease);
-    lease.keys.delete(key);
+    const detached = detachKey(lease, key);
+    invariant(detached, 'a key leaves a lease that has it', { id });
+    this.#keyBytes -= key.length;
     lease.bytes -= bytes;
   }
 
   #endIfAlone(id: number): void {
     const lease = this.#leases.get(id);
-    if (lease?.own === true && lease.keys.size === 0) this.end(id);
+    if (lease?.own === true && keyCount(lease) === 0) this.end(id);
   }
 }

@@ -163,12 +163,7 @@ export class ReplicatedState implements TxnState {
     this.#leases = LeaseTable.decode(leases);
   }
 
-  /** Encodes the whole state synchronously. */
-  freeze(): StoreState {
-    return { ...this.#numbers(), leases: this.#leases.encode() };
-  }
-
-  /** Freezes the state for one checkpoint at a time. The leases are encoded while apply continues. */
+  /** Freezes the state for a checkpoint or a backup. The leases are encoded while apply continues. */
   freezeSliced(): FrozenState {
     return { ...this.#numbers(), leases: this.#leases.freeze() };
   }

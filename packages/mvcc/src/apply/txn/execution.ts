@@ -15,6 +15,10 @@ export interface LeaseUsage {
 /** The leases that a command reads. */
 export interface LeaseView {
   readonly count: number;
+  /** How many of them were created by a put with a TTL. */
+  readonly ownCount: number;
+  /** The total length of all attached keys. */
+  readonly keyBytes: number;
   usage(id: number): LeaseUsage | undefined;
   /** The keys of a lease in order. */
   keysOf(id: number): readonly BinaryKey[];
@@ -46,6 +50,8 @@ export interface TxnState {
   readonly compactRevision: number;
   readonly logTimeMs: number;
   readonly leases: LeaseView;
+  /** Default: the first level. */
+  readonly featureLevel?: number;
   lookup(key: BinaryKey): KeyRecord | undefined;
   /** The first `limit` live records of a range, in key order. */
   scan(range: KeyRange, limit: number): readonly KeyedRecord[];

@@ -47,7 +47,7 @@ function executePut(request: PutOperation & { readonly ifRevision?: number }, st
   const before = state.lookup(key);
   if (ifRevision !== undefined && ifRevision !== (before?.modRevision ?? 0)) return missed('put', key, before, state);
   const revision = state.revision + 1;
-  const leases = request.lease === undefined && request.ttlMs === undefined ? undefined : new LeaseUse(state.leases);
+  const leases = request.lease === undefined && request.ttlMs === undefined ? undefined : new LeaseUse(state);
   const after = nextRecord(key, value, before, revision, leases?.choose(request, before) ?? 0);
   const change = oneChange(revision, { key, after, before });
   leases?.check(change.events);
@@ -91,7 +91,7 @@ function executeAdd(request: AddOperation, state: TxnState): Execution {
   // A counter stays in its lease: who adds to it need not know of one.
   const after = nextRecord(key, counterBytes(sum), before, revision, before?.lease ?? 0);
   const change = oneChange(revision, { key, after, before });
-  if (after.lease !== 0) new LeaseUse(state.leases).check(change.events);
+  if (after.lease !== 0) new LeaseUse(state).check(change.events);
   return { outcome: { kind: 'add', ok: true, revision, value: sum }, change };
 }
 

@@ -2,7 +2,7 @@ import { invariant } from '@coterie/errors';
 import { inRange, type DeleteReason, type LeaseRequest } from '@coterie/kv/commands';
 import type { KeyEvent, RevisionEvents } from '@coterie/store';
 import { type Execution, refuse, type TxnState } from './execution.js';
-import { refuseTooMany } from './lease-use.js';
+import { checkGrant } from './lease-use.js';
 
 /** What a command on leases does. */
 export function executeLease(request: LeaseRequest, state: TxnState): Execution {
@@ -23,7 +23,7 @@ function executeGrant(request: Extract<LeaseRequest, { kind: 'grantLease' }>, st
   if (request.id !== 0 && leases.usage(request.id) !== undefined) {
     return refuse({ kind: 'refused', code: 'ERR_LEASE_EXISTS' });
   }
-  refuseTooMany(leases.count + 1);
+  checkGrant(state);
   const generation = leases.nextGeneration(undefined, 0);
   const id = request.id === 0 ? generation : request.id;
   const { ttlMs } = request;

@@ -1,6 +1,6 @@
-import { type PutOperation, replicatedLimits } from '@coterie/kv/commands';
+import { featureLevels, type PutOperation, replicatedLimits } from '@coterie/kv/commands';
 import type { KeyEvent, KeyRecord } from '@coterie/store';
-import { type LeaseGrant, type LeaseView, Refused, tooLarge } from './execution.js';
+import { type LeaseGrant, type LeaseView, Refused, tooLarge, type TxnState } from './execution.js';
 import { entryBytes } from './record.js';
 
 /** What a command adds to one lease, or takes from it. */
@@ -11,11 +11,13 @@ interface Delta {
 
 /** The leases that the puts of one command tie their keys to. */
 export class LeaseUse {
+  readonly #state: TxnState;
   readonly #view: LeaseView;
   readonly #grants: LeaseGrant[] = [];
 
-  constructor(view: LeaseView) {
-    this.#view = view;
+  constructor(state: TxnState) {
+    this.#state = state;
+    this.#view = state.leases;
   }
 
   /** Leases of keys' own that the command makes. */
@@ -52,13 +54,32 @@ export class LeaseUse {
       if ((lease?.bytes ?? 0) + bytes > replicatedLimits.revisionBytes) throw tooLarge(replicatedLimits.revisionBytes);
       if (lease?.own === true && keysAfter === 0) freed++;
     }
-    if (this.#grants.length > 0) refuseTooMany(this.#view.count + this.#grants.length - freed);
+    if (this.#grants.length > 0) this.#checkGrants(this.#grants.length - freed);
+  }
+
+  /** @param added the change in the number of keys with a TTL */
+  #checkGrants(added: number): void {
+    const { count, ownCount, keyBytes } = this.#view;
+    if (count + added <= replicatedLimits.leases) return;
+    if (!countsApart(this.#state)) throw tooMany();
+    if (added <= 0) return;
+    if (ownCount + added > replicatedLimits.ttlKeys || keyBytes >= replicatedLimits.ttlKeyBytes) throw tooMany();
   }
 }
 
-/** @throws Refused ERR_OVERLOADED */
-export function refuseTooMany(leases: number): void {
-  if (leases > replicatedLimits.leases) throw new Refused({ kind: 'refused', code: 'ERR_OVERLOADED' });
+/** Checks that one more lease may be granted. @throws Refused ERR_OVERLOADED */
+export function checkGrant(state: TxnState): void {
+  const { count, ownCount } = state.leases;
+  if (count - (countsApart(state) ? ownCount : 0) >= replicatedLimits.leases) throw tooMany();
+}
+
+/** Whether keys with a TTL have limits of their own, so that they cannot use up the leases that locks need. */
+function countsApart({ featureLevel = featureLevels.base }: TxnState): boolean {
+  return featureLevel >= featureLevels.expiry;
+}
+
+function tooMany(): Refused {
+  return new Refused({ kind: 'refused', code: 'ERR_OVERLOADED' });
 }
 
 function deltasOf(events: readonly KeyEvent[]): ReadonlyMap<number, Delta> {

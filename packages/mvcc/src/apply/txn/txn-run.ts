@@ -65,7 +65,7 @@ export class TxnRun {
   constructor(state: TxnState) {
     this.#state = state;
     this.#writes = new WriteSet(state);
-    this.leases = new LeaseUse(state.leases);
+    this.leases = new LeaseUse(state);
   }
 
   branch(txn: TxnOperation, decision: Decision): readonly OperationResult[] {

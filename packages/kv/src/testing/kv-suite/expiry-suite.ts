@@ -1,0 +1,73 @@
+import assert from 'node:assert/strict';
+import type { ExtendedKv } from '../../api/extended-kv.js';
+import { rejection, type SuiteTests, type TestContext } from './suite-test.js';
+
+const longMs = 600_000;
+
+/** These methods are optional for a `Kv` that an application implements. */
+function extended(test: (kv: ExtendedKv) => Promise<void>): (context: TestContext) => Promise<void> {
+  return async ({ kv }) => {
+    if ('getMany' in kv && 'ttl' in kv && 'expire' in kv) await test(kv as ExtendedKv);
+  };
+}
+
+export const expiry: SuiteTests = {
+  'getMany: returns entries in the order of the keys, also at a past revision': extended(async (kv) => {
+    const json = kv.withEncoding<number>({ value: 'json' });
+    const { revision } = await json.put('a', 1);
+    await json.put('b', 2);
+    const values = async (opts = {}) => (await json.getMany(['b', 'none', 'a', 'b'], opts)).map((each) => each?.value);
+    assert.deepEqual(await values(), [2, undefined, 1, 2]);
+    assert.deepEqual(await values({ revision }), [undefined, undefined, 1, undefined]);
+    assert.deepEqual(await kv.getMany([]), []);
+    await rejection(kv.getMany('a' as never), 'ERR_INVALID_ARGUMENT');
+    await rejection(kv.getMany(['a', '']), 'ERR_INVALID_ARGUMENT');
+    await rejection(kv.getMany(Array<string>(10_001).fill('a')), 'ERR_TOO_LARGE');
+  }),
+
+  'getMany: never sees half of a transaction': extended(async (kv) => {
+    const round = async (n: number): Promise<void> => {
+      const written = kv.txn({ success: [kv.op.put('a', `${n}`), kv.op.put('b', `${n}`)] });
+      const [[a, b]] = await Promise.all([kv.getMany(['a', 'b']), written]);
+      assert.equal(a?.value, b?.value);
+    };
+    for (let n = 0; n < 5; n++) await round(n);
+  }),
+
+  'ttl: reports the time left of a TTL or a lease': extended(async (kv) => {
+    await using lease = await kv.lease({ ttlMs: longMs });
+    await Promise.all([kv.put('plain', 'v'), kv.put('own', 'v', { ttlMs: longMs }), kv.put('leased', 'v', { lease })]);
+    assert.equal(await kv.ttl('none'), undefined);
+    assert.equal(await kv.ttl('plain'), Infinity);
+    for (const key of ['own', 'leased']) {
+      const ms = (await kv.ttl(key))!;
+      assert.ok(ms > longMs / 2 && ms <= longMs + 1, `${key} has ${ms} ms left`);
+    }
+    await kv.delete('own');
+  }),
+
+  'expire: sets, replaces and removes a TTL, and keeps the stored bytes': extended(async (kv) => {
+    const json = kv.withEncoding({ value: 'json' });
+    await kv.put('k', 'not JSON');
+    assert.equal(await json.expire('k', { ttlMs: 4 * longMs }), true);
+    assert.ok((await kv.ttl('k'))! > 2 * longMs);
+    const all = await Promise.all(Array.from({ length: 40 }, () => kv.expire('k', { ttlMs: longMs })));
+    assert.ok(all.every(Boolean));
+    assert.ok((await kv.ttl('k'))! < 2 * longMs);
+    assert.equal(await kv.expire('k', { ttlMs: Infinity }), true);
+    assert.equal(await kv.ttl('k'), Infinity);
+    assert.equal((await kv.get('k'))?.value, 'not JSON');
+    for (const opts of [undefined, {}, { ttlMs: 0 }, { ttlMs: 99 }, { ttlMs: 100.5 }, { ttlMs: '1000' }]) {
+      await rejection(kv.expire('none', opts as never), 'ERR_INVALID_ARGUMENT');
+    }
+  }),
+
+  'expire: does not undo a concurrent put or delete': extended(async (kv) => {
+    assert.equal(await kv.expire('k', { ttlMs: longMs }), false);
+    await kv.put('k', 'old');
+    await Promise.all([kv.expire('k', { ttlMs: longMs }), kv.put('k', 'new')]);
+    assert.equal((await kv.get('k'))?.value, 'new');
+    await Promise.all([kv.expire('k', { ttlMs: longMs }), kv.delete('k')]);
+    assert.equal(await kv.get('k'), undefined);
+  }),
+};
