@@ -1,6 +1,13 @@
 import type { EngineStream } from '@coterie/kv';
 import { crc32c } from '@coterie/wal';
-import { encodeItem, type FrozenPart, type FrozenState, type KeyedRecord, stateBlock, type StoreView } from '@coterie/store';
+import {
+  encodeItem,
+  type FrozenPart,
+  type FrozenState,
+  type KeyedRecord,
+  stateBlock,
+  type StoreView,
+} from '@coterie/store';
 import {
   backupBlockBytes,
   backupKinds,

@@ -37,8 +37,7 @@ type ValueOf<T> = T extends Kv<any, infer V> ? V : never;
  * It has the encoding and namespace of the `Kv` that the recipe was created with. Views derived from it are also
  * fenced.
  */
-export type FencedKv<T extends AnyKv> = Kv<KeyOf<T>, ValueOf<T>> &
-  Pick<T, keyof T & ('getMany' | 'ttl' | 'expire')>;
+export type FencedKv<T extends AnyKv> = Kv<KeyOf<T>, ValueOf<T>> & Pick<T, keyof T & ('getMany' | 'ttl' | 'expire')>;
 
 interface Done {
   readonly succeeded: boolean;

@@ -131,7 +131,17 @@ export class LeaseTable implements LeaseView {
     invariant(unused && generation > this.#generation, 'a lease is granted once', { id, generation });
     this.#generation = generation;
     const deadlineMs = nowMs + ttlMs;
-    this.#add({ id, generation, ttlMs, deadlineMs, own, attached: undefined, bytes: 0, heapMs: deadlineMs, heapAt: -1 });
+    this.#add({
+      id,
+      generation,
+      ttlMs,
+      deadlineMs,
+      own,
+      attached: undefined,
+      bytes: 0,
+      heapMs: deadlineMs,
+      heapAt: -1,
+    });
   }
 
   renew(id: number, nowMs: number): void {
