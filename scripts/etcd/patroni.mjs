@@ -50,7 +50,7 @@ async function startNode(name, folder, store) {
   return { name, port, api: `http://${api}`, dataDir, patroni };
 }
 
-/** Kills Patroni, so that it cannot release the leader key, and stops PostgreSQL without a checkpoint. @param {Node} node */
+/** Kills Patroni, so that it cannot release the leader key, and aborts PostgreSQL. @param {Node} node */
 async function crash({ patroni, dataDir }) {
   patroni.child.kill('SIGKILL');
   await run([path.join(bin, 'pg_ctl'), 'stop', '-m', 'immediate', '-D', dataDir], { ...owner, cwd: os.tmpdir() });
