@@ -109,6 +109,8 @@ describe('KV', () => {
       ['KV/Range', { key: 'a', sort_order: 7 }, 3, 'invalid sort option'],
       ['KV/Range', { key: 'a', revision: 1 }, 11, 'mvcc: required revision has been compacted'],
       ['KV/Put', { key: 'b', ignore_lease: true }, 3, 'key not found'],
+      ['KV/Put', { key: 'b', lease: 5, ignore_value: true }, 5, 'requested lease not found'],
+      ['KV/Txn', { success: [{ request_put: { key: 'b', lease: 5, ignore_value: true } }] }, 3, 'key not found'],
       ['KV/Put', { key: 'a', value: 'x', ignore_value: true }, 3, 'value is provided'],
       ['KV/Put', { key: 'a', lease: 1, ignore_lease: true }, 3, 'lease is provided'],
       ['KV/Put', { key: 'a', lease: '9000000000000000001' }, 5, 'requested lease not found'],

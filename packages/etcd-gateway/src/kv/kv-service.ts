@@ -47,6 +47,10 @@ export class KvService {
       return putResponse(headerOf(position, result.revision), result as Done<'put'>);
     }
     await user.authorize(step.operation);
+    // Outside a transaction, etcd reports a missing lease before a missing key.
+    const { lease } = step.operation;
+    if (typeof lease === 'number' && (await this.#engine.lease({ id: lease }, defaultControl)).result === undefined)
+      throw etcdError('leaseNotFound');
     const { result, position } = await this.#previewAndWrite(
       { kind: 'txn', compare: [], success: [step], failure: [] },
       user,
