@@ -2,6 +2,7 @@
 // history is compacted. Everything runs on loopback, in temporary directories.
 //
 //   npm run build && node scripts/etcd/kubernetes.mjs [path of kube-apiserver]
+/* global btoa */
 import assert from 'node:assert/strict';
 import { generateKeyPairSync, randomUUID } from 'node:crypto';
 import fs from 'node:fs';

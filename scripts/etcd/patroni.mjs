@@ -4,6 +4,7 @@
 //   npm run build && node scripts/etcd/patroni.mjs
 //
 // Needs Debian's patroni and postgresql. PG_BIN names PostgreSQL's bin directory, if pg_config does not know it.
+/* global atob, btoa, fetch */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import fs from 'node:fs';

@@ -1,4 +1,5 @@
 // Clusters of etcd or of `coterie serve` on loopback. Both start from the same flags: only the program differs.
+/* global AbortSignal, btoa, fetch */
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';

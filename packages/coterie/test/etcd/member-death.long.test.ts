@@ -63,8 +63,9 @@ test.for(['leader', 'follower'])(
     await victim.program.stop('SIGKILL');
     await write();
     // Without keep-alives, both leases would expire within this time.
-    for (const end = performance.now() + (ttlSeconds + 3) * 1000; performance.now() < end; await sleep(100)) {
+    for (const end = performance.now() + (ttlSeconds + 3) * 1000; performance.now() < end;) {
       await write();
+      await sleep(100);
     }
 
     await until('all events', () => seen.length >= written.length);

@@ -3,12 +3,12 @@
 import type * as etcd from 'etcd3';
 
 const aboveAllKeys = Buffer.from([0xff, 0xff, 0xff]);
-const ascend = 1;
 
 /** With a sort target but no sort order, etcd sorts only the first `limit` + 1 keys. The gateway sorts the range. */
 export function withSortOrder(range: etcd.IRangeRequest): etcd.IRangeRequest {
-  const truncated = Number(range.limit) > 0 && !!range.sort_target && !range.sort_order;
-  return truncated ? { ...range, sort_order: ascend } : range;
+  const { limit, sort_target = 'Key', sort_order = 'None' } = range;
+  const truncated = Number(limit) > 0 && sort_target !== 'Key' && sort_order === 'None';
+  return truncated ? { ...range, sort_order: 'Ascend' } : range;
 }
 
 /** A negative revision means the latest, but inside a transaction etcd reports it as compacted. */

@@ -71,7 +71,8 @@ class Program {
   async finish(): Promise<void> {
     await this.#call('range', everything, (request) => this.#client.kv.range(request));
     for (const watch of this.#watches.open.reverse()) await this.#watches.cancel(watch);
-    for (const watch of this.#watches.watches) this.#record('events', watch.request, outcomeOf(watch));
+    for (const watch of this.#watches.watches)
+      this.#record('events', watch.request, { events: eventsOf(watch), canceled: watch.canceled });
     this.#record('stray', {}, this.#watches.stray);
   }
 
@@ -87,6 +88,10 @@ class Program {
 
   async #compact(): Promise<void> {
     await this.#watches.catchUp();
+    // Only an event shows that etcd has replayed a watch's history. Until then, a compaction may or may not cancel it.
+    for (const watch of this.#watches.open) {
+      if (watch.request.start_revision !== undefined && eventsOf(watch).length === 0) await this.#watches.cancel(watch);
+    }
     const revision = this.#requests.revision();
     await this.#call('compact', { revision, physical: this.#requests.chance(0.5) }, async (request) => {
       const response = await this.#client.kv.compact(request);
@@ -129,6 +134,6 @@ class Program {
   }
 }
 
-function outcomeOf(watch: Watch): object {
-  return { events: watch.events.filter((event) => !isDeletionAtCompaction(watch, event)), canceled: watch.canceled };
+function eventsOf(watch: Watch): etcd.IEvent[] {
+  return watch.events.filter((event) => !isDeletionAtCompaction(watch, event));
 }

@@ -54,8 +54,8 @@ export class Requests {
       ...this.#interval(0.75),
       ...this.#sometimes(0.3, { limit: this.pick([1, 1, 2, 3, 20, -1]) }),
       ...this.#sometimes(0.3, { revision: this.revision() }),
-      ...this.#sometimes(0.3, { sort_order: this.below(3) }),
-      ...this.#sometimes(0.3, { sort_target: this.below(5) }),
+      ...this.#sometimes(0.3, { sort_order: this.pick(['None', 'Ascend', 'Descend'] as const) }),
+      ...this.#sometimes(0.3, { sort_target: this.pick(['Key', 'Version', 'Create', 'Mod', 'Value'] as const) }),
       ...this.#sometimes(0.1, { serializable: true }),
       ...this.#sometimes(0.15, { keys_only: true }),
       ...this.#sometimes(0.1, { count_only: true }),
@@ -147,7 +147,7 @@ export class Requests {
     ] as const;
     // An operand that does not match the target counts as zero.
     const mismatch = this.#sometimes(0.05, { target: this.pick(operands).target });
-    return { ...this.#interval(0.25), result, ...this.pick(operands), ...mismatch } as etcd.ICompare;
+    return { ...this.#interval(0.25), result, ...this.pick(operands), ...mismatch };
   }
 
   #key(): Buffer {
