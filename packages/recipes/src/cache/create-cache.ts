@@ -28,11 +28,11 @@ export interface Cache<V> extends Closable {
    */
   get(key: string, opts?: CallOptions): Promise<V | undefined>;
   /** Invalidates a key everywhere, and stores the value in this process and in level 2. Fails like any write. */
-  set(key: string, value: V, opts?: CallOptions): Promise<void>;
+  set(key: string, value: V, opts?: CallOptions): Promise<{ readonly revision: number }>;
   /** Invalidates a key everywhere. Call it after changing the source. Fails like any write. */
-  invalidate(key: string, opts?: CallOptions): Promise<void>;
+  invalidate(key: string, opts?: CallOptions): Promise<{ readonly revision: number }>;
   /** Invalidates all keys of this cache everywhere. Fails like any write. */
-  clear(opts?: CallOptions): Promise<void>;
+  clear(opts?: CallOptions): Promise<{ readonly revision: number }>;
 }
 
 /**

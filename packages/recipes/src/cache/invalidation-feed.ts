@@ -76,12 +76,14 @@ export class InvalidationFeed {
     stop();
   }
 
-  /** Starts at the present revision, so the cache must be empty. The watch itself resumes after a reconnect. */
+  /** Starts at the present revision. The watch itself resumes after a reconnect. */
   async #follow(signal: AbortSignal, backoff: Backoff): Promise<void> {
     const sentMs = this.#settings.clock.now();
     const { revision } = await this.#read(signal);
     if (signal.aborted) return;
     this.#watching = new AbortController();
+    // Loads that began without a watch may have missed invalidations.
+    this.#listener.invalidated(allKeys, revision);
     this.revision = revision;
     this.refusal = undefined;
     this.currentAtMs = sentMs;

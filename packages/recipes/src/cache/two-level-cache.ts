@@ -102,7 +102,7 @@ export class TwoLevelCache {
     return entry.value;
   }
 
-  async set(key: string, value: unknown, opts?: CallOptions): Promise<void> {
+  async set(key: string, value: unknown, opts?: CallOptions): Promise<{ readonly revision: number }> {
     const id = idOfKey(key);
     const cached = this.#fresh(jsonText(value, 'value'));
     const call = this.#call(opts);
@@ -119,16 +119,18 @@ export class TwoLevelCache {
       this.#l1.endFill(fill);
     }
     if (epoch !== undefined) await this.#l2?.set(id, cached, { ...epoch, revision });
+    return { revision };
   }
 
-  async invalidate(key: string, opts?: CallOptions): Promise<void> {
+  async invalidate(key: string, opts?: CallOptions): Promise<{ readonly revision: number }> {
     const id = idOfKey(key);
-    await this.#invalidate(id, this.#call(opts));
+    const revision = await this.#invalidate(id, this.#call(opts));
     await this.#l2?.delete(id);
+    return { revision };
   }
 
-  async clear(opts?: CallOptions): Promise<void> {
-    await this.#invalidate(allKeys, this.#call(opts));
+  async clear(opts?: CallOptions): Promise<{ readonly revision: number }> {
+    return { revision: await this.#invalidate(allKeys, this.#call(opts)) };
   }
 
   close(): Promise<void> {

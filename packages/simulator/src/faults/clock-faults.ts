@@ -7,6 +7,9 @@ const hourMs = 3_600_000;
 const leaseRates = [0.97, 1, 1, 1.03];
 const rates = [0.5, 0.8, 0.99, 1, 1, 1.01, 1.25, 2];
 
+/** The highest rate of any clock, in a world with or without lease reads. */
+export const fastestRate = (leaseReads: boolean): number => Math.max(...(leaseReads ? leaseRates : rates));
+
 /** Clocks that run fast or slow, wall clocks that jump, processes that stand still. */
 export class ClockFaults extends FaultFamily {
   override readonly counts = ['clock fast or slow', 'wall clock jumped', 'process paused', 'clock stood still'];

@@ -11,6 +11,9 @@ export const recipeNames = [
   'singleton',
   'registry',
   'deletion',
+  'cache',
+  'rate limiter',
+  'topic',
 ] as const;
 
 export type RecipeName = (typeof recipeNames)[number];

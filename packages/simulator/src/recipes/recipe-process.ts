@@ -4,6 +4,7 @@ import { ModelEngine } from '@coterie/mvcc/testing';
 import type { SeededRandom } from '@coterie/raft/testing';
 import {
   createBarriers,
+  createCache,
   createCron,
   createElections,
   createLocks,
@@ -128,4 +129,6 @@ export class RecipeProcess {
 export async function loadRecipes(): Promise<void> {
   const refused = createCron(createKv(new ModelEngine())).schedule('none', 'never', () => undefined);
   await refused.catch(() => undefined);
+  await using cache = createCache(createKv(new ModelEngine()), { name: 'none' });
+  await cache.ready();
 }

@@ -5,6 +5,7 @@ import type { RunUntil } from '../run-until.js';
 import type { ClientHost } from '../clients/client-host.js';
 import type { SimWorld } from '../sim-world.js';
 import { SimBarriers } from './barriers.js';
+import { Caches } from './caches.js';
 import { Deletions } from './deletions.js';
 import { Discovery } from './discovery.js';
 import { DoubleBarriers } from './double-barriers.js';
@@ -13,11 +14,13 @@ import { Jobs } from './jobs.js';
 import { Latches } from './latches.js';
 import { Mutexes } from './mutexes.js';
 import { queueAt } from './queue-rules.js';
+import { RateLimiters } from './rate-limiters.js';
 import { RecipeContext, type RecipeUse, type RecipeUseClass } from './recipe-context.js';
 import { RecipeProcess } from './recipe-process.js';
 import { ReadWriteLocks } from './rw-locks.js';
 import { Semaphores } from './semaphores.js';
 import { Services } from './services.js';
+import { SimTopics } from './topics.js';
 
 const uses: readonly RecipeUseClass[] = [
   Mutexes,
@@ -31,6 +34,9 @@ const uses: readonly RecipeUseClass[] = [
   Services,
   Discovery,
   Deletions,
+  Caches,
+  RateLimiters,
+  SimTopics,
 ];
 
 /** In ms. */
