@@ -1,4 +1,4 @@
-import { spawn } from 'node:child_process';
+import { spawn, type ChildProcess } from 'node:child_process';
 import { connect } from 'node:net';
 import fs from 'node:fs';
 import path from 'node:path';
@@ -16,6 +16,16 @@ const readyMsMax = 20_000;
 /** Where Redis is: `REDIS_BIN`, or in the path. */
 const binary = (): string => process.env.REDIS_BIN ?? 'redis-server';
 
+/** Starts a server on loopback that syncs every write. */
+export function spawnRedis(folder: string, port: number): ChildProcess {
+  const dir = path.join(folder, `redis-${port}`);
+  fs.mkdirSync(dir);
+  const args = ['--port', String(port), '--bind', '127.0.0.1', '--dir', dir];
+  return spawn(binary(), [...args, '--save', '', '--appendonly', 'yes', '--appendfsync', 'always'], {
+    stdio: 'ignore',
+  });
+}
+
 /** Three servers that know nothing of one another, as `redlock` wants them, each of which syncs every write. */
 export const redis = {
   name: 'redlock',
@@ -23,14 +33,7 @@ export const redis = {
     canRun(binary()) ? undefined : `there is no ${binary()}: install redis-server, or name the program in REDIS_BIN`,
   async start({ folder, signal }: SystemOptions): Promise<RedisLocks> {
     const ports = await freePorts(members);
-    const servers = ports.map((port) => {
-      const dir = path.join(folder, `redis-${port}`);
-      fs.mkdirSync(dir);
-      const args = ['--port', String(port), '--bind', '127.0.0.1', '--dir', dir];
-      return spawn(binary(), [...args, '--save', '', '--appendonly', 'yes', '--appendfsync', 'always'], {
-        stdio: 'ignore',
-      });
-    });
+    const servers = ports.map((port) => spawnRedis(folder, port));
     try {
       await Promise.all(ports.map((port) => answers(port, signal)));
       const options: RedisClientOptions = { ports };
@@ -55,7 +58,8 @@ interface RedisLocks {
   close(): Promise<void>;
 }
 
-async function answers(port: number, signal: AbortSignal): Promise<void> {
+/** Resolves when a server accepts connections. */
+export async function answers(port: number, signal: AbortSignal): Promise<void> {
   const until = performance.now() + readyMsMax;
   for (;;) {
     const open = await new Promise<boolean>((resolve) => {

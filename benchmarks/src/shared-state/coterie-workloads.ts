@@ -1,0 +1,45 @@
+import { createCache, createRateLimiter, createTopics, openPeer, type RateLimiter } from 'coterie';
+import type { CoterieMemberOptions } from '../systems/coterie-member.js';
+import { keys, limit, retained, value, type Workloads } from './cases.js';
+
+/** Opens a member, and runs the cases in its process. */
+export async function coterieWorkloads({ name, port, dataDir, peers }: CoterieMemberOptions): Promise<Workloads> {
+  const peer = await openPeer({ name, dataDir, listen: { port, host: '127.0.0.1' }, cluster: { id: 'bench', peers } });
+  const cache = createCache(peer, { name: 'users', load: () => value, ttlMs: 3_600_000 });
+  const exact = createRateLimiter(peer, { name: 'exact', ...limit });
+  const leased = createRateLimiter(peer, { name: 'leased', ...limit, mode: 'leased', blockSize: 10_000 });
+  const topics = createTopics(peer);
+  const [events, jobs] = ['events', 'jobs'].map((topic) => topics.topic(topic, { retention: { count: retained } }));
+  const subscriptions: { close(): Promise<void> }[] = [];
+  const take = async (limiter: RateLimiter, key: string): Promise<void> => {
+    if (!(await limiter.take(key)).ok) throw new Error('a take was denied');
+  };
+  return {
+    clients: {
+      async hit() {
+        await cache.ready();
+        await Promise.all(keys.map((key) => cache.get(key)));
+        return (n) => cache.get(keys[n % keys.length]!);
+      },
+      set: () => (n) => cache.set(keys[n % keys.length]!, value),
+      exact: () => (n) => take(exact, keys[n % keys.length]!),
+      hot: () => () => take(exact, 'hot'),
+      leased: () => () => take(leased, 'hot'),
+      publish: () => () => events!.publish(value),
+      async group() {
+        const subscription = jobs!.subscribe({ group: 'workers' });
+        subscriptions.push(subscription);
+        await subscription.ready;
+        return async () => {
+          await jobs!.publish(value);
+          const next = await subscription.next();
+          if (next.done !== true) await next.value.ack();
+        };
+      },
+    },
+    async endCase() {
+      await Promise.all(subscriptions.splice(0).map((subscription) => subscription.close()));
+    },
+    close: () => peer.close(),
+  };
+}
