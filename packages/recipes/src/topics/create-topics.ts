@@ -1,6 +1,7 @@
 import { jsonText, type AnyKv, type AnyOp, type CallOptions, type Kv } from '@coterie/kv';
 import { callOptions, checkFunction, checkKv, optionsOf } from '../kernel/arguments.js';
 import { backgroundOf, type BackgroundOptions } from '../kernel/background.js';
+import { Call } from '../kernel/call.js';
 import { keyOf } from '../kernel/names.js';
 import { systemRandomBytes } from '../kernel/system-random-bytes.js';
 import { BroadcastSource } from './broadcast-source.js';
@@ -71,9 +72,10 @@ function topicAt<T>(place: TopicPlace, publisher: Publisher): Topic<T> {
     name: place.name,
     publishOp,
     async publish(data, opts) {
-      const limits = callOptions(opts);
-      const { revision } = await place.kv.txn({ success: [publishOp(data)] }, limits);
-      await publisher.keepUp(place);
+      const call = new Call(callOptions(opts), place.clock);
+      const { revision } = await place.kv.txn({ success: [publishOp(data)] }, opts);
+      // The message is stored, so a timeout or an abort only ends this wait.
+      await call.wait(publisher.keepUp(place)).catch(() => undefined);
       return { revision };
     },
     subscribe(opts) {
