@@ -72,7 +72,9 @@ function suiteOf(suite: keyof typeof cases, summary: string): Suite {
         else rows.push(...(await inFolder(options, (folder) => measure(system, wanted, options, folder))));
       }
       const lines = wanted.map((name) => {
-        const rates = systems.map((system) => rows.find((row) => row.case === name && row.system === system)?.opsPerSec);
+        const rates = systems.map(
+          (system) => rows.find((row) => row.case === name && row.system === system)?.opsPerSec,
+        );
         const [own, other] = rates;
         return [
           `${name}: ${notes[name]!}`,

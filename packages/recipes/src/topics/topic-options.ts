@@ -20,7 +20,8 @@ export interface SubscribeOptions extends EndlessOptions {
   group?: string | undefined;
   /**
    * Where to start: at the oldest retained message, after the newest, or at a revision. Default `'latest'` without a
-   * group. An existing group always resumes; a new one starts at `'earliest'` by default, which `'last-ack'` also means.
+   * group. An existing group always resumes; a new one starts at `'earliest'` by default, which `'last-ack'` also
+   * means.
    */
   from?: 'earliest' | 'latest' | 'last-ack' | number | undefined;
   /** In a group, the time until an unacknowledged message is delivered again, in ms. Default 30,000. */
