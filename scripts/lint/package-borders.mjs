@@ -89,7 +89,7 @@ const borders = {
       '@coterie/client',
     ],
     types: [],
-    external: [],
+    external: ['express-session', 'unstorage'],
   },
 };
 

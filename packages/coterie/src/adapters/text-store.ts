@@ -1,0 +1,86 @@
+import { CoterieError, invalid } from '@coterie/errors';
+import {
+  type AnyKv,
+  checkMethods,
+  checkOptionNames,
+  type ExtendedKv,
+  isPlainObject,
+  kindOf,
+  type Kv,
+  type Range,
+} from '@coterie/kv';
+import { replicatedLimits } from '@coterie/kv/commands';
+
+/** Keys per `getMany`. So many values of the largest size fit into one response. */
+const keysPerRead = 64;
+/** Keys per delete, well below the limit of one revision. */
+const keysPerDelete = 1_000;
+
+/**
+ * Validates an adapter's arguments, and returns a view with string keys and values below its prefix.
+ *
+ * @param known the names of the adapter's options
+ * @throws CoterieError ERR_INVALID_ARGUMENT
+ */
+export function adapterView(kv: AnyKv, options: unknown, known: Record<string, true>, defaultPrefix: string): Kv {
+  if (typeof kv !== 'object' || kv === null) throw invalid('kv', `must be a peer, client or store, not ${kindOf(kv)}`);
+  checkMethods('kv', kv, ['get', 'put', 'withEncoding']);
+  if (!isPlainObject(options)) throw invalid('options', `must be an object, not ${kindOf(options)}`);
+  checkOptionNames(options, known, '');
+  const { prefix = defaultPrefix } = options;
+  return kv.withEncoding({ key: 'utf8', value: 'utf8' }).namespace(prefix as string);
+}
+
+/**
+ * Converts a library's TTL to one that the store accepts. Such TTLs may be fractional, very short or infinite.
+ *
+ * @throws CoterieError ERR_INVALID_ARGUMENT if it is not a number
+ */
+export function storedTtlMs(ms: number): number | undefined {
+  if (typeof ms !== 'number' || Number.isNaN(ms)) throw invalid('ttl', 'must be a number');
+  return ms > replicatedLimits.leaseTtlMsMax ? undefined : Math.max(Math.ceil(ms), replicatedLimits.leaseTtlMsMin);
+}
+
+/** Reads any number of keys, with `getMany` if the `Kv` has it. */
+export async function readValues(kv: Kv, keys: readonly string[]): Promise<(string | undefined)[]> {
+  const values: (string | undefined)[] = [];
+  for (let at = 0; at < keys.length; at += keysPerRead) {
+    const part = keys.slice(at, at + keysPerRead);
+    const entries = await ((kv as Partial<ExtendedKv>).getMany?.(part) ?? Promise.all(part.map((key) => kv.get(key))));
+    values.push(...entries.map((entry) => entry?.value));
+  }
+  return values;
+}
+
+/** Lists the keys with a prefix, one page at a time. Each page is read when it is needed. */
+export async function* keyPages(kv: Kv, prefix: string): AsyncGenerator<readonly string[]> {
+  for (let last: string | undefined, more = true; more; ) {
+    const page = await kv.range(rangeAfter(prefix, last), { keysOnly: true, limit: keysPerDelete });
+    const keys = page.entries.map(({ key }) => key);
+    if (keys.length === 0) return;
+    yield keys;
+    last = keys.at(-1);
+    more = page.more;
+  }
+}
+
+function rangeAfter(prefix: string, gt: string | undefined): Range<string> {
+  if (gt === undefined) return prefix === '' ? { all: true } : { prefix };
+  return prefix === '' ? { gt } : { prefix, gt };
+}
+
+/** Deletes the keys with a prefix, however many there are. This takes several revisions. */
+export async function deleteAll(kv: Kv, prefix = ''): Promise<void> {
+  for await (const keys of keyPages(kv, prefix)) await deletePage(kv, keys);
+}
+
+async function deletePage(kv: Kv, keys: readonly string[]): Promise<void> {
+  try {
+    await kv.delete({ gte: keys[0]!, lte: keys.at(-1)! });
+  } catch (error) {
+    if (!(error instanceof CoterieError && error.code === 'ERR_TOO_LARGE') || keys.length === 1) throw error;
+    // The values exceed the bytes of one revision.
+    await deletePage(kv, keys.slice(0, keys.length >> 1));
+    await deletePage(kv, keys.slice(keys.length >> 1));
+  }
+}

@@ -1,0 +1,84 @@
+import type { Driver, WatchCallback } from 'unstorage';
+import { invalid } from '@coterie/errors';
+import type { AnyKv, Kv, Watch } from '@coterie/kv';
+import { adapterView, deleteAll, keyPages, readValues, storedTtlMs } from './text-store.js';
+
+/** Options of {@link coterieDriver}. */
+export interface CoterieDriverOptions {
+  /** The prefix of all keys. Default `'unstorage/'`. */
+  prefix?: string | undefined;
+  /** The default time to live in seconds, as in other unstorage drivers. Default: none. */
+  ttl?: number | undefined;
+  /** Called if a watch or one of its listeners fails. Default: a process warning. */
+  onWatchError?: ((error: unknown) => void) | undefined;
+}
+
+/**
+ * Creates an unstorage driver. Its `watch` reports the changes of all processes. `dispose` leaves the `Kv` open.
+ *
+ * @throws CoterieError ERR_INVALID_ARGUMENT
+ */
+export function coterieDriver(kv: AnyKv, options: CoterieDriverOptions = {}): Driver<CoterieDriverOptions, Kv> {
+  const view = adapterView(kv, options, { prefix: true, ttl: true, onWatchError: true }, 'unstorage/');
+  const { ttl: defaultTtl = 0, onWatchError = warn } = options;
+  if (typeof defaultTtl !== 'number' || !(defaultTtl >= 0)) throw invalid('ttl', 'must be a number of seconds');
+  if (typeof onWatchError !== 'function') throw invalid('onWatchError', 'must be a function');
+  const watches = new Set<Watch<string, string>>();
+  return {
+    name: 'coterie',
+    options,
+    flags: { ttl: true },
+    getInstance: () => view,
+    hasItem: async (key) => (await view.get(key)) !== undefined,
+    getItem: async (key) => (await view.get(key))?.value ?? null,
+    async getItems(items) {
+      const keys = items.map(({ key }) => key);
+      return (await readValues(view, keys)).map((value, at) => ({ key: keys[at]!, value: value ?? null }));
+    },
+    async setItem(key, value, opts?: { ttl?: number }) {
+      const ttl = opts?.ttl ?? defaultTtl;
+      await view.put(key, value, { ttlMs: ttl === 0 ? undefined : storedTtlMs(ttl * 1_000) });
+    },
+    removeItem: async (key) => void (await view.delete(key)),
+    async getKeys(base = '') {
+      const keys: string[] = [];
+      for await (const page of keyPages(view, base)) keys.push(...page);
+      return keys;
+    },
+    clear: (base) => deleteAll(view, base),
+    async watch(callback) {
+      const watch = view.watch({ all: true });
+      await watch.ready;
+      watches.add(watch);
+      void deliver(watch, callback, onWatchError)
+        .catch(warn)
+        .finally(() => watches.delete(watch));
+      return () => watch.close();
+    },
+    dispose: async () => void (await Promise.all([...watches].map((watch) => watch.close()))),
+  };
+}
+
+async function deliver(
+  watch: Watch<string, string>,
+  callback: WatchCallback,
+  onError: (error: unknown) => void,
+): Promise<void> {
+  try {
+    for await (const { events } of watch) {
+      for (const { type, entry } of events) {
+        try {
+          callback(type === 'put' ? 'update' : 'remove', entry.key);
+        } catch (error) {
+          onError(error);
+        }
+      }
+    }
+  } catch (error) {
+    onError(error);
+  }
+}
+
+function warn(error: unknown): void {
+  process.emitWarning(`coterie/unstorage: a watch failed: ${String(error)}`);
+}

@@ -1,0 +1,7 @@
+/**
+ * A storage adapter for Keyv and cache-manager.
+ *
+ * @packageDocumentation
+ * @module coterie/keyv
+ */
+export { KeyvCoterie, KeyvCoterie as default, type KeyvCoterieOptions } from './adapters/keyv-store.js';

@@ -1,0 +1,148 @@
+import { promisify } from 'node:util';
+import fastifyCookie from '@fastify/cookie';
+import fastifySession from '@fastify/session';
+import { createCache } from 'cache-manager';
+import fastify from 'fastify';
+import Keyv from 'keyv';
+import { createStorage } from 'unstorage';
+import { afterAll, describe, expect, test, vi } from 'vitest';
+import { CoterieStore } from '../../src/express-session.js';
+import { KeyvCoterie } from '../../src/keyv.js';
+import { openStore } from '../../src/mvcc.js';
+import { coterieDriver } from '../../src/unstorage.js';
+
+const root = await openStore();
+afterAll(() => root.close());
+
+let views = 0;
+/** The adapters must not depend on the encoding of the view that they are given. */
+const view = () => root.namespace(`${views++}/`).withEncoding({ value: 'json' });
+
+test.each([
+  ['keyv', (...args: [never, never]) => new KeyvCoterie(...args)],
+  ['express-session', (...args: [never, never]) => new CoterieStore(...args)],
+  ['unstorage', (...args: [never, never]) => coterieDriver(...args)],
+])('%s refuses bad arguments', (_, create) => {
+  const bad = [[undefined], [Promise.resolve(root)], [root, 'p/'], [root, { prefix: '' }], [root, { prefx: 'p/' }]];
+  for (const args of bad) {
+    expect(() => create(...(args as [never, never]))).toThrow(expect.objectContaining({ code: 'ERR_INVALID_ARGUMENT' }));
+  }
+});
+
+describe('keyv', () => {
+  test('serves cache-manager, and the store frees expired values', async () => {
+    const kv = view();
+    const cache = createCache({ stores: [new Keyv({ store: new KeyvCoterie(kv) })] });
+    expect(await cache.wrap('a', () => ({ n: 1 }), 600_000)).toEqual({ n: 1 });
+    expect(await cache.mget(['none', 'a'])).toEqual([undefined, { n: 1 }]);
+    await cache.set('a', 2, 0.5);
+    await vi.waitFor(async () => expect((await kv.range({ all: true }, { countOnly: true })).count).toBe(0), 20_000);
+  });
+
+  test('clears more than one page, and only its namespace, also without key prefixes', async () => {
+    const kv = view();
+    const open = (namespace: string) => new Keyv({ store: new KeyvCoterie(kv), namespace, useKeyPrefix: false });
+    const [first, second] = [open('a'), open('a/b')];
+    await first.setMany(Array.from({ length: 1_100 }, (_, at) => ({ key: `${at}`, value: at })));
+    await second.set('7', 'kept');
+    await first.clear();
+    expect((await kv.range({ all: true }, { countOnly: true })).count).toBe(1);
+    expect(await second.get('7')).toBe('kept');
+  });
+});
+
+describe('express-session', () => {
+  const cookie = (ms: number) => ({ expires: new Date(Date.now() + ms) });
+  const promised = (store: CoterieStore) => ({
+    get: promisify(store.get.bind(store)),
+    set: promisify(store.set.bind(store)),
+    touch: promisify(store.touch.bind(store)),
+    destroy: promisify(store.destroy.bind(store)),
+    all: promisify(store.all.bind(store)),
+    length: promisify(store.length.bind(store)),
+    clear: promisify(store.clear.bind(store)),
+  });
+
+  test('touch extends a session, but neither changes its data nor undoes a logout', async () => {
+    const kv = view();
+    const store = promised(new CoterieStore(kv));
+    const [saved, stale] = [
+      { user: 'ann', cookie: cookie(100_000) },
+      { user: 'old', cookie: cookie(900_000) },
+    ];
+    await store.set('s', saved);
+    await Promise.all([store.touch('s', stale), store.touch('s', stale)]);
+    expect(await store.get('s')).toMatchObject({ user: 'ann' });
+    expect(await kv.ttl('sessions/s')).toBeGreaterThan(500_000);
+    await Promise.all([store.touch('s', stale), store.destroy('s')]);
+    expect(await store.get('s')).toBeNull();
+  });
+
+  test('lists, counts and clears sessions, and hides one that has outlived its cookie', async () => {
+    const kv = view();
+    const store = promised(new CoterieStore(kv, { ttlMs: 600_000 }));
+    await store.set('browser', { cookie: {} });
+    await store.set('over', { cookie: cookie(-1) });
+    expect(await kv.ttl('sessions/browser')).toBeLessThanOrEqual(600_001);
+    expect(await store.length()).toBe(1);
+    await kv.put('sessions/late', { cookie: { expires: '2020-01-01T00:00:00Z' } });
+    expect(await store.get('late')).toBeNull();
+    expect(await store.all()).toEqual({ browser: { cookie: {} } });
+    await store.clear();
+    expect(await store.length()).toBe(0);
+  });
+
+  test('passes store errors to the callback', async () => {
+    const closed = await openStore();
+    const store = promised(new CoterieStore(closed));
+    await closed.close();
+    await expect(store.get('s')).rejects.toMatchObject({ code: 'ERR_CLOSED' });
+  });
+
+  test('serves @fastify/session', async () => {
+    const app = fastify();
+    await app.register(fastifyCookie);
+    const options = { secret: 's'.repeat(32), cookie: { secure: false, maxAge: 600_000 } };
+    await app.register(fastifySession, { ...options, store: new CoterieStore(view()) });
+    app.get('/', (request) => {
+      const session = request.session as { visits?: number };
+      return Promise.resolve((session.visits = (session.visits ?? 0) + 1));
+    });
+    const { name, value } = (await app.inject('/')).cookies[0]!;
+    expect((await app.inject({ url: '/', cookies: { [name]: value } })).body).toBe('2');
+    await app.close();
+  });
+});
+
+describe('unstorage', () => {
+  test('stores values, bytes and TTLs, and lists and clears keys', async () => {
+    const kv = view();
+    const storage = createStorage({ driver: coterieDriver(kv, { ttl: 600 }) });
+    await storage.setItem('a:one', { n: 1 });
+    await storage.setItem('a:two', 'text', { ttl: 0 });
+    await storage.setItemRaw('ab', new Uint8Array([0, 255]));
+    expect(await kv.ttl('unstorage/a:one')).toBeGreaterThan(300_000);
+    expect(await kv.ttl('unstorage/a:two')).toBe(Infinity);
+    expect((await storage.getItems(['a:one', 'none'])).map(({ value }) => value)).toEqual([{ n: 1 }, null]);
+    expect([...(await storage.getItemRaw<Uint8Array>('ab'))!]).toEqual([0, 255]);
+    expect(await storage.getKeys('a')).toEqual(['a:one', 'a:two']);
+    await storage.removeItem('a:one');
+    expect(await storage.hasItem('a:one')).toBe(false);
+    await storage.clear();
+    expect(await storage.getKeys()).toEqual([]);
+  });
+
+  test("a watch reports other writers' changes, and survives a listener that throws", async () => {
+    const kv = view();
+    const onWatchError = vi.fn();
+    const storage = createStorage({ driver: coterieDriver(kv, { onWatchError }) });
+    const seen: string[] = [];
+    await storage.watch((event, key) => {
+      if (seen.push(`${event} ${key}`) === 1) throw new Error('listener');
+    });
+    await createStorage({ driver: coterieDriver(kv) }).setItem('k', 1, { ttl: 0.1 });
+    await vi.waitFor(() => expect(seen).toEqual(['update k', 'remove k']), 20_000);
+    expect(onWatchError).toHaveBeenCalledOnce();
+    await storage.dispose();
+  });
+});
