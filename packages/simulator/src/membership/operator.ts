@@ -131,7 +131,9 @@ export class Operator extends FaultFamily {
     if (host === undefined) return;
     this.#world.counts.add('duplicate name started');
     this.#world.ensureRunning(host);
-    this.#later(15_000, () => void (this.#world.recordOf(host) === undefined && this.#hosting.destroy(host)));
+    this.#later(15_000, () => {
+      if (this.#world.recordOf(host) === undefined) this.#hosting.destroy(host);
+    });
   }
 
   /** The steps of `Peer.leave`. */

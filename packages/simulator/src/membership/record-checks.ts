@@ -37,14 +37,16 @@ export function checkRecords(world: MembershipWorld, calls: CallLedger): void {
   });
 }
 
-/** Checks that a peer stops by itself only after a call has removed its name. */
+/** Checks that a peer stops by itself only after a call has removed its name, or another process has taken it. */
 export function checkStops(world: MembershipWorld, calls: CallLedger): void {
   world.onBoot((member) => {
     void member.engine.stopped(null, {}).then(({ reason, error }) => {
       const host = world.hostOf(member);
       if (member.dead || reason === 'closed') return;
+      const ownId = host.machine.identity?.memberId ?? Infinity;
+      const replaced = [...world.confs.records.values()].some(({ name, id }) => name === host.name && id > ownId);
       if (reason === 'failed') world.report(`stopped: ${member.name} fails with ${error?.code}: ${error?.message}`);
-      else if (!calls.wasAsked(['remove', 'leave'], host.name))
+      else if (!replaced && !calls.wasAsked(['remove', 'leave'], host.name))
         world.report(`stopped: ${member.name} stops as removed, but no call has removed '${host.name}'`);
     });
   });
