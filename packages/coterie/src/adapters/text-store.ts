@@ -26,7 +26,7 @@ export function adapterView(kv: AnyKv, options: unknown, known: Record<string, t
   if (typeof kv !== 'object' || kv === null) throw invalid('kv', `must be a peer, client or store, not ${kindOf(kv)}`);
   checkMethods('kv', kv, ['get', 'put', 'withEncoding']);
   if (!isPlainObject(options)) throw invalid('options', `must be an object, not ${kindOf(options)}`);
-  checkOptionNames(options, known, '');
+  checkOptionNames('', options, known);
   const { prefix = defaultPrefix } = options;
   return kv.withEncoding({ key: 'utf8', value: 'utf8' }).namespace(prefix as string);
 }
