@@ -23,6 +23,7 @@ const suites: Readonly<Record<string, () => Promise<Suite>>> = {
   cache: async () => (await import('./shared-state/shared-state-suites.js')).cacheSuite,
   limiter: async () => (await import('./shared-state/shared-state-suites.js')).limiterSuite,
   topic: async () => (await import('./shared-state/shared-state-suites.js')).topicSuite,
+  expiry: async () => (await import('./expiry/expiry-suite.js')).expirySuite,
   failover: async () => (await import('./failover/failover-suite.js')).failoverSuite,
   footprint: async () => (await import('./footprint/footprint-suite.js')).footprintSuite,
   'raft-micro': async () => (await import('./micro/raft-suite.js')).raftSuite,

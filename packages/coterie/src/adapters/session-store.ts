@@ -22,10 +22,13 @@ export interface StoredSession {
 }
 
 /** A Node.js-style callback. */
-// eslint-disable-next-line @typescript-eslint/no-explicit-any -- Express and Fastify each declare their own session type
+// eslint-disable-next-line @typescript-eslint/no-explicit-any -- Express and Fastify each declare their own session
+// type
 export type SessionCallback<T = any> = (error: any, result?: T) => void;
 
-/** A session store for express-session and `@fastify/session`. Reads are linearizable, so a logout applies everywhere. */
+/**
+ * A session store for express-session and `@fastify/session`. Reads are linearizable, so a logout applies everywhere.
+ */
 export class CoterieStore extends session.Store {
   readonly #kv: Kv;
   readonly #ttlMs: number;

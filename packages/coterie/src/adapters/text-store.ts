@@ -54,7 +54,7 @@ export async function readValues(kv: Kv, keys: readonly string[]): Promise<(stri
 
 /** Lists the keys with a prefix, one page at a time. Each page is read when it is needed. */
 export async function* keyPages(kv: Kv, prefix: string): AsyncGenerator<readonly string[]> {
-  for (let last: string | undefined, more = true; more; ) {
+  for (let last: string | undefined, more = true; more;) {
     const page = await kv.range(rangeAfter(prefix, last), { keysOnly: true, limit: keysPerDelete });
     const keys = page.entries.map(({ key }) => key);
     if (keys.length === 0) return;

@@ -25,7 +25,9 @@ test.each([
 ])('%s refuses bad arguments', (_, create) => {
   const bad = [[undefined], [Promise.resolve(root)], [root, 'p/'], [root, { prefix: '' }], [root, { prefx: 'p/' }]];
   for (const args of bad) {
-    expect(() => create(...(args as [never, never]))).toThrow(expect.objectContaining({ code: 'ERR_INVALID_ARGUMENT' }));
+    expect(() => create(...(args as [never, never]))).toThrow(
+      expect.objectContaining({ code: 'ERR_INVALID_ARGUMENT' }),
+    );
   }
 });
 

@@ -10,7 +10,8 @@ const proposeAgainMs = 1_000;
 /**
  * The order in which a leader proposes the ends of leases. It is derived from the leases and is not replicated.
  *
- * A renewal does not touch it. Deadlines only advance, so a position is a lower bound and is corrected when it comes up.
+ * A renewal does not touch it. Deadlines only advance, so a position is a lower bound and is corrected when it comes
+ * up.
  */
 export class ExpiryQueue {
   /** Granted leases go first, so that a crashed process's locks do not wait behind a million expired keys. */
