@@ -5,14 +5,18 @@ import { keys, limit, retained, value, type Workloads } from './cases.js';
 /** Opens a member, and runs the cases in its process. */
 export async function coterieWorkloads({ name, port, dataDir, peers }: CoterieMemberOptions): Promise<Workloads> {
   const peer = await openPeer({ name, dataDir, listen: { port, host: '127.0.0.1' }, cluster: { id: 'bench', peers } });
+  await peer.ready();
   const cache = createCache(peer, { name: 'users', load: () => value, ttlMs: 3_600_000 });
-  const exact = createRateLimiter(peer, { name: 'exact', ...limit });
-  const leased = createRateLimiter(peer, { name: 'leased', ...limit, mode: 'leased', blockSize: 10_000 });
+  // On a busy machine, a slow commit must not count as an outage.
+  const options = { ...limit, timeoutMs: 30_000 };
+  const exact = createRateLimiter(peer, { name: 'exact', ...options });
+  const leased = createRateLimiter(peer, { name: 'leased', ...options, mode: 'leased', blockSize: 10_000 });
   const topics = createTopics(peer);
   const [events, jobs] = ['events', 'jobs'].map((topic) => topics.topic(topic, { retention: { count: retained } }));
   const subscriptions: { close(): Promise<void> }[] = [];
   const take = async (limiter: RateLimiter, key: string): Promise<void> => {
-    if (!(await limiter.take(key)).ok) throw new Error('a take was denied');
+    const result = await limiter.take(key);
+    if (!result.ok) throw new Error(`a take was denied: ${JSON.stringify(result)}`);
   };
   return {
     clients: {

@@ -81,7 +81,10 @@ export class KeyLimiter {
 
   #advance(nowMs: number): void {
     this.#shared.refill(nowMs);
-    if (nowMs >= this.#leasedUntilMs) this.#leased = this.#lastBlock = 0;
+    if (nowMs < this.#leasedUntilMs) return;
+    // A block that was used up in time keeps growing, however long the next commit takes.
+    if (this.#leased > 0 || !this.#draining) this.#lastBlock = 0;
+    this.#leased = 0;
   }
 
   async #drain(): Promise<void> {

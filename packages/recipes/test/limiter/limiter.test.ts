@@ -72,6 +72,22 @@ it('spends leased blocks from memory, and wastes nothing on a slow key', async (
   }
 });
 
+it('grows leased blocks when a commit takes longer than leaseMs', async () => {
+  const { world, a, b } = threeProcesses();
+  const opts = { mode: 'leased', burst: 10_000, blockSize: 500, leaseMs: 50 } as const;
+  const limiter = limiterIn(a, opts);
+  await granted([limiter], 100);
+  a.cut = true;
+  const slow = limiter.take('k');
+  await world.settle();
+  await limiterIn(b, opts).take('k');
+  await world.pass(100);
+  a.cut = false;
+  await slow;
+  const { writes } = a;
+  expect([await granted([limiter], 199), a.writes]).toEqual([199, writes]);
+});
+
 it.each([
   ['deny', 0],
   ['allow', 10],
