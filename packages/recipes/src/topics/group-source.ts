@@ -136,7 +136,8 @@ export class GroupSource implements MessageSource {
         if (head === undefined || head.position > this.#cursor!) return head;
         this.#head = undefined;
       }
-      return await changed;
+      await changed;
+      return undefined;
     } finally {
       changed.catch(() => undefined);
       void watch.close();

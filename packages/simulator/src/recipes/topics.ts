@@ -46,10 +46,11 @@ export class SimTopics implements RecipeUse {
     });
   }
 
-  act(app: RecipeProcess, random: SeededRandom): Promise<void> {
+  async act(app: RecipeProcess, random: SeededRandom): Promise<void> {
     const roles = [this.#publish(app, random), this.#listen(app, random), this.#work(app, random)];
     // The act ends when all roles have ended, also if one fails.
-    return Promise.allSettled(roles).then(async () => void (await Promise.all(roles)));
+    await Promise.allSettled(roles);
+    await Promise.all(roles);
   }
 
   async #publish(app: RecipeProcess, random: SeededRandom): Promise<void> {
