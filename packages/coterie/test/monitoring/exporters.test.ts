@@ -22,6 +22,16 @@ test('the text format has each metric once for several peers, escapes labels and
   expect(() => toPrometheusText(a.metrics() as never)).toThrow(/await peer\.metrics/);
 });
 
+test('a peer that is registered twice stays until both registrations are closed', async () => {
+  const [registry, peer] = [new Registry(), await openSolo('a')];
+  const [first, second] = [registerPromClient(peer, registry), registerPromClient(peer, registry)];
+  first.close();
+  first.close();
+  expect((await registry.metrics()).split(applied('a', 0))).toHaveLength(2);
+  second.close();
+  expect(registry.getMetricsAsArray()).toEqual([]);
+});
+
 test("peers share the application's prom-client registry, and leave it when they close", async () => {
   const registry = new Registry();
   new Counter({ name: 'orders_total', help: 'Orders.', registers: [registry] }).inc();

@@ -4,7 +4,7 @@ import type { MetricLabels } from '../api/metrics.js';
 import type { Peer } from '../api/peer.js';
 import { catalog } from '../metrics/catalog.js';
 import { seriesOf } from './prometheus-text.js';
-import { collectAll, enroll, optionsOf, peersOf, type MetricsRegistration } from './sources.js';
+import { ExportedPeers, optionsOf, peersOf, type MetricsRegistration } from './sources.js';
 
 /** Options of {@link registerOpenTelemetry}. */
 export interface OpenTelemetryMetricsOptions {
@@ -46,14 +46,14 @@ export function registerOpenTelemetry(
 ): MetricsRegistration {
   const { meterProvider } = optionsOf(opts, { meterProvider: true });
   if (meterProvider !== undefined) checkMethods('meterProvider', meterProvider, ['getMeter']);
-  const peers = new Set<Peer>();
   let provider: Provider | undefined;
   let detach: (() => void) | undefined;
   let timer: NodeJS.Timeout | undefined;
-  const registration = enroll(peers, peersOf(peer), () => {
+  const peers = new ExportedPeers(() => {
     clearInterval(timer);
     detach?.();
   });
+  const registration = peers.add(peersOf(peer));
   const follow = (): void => {
     const next = meterProvider ?? globalProvider();
     if (next === provider) return;
@@ -76,7 +76,7 @@ function quietly(work: () => void): void {
 }
 
 /** @returns a function that detaches the peers from the meter */
-function attach(meter: Meter, peers: ReadonlySet<Peer>): () => void {
+function attach(meter: Meter, peers: ExportedPeers): () => void {
   const byName = new Map<string, object>();
   for (const [name, { type, help: description }] of Object.entries(catalog)) {
     const create = type === 'gauge' ? 'createObservableGauge' : 'createObservableCounter';
@@ -85,7 +85,7 @@ function attach(meter: Meter, peers: ReadonlySet<Peer>): () => void {
   }
   let gauges = new Map<string, { readonly instrument: object; readonly labels: MetricLabels }>();
   const callback: Callback = async (result) => {
-    const collected = await collectAll(peers);
+    const collected = await peers.collect();
     const gone = gauges;
     gauges = new Map();
     for (const [name, metric] of collected) {

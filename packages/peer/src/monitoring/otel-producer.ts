@@ -1,7 +1,7 @@
 import { systemWall } from '@coterie/system';
 import type { Metric } from '../api/metrics.js';
 import type { Peer } from '../api/peer.js';
-import { collectAll, enroll, peersOf, type MetricsRegistration } from './sources.js';
+import { ExportedPeers, peersOf, type MetricsRegistration } from './sources.js';
 
 /** A `MetricProducer` for the `metricProducers` option of an OpenTelemetry metric reader. */
 export interface PeerMetricProducer {
@@ -26,12 +26,12 @@ type HrTime = readonly [seconds: number, nanoseconds: number];
  * that the SDK can be set up before any is open.
  */
 export function createMetricProducer(): PeerMetricProducer {
-  const peers = new Set<Peer>();
+  const peers = new ExportedPeers();
   const startTime = now();
   return {
-    add: (peer) => enroll(peers, peersOf(peer), () => undefined),
+    add: (peer) => peers.add(peersOf(peer)),
     collect: async () => {
-      const collected = [...(await collectAll(peers))].filter(([, { samples }]) => samples.length > 0);
+      const collected = [...(await peers.collect())].filter(([, { samples }]) => samples.length > 0);
       const times = { startTime, endTime: now() };
       const metrics = collected.map(([name, metric]) => ({
         descriptor: { name, description: metric.help, unit: '', valueType: double },

@@ -4,7 +4,7 @@ import type { Metric } from '../api/metrics.js';
 import type { Peer } from '../api/peer.js';
 import { catalog } from '../metrics/catalog.js';
 import { seriesOf } from './prometheus-text.js';
-import { collectAll, enroll, peersOf, type MetricsRegistration } from './sources.js';
+import { ExportedPeers, peersOf, type MetricsRegistration } from './sources.js';
 
 /** The methods of a `prom-client` `Registry` that {@link registerPromClient} uses. */
 export interface PromClientRegistry {
@@ -15,13 +15,20 @@ export interface PromClientRegistry {
 
 /** The peers of one registry. A registry accepts each name once, so they share its metric objects. */
 class Collector {
-  readonly peers = new Set<Peer>();
+  readonly peers: ExportedPeers;
   readonly metrics = new Map(Object.entries(catalog).map(([name, about]) => [name, this.#metric(name, about)]));
   #collecting: Promise<ReadonlyMap<string, Metric>> | undefined;
 
+  constructor(registry: PromClientRegistry) {
+    this.peers = new ExportedPeers(() => {
+      for (const [name, metric] of this.metrics)
+        if (registry.getSingleMetric(name) === metric) registry.removeSingleMetric(name);
+    });
+  }
+
   /** A registry asks all metrics at once, and they share one collection. */
   #collect(): Promise<ReadonlyMap<string, Metric>> {
-    return (this.#collecting ??= collectAll(this.peers).finally(() => (this.#collecting = undefined)));
+    return (this.#collecting ??= this.peers.collect().finally(() => (this.#collecting = undefined)));
   }
 
   #metric(name: string, { type, help }: Pick<Metric, 'type' | 'help'>): object {
@@ -52,16 +59,13 @@ const collectors = new WeakMap<PromClientRegistry, Collector>();
 export function registerPromClient(peer: Peer | readonly Peer[], registry: PromClientRegistry): MetricsRegistration {
   const peers = peersOf(peer);
   checkMethods('registry', registry ?? null, ['registerMetric', 'getSingleMetric', 'removeSingleMetric']);
-  const collector = collectors.get(registry) ?? new Collector();
+  const collector = collectors.get(registry) ?? new Collector(registry);
   collectors.set(registry, collector);
   const { metrics } = collector;
   for (const [name, metric] of metrics)
     if ((registry.getSingleMetric(name) ?? metric) !== metric)
       throw invalid('registry', `already has a metric named ${name}`);
-  const registration = enroll(collector.peers, peers, () => {
-    for (const [name, metric] of metrics)
-      if (registry.getSingleMetric(name) === metric) registry.removeSingleMetric(name);
-  });
+  const registration = collector.peers.add(peers);
   for (const [name, metric] of metrics)
     if (registry.getSingleMetric(name) === undefined) registry.registerMetric(Object.assign(metric, { name }) as never);
   return registration;

@@ -25,11 +25,6 @@ export function optionsOf<T extends object>(given: T | undefined, known: Record<
   return given;
 }
 
-/** Collects the metrics of several peers, and merges them as {@link mergeMetrics} does. */
-export async function collectAll(peers: Iterable<Peer>): Promise<ReadonlyMap<string, Metric>> {
-  return mergeMetrics(await Promise.all([...peers].map((peer) => peer.metrics())));
-}
-
 /**
  * Merges the metrics of several peers, with the labels `cluster_id` and `peer` on every series. Of peers with equal
  * labels, such as a failed one and its replacement, the last counts: duplicate series would fail the whole scrape.
@@ -52,29 +47,41 @@ export interface MetricsRegistration extends Disposable {
   close(): void;
 }
 
-/**
- * Adds peers to an exporter's set until they close, or the registration does.
- *
- * @param onEmpty called when the last peer has left the set
- * @throws CoterieError ERR_CLOSED if a peer is closed
- */
-export function enroll(exported: Set<Peer>, peers: readonly Peer[], onEmpty: () => void): MetricsRegistration {
-  const hooks = new Map<Peer, Disposable>();
-  const remove = (peer: Peer): void => {
-    hooks.get(peer)?.[Symbol.dispose]();
-    if (hooks.delete(peer) && exported.delete(peer) && exported.size === 0) onEmpty();
-  };
-  const close = (): void => peers.forEach(remove);
-  try {
-    for (const peer of peers)
-      hooks.set(
-        peer,
-        peer.onClose(() => remove(peer)),
-      );
-  } catch (error) {
-    for (const hook of hooks.values()) hook[Symbol.dispose]();
-    throw error;
+/** The peers of one exporter. A peer stays until it closes, or until all its registrations have. */
+export class ExportedPeers {
+  /** The close hook of each peer of each registration. */
+  readonly #hooks = new Map<Disposable, Peer>();
+  readonly #onEmpty: (() => void) | undefined;
+
+  /** @param onEmpty called when the last peer has left */
+  constructor(onEmpty?: () => void) {
+    this.#onEmpty = onEmpty;
   }
-  for (const peer of peers) exported.add(peer);
-  return { close, [Symbol.dispose]: close };
+
+  /** @throws CoterieError ERR_CLOSED if a peer is closed */
+  add(peers: readonly Peer[]): MetricsRegistration {
+    const hooks: Disposable[] = [];
+    const close = (): void => hooks.forEach((hook) => this.#remove(hook));
+    try {
+      for (const peer of peers) {
+        const hook: Disposable = peer.onClose(() => this.#remove(hook));
+        hooks.push(hook);
+        this.#hooks.set(hook, peer);
+      }
+    } catch (error) {
+      close();
+      throw error;
+    }
+    return { close, [Symbol.dispose]: close };
+  }
+
+  /** Collects the metrics of all peers, and merges them as {@link mergeMetrics} does. */
+  async collect(): Promise<ReadonlyMap<string, Metric>> {
+    return mergeMetrics(await Promise.all([...new Set(this.#hooks.values())].map((peer) => peer.metrics())));
+  }
+
+  #remove(hook: Disposable): void {
+    hook[Symbol.dispose]();
+    if (this.#hooks.delete(hook) && this.#hooks.size === 0) this.#onEmpty?.();
+  }
 }
