@@ -57,6 +57,11 @@ describe('flags, variables and files', () => {
     expect((await plan(`--config ${file('c.json', JSON.stringify(options))}`)).peer).toMatchObject(options);
   });
 
+  test.each(['secretFile', 'secret-file'])("an account's secret can come from %s", async (key) => {
+    const config = file('c.yaml', `clients:\n  r: { ${key}: ${file('secret', secret)}, roles: { '': read } }`);
+    expect((await plan(`${member} --config ${config}`)).peer.clients).toEqual({ r: { secret, roles: { '': 'read' } } });
+  });
+
   test.each([
     ['dataDri: d', /^dataDri in .* did you mean dataDir\?/],
     ['data_dir: d', /did you mean dataDir\?/],
@@ -65,6 +70,10 @@ describe('flags, variables and files', () => {
     ['name: a\nname: b', /line 2: duplicate key/],
     ['name: [a]', /must be a single value/],
     ['secret:', /has no value/],
+    ['dataDir:', /has no value/],
+    ["dns: ''", /has no value/],
+    ['cluster: { id: }', /has no value/],
+    ['dataDir: ~/data', /dataDir in .* starts with ~/],
     ['', /is empty/],
   ])('the file %j is refused', async (text, message) => {
     await expect(plan(`--config ${file('c.yaml', text)}`)).rejects.toThrow(message);
@@ -75,6 +84,8 @@ describe('flags, variables and files', () => {
     ['--secret x', 'COTERIE_SECRET or --secret-file'],
     ['--ca-file=', '--ca-file is empty'],
     ['--data-dir=', '--data-dir is empty'],
+    ['--data-dir=~/data', '--data-dir starts with ~'],
+    ['--data-dir=~/data --listen-client-urls http://127.0.0.1:2379', '--data-dir starts with ~'],
     ['--name --cluster x', '--name needs a value'],
     ['serve.yaml', 'pass a file with --config'],
     ['--listen ws://127.0.0.1:7001', 'must be HOST:PORT'],

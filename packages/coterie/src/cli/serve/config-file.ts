@@ -52,8 +52,7 @@ export async function readConfigFile(argument: string, path: string, warn: (mess
       const origin = `${prefix}${key} in ${path}`;
       const name = settingOf(key, known, origin);
       if (value === null || value === '') {
-        // etcd's sample file lists every key without a value. A template that lost a secret must not go unnoticed.
-        if (/secret|clients|peers|join/.test(name)) throw invalid(origin, 'has no value');
+        if (needsValue(name, items)) throw invalid(origin, 'has no value');
       } else if (name === 'listen' && isMapping(value)) {
         const { host = '127.0.0.1', port, ...rest } = value;
         visit(rest, listenKeys, `${key}.`);
@@ -68,6 +67,15 @@ export async function readConfigFile(argument: string, path: string, warn: (mess
   };
   visit(items, topLevel, '');
   return source;
+}
+
+/**
+ * A template that lost a value must not start an unsecured member, an empty one or a second cluster. Other keys can be
+ * empty, as most are in etcd's sample file, including `data-dir`.
+ */
+function needsValue(name: string, file: object): boolean {
+  if (name === 'data-dir') return !Object.keys(file).some((key) => Object.hasOwn(etcdFlags, key));
+  return /secret|clients|peers|join|^(dns|cluster|name)$/.test(name);
 }
 
 function settingOf(key: string, known: Keys, origin: string): string {

@@ -30,7 +30,7 @@ const probeTimeoutMs = 3_000;
  */
 export async function etcdPlacement(settings: Settings, logger: Logger): Promise<Placement> {
   const name = settings.text('name') ?? defaultName;
-  const dataDir = settings.text('data-dir') ?? `${name}.etcd`;
+  const dataDir = settings.path('data-dir') ?? `${name}.etcd`;
   const state = settings.choice('initial-cluster-state', ['new', 'existing']) ?? 'new';
   const initial = initialCluster(settings);
   // If the directory cannot be inspected, `openPeer` reports why, or repairs it.

@@ -67,9 +67,11 @@ async function clientsOf(settings: Settings): Promise<unknown> {
   const clients = settings.raw('clients');
   if (!isMapping(clients)) return clients;
   const accounts = Object.entries(clients).map(async ([name, account]) => {
-    if (!isMapping(account) || !('secretFile' in account)) return [name, account] as const;
-    const { secretFile, ...rest } = account;
-    const argument = `clients.${name}.secretFile`;
+    if (!isMapping(account)) return [name, account] as const;
+    const key = 'secret-file' in account ? 'secret-file' : 'secretFile';
+    const { [key]: secretFile, ...rest } = account;
+    if (secretFile === undefined) return [name, account] as const;
+    const argument = `clients.${name}.${key}`;
     if (typeof secretFile !== 'string' || 'secret' in rest) throw invalid(argument, 'must be a path, without secret');
     return [name, { ...rest, secret: await readSecretFile(argument, secretFile) }] as const;
   });

@@ -48,7 +48,7 @@ export async function ownPlacement(settings: Settings): Promise<Placement> {
   const advertise = known ?? (dialed && `${tls === undefined ? 'ws' : 'wss'}://${hostAndPort(dialed)}`);
   return {
     ...{ name, listen, tls, advertise, join },
-    dataDir: settings.text('data-dir') ?? defaultDataDir(name ?? defaultName),
+    dataDir: settings.path('data-dir') ?? defaultDataDir(name ?? defaultName),
     clusterId: settings.text(settings.first('cluster', 'initial-cluster-token') ?? 'cluster') ?? defaultClusterId,
     peers: alone ? { [name!]: advertise! } : peers,
   };

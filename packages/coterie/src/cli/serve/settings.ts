@@ -62,6 +62,13 @@ export class Settings {
     return value === undefined ? undefined : this.#textOf(name, value);
   }
 
+  /** A shell does not expand `~` in a file or after `=`. The data would go to a directory of that name. */
+  path(name: SettingName): string | undefined {
+    const text = this.text(name);
+    if (text === undefined || !/^~([\\/]|$)/.test(text)) return text;
+    throw invalid(this.origin(name), 'starts with ~, which is not expanded here: write the full path');
+  }
+
   /** Accepts the spellings of Go's flags, as etcd does. */
   boolean(name: SettingName): boolean | undefined {
     const text = this.text(name);
