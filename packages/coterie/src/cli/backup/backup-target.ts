@@ -1,7 +1,7 @@
 import { CoterieError, invalid } from '@coterie/errors';
 import { systemRandom } from '@coterie/system';
-import { rmSync } from 'node:fs';
-import { open, realpath, rename, stat, type FileHandle } from 'node:fs/promises';
+import { fstatSync, rmSync, type Stats } from 'node:fs';
+import { lstat, open, realpath, rename, stat, type FileHandle } from 'node:fs/promises';
 import { dirname, sep } from 'node:path';
 
 /** Where a backup is written. Disposal discards what was not committed. */
@@ -23,6 +23,9 @@ export async function openTarget(path: string): Promise<BackupTarget> {
   const existing = await stat(path).catch(() => undefined);
   if (path === '' || path.endsWith('/') || path.endsWith(sep) || existing?.isDirectory() === true)
     throw invalid('FILE', `must name a file, not the directory '${path}'`);
+  if (existing === undefined && (await lstat(path).catch(() => undefined))?.isSymbolicLink() === true)
+    throw invalid('FILE', `${path} is a link to a file that does not exist: pass the path of that file`);
+  if (existing !== undefined && isOutputPipe(existing)) return standardOutput();
   try {
     // A rename would replace a pipe or a device instead of writing to it.
     if (existing !== undefined && !existing.isFile()) return device(path, await open(path, 'w'));
@@ -31,6 +34,12 @@ export async function openTarget(path: string): Promise<BackupTarget> {
     const cause = (error as NodeJS.ErrnoException).code === 'ENOENT' ? 'its directory does not exist' : undefined;
     throw invalid('FILE', `${path} cannot be created: ${cause ?? (error as Error).message}`, error);
   }
+}
+
+/** Whether a path such as `/dev/fd/1` is the pipe of standard output, where the summary would damage the backup. */
+function isOutputPipe(file: Stats): boolean {
+  const output = fstatSync(process.stdout.fd);
+  return (file.isFIFO() || file.isSocket()) && file.dev === output.dev && file.ino === output.ino;
 }
 
 /** Writes beside the file, so that an older backup stays intact until one rename replaces it. */
