@@ -58,6 +58,7 @@ export const optionTable = {
   verify: { type: 'boolean', about: 'verify the hash chain of the audit log' },
   learner: { type: 'boolean', about: 'keep the new member a learner, which does not vote' },
   'data-dir': { type: 'string', takes: 'DIR', about: 'data directory of a stopped peer' },
+  config: { type: 'string', takes: 'FILE', about: "the configuration file of 'serve' (default: COTERIE_CONFIG)" },
   consistency: { type: 'string', takes: 'LEVEL', about: 'linearizable (default), or serializable without a quorum' },
   peers: { type: 'string', takes: 'NAME=URL,…', about: 'the member list (default: the one it is first started with)' },
   'bump-revisions': { type: 'string', takes: 'N', about: "added to the backup's revision (default: 1000000000)" },

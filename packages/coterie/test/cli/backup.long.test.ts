@@ -101,6 +101,39 @@ test('a backup passes through pipes, and keeps its cluster id', async () => {
   expect(await run({}, restore, bytes)).toMatchObject({ code: 2, err: expect.stringMatching(/--data-dir .* data/) });
 });
 
+test.runIf(process.platform === 'linux')('another name of standard output receives only the backup', async () => {
+  const { out } = await start(env, ['backup', '/dev/fd/1'], ['sh', '-c', '"$@" | cat', 'sh']).ended;
+  expect((await run({}, ['verify', '-'], Buffer.from(out, 'latin1'))).code).toBe(0);
+});
+
+test('a link to a missing file is not replaced', async () => {
+  const link = path.join(directory(), 'latest');
+  fs.symlinkSync('unmounted/shop.backup', link);
+  expect(await run(env, ['backup', link])).toMatchObject({ code: 2, err: expect.stringContaining('link') });
+  expect(fs.readlinkSync(link)).toBe('unmounted/shop.backup');
+});
+
+test.each(['flag', 'variable'])("restore reads serve's configuration file from its %s", async (source) => {
+  const [config, dataDir] = [path.join(directory(), 'serve.json'), directory()];
+  const peers = { b: 'ws://127.0.0.1:7001', c: 'ws://127.0.0.1:7002' };
+  fs.writeFileSync(config, JSON.stringify({ name: 'b', dataDir, cluster: { id: 'new', peers } }));
+  const args = ['restore', await backedUp(), ...(source === 'flag' ? ['--config', config] : [])];
+  const variables = source === 'flag' ? {} : { COTERIE_CONFIG: config };
+  const { out } = await start(variables, args, ['sh', '-c', 'cd "$0" && exec "$@"', directory()]).ended;
+  expect(out).toMatch(/serve --config \S+ --name b --cluster new /);
+  expect(fs.existsSync(path.join(dataDir, 'IDENTITY'))).toBe(true);
+});
+
+test('restore needs a name where serve would derive one from the host', async () => {
+  const ended = await run({ COTERIE_DNS: 'svc.test' }, ['restore', await backedUp(), '--data-dir', directory()]);
+  expect(ended).toMatchObject({ code: 2, err: expect.stringContaining('--name is missing') });
+});
+
+test('without a member list, restore says how to add members', async () => {
+  const { out } = await run({}, ['restore', await backedUp(), '--data-dir', directory()]);
+  expect(out).toContain('same --peers from the first start');
+});
+
 test('a damaged or foreign file is refused, and restores nothing', async () => {
   const bytes = fs.readFileSync(await backedUp());
   const cases = [

@@ -25,8 +25,11 @@ export const verifyCommand: CommandSpec = {
 export const restoreCommand: CommandSpec = {
   summary: 'create a data directory from a backup',
   offline: true,
-  usage: ['restore FILE|- [--name NAME] [--data-dir DIR] [--cluster ID] [--peers NAME=URL,…]'],
-  options: ['name', 'data-dir', 'cluster', 'peers', 'bump-revisions', 'json'],
+  usage: [
+    'restore FILE|- [--name NAME] [--data-dir DIR] [--cluster ID] [--peers NAME=URL,…]',
+    'restore FILE|- --config FILE',
+  ],
+  options: ['config', 'name', 'data-dir', 'cluster', 'peers', 'bump-revisions', 'json'],
   optionHelp: {
     name: 'the member that will use the directory (default: COTERIE_NAME, or default)',
     'data-dir': 'an empty or new directory (default: COTERIE_DATA_DIR, or NAME.coterie)',

@@ -1,24 +1,32 @@
+import { invalid } from '@coterie/errors';
 import { readBackup } from '@coterie/mvcc';
 import { restoreBackup } from '@coterie/peer';
 import { Readable } from 'node:stream';
 import type { Command } from '../command.js';
+import { printError } from '../errors.js';
 import { invocation, shellWord } from '../invocation.js';
+import type { Options } from '../options.js';
 import { numberOption } from '../quantities.js';
 import { defaultClusterId, defaultDataDir, defaultName } from '../serve/defaults.js';
 import { withFlagNames } from '../serve/flag-names.js';
 import { peersOf } from '../serve/placement.js';
 import { Settings } from '../serve/settings.js';
-import { coterieVariables } from '../serve/sources.js';
+import { coterieVariables, fileOf } from '../serve/sources.js';
 import { environment } from '../system-process.js';
 import { withBackup } from './backup-source.js';
 import { keysText } from './summary.js';
 
+/** A member that first starts without a list keeps a list of one, and refuses members that have a longer one. */
+const moreMembers =
+  'For more members, give all the same --peers from the first start, or start the others with --join.';
+
 export const restore: Command = async ({ operands: [file = ''], options, out }) => {
-  const flags = new Map(Object.entries(options).map(([name, value]) => [name, { origin: `--${name}`, value }]));
-  // With the variables of `serve`, both commands use the same directory in a container.
-  const settings = new Settings([flags, coterieVariables(environment, () => undefined)]);
+  const settings = await serveSettings(options);
+  const finder = settings.first('join', 'dns');
+  if (finder !== undefined && !settings.has('name'))
+    throw invalid('--name', `is missing: with ${settings.origin(finder)}, pass the same name to restore and to serve`);
   const name = settings.text('name') ?? defaultName;
-  const dataDir = settings.text('data-dir') ?? defaultDataDir(name);
+  const dataDir = settings.path('data-dir') ?? defaultDataDir(name);
   const peers = peersOf(settings);
   const bumpRevisions = numberOption(options, 'bump-revisions');
   return withBackup('Restoring', file, async (source, signal) => {
@@ -28,14 +36,22 @@ export const restore: Command = async ({ operands: [file = ''], options, out }) 
     const report = await restoreBackup(from, { name, dataDir, cluster: { id, peers }, bumpRevisions, signal }).catch(
       (error: unknown) => Promise.reject(withFlagNames(error, settings) as Error),
     );
-    const list = peers === undefined ? '' : ` --peers ${shellWord(settings.text('peers')!)}`;
-    const start = `${invocation()} serve --name ${name} --cluster ${id} --data-dir=${shellWord(dataDir)}${list}`;
+    const config = settings.has('config') ? ` --config ${shellWord(settings.text('config')!)}` : '';
+    const list = peers === undefined ? '' : ` --peers ${shellWord(settings.list('peers')!.join(','))}`;
+    const place = `--name ${name} --cluster ${id} --data-dir=${shellWord(dataDir)}`;
     const text = `Restored ${keysText(report.keys)} into ${dataDir}. Revisions continue from ${report.revision}.
 Start this member with its usual settings, and then the others with empty directories. For example:
-  ${start}`;
+  ${invocation()} serve${config} ${place}${list}${peers === undefined ? `\n${moreMembers}` : ''}`;
     await out.line([text], { name, dataDir, clusterId: id, ...report });
   });
 };
+
+/** With the variables and the file of `serve`, both commands use the same directory. */
+async function serveSettings(options: Options): Promise<Settings> {
+  const flags = new Map(Object.entries(options).map(([name, value]) => [name, { origin: `--${name}`, value }]));
+  const own = [flags, coterieVariables(environment, printError)];
+  return new Settings([...own, ...(await fileOf(new Settings(own), printError))]);
+}
 
 /** Reads the header, and returns all chunks from the start. A pipe cannot be read twice. */
 async function peekClusterId(

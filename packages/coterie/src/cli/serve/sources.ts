@@ -30,7 +30,8 @@ export function hasOwnAddresses(settings: Settings): boolean {
   return settings.has('listen', 'advertise', 'peers', 'join', 'dns');
 }
 
-async function fileOf(settings: Settings, warn: Warn): Promise<readonly Source[]> {
+/** The configuration file that these settings name, as a list of at most one source. */
+export async function fileOf(settings: Settings, warn: Warn): Promise<readonly Source[]> {
   const name = settings.first('config', 'config-file');
   if (name === undefined) return [];
   const { readConfigFile } = await import('./config-file.js');
