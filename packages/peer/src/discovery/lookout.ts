@@ -92,7 +92,7 @@ export class Lookout {
     const rivals = [...this.#rivals.values()].map(({ member: { name, url, memberOf } }): PeerProblem => {
       const message =
         `two clusters share ${source.option} '${source.name}': '${name}' is a member of uid ${memberOf}, and this peer of uid ${uid}. ` +
-        'Their data differs. Keep one; stop the members of the other, empty their data directories and start them again';
+        'Their data differs. Stop the members of one, empty their data directories and start them again';
       return { name, url, reason: 'other-founding', message };
     });
     const { recordedUid = uid } = poller;

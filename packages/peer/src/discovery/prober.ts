@@ -33,7 +33,7 @@ export interface ProbePace {
 const probeTimeoutMs = 5000;
 /** Each probe costs both ends a handshake. Few at a time let a peer that is short of CPU finish them. */
 const inFlightMax = 3;
-/** A probe that takes longer than this delays the contact's next one, by its own duration. Timeouts double that delay. */
+/** A slower probe delays the contact's next one by its own duration. Timeouts double that delay. */
 const slowMs = 500;
 const backoffMsMax = 8000;
 const jitterMs = 50;
