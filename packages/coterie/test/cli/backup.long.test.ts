@@ -124,11 +124,6 @@ test.each(['flag', 'variable'])("restore reads serve's configuration file from i
   expect(fs.existsSync(path.join(dataDir, 'IDENTITY'))).toBe(true);
 });
 
-test('restore needs a name where serve would derive one from the host', async () => {
-  const ended = await run({ COTERIE_DNS: 'svc.test' }, ['restore', await backedUp(), '--data-dir', directory()]);
-  expect(ended).toMatchObject({ code: 2, err: expect.stringContaining('--name is missing') });
-});
-
 test('without a member list, restore says how to add members', async () => {
   const { out } = await run({}, ['restore', await backedUp(), '--data-dir', directory()]);
   expect(out).toContain('same --peers from the first start');

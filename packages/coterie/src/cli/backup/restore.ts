@@ -1,4 +1,3 @@
-import { invalid } from '@coterie/errors';
 import { readBackup } from '@coterie/mvcc';
 import { restoreBackup } from '@coterie/peer';
 import { Readable } from 'node:stream';
@@ -22,9 +21,6 @@ const moreMembers =
 
 export const restore: Command = async ({ operands: [file = ''], options, out }) => {
   const settings = await serveSettings(options);
-  const finder = settings.first('join', 'dns');
-  if (finder !== undefined && !settings.has('name'))
-    throw invalid('--name', `is missing: with ${settings.origin(finder)}, pass the same name to restore and to serve`);
   const name = settings.text('name') ?? defaultName;
   const dataDir = settings.path('data-dir') ?? defaultDataDir(name);
   const peers = peersOf(settings);
