@@ -29,7 +29,7 @@ export interface AdmissionContext {
 /** How a join arrived: over a link, which the transport has authenticated, or as a request. */
 export type JoinRoute = { readonly link: number } | Pick<TransportCaller, 'credential'>;
 
-/** The answer to a join. Undefined: there is none, because the sender's links already report the fault. */
+/** The answer to a join. Undefined: there is none, and the sender reports the fault or asks another way. */
 export type Admission =
   | { readonly edit: ConfEdit }
   | { readonly admitted: TrackedMember }
@@ -55,6 +55,8 @@ export function admit(join: Join, route: JoinRoute, context: AdmissionContext): 
   );
   const expected = named.length > 0 || (listed && !context.retired.includes(name));
   if ('link' in route && !(listed && route.link === position)) return undefined;
+  // The link of a removed founder gives no right to join. The sender also asks with a request, which shows what it has.
+  if ('link' in route && !expected && context.hasRequests) return undefined;
   if (!expected && !listed && unnamed.length === 0 && join.unlisted !== true) return undefined;
   if (incarnation === '' || (context.hasRequests && !mayJoin(route, named, expected)))
     return { refusal: 'a join needs cluster.secret, or members.add and a certificate for the name of the new member' };
@@ -79,7 +81,7 @@ export function holdsName(member: TrackedMember, url: string, electionTimeoutMs:
 
 /** A certificate for a host proves only that the sender may replace a member that already ran there. */
 function mayJoin(route: JoinRoute, named: readonly TrackedMember[], expected: boolean): boolean {
-  if ('link' in route) return expected;
+  if ('link' in route) return true;
   if (route.credential === 'host') return expected && named.every(({ incarnation }) => incarnation !== '');
   return route.credential === 'cluster' || (route.credential === 'name' && expected);
 }

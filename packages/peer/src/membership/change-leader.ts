@@ -145,7 +145,7 @@ export class ChangeLeader {
   #decide(message: ControlMessageOf<'change'>, request: Request, status: CoreStatus): CoterieError | undefined {
     const host = this.#host;
     const change = checkedRequest(message.change, message.name, (address) => host.checkAddress(address));
-    if (isApplied(change, host.directory.members, status.conf)) return undefined;
+    if (isApplied(change, host.directory.members, status.conf, status.applied)) return undefined;
     const members = this.#states(status).map((member) =>
       member.leader || request.answered.has(member.id) ? member : { ...member, healthy: false, caughtUp: false },
     );

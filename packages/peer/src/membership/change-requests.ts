@@ -36,11 +36,12 @@ export class ChangeRequests {
 
   begin(change: ChangeRequest): PendingChange {
     const host = this.#host;
+    const since = host.status().applied;
     let [nonce, basis, sentMs] = [0, '', -Infinity];
     const close = (): void => void this.#refusals.delete(nonce);
     const poll = (): boolean | CoterieError => {
       const { conf, term } = host.status();
-      if (isApplied(change, host.directory.members, conf)) return true;
+      if (isApplied(change, host.directory.members, conf, since)) return true;
       // With another leader or configuration it is a new request, for which the members' health is checked again.
       if (basis !== `${term} ${host.directory.version}`) {
         close();

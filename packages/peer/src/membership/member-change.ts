@@ -47,13 +47,17 @@ export function checkedRequest(given: unknown, sender: string, checkAddress: (ad
   return { kind: 'describe', name: sender, url: url as string, zone: isZone(zone) ? zone : undefined };
 }
 
-/** Whether a configuration already has the result of a change. This makes every change idempotent. */
-export function isApplied(change: ChangeRequest, members: readonly Member[], conf: ConfState): boolean {
+/**
+ * Whether a configuration already has the result of a change. This makes every change idempotent.
+ *
+ * @param since a removal up to this log index does not count: the name may have rejoined and been dropped after it
+ */
+export function isApplied(change: ChangeRequest, members: readonly Member[], conf: ConfState, since: number): boolean {
   if (conf.votersOutgoing.length > 0) return false;
   const named = members.filter(({ name }) => name === change.name);
   const newest = named.at(-1);
   if (change.kind === 'remove')
-    return newest === undefined && removalsOf(members).names.some(([name]) => name === change.name);
+    return newest === undefined && removalsOf(members).names.some(([name, at]) => name === change.name && at > since);
   if (newest === undefined) return false;
   switch (change.kind) {
     case 'add':

@@ -79,7 +79,9 @@ describe('a join', () => {
     expect(admitted(added, { name: 'd' }, { credential: 'host' })).toMatchObject(refusal(/cluster\.secret/));
     expect(admitted(added, { name: 'd' }, { credential: 'name' })).toMatchObject({ edit: { remove: [9] } });
     expect(admitted(three, { name: 'billing' })).toMatchObject(refusal(/name of a client/));
-    expect(admitted(three.slice(0, 2), { name: 'c' }, { link: 3 }, { retired: ['c'] })).toHaveProperty('refusal');
+    expect(admitted(three.slice(0, 2), { name: 'c' }, { link: 3 }, { retired: ['c'] })).toBeUndefined();
+    const retired = { retired: ['c'], sameList: true };
+    expect(admitted(three.slice(0, 2), { name: 'c' }, { credential: 'name' }, retired)).toHaveProperty('refusal');
   });
 
   test('is refused with a bad name or address, the address of a live member, or 64 members', () => {

@@ -1,0 +1,68 @@
+import { MemoryNetwork } from '@coterie/raft';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import path from 'node:path';
+import { afterEach, describe, expect, onTestFinished, test } from 'vitest';
+import { openPeer, type Peer, type PeerOptions } from '../../src/index.js';
+import { roster, untilProblem, untilRoster } from './growing-cluster.js';
+
+const opened: Peer[] = [];
+afterEach(() => Promise.all(opened.splice(0).map((peer) => peer.close())));
+
+type Open = (name: string, cluster: object, more?: Partial<PeerOptions>) => Promise<Peer>;
+
+function opener(): Open {
+  const network = new MemoryNetwork();
+  return async (name, cluster, more) => {
+    const options = { name, transport: network.transport(), advertise: `memory://${name}`, electionTimeoutMs: 300 };
+    const peer = await openPeer({ ...options, ...more, cluster: { id: 'x', ...cluster } as PeerOptions['cluster'] });
+    opened.push(peer);
+    return peer;
+  };
+}
+
+const join = ['memory://a'];
+const alone = { peers: { a: 'memory://a' } };
+
+test('a founder that has just left rejoins with an empty directory', async () => {
+  const open = opener();
+  const peers = { a: 'memory://a', b: 'memory://b' };
+  const [a, b] = await Promise.all([open('a', { peers }), open('b', { peers })]);
+  await b.leave();
+  await (await open('b', { peers })).ready();
+  await untilRoster(a, 'a b');
+});
+
+test('a name that was removed, rejoined and was dropped can be removed again', async () => {
+  const dataDir = mkdtempSync(path.join(tmpdir(), 'coterie-members-'));
+  onTestFinished(() => rmSync(dataDir, { recursive: true, force: true }));
+  const open = opener();
+  const a = await open('a', alone, { autopilot: { voters: 1, minVoters: 1, deadAfterMs: 1000 } });
+  await a.members.remove('b');
+  const b = await open('b', { join }, { dataDir });
+  await b.ready();
+  await b.close();
+  await untilRoster(a, 'a');
+  await a.members.remove('b');
+  await expect((await open('b', { join }, { dataDir })).ready()).rejects.toMatchObject({ code: 'ERR_REMOVED' });
+});
+
+describe('the reason is reported', () => {
+  test('when cluster.join has only the address of the peer itself', async () => {
+    const a = await opener()('a', { join });
+    await untilProblem(a, /only this peer's own address/);
+    await expect(a.ready({ timeoutMs: 50 })).rejects.toThrow(/^no leader within \d+ ms\. .*cluster\.peers/);
+  });
+
+  test('when the last voter leaves, or leadership is transferred to a learner', async () => {
+    const open = opener();
+    const a = await open('a', alone);
+    await (await open('l', { join }, { learner: true })).ready();
+    await expect(a.leave()).rejects.toMatchObject({
+      ...{ code: 'ERR_CONFLICT', outcome: 'not-applied' },
+      message: "'a' cannot leave: it is the last voter",
+    });
+    await expect(a.transferLeadership({ to: 'l' })).rejects.toThrow(/'l' is a learner.*promote/);
+    expect(roster(a)).toBe('a l?');
+  });
+});
