@@ -148,8 +148,11 @@ export class PeerHandle extends KvHandle implements Peer {
     try {
       await (engine.changeMembers?.({ kind: 'demote', name }, control) ?? unsupported());
     } catch (error) {
-      if (error instanceof CoterieError && error.code === 'ERR_REMOVED') return this.close();
-      throw error;
+      if (!(error instanceof CoterieError)) throw error;
+      if (error.code === 'ERR_REMOVED') return this.close();
+      if (error.code !== 'ERR_CONFLICT') throw error;
+      const message = error.message.replace(`cannot demote '${name}'`, `'${name}' cannot leave`);
+      throw new CoterieError('ERR_CONFLICT', { message, outcome: 'not-applied', retryable: error.retryable });
     }
     let removal: Promise<null> | undefined;
     this.#beforeStop = async () => {

@@ -1,8 +1,9 @@
-import type { CoterieError } from '@coterie/errors';
+import { CoterieError } from '@coterie/errors';
 import type { NodeId, TransportCaller } from '@coterie/raft';
 import type { Identity } from '../data-dir/identity.js';
 import { mayBootstrap } from '../membership/identity-check.js';
 import { Joiner, type JoinerHost } from '../membership/joiner.js';
+import { isSameUrl } from '../membership/member-url.js';
 import { refusingPeers } from '../membership/reconnector.js';
 import { UrlJoiner } from '../membership/url-joiner.js';
 import type { ControlMessage } from '../network/control-message.js';
@@ -58,6 +59,7 @@ export class Joining {
     const reason = after?.code === 'ERR_CORRUPT' ? 'rolled-back' : 'not-admitted';
     const tick = (): void =>
       during(() => {
+        this.#reportOwnSeed(seeds());
         if (after !== undefined) view.problems.report({ name: identity.name, reason }, after);
         if (this.#joiner !== undefined && this.#caller !== undefined && byUrl.knowsLeader) this.#joiner.changed = true;
         this.#joiner?.tick();
@@ -113,6 +115,18 @@ export class Joining {
         host.refuse(error);
       },
     };
+  }
+
+  /** All replicas were given the same `cluster.join`, the first one too. Discovery reports its own state. */
+  #reportOwnSeed(seeds: readonly Destination[]): void {
+    const { parts, view } = this.#host;
+    if (parts.discovery !== undefined || seeds.length === 0) return;
+    if (!seeds.every(({ address }) => isSameUrl(address, view.directory.url))) return;
+    const message =
+      "cluster.join has only this peer's own address, and a peer with cluster.join never bootstraps: list other " +
+      'members, or start the first member with cluster.peers instead';
+    const error = new CoterieError('ERR_NO_LEADER', { message });
+    view.problems.report({ name: parts.name, reason: 'not-admitted' }, error);
   }
 
   /** The listed peers are asked by address only if their links may not lead to the leader. */

@@ -80,6 +80,10 @@ export async function transfer(
   control: CallControl,
 ): Promise<null> {
   const to = name === undefined ? 0 : memberNamed(members, name);
+  if (node.status().conf.learners.includes(to)) {
+    const message = `'${name}' is a learner, which cannot lead: promote it first`;
+    throw new CoterieError('ERR_NO_LEADER', { message });
+  }
   await deadlines.run<undefined>('transferLeadership', control, timing.requestTimeoutMs, (resolve, reject) =>
     startTransfer(node, timing, to, resolve, reject),
   );

@@ -42,7 +42,7 @@ export function noLeaderError(
 ): CoterieError {
   // Only a bootstrap needs all peers.
   const first = member ? '' : ' (a new cluster starts only when all its peers are connected)';
-  const message = `no leader within ${timeoutMs} ms${first}. ${problems.describe()}`;
+  const message = `no leader within ${Math.round(timeoutMs)} ms${first}. ${problems.describe()}`;
   const known = outcome === undefined ? {} : { outcome };
   return new CoterieError('ERR_NO_LEADER', { message, problems: problems.shown(), cause, ...known });
 }
