@@ -8,6 +8,8 @@ import { NotedLeases } from './noted-leases.js';
 const keys = Array.from({ length: 12 }, (_, i) => `leased/${String(i).padStart(2, '0')}`);
 /** In ms. All are over soon after the faults, so that a run ends without leases. */
 const timesToLive = [150, 400, 1000, 3000, 8000];
+/** Keys that expire together: more than one expiry command holds. */
+const burstKeys = 300;
 /** Handles and leases that one client remembers. */
 const rememberedMax = 16;
 
@@ -26,10 +28,13 @@ export class SimLeases {
   readonly #noted: NotedLeases;
   #given = 0;
   #over = false;
+  #bursts: number;
 
   constructor(world: SimWorld, seed: number) {
     this.#world = world;
     this.#noted = new NotedLeases(world);
+    // A burst changes the course of the whole run, so only one seed in five has them.
+    this.#bursts = [6, 7].includes(seed % 10) ? 2 : 0;
     const { leaseClients, simulatedMs } = world.parameters;
     for (let i = 0; i < leaseClients; i++) {
       this.#keepActing(new LeaseClient(`l${i}`, new SeededRandom(Math.imul(seed, 0x2545f491) ^ (0x1ea5e + i)), this));
@@ -57,6 +62,11 @@ export class SimLeases {
   /** No two leases have the same id, so that it says which one is spoken of. */
   nextId(): number {
     return ++this.#given;
+  }
+
+  /** Whether the run has another burst left. */
+  takeBurst(): boolean {
+    return this.#bursts-- > 0;
   }
 
   made(id: number): void {
@@ -111,6 +121,7 @@ class LeaseClient {
     if (draw < 0.2) await this.#grant(member);
     else if (draw < 0.26) await this.#attach(member);
     else if (draw < 0.52) await this.#putLeased(member);
+    else if (draw < 0.57 && this.#shared.takeBurst()) await this.#putBurst(member);
     else if (draw < 0.62) await this.#putOwn(member);
     else if (draw < 0.7) await this.#put(member, 'keep');
     else if (draw < 0.74) await this.#put(member, 0);
@@ -159,6 +170,18 @@ class LeaseClient {
     const { leases } = this.#shared.world;
     leases.putting(value, { lease: 'own', untilMs: leases.logTimeMs + ttlMs });
     await this.#shared.kv(member).put(this.random.pick(keys), value, { ttlMs, timeoutMs: this.#waitLimitMs });
+  }
+
+  async #putBurst(member: ClientHost): Promise<void> {
+    const ttlMs = this.random.pick(timesToLive);
+    const { leases } = this.#shared.world;
+    const kv = this.#shared.kv(member);
+    const puts = Array.from({ length: burstKeys }, (_, at) => {
+      const value = this.#newValue();
+      leases.putting(value, { lease: 'own', untilMs: leases.logTimeMs + ttlMs });
+      return kv.put(`leased/burst/${at}`, value, { ttlMs, timeoutMs: this.#waitLimitMs });
+    });
+    await Promise.all(puts);
   }
 
   /** @param lease 0: none */
