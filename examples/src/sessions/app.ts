@@ -66,7 +66,10 @@ const loggedIn: RequestHandler = (req, res, next) => {
 // A real shop checks a password here.
 app.post('/login/:user', (req, res, next) => {
   req.session.regenerate((error: unknown) => {
-    if (error) return next(error);
+    if (error) {
+      next(error);
+      return;
+    }
     req.session.user = req.params.user;
     // Saved before the response starts, so that the next request finds the session on any replica.
     req.session.save((failure: unknown) => (failure ? next(failure) : res.json({ user: req.params.user })));

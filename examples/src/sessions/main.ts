@@ -33,7 +33,7 @@ function start(name: string): void {
   const execArgv = ['--import', new URL('../job-runner/end-with-parent.js', import.meta.url).href];
   replicas.set(
     name,
-    fork(new URL('app.js', import.meta.url), { env: { ...process.env, ...shared, ...own }, execArgv }),
+    fork(new URL('./app.js', import.meta.url), { env: { ...process.env, ...shared, ...own }, execArgv }),
   );
 }
 
@@ -56,9 +56,10 @@ async function call(name: string, method: string, route: string, body?: object):
  * Repeats a GET while the replica is starting, the cluster is electing a leader, or the answer is not the wanted one.
  */
 async function get(name: string, route: string, wanted = (_: Answer) => true): Promise<Answer> {
-  for (const until = performance.now() + patienceMs; performance.now() < until; await sleep(50)) {
+  for (const until = performance.now() + patienceMs; performance.now() < until;) {
     const answer = await call(name, 'GET', route).catch(() => undefined);
     if (answer !== undefined && answer.status !== 503 && wanted(answer)) return answer;
+    await sleep(50);
   }
   throw new Error(`${name} did not answer ${route} as expected within ${patienceMs} ms`);
 }
@@ -73,8 +74,9 @@ const user = (name: string) => get(name, '/me').then((answer) => answer.user ?? 
 const order = async (name: string) => (await call(name, 'POST', '/orders')).status;
 
 async function findLeader(): Promise<string> {
-  for (const until = performance.now() + patienceMs; performance.now() < until; await sleep(50)) {
+  for (const until = performance.now() + patienceMs; performance.now() < until;) {
     for (const name of names) if ((await get(name, '/ready')).leader === true) return name;
+    await sleep(50);
   }
   throw new Error(`no leader within ${patienceMs} ms`);
 }

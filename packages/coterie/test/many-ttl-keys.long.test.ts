@@ -1,5 +1,5 @@
 // EXPIRY_KEYS=1000000 runs this at full size.
-import { tracingChannel } from 'node:diagnostics_channel';
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { freePorts } from '@coterie/examples/free-ports';
 import { connect, createLocks, openPeer, type Peer, type TracedCall } from 'coterie';
 import { expect, onTestFinished, test, vi } from 'vitest';
@@ -32,7 +32,9 @@ test(
     const open = (at: number) =>
       openPeer({ name: `m${at}`, dataDir: `${dir}/${at}`, listen: { port: ports[at]! }, cluster, limits });
     const peers = await Promise.all([0, 1, 2].map(open));
-    onTestFinished(async () => void (await Promise.all(peers.map((peer) => peer.close()))));
+    onTestFinished(async () => {
+      await Promise.all(peers.map((peer) => peer.close()));
+    });
     await vi.waitFor(
       () => expect(peers.map((peer) => peer.status().featureLevel >= 6)).not.toContain(false),
       patiently,
@@ -90,10 +92,10 @@ test('getMany, ttl and expire obey roles and fences, and are traced', async () =
   expect(await lock.kv.ttl('in/k')).toBe(Infinity);
 
   const operations: string[] = [];
-  const { start } = tracingChannel<unknown, TracedCall>('coterie.call');
+  const start = 'tracing:coterie.call:start';
   const note = (call: unknown): void => void operations.push((call as TracedCall).operation);
-  start.subscribe(note);
-  onTestFinished(() => void start.unsubscribe(note));
+  subscribe(start, note);
+  onTestFinished(() => void unsubscribe(start, note));
   await peer.getMany(['in/k']);
   await peer.ttl('in/k');
   await peer.expire('in/k', { ttlMs: hourMs });

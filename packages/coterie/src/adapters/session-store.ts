@@ -22,8 +22,7 @@ export interface StoredSession {
 }
 
 /** A Node.js-style callback. */
-// eslint-disable-next-line @typescript-eslint/no-explicit-any -- Express and Fastify each declare their own session
-// type
+// eslint-disable-next-line @typescript-eslint/no-explicit-any -- each framework has its own session type
 export type SessionCallback<T = any> = (error: any, result?: T) => void;
 
 /**
@@ -73,7 +72,9 @@ export class CoterieStore extends session.Store {
 
   /** Deletes a session. */
   override destroy(id: string, callback?: SessionCallback<void>): void {
-    settle(callback, async () => void (await this.#kv.delete(id)));
+    settle(callback, async () => {
+      await this.#kv.delete(id);
+    });
   }
 
   /** Loads all sessions into memory, by id. */

@@ -64,7 +64,7 @@ export async function* keyPages(kv: Kv, prefix: string): AsyncGenerator<readonly
   }
 }
 
-function rangeAfter(prefix: string, gt: string | undefined): Range<string> {
+function rangeAfter(prefix: string, gt: string | undefined): Range {
   if (gt === undefined) return prefix === '' ? { all: true } : { prefix };
   return prefix === '' ? { gt } : { prefix, gt };
 }

@@ -23,7 +23,7 @@ export function coterieDriver(kv: AnyKv, options: CoterieDriverOptions = {}): Dr
   const { ttl: defaultTtl = 0, onWatchError = warn } = options;
   if (typeof defaultTtl !== 'number' || !(defaultTtl >= 0)) throw invalid('ttl', 'must be a number of seconds');
   if (typeof onWatchError !== 'function') throw invalid('onWatchError', 'must be a function');
-  const watches = new Set<Watch<string, string>>();
+  const watches = new Set<Watch>();
   return {
     name: 'coterie',
     options,
@@ -39,7 +39,9 @@ export function coterieDriver(kv: AnyKv, options: CoterieDriverOptions = {}): Dr
       const ttl = opts?.ttl ?? defaultTtl;
       await view.put(key, value, { ttlMs: ttl === 0 ? undefined : storedTtlMs(ttl * 1_000) });
     },
-    removeItem: async (key) => void (await view.delete(key)),
+    async removeItem(key) {
+      await view.delete(key);
+    },
     async getKeys(base = '') {
       const keys: string[] = [];
       for await (const page of keyPages(view, base)) keys.push(...page);
@@ -55,15 +57,13 @@ export function coterieDriver(kv: AnyKv, options: CoterieDriverOptions = {}): Dr
         .finally(() => watches.delete(watch));
       return () => watch.close();
     },
-    dispose: async () => void (await Promise.all([...watches].map((watch) => watch.close()))),
+    async dispose() {
+      await Promise.all([...watches].map((watch) => watch.close()));
+    },
   };
 }
 
-async function deliver(
-  watch: Watch<string, string>,
-  callback: WatchCallback,
-  onError: (error: unknown) => void,
-): Promise<void> {
+async function deliver(watch: Watch, callback: WatchCallback, onError: (error: unknown) => void): Promise<void> {
   try {
     for await (const { events } of watch) {
       for (const { type, entry } of events) {

@@ -59,7 +59,7 @@ export async function expireWith(
       const spec = { compare: [unchanged], success: [raw.op.put(key, value, { ttlMs })], failure: [raw.op.get(key)] };
       const { succeeded, revision, results } = await raw.txn(spec, left());
       if (succeeded) return { revision };
-      seen = results[0] as typeof seen;
+      seen = results[0];
       return { revision, refused: () => ({ revision, entry: seen }) };
     },
     pause: (ms) => pacer.sleep(ms, control.signal),
