@@ -20,6 +20,8 @@ export interface Hello {
   readonly id: NodeId;
   readonly cluster: string;
   readonly snapshot?: SnapshotMeta | undefined;
+  /** The name of a request's sender, which need not be a member. */
+  readonly caller?: string | undefined;
 }
 
 export function write(socket: net.Socket, kind: number, body: Uint8Array = new Uint8Array()): void {

@@ -5,7 +5,8 @@ import { decodeMessages, encodeMessages } from 'coterie/transport-ws';
 import { once } from 'node:events';
 import net from 'node:net';
 import { placeOf } from './address.js';
-import { type Frames, frames, kinds, readHello, readPosition, write, writeHello, writePosition } from './frames.js';
+import { answer, ask, receiveSnapshot } from './exchanges.js';
+import { frames, kinds, readHello, readPosition, write, writeHello } from './frames.js';
 
 /** What may wait for one peer; raft sends again what is dropped beyond it. */
 const waitingBytesMax = 32 << 20;
@@ -20,11 +21,13 @@ export class NetTransport implements raft.Transport {
   readonly #server = net.createServer((socket) => void this.#serve(this.#keep(socket))).on('error', () => {});
   #peers: ReadonlyMap<raft.NodeId, raft.TransportPeer> = new Map();
   #handler: raft.TransportHandler | undefined;
+  #id: raft.NodeId = 0;
   #closing: Promise<void> | undefined;
 
   async start(handler: raft.TransportHandler): Promise<void> {
     if (this.#closing !== undefined) throw new CoterieError('ERR_CLOSED', { message: 'the transport is closed' });
-    const { address } = handler.self;
+    const { id, address } = handler.self;
+    this.#id = id;
     await once(this.#server.listen(placeOf(address)), 'listening').catch((cause: unknown) => {
       throw new CoterieError('ERR_LISTEN', { message: `cannot listen on ${address}`, cause });
     });
@@ -34,6 +37,18 @@ export class NetTransport implements raft.Transport {
   setPeers(peers: readonly raft.TransportPeer[]): void {
     this.#peers = new Map(peers.map((peer) => [peer.id, peer]));
     for (const [id, link] of this.#links) if (!this.#peers.has(id) && this.#links.delete(id)) link.destroy();
+  }
+
+  setSelf({ id }: raft.TransportPeer): void {
+    this.#id = id;
+    for (const [to, link] of this.#links) if (this.#links.delete(to)) link.destroy();
+  }
+
+  async request(to: raft.RequestTarget, bytes: Uint8Array, opts: { signal: AbortSignal }): Promise<Uint8Array> {
+    if (this.#handler === undefined) throw new CoterieError('ERR_CLOSED', { message: 'the transport is not running' });
+    const socket = this.#keep(net.connect(placeOf(to.address)));
+    writeHello(socket, { id: this.#id, cluster: this.#handler.clusterId, caller: this.#handler.self.name });
+    return ask(socket, bytes, opts.signal);
   }
 
   send(to: raft.NodeId, messages: readonly raft.Message[]): void {
@@ -96,7 +111,7 @@ export class NetTransport implements raft.Transport {
     const [peer, handler] = [this.#peers.get(to), this.#handler];
     if (peer === undefined || handler === undefined) return undefined;
     const socket = this.#keep(net.connect({ ...placeOf(peer.address), noDelay: true }));
-    writeHello(socket, { id: handler.self.id, cluster: handler.clusterId, snapshot });
+    writeHello(socket, { id: this.#id, cluster: handler.clusterId, snapshot });
     return socket;
   }
 
@@ -110,11 +125,15 @@ export class NetTransport implements raft.Transport {
     socket.setTimeout(helloMs, () => socket.destroy());
     try {
       const incoming = frames(socket);
-      const { id, cluster, snapshot } = await readHello(incoming);
-      if (cluster !== this.#handler?.clusterId || !this.#peers.has(id)) return;
+      const { id, cluster, snapshot, caller } = await readHello(incoming);
+      const handler = this.#handler;
+      if (cluster !== handler?.clusterId) return;
+      if (typeof caller === 'string') await answer(handler, caller, socket, incoming);
+      if (caller !== undefined || !this.#peers.has(id)) return;
       socket.setTimeout(0);
       // Behind a snapshot nothing comes any more: the loop ends at once.
-      if (snapshot !== undefined) await this.#receive(id, snapshot, socket, incoming);
+      if (snapshot !== undefined)
+        await receiveSnapshot((signal) => handler.onSnapshot(id, snapshot, { signal }), socket, incoming);
       for await (const { kind, body } of incoming) {
         if (!this.#peers.has(id)) return;
         if (kind === kinds.messages) this.#handler?.onMessages(id, decodeMessages(body));
@@ -124,26 +143,6 @@ export class NetTransport implements raft.Transport {
       // Not one of us, or gone: a member dials again.
     } finally {
       socket.destroy();
-    }
-  }
-
-  async #receive(from: raft.NodeId, meta: raft.SnapshotMeta, socket: net.Socket, incoming: Frames): Promise<void> {
-    const over = new AbortController();
-    let committing = false;
-    socket.once('close', () => committing || over.abort());
-    const sink = await this.#handler!.onSnapshot(from, meta, { signal: over.signal });
-    try {
-      let at = sink.offset;
-      writePosition(socket, at);
-      for await (const { kind, body } of incoming) {
-        if (committing) return;
-        committing = kind === kinds.commit;
-        await (committing ? sink.commit() : sink.write(body));
-        if (committing) write(socket, kinds.committed);
-        else writePosition(socket, (at += body.length));
-      }
-    } finally {
-      if (!committing) await sink.abort();
     }
   }
 }
