@@ -1,5 +1,6 @@
 import { inspect } from 'node:util';
 import type { CoterieError } from '@coterie/errors';
+import { isPlainObject } from '@coterie/kv';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import * as recipes from '../src/index.js';
 import {
@@ -125,14 +126,18 @@ describe('what recipes refuse, by the name of the argument, and without a trace 
   });
 
   it('options of a factory', async () => {
+    const required: Record<string, object> = { createCache: { name: 'a' }, createRateLimiter: { name: 'a', rate: 1 } };
+    const complete = (what: string, value: unknown) => (isPlainObject(value) ? { ...required[what], ...value } : value);
     const calls = factories
       .filter(([what]) => !['createCounters', 'createIds', 'createRunCoordinator'].includes(what))
-      .map(([what, make]): Call => [what, (value) => make(kv as Any, value)]);
+      .map(([what, make]): Call => [what, (value) => make(kv as Any, complete(what, value) as Any)]);
     expect(await allAccepted(calls, notOptions.slice(0, 5), 'options')).toEqual([]);
     const ids: Call = ['createIds', (value) => createIds(kv, value)];
     expect(await allAccepted([...calls, ids], [{ clock: {} }], 'clock')).toEqual([]);
     const badTtls = [...integers.slice(1), 99, 2 ** 31].map((value) => ({ ttlMs: value }));
-    expect(await allAccepted(calls, badTtls, 'ttlMs')).toEqual([]);
+    // These have no session.
+    const others = calls.filter(([what]) => !['createCache', 'createRateLimiter', 'createTopics'].includes(what));
+    expect(await allAccepted(others, badTtls, 'ttlMs')).toEqual([]);
     expect(await allAccepted(calls, [{ logger: { info: fail } }], 'logger')).toEqual([]);
   });
 
