@@ -31,6 +31,23 @@ export interface Placement {
   parts(process: ProcessTime): Partial<PeerParts>;
 }
 
+/** What a member's process needs from its world. */
+interface MemberWorld {
+  readonly time: VirtualTime;
+  readonly random: SeededRandom;
+  readonly network: MemoryNetwork;
+  readonly peers: Readonly<Record<string, string>>;
+  readonly parameters: SimParameters;
+  readonly checks: MemberChecks;
+  readonly placement: Placement | undefined;
+  /** A message has come over the network. */
+  onDelivered(member: SimMember, message: Message): void;
+  onEvent(member: SimMember, event: RaftEvent): void;
+  onCondemned(member: SimMember, reason: string): void;
+  onRebuilt(member: SimMember): void;
+  onIdentityReset(member: SimMember, id: NodeId): void;
+}
+
 /** One run of one member's process, on the machine that outlives it. */
 export class SimMember implements ClientHost {
   readonly name: string;
@@ -43,25 +60,7 @@ export class SimMember implements ClientHost {
   readonly #abandonDisks: () => void;
   #dead = false;
 
-  constructor(
-    name: string,
-    machine: SimMachine,
-    world: {
-      readonly time: VirtualTime;
-      readonly random: SeededRandom;
-      readonly network: MemoryNetwork;
-      readonly peers: Readonly<Record<string, string>>;
-      readonly parameters: SimParameters;
-      readonly checks: MemberChecks;
-      readonly placement: Placement | undefined;
-      /** A message has come over the network. */
-      onDelivered(member: SimMember, message: Message): void;
-      onEvent(member: SimMember, event: RaftEvent): void;
-      onCondemned(member: SimMember, reason: string): void;
-      onRebuilt(member: SimMember): void;
-      onIdentityReset(member: SimMember, id: NodeId): void;
-    },
-  ) {
+  constructor(name: string, machine: SimMachine, world: MemberWorld) {
     this.name = name;
     this.machine = machine;
     machine.booted();

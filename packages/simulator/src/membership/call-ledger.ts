@@ -45,6 +45,10 @@ export class CallLedger {
     });
   }
 
+  get hasOpenCall(): boolean {
+    return this.#calls.some(({ outcome }) => outcome === undefined);
+  }
+
   /** Whether a call of one of these kinds may take effect on this member now. */
   isAsked(asked: readonly Request['kind'][], { id, name }: Pick<Member, 'id' | 'name'>): boolean {
     return this.#callsOf(asked, name).some(
@@ -89,7 +93,7 @@ export class CallLedger {
     }
     const contested = this.isAsked(promoting, { name, id: Infinity });
     const call = { request, caller, fromIndex: confs.latest?.index ?? 0, outcome: undefined, lastId: 0, contested };
-    this.#calls.push(call);
+    if (!caller.dead) this.#calls.push(call);
     return call;
   }
 

@@ -20,6 +20,8 @@ const zones = ['east', 'west', 'north'];
 export class MembershipWorld extends SimWorld {
   readonly membership: MembershipParameters;
   readonly confs = new ConfHistory();
+  /** Processes that have begun a graceful shutdown. They serve until it ends. */
+  readonly closing = new WeakSet<SimMember>();
   /** The uid of the only cluster that may exist. */
   uid: number | undefined;
   /** The highest feature level that a member has applied. */
@@ -112,6 +114,11 @@ export class MembershipWorld extends SimWorld {
     this.#space.machines.delete(host.url);
     this.#space.machines.set(url, this.links.get(host.label)!);
     host.url = url;
+  }
+
+  close(member: SimMember): void {
+    this.closing.add(member);
+    void member.engine.close();
   }
 
   destroy(host: Host): void {

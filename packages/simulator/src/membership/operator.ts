@@ -144,7 +144,7 @@ export class Operator extends FaultFamily {
     const timeoutMs = this.random.pick(callTimeoutsMs);
     if ((await this.#calls.call(member, { kind: 'demote', name }, timeoutMs)) !== 'acknowledged') return;
     await this.#calls.call(member, { kind: 'leave', name }, timeoutMs);
-    await member.engine.close();
+    this.#world.close(member);
   }
 
   /** Starts a new member and removes an old one, whose machine may already be gone. */
@@ -172,7 +172,7 @@ export class Operator extends FaultFamily {
     const member = this.#anyProcess();
     if (member === undefined) return;
     this.#world.counts.add('graceful restart');
-    void member.engine.close();
+    this.#world.close(member);
   }
 
   #badUrl(): void {

@@ -50,6 +50,8 @@ export class Repairs {
     const { latest, proposed } = world.confs;
     if (latest === undefined || world.leader === undefined) return 'a leader';
     if (latest.conf.votersOutgoing.length > 0 || proposed.length > 0) return 'the end of a change';
+    if (this.#calls.hasOpenCall) return 'the end of a call';
+    if (world.alive.some((member) => world.closing.has(member))) return 'the end of a shutdown';
     for (const { id, name, url, joining } of latest.members) {
       const host = world.holderOf(id);
       if (host === undefined) return `the removal of ${name} (${id})`;
