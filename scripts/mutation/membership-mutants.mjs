@@ -103,7 +103,7 @@ export const membershipMutants = [
     broken: () => () => true,
     also: { place: ['peer/membership/quorum-check', 'whyNoQuorum'], broken: () => () => undefined },
     why: 'autopilot retires a voter that shuts down, although the remaining ones have no live majority',
-    seed: 1,
+    seed: 3,
     world: changing(
       {
         ...{ formation: 'dns', dnsViews: 'correct', autopilot: { voters: 3, minVoters: 1, deadAfterMs: 30_000 } },
@@ -123,7 +123,7 @@ export const membershipMutants = [
         return (now !== undefined && now !== promised) || isReleased.call(this, promise, view);
       },
     why: 'a peer promises to a second set of founders although the first has not withdrawn, and two clusters form',
-    seed: 2,
+    seed: 4,
     world: changing({ formation: 'dns', dnsViews: 'split', hostsMax: 0 }, { simulatedMs: 15_000 }),
   },
 ];

@@ -75,6 +75,11 @@ export class MembershipWorld extends SimWorld {
     return this.confs.members.find(({ incarnation }) => incarnation === incarnationOf(host));
   }
 
+  /** Whether a member is in the static list. A founder's record says so only once a change has rewritten it. */
+  isListed({ listed, rev }: Member): boolean {
+    return this.membership.formation === 'static' && (listed === true || rev === undefined);
+  }
+
   /** The addresses of the members that run now, as an operator would put them into `cluster.join`. */
   memberUrls(except?: Host): readonly string[] {
     const serves = (host: Host): boolean => this.running.has(host.label) && this.recordOf(host) !== undefined;

@@ -97,8 +97,8 @@ export class Repairs {
   #removeDead(): void {
     const world = this.#world;
     const { autopilot } = world.membership;
-    const automatic = ({ joining, listed, wanted }: Member): boolean =>
-      joining === true || (autopilot !== undefined && listed !== true && wanted !== 'demoted');
+    const automatic = (member: Member): boolean =>
+      member.joining === true || (autopilot !== undefined && !world.isListed(member) && member.wanted !== 'demoted');
     const dead = world.confs.members.find(
       (member) => !automatic(member) && !world.hosts.some((host) => host.name === member.name),
     );

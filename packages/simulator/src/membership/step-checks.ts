@@ -103,7 +103,7 @@ export class StepChecks {
     const { before, after } = step;
     counts.add(`autopilot ${what}`);
     if (autopilot === undefined) this.#fail('unasked', step, `no open call concerns ${member.name}`);
-    else if (member.listed === true) this.#fail('autopilot', step, `${member.name} is in the static list`);
+    else if (this.#world.isListed(member)) this.#fail('autopilot', step, `${member.name} is in the static list`);
     else if (after.voters.length < Math.min(before.voters.length, autopilot.minVoters))
       this.#fail('autopilot', step, `minVoters is ${autopilot.minVoters}`);
   }
