@@ -46,7 +46,7 @@ export class Hosting {
     // The level rises only once every listed member has answered, and below it no member can be removed.
     const holdsLevel =
       world.membership.formation === 'static' &&
-      world.recordOf(host) !== undefined &&
+      world.confs.members.some(({ name }) => name === host.name) &&
       world.featureLevel < featureLevels.membership;
     if (holdsLevel || !this.#mayTake(host)) return false;
     world.destroy(host);
