@@ -60,9 +60,12 @@ describe('a dead voter', () => {
     expect(step).toEqual({ reason: 'dead', promote: [4], remove: [3] });
   });
 
-  test.each(['lagging', 'silent', 'closing', 'demoted', 'replica'])('is not replaced by a learner that is %s', (why) => {
-    expect(next(['voter', 'voter', 'voter dead', `learner ${why}`])).toBeUndefined();
-  });
+  test.each(['lagging', 'silent', 'closing', 'demoted', 'replica'])(
+    'is not replaced by a learner that is %s',
+    (why) => {
+      expect(next(['voter', 'voter', 'voter dead', `learner ${why}`])).toBeUndefined();
+    },
+  );
 
   test('is removed without a successor only down to minVoters', () => {
     const five = [...times(4, 'voter'), 'voter dead'];
