@@ -31,7 +31,7 @@ export class Load {
     await Promise.all(this.#pending);
     const [first] = this.#failures;
     if (first !== undefined) throw new Error(`${this.#failures.length} of ${this.#started} puts failed: ${first}`);
-    const { count: stored = 0 } = await this.#kv.range({ prefix: this.#prefix }, { countOnly: true });
+    const { count: stored } = await this.#kv.range({ prefix: this.#prefix }, { countOnly: true });
     if (stored !== this.#started) throw new Error(`only ${stored} of ${this.#started} puts are stored`);
     return `${this.#started} puts, 0 failed, slowest ${this.#slowestMs.toFixed(0)} ms`;
   }

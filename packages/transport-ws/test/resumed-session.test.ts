@@ -31,7 +31,10 @@ test.each([
   first.end();
   const second = connect({ ...target, session });
   const [socket] = (await once(server, 'secureConnection')) as [TLSSocket];
-  onTestFinished(() => void [second.end(), socket.end()]);
+  onTestFinished(() => {
+    second.end();
+    socket.end();
+  });
 
   expect(socket.isSessionReused()).toBe(true);
   const handshake = new Handshake(
