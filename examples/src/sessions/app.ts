@@ -28,7 +28,7 @@ const peer = await openPeer({
   cluster: { id: 'shop', peers },
 });
 
-// Stands in for the shop's database.
+// Simulates the shop's database.
 const database = peer.namespace('prices/').withEncoding<number>({ value: 'json' });
 let loads = 0;
 const prices = createCache(peer, {

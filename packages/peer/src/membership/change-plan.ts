@@ -59,7 +59,7 @@ export function holderOfUrl<M extends Member>(
   return members.find(({ name, url }) => name !== wanted.name && isSameUrl(url, wanted.url));
 }
 
-/** Why a name cannot be added with this link, whoever asks. */
+/** Why a name cannot be added with this link, for any caller. */
 export function whyNotAdd(
   { name, link }: Pick<Member, 'name' | 'link'>,
   members: readonly Member[],

@@ -110,7 +110,7 @@ describe('in a group', () => {
     expect([(await world.keys()).length, a.openWatches, b.openWatches]).toEqual([3, 0, 0]);
   });
 
-  it('moves a message to the dead letters after maxAttempts, and goes on', async () => {
+  it('moves a message to the dead letters after maxAttempts, and continues', async () => {
     const { world, a } = threeProcesses();
     const topic = topicIn(a);
     await topic.publish('poison');
