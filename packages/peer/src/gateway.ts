@@ -23,4 +23,5 @@ export {
   type RosterMember,
 } from './api/gateway-engine.js';
 export { gatewayHostOf, withGatewayHost, type GatewayHost } from './clients/gateway-host.js';
+export { GatewayUser } from './clients/gateway-user.js';
 export { leasesOf, needsOf, Rights, type Need } from './clients/rights.js';

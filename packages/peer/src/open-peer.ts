@@ -52,6 +52,7 @@ async function openPeerHandle(options: PeerOptions | ReplicaOptions): Promise<Pe
   return withGatewayHost(peer, {
     engine: new PeerGatewayEngine(open.engine),
     accounts: { ...options.clients },
+    secrets: [options.cluster.secret ?? []].flat(),
     url: options.advertise ?? options.cluster.peers?.[peer.name] ?? '',
     logger: open.logger,
   });

@@ -12,6 +12,8 @@ export interface GatewayHost {
   readonly engine: GatewayEngine;
   /** The peer's `clients` option. */
   readonly accounts: Readonly<Record<string, ClientAccount>>;
+  /** The peer's `cluster.secret`: none, one, or two during a rotation. */
+  readonly secrets: readonly string[];
   /** The address that other peers dial. Empty for a solo peer. */
   readonly url: string;
   readonly logger: Logger;

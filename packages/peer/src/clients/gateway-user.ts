@@ -1,0 +1,52 @@
+import type { CallControl } from '@coterie/kv';
+import { featureLevels, type WriteRequest, type WriteResult } from '@coterie/kv/commands';
+import { systemRandom } from '@coterie/system';
+import type { GatewayEngine, Positioned } from '../api/gateway-engine.js';
+import type { Peer } from '../api/peer.js';
+import { leasesOf, needsOf, type Rights } from './rights.js';
+
+/** A gateway's authenticated caller. Its writes are authorized by the same rules as those of a `connect()` client. */
+export class GatewayUser {
+  /** Undefined: full access. */
+  readonly rights: Rights | undefined;
+  readonly #engine: GatewayEngine;
+  readonly #peer: Pick<Peer, 'status'>;
+
+  constructor(engine: GatewayEngine, peer: Pick<Peer, 'status'>, rights?: Rights) {
+    this.#engine = engine;
+    this.#peer = peer;
+    this.rights = rights;
+  }
+
+  /** @throws CoterieError ERR_PERMISSION, and the errors of a write */
+  async write(request: WriteRequest, control: CallControl = {}): Promise<Positioned<WriteResult>> {
+    const { rights } = this;
+    if (rights === undefined) return this.#engine.write(request, control);
+    await this.authorize(request, control);
+    return this.#engine.write(this.#restricted(request, rights), control);
+  }
+
+  /** Checks every key and lease of a request, in both branches of a transaction. @throws CoterieError ERR_PERMISSION */
+  async authorize(request: WriteRequest, control: CallControl = {}): Promise<void> {
+    const { rights } = this;
+    if (rights === undefined) return;
+    rights.check(needsOf(request));
+    if (request.kind === 'grantLease') rights.checkNewLease(request.id);
+    // All uses in one request are of the same kind, so each lease is checked once.
+    for (const use of new Map([...leasesOf(request)].map((each) => [each.id, each])).values()) {
+      if (use.use !== 'end' && rights.leases.owns(use.id)) continue;
+      const { result } = await this.#engine.lease({ id: use.id }, control);
+      rights.checkLease(use, () => result?.keys);
+    }
+  }
+
+  #restricted(request: WriteRequest, rights: Rights): WriteRequest {
+    // The id records the owner. Apply refuses one that is in use.
+    if (request.kind === 'grantLease' && request.id === 0)
+      return { ...request, id: rights.leases.draw(systemRandom, () => false) };
+    if (request.kind !== 'revokeLease' || this.#peer.status().featureLevel < featureLevels.reach) return request;
+    // A key may be attached after the check, so apply checks again.
+    const within = rights.reach;
+    return within === undefined ? request : { ...request, within };
+  }
+}

@@ -1,0 +1,15 @@
+/**
+ * The keys and records that recipes store, for tools that inspect them. It is internal to Coterie's packages.
+ *
+ * @packageDocumentation
+ */
+export { configArea, keysOf as configKeysOf } from './config/storage/keys.js';
+export { placeOfJob } from './cron/job-place.js';
+export type { JobState } from './cron/job-state.js';
+export type { RunRecord } from './cron/run-history.js';
+export { timesOf } from './cron/times.js';
+export { areaOf, keyOf } from './kernel/names.js';
+export { queueStateOf, type Ticket } from './kernel/queue.js';
+export { alone, limitOf, permits, readersOrWriter } from './kernel/rules.js';
+export { urlOf, type InstanceRecord } from './registry/instance.js';
+export { instancesOf } from './registry/keys.js';
