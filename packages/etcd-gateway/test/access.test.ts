@@ -126,6 +126,18 @@ describe('access', () => {
     expect(status).toBe(200);
   });
 
+  it("does not let a manager give a member an address that the manager's certificate is valid for", async () => {
+    const peer = await openSolo({ clients: { n2: { manage: true, secret } } });
+    const { port } = await serveEtcd(peer, { port: 0, tls });
+    const client = new EtcdClient(port, certificateOf('n2'));
+    const { members } = await client.call('Cluster/MemberList', { linearizable: true });
+    const [{ ID }] = members as [Message];
+    for (const method of ['Cluster/MemberAdd', 'Cluster/MemberUpdate']) {
+      await expect(client.call(method, { ID, peerURLs: ['https://n2:2380'] })).rejects.toMatchObject(denied);
+      await expect(client.call(method, { ID, peerURLs: ['https://n3:2380'] })).rejects.toThrow(/solo/);
+    }
+  });
+
   it('gives any trusted certificate full access when there are no accounts', async () => {
     const { port } = await serveEtcd(await openSolo(), { port: 0, tls });
     await new EtcdClient(port, certificateOf('n3')).call('KV/Put', { key: 'a' });

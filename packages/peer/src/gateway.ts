@@ -25,3 +25,4 @@ export {
 export { gatewayHostOf, withGatewayHost, type GatewayHost } from './clients/gateway-host.js';
 export { GatewayUser } from './clients/gateway-user.js';
 export { leasesOf, needsOf, Rights, type Need } from './clients/rights.js';
+export { refuseSelfAdmission, type PassesAsPeer } from './clients/self-admission.js';

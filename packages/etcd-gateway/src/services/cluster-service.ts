@@ -1,7 +1,9 @@
 import { createHash } from 'node:crypto';
+import { checkServerIdentity } from 'node:tls';
 import type { Peer } from '@coterie/peer';
-import type { GatewayEngine, RosterMember } from '@coterie/peer/gateway';
+import { refuseSelfAdmission, type GatewayEngine, type GatewayHost, type RosterMember } from '@coterie/peer/gateway';
 import { defaultControl, type User } from '../access/user.js';
+import type { Call } from '../call.js';
 import { headerOf, numberOf, type Header, type Int64 } from '../wire/messages.js';
 import { etcdError, gatewayError, hasCode } from '../wire/status.js';
 
@@ -22,8 +24,10 @@ interface MemberList {
 export class ClusterService {
   readonly #engine: GatewayEngine;
   readonly #peer: Peer;
+  readonly #peersProveSecret: boolean;
 
-  constructor(engine: GatewayEngine, peer: Peer) {
+  constructor({ engine, secrets }: GatewayHost, peer: Peer) {
+    this.#peersProveSecret = secrets.length > 0;
     this.#engine = engine;
     this.#peer = peer;
   }
@@ -35,12 +39,14 @@ export class ClusterService {
     return { header: headerOf(position, 0), members: result.members.map(memberOf) };
   }
 
-  async add(request: WithUrls & { readonly isLearner: boolean }, { rights }: User): Promise<object> {
-    rights?.checkManage('add a member');
+  async add(request: WithUrls & { readonly isLearner: boolean }, call: Call): Promise<object> {
+    call.user().rights?.checkManage('add a member');
     const url = peerUrlOf(request);
-    if ((await this.#members()).some((member) => isSameUrl(member.url, url))) throw etcdError('peerUrlExists');
+    const members = await this.#members();
+    if (members.some((member) => isSameUrl(member.url, url))) throw etcdError('peerUrlExists');
     // The request has no name. The member takes its real name when it joins with this URL.
     const name = `unnamed-${createHash('sha256').update(url).digest('hex').slice(0, 8)}`;
+    this.#refuseSelfAdmission({ name, url }, members, call);
     await this.#peer.members.add(name, url, { learner: request.isLearner });
     const list = await this.list(true);
     return { ...list, member: list.members.find(({ peerURLs }) => peerURLs[0] === asHttp(url)) };
@@ -55,12 +61,13 @@ export class ClusterService {
     return { header, members: members.filter((member) => member.ID !== id) };
   }
 
-  async update(request: ById & WithUrls, { rights }: User): Promise<MemberList> {
-    rights?.checkManage('update a member');
+  async update(request: ById & WithUrls, call: Call): Promise<MemberList> {
+    call.user().rights?.checkManage('update a member');
     const url = peerUrlOf(request);
     const members = await this.#members();
     const { id, name } = find(members, request.ID);
     if (members.some((other) => other.id !== id && isSameUrl(other.url, url))) throw etcdError('peerUrlExists');
+    this.#refuseSelfAdmission({ name, url }, members, call);
     await this.#peer.members.update(name, { url });
     return this.list(true);
   }
@@ -76,6 +83,12 @@ export class ClusterService {
       throw isConflict(error, /not caught up|does not respond/) ? etcdError('learnerNotReady') : error;
     }
     return this.list(true);
+  }
+
+  #refuseSelfAdmission(member: Pick<RosterMember, 'name' | 'url'>, members: readonly RosterMember[], call: Call): void {
+    const { certificate } = call.connection;
+    if (this.#peersProveSecret || certificate === undefined || call.user().rights === undefined) return;
+    refuseSelfAdmission(member, members, (host) => checkServerIdentity(host, certificate) === undefined);
   }
 
   async #members(): Promise<readonly RosterMember[]> {

@@ -1,5 +1,5 @@
 import type { Peer } from '@coterie/peer';
-import type { GatewayEngine } from '@coterie/peer/gateway';
+import type { GatewayHost } from '@coterie/peer/gateway';
 import type { Authenticator } from '../access/authenticator.js';
 import type { User } from '../access/user.js';
 import type { Method } from '../call.js';
@@ -16,7 +16,7 @@ export type Route = Method & { readonly name: string; readonly paths: readonly s
 
 export interface RouteParts {
   readonly peer: Peer;
-  readonly engine: GatewayEngine;
+  readonly host: GatewayHost;
   readonly authenticator: Authenticator;
   readonly health: HealthService;
   readonly limits: EtcdLimits;
@@ -36,10 +36,11 @@ function unary(
 }
 
 /** All calls that the gateway serves. */
-export function routesOf({ peer, engine, authenticator, health, limits }: RouteParts): readonly Route[] {
+export function routesOf({ peer, host, authenticator, health, limits }: RouteParts): readonly Route[] {
+  const { engine } = host;
   const kv = new KvService(engine, limits);
   const leases = new LeaseService(engine);
-  const cluster = new ClusterService(engine, peer);
+  const cluster = new ClusterService(host, peer);
   const maintenance = new MaintenanceService(engine, peer);
   const watchParts = { engine, limits, term: () => peer.status().term };
   const leasePaths = (name: string): string[] => [`lease/${name}`, `kv/lease/${name}`];
@@ -61,9 +62,9 @@ export function routesOf({ peer, engine, authenticator, health, limits }: RouteP
     unary('Cluster/MemberList', 'cluster/member/list', (request: { linearizable: boolean }) =>
       cluster.list(request.linearizable),
     ),
-    unary('Cluster/MemberAdd', 'cluster/member/add', (request, user) => cluster.add(request, user)),
+    route('Cluster/MemberAdd', 'cluster/member/add', { unary: (request, call) => cluster.add(request, call) }),
     unary('Cluster/MemberRemove', 'cluster/member/remove', (request, user) => cluster.remove(request, user)),
-    unary('Cluster/MemberUpdate', 'cluster/member/update', (request, user) => cluster.update(request, user)),
+    route('Cluster/MemberUpdate', 'cluster/member/update', { unary: (request, call) => cluster.update(request, call) }),
     unary('Cluster/MemberPromote', 'cluster/member/promote', (request, user) => cluster.promote(request, user)),
     unary('Maintenance/Status', 'maintenance/status', (_, user) => maintenance.status(user)),
     unary('Maintenance/Alarm', 'maintenance/alarm', (request) => maintenance.alarm(request)),

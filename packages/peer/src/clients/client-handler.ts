@@ -34,7 +34,8 @@ import type { Replica } from '../replica/replica.js';
 import type { PeerStatus } from '../api/engine.js';
 import { backupPieces } from './backup-pieces.js';
 import { checkRead } from './check-read.js';
-import { ClientManagement, type PassesAsPeer } from './client-management.js';
+import { ClientManagement } from './client-management.js';
+import type { PassesAsPeer } from './self-admission.js';
 import type { SessionSubscriber } from '../replica/client-sessions.js';
 import { leasesOf, needsOf, type Rights } from './rights.js';
 

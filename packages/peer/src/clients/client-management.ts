@@ -4,9 +4,7 @@ import { withOutcome, type ManagementEngine, type MemberChange, type MemberInfo 
 import type { PeerEngine } from '../calls/peer-engine.js';
 import { checkRead } from './check-read.js';
 import type { Rights } from './rights.js';
-
-/** Whether a client's certificate would authenticate a peer with this name or host. */
-export type PassesAsPeer = (nameOrHost: string) => boolean;
+import { refuseSelfAdmission, type PassesAsPeer } from './self-admission.js';
 
 /** Errors that are raised before a transfer starts. */
 const refusals = ['ERR_INVALID_ARGUMENT', 'ERR_NO_LEADER'];
@@ -32,7 +30,9 @@ export class ClientManagement implements ManagementEngine {
   async changeMembers(change: MemberChange, control: CallControl): Promise<null> {
     if (this.#rights !== undefined) {
       this.#rights.checkManage('change the membership');
-      this.#refuseSelfAdmission(change);
+      const given = (change as Partial<MemberChange> | null) ?? {};
+      if (given.kind === 'add' || given.kind === 'update')
+        refuseSelfAdmission(given, this.#engine.status.members, this.#passesAsPeer);
     }
     return this.#engine.changeMembers(change, control);
   }
@@ -45,23 +45,5 @@ export class ClientManagement implements ManagementEngine {
     } catch (error) {
       throw error instanceof CoterieError && refusals.includes(error.code) ? withOutcome(error, 'not-applied') : error;
     }
-  }
-
-  /** A member reads and writes everything, so a named client must not create a member that it could pose as. */
-  #refuseSelfAdmission(change: unknown): void {
-    const { kind, name, url } = (change ?? {}) as Readonly<Record<string, unknown>>;
-    if (kind !== 'add' && kind !== 'update') return;
-    const hostOf = (address: unknown): string | undefined =>
-      typeof address === 'string' && URL.canParse(address)
-        ? new URL(address).hostname.replace(/^\[|\]$/g, '')
-        : undefined;
-    // The client gains nothing from a name or host that a member already has.
-    const inUse = this.#engine.status.members.flatMap((member) => [member.name, hostOf(member.url)]);
-    const claimed = [name, hostOf(url)].find(
-      (each): each is string => typeof each === 'string' && !inUse.includes(each) && this.#passesAsPeer(each),
-    );
-    if (claimed === undefined) return;
-    const message = `a named client may not make '${claimed}' a member: its own certificate is valid for that name`;
-    throw new CoterieError('ERR_PERMISSION', { message, outcome: 'not-applied' });
   }
 }
