@@ -82,6 +82,53 @@ const threadProgram = () => ({
   },
 });
 
+const engineTextFile = path.join(root, 'packages/peer/build/thread/program/engine-text.js');
+/** The libraries in the text of the engine's worker. Their licenses go with it. */
+const engineLibraries = ['ws', 'msgpackr', 'sorted-btree'];
+
+/** Resolves the imports of the engine's worker as a bundler of an application would. */
+const engineImports = () => ({
+  name: 'engine-imports',
+  /** @param {string} id */
+  resolveId(id) {
+    if (id === '#engines') return path.join(root, 'packages/store/build/engines/bundled.js');
+    if (id === '#libraries') return path.join(root, 'packages/transport-ws/build/libraries/bundled.js');
+    if (!isBare(id) || engineLibraries.includes(id)) return null;
+    const found = packageModule(id);
+    return found === undefined ? { id, external: true } : `${found}.js`;
+  },
+});
+
+/**
+ * Fills in the program of the engine's worker, for the bundles of applications. An evaluated worker resolves modules
+ * from the working directory, so the program gets a `require` that starts at the bundle instead.
+ */
+const engineText = () => ({
+  name: 'engine-text',
+  /** @param {string} id */
+  async load(id) {
+    if (id !== engineTextFile) return null;
+    const bundle = await rolldown({
+      input: path.join(root, 'packages/peer/build/engine-worker.js'),
+      platform: 'node',
+      plugins: [engineImports(), threadProgram()],
+      treeshake: { moduleSideEffects: (module) => module.includes('node_modules') },
+    });
+    const { output } = await bundle.generate({
+      ...{ format: 'cjs', codeSplitting: false, comments: false, dynamicImportInCjs: false },
+      // Names stay, for stack traces.
+      minify: { mangle: false },
+    });
+    await bundle.close();
+    const licenses = engineLibraries.map(
+      (name) => `/* ${name}\n${fs.readFileSync(path.join(root, 'node_modules', name, 'LICENSE'), 'utf8')}*/\n`,
+    );
+    const ownRequire = "require('node:module').createRequire(require('node:worker_threads').workerData)";
+    const text = `${licenses.join('')}(function (require) {${output[0].code}\n})(${ownRequire});`;
+    return { code: `export const engineText = ${JSON.stringify(text)};`, map: null };
+  },
+});
+
 /**
  * @param {readonly string[]} from
  * @param {readonly string[]} entries
@@ -102,7 +149,7 @@ const start = ({ from, entries, whole }) =>
   rolldown({
     input: inputs(from, entries, '.js'),
     platform: 'node',
-    plugins: [packages(whole, '.js'), threadProgram(), compiledMaps()],
+    plugins: [packages(whole, '.js'), threadProgram(), engineText(), compiledMaps()],
     preserveEntrySignatures: 'allow-extension',
     // As `sideEffects` of each package.json says. Else a file imports others of which it uses nothing.
     treeshake: { moduleSideEffects: false },

@@ -14,6 +14,8 @@ if (fs.existsSync(tsc)) {
   if (status !== 0) process.exit(status ?? 1);
   const { bundle, entriesOf } = await import('./bundle.mjs');
   const manifest = JSON.parse(fs.readFileSync(path.join(root, 'package.json'), 'utf8'));
-  const from = ['coterie', 'transport-ws', 'store', 'etcd-gateway'].map((name) => path.join(root, 'packages', name));
+  const from = ['coterie', 'transport-ws', 'store', 'etcd-gateway', 'peer'].map((name) =>
+    path.join(root, 'packages', name),
+  );
   await bundle({ from, to: path.join(root, 'dist'), ...entriesOf(manifest), whole: true });
 } else console.error('nothing was built: the development dependencies are not installed');

@@ -18,6 +18,8 @@ export const layers = [
   'lifecycle',
   'calls',
   'clients',
+  'assembly',
+  'thread',
   'offline',
   'signals',
   'monitoring',

@@ -34,6 +34,7 @@ export type {
   AutopilotOptions,
   ReplicaOptions,
   DiscoveryService,
+  ThreadOptions,
 } from '@coterie/peer';
 export type { Members, Peer, PeerClosed, Quotas } from '@coterie/peer';
 export type { MemberInfo, PeerDiagnostics, PeerRole, PeerState, PeerStatus, QuotaInfo } from '@coterie/peer';

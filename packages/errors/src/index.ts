@@ -14,5 +14,11 @@
 export { retryableCodes, type ErrorCode, type ErrorFields, type PeerTrouble } from './codes.js';
 export { CoterieError, type ErrorInit, type Outcome } from './coterie-error.js';
 export { invalid, invalidWrite } from './invalid.js';
-export { fromPlainError, toPlainError, type PlainError } from './plain-error.js';
+export {
+  fromPlainError,
+  toPlainError,
+  toPlainErrorWithCause,
+  type PlainCause,
+  type PlainError,
+} from './plain-error.js';
 export { invariant, InvariantError } from './assert.js';

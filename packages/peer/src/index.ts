@@ -30,6 +30,7 @@ export {
 } from './api/engine.js';
 export { openPeer, openPeerEngine } from './open-peer.js';
 export type { DiscoveryService } from './options/discovery-options.js';
+export type { ThreadOptions } from './options/thread-options.js';
 export type { AutopilotOptions } from './options/autopilot-options.js';
 export type { ClusterOptions, ListenOptions, PeerOptions, ReplicaOptions } from './options/peer-options.js';
 export type { Members, Peer, PeerClosed, Quotas } from './api/peer.js';

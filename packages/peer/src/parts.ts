@@ -27,3 +27,4 @@ export type { DiscoveryParts } from './discovery/discovery.js';
 export { DnsSource, type DnsResolver } from './discovery/dns-source.js';
 export { ServiceSource } from './discovery/service-source.js';
 export type { DiscoverySource, Listing } from './discovery/source.js';
+export { runEngineWorker } from './thread/worker-main.js';

@@ -1,4 +1,4 @@
-import { CoterieError, fromPlainError, type PlainError } from '@coterie/errors';
+import { CoterieError, fromPlainError, type Outcome, type PlainError } from '@coterie/errors';
 import type { CallControl, EngineStream, KvEngine } from './engine.js';
 import { onceAborted } from '../api/runtime/abort-listeners.js';
 import { ofParts } from './answer-parts.js';
@@ -11,6 +11,11 @@ export interface ConnectOptions<E> {
   /** Default: that of a {@link KvEngine}. */
   readonly surface?: Surface<E> | undefined;
   readonly limits?: Partial<PortLimits> | undefined;
+  /**
+   * Explains why the port has closed. Pending and later calls reject with a copy of that error instead of ERR_CLOSED,
+   * and later streams fail at their first pull.
+   */
+  readonly whyClosed?: (() => CoterieError | undefined) | undefined;
 }
 
 /** An engine behind a port. */
@@ -41,11 +46,13 @@ class Connection {
   readonly #limits: PortLimits;
   readonly #calls = new Map<number, PendingCall>();
   readonly #streams = new Map<number, PortStream>();
+  readonly #whyClosed: ConnectOptions<unknown>['whyClosed'];
   #ids = 0;
   #closed = false;
   #settleClosed!: () => void;
 
-  constructor(port: EnginePort, limits: PortLimits) {
+  constructor(port: EnginePort, limits: PortLimits, whyClosed: ConnectOptions<unknown>['whyClosed']) {
+    this.#whyClosed = whyClosed;
     this.#port = port;
     this.#limits = limits;
     this.closed = new Promise((resolve) => (this.#settleClosed = resolve));
@@ -57,7 +64,8 @@ class Connection {
 
   async call(method: string, write: boolean, request: unknown, control: CallControl = {}): Promise<unknown> {
     const { signal, timeoutMs } = control;
-    if (this.#closed) throw refused('ERR_CLOSED', 'the engine is closed', write);
+    if (this.#closed)
+      throw this.#explained(write, 'not-applied') ?? refused('ERR_CLOSED', 'the engine is closed', write);
     if (this.#calls.size >= this.#limits.portCalls) throw this.#overloaded('portCalls', write);
     if (signal?.aborted === true)
       throw refused('ERR_ABORTED', 'the call was aborted by its signal', write, signal.reason);
@@ -88,7 +96,13 @@ class Connection {
   }
 
   open(method: string, request: unknown): EngineStream<unknown> {
-    if (this.#closed) throw refused('ERR_CLOSED', 'the engine is closed', false);
+    if (this.#closed) {
+      const reason = this.#explained(false, 'not-applied');
+      if (reason === undefined) throw refused('ERR_CLOSED', 'the engine is closed', false);
+      const failed = new PortStream({ pull: () => undefined, close: () => undefined });
+      failed.fail(reason);
+      return failed;
+    }
     if (this.#streams.size >= this.#limits.portStreams) throw this.#overloaded('portStreams', false);
     const id = ++this.#ids;
     try {
@@ -146,6 +160,13 @@ class Connection {
     if (!this.#closed) this.#port.postMessage(message);
   }
 
+  #explained(write: boolean, outcome: Outcome): CoterieError | undefined {
+    const reason = this.#whyClosed?.();
+    if (reason === undefined) return undefined;
+    const { code, message, retryable, cause } = reason;
+    return new CoterieError(code, { message, retryable, cause, ...(write ? { outcome } : {}) });
+  }
+
   #overloaded(name: keyof PortLimits, write: boolean): CoterieError {
     return refused('ERR_OVERLOADED', `the port has ${this.#limits[name]} open (limit ${name})`, write);
   }
@@ -160,9 +181,9 @@ class Connection {
     this.#closed = true;
     for (const id of [...this.#calls.keys()]) {
       const call = this.#take(id);
-      call?.reject(lost(call.write));
+      call?.reject(this.#explained(call.write, 'unknown') ?? lost(call.write));
     }
-    for (const stream of [...this.#streams.values()]) stream.fail(lost(false));
+    for (const stream of [...this.#streams.values()]) stream.fail(this.#explained(false, 'unknown') ?? lost(false));
     this.#streams.clear();
     this.#settleClosed();
   }
@@ -205,7 +226,7 @@ export function connectEngine<E extends object = KvEngine>(
   port: EnginePort,
   options: ConnectOptions<E> = {},
 ): EngineConnection<E> {
-  const connection = new Connection(port, { ...defaultPortLimits, ...options.limits });
+  const connection = new Connection(port, { ...defaultPortLimits, ...options.limits }, options.whyClosed);
   const engine: Record<string, unknown> = {};
   for (const [method, kind] of Object.entries(options.surface ?? kvSurface)) {
     engine[method] =

@@ -1,4 +1,4 @@
-import { CoterieError, toPlainError, type PlainError } from '@coterie/errors';
+import { CoterieError, toPlainError, toPlainErrorWithCause, type PlainError } from '@coterie/errors';
 import { throwIfAborted } from '../api/options/call-control.js';
 import { systemScheduler } from '../api/runtime/system-time.js';
 import { inParts } from './answer-parts.js';
@@ -18,6 +18,8 @@ export interface ServeOptions<E> {
   /** Default: that of a {@link KvEngine}. */
   readonly surface?: Surface<E> | undefined;
   readonly limits?: Partial<PortLimits> | undefined;
+  /** Whether errors keep their `cause`. Set it only for a port within this process. Default false. */
+  readonly causes?: boolean | undefined;
 }
 
 /** An engine at work on a port. */
@@ -40,9 +42,11 @@ class Server implements EngineServer {
   /** Ids of open calls; a controller for those that may be cancelled. */
   readonly #calls = new Map<number, AbortController | undefined>();
   readonly #streams = new Map<number, EngineStream<unknown>>();
+  readonly #plain: (error: unknown) => PlainError;
   #closed = false;
 
-  constructor(engine: object, surface: object, port: EnginePort, limits: PortLimits) {
+  constructor(engine: object, surface: object, port: EnginePort, limits: PortLimits, causes: boolean) {
+    this.#plain = causes ? toPlainErrorWithCause : toPlainError;
     this.#engine = engine as Readonly<Record<string, unknown>>;
     this.#surface = surface as Readonly<Record<string, MethodKind>>;
     this.#port = port;
@@ -104,7 +108,7 @@ class Server implements EngineServer {
       if (parts === undefined) this.#post({ kind: 'result', id, value: forPort(this.#port, value) });
       else await this.#answerInParts(id, parts, controller?.signal);
     } catch (error) {
-      this.#fail(id, kind === 'write' ? ofWrite(error) : toPlainError(error));
+      this.#fail(id, kind === 'write' ? ofWrite(this.#plain(error)) : this.#plain(error));
     } finally {
       this.#calls.delete(id);
     }
@@ -137,7 +141,7 @@ class Server implements EngineServer {
     try {
       this.#streams.set(id, (this.#engine[method] as Open)(request));
     } catch (error) {
-      this.#fail(id, toPlainError(error));
+      this.#fail(id, this.#plain(error));
     }
   }
 
@@ -152,7 +156,7 @@ class Server implements EngineServer {
     } catch (error) {
       this.#streams.delete(id);
       stream.close();
-      this.#fail(id, toPlainError(error));
+      this.#fail(id, this.#plain(error));
     }
   }
 
@@ -184,8 +188,7 @@ class Server implements EngineServer {
 }
 
 /** A fault without an outcome (a broken invariant, an answer that cannot be cloned) says nothing about the write. */
-function ofWrite(error: unknown): PlainError {
-  const plain = toPlainError(error);
+function ofWrite(plain: PlainError): PlainError {
   return plain.outcome === undefined ? { ...plain, outcome: 'unknown', retryable: false } : plain;
 }
 
@@ -220,5 +223,6 @@ export function serveEngine<E extends object = KvEngine>(
   port: EnginePort,
   options: ServeOptions<E> = {},
 ): EngineServer {
-  return new Server(engine, options.surface ?? kvSurface, port, { ...defaultPortLimits, ...options.limits });
+  const limits = { ...defaultPortLimits, ...options.limits };
+  return new Server(engine, options.surface ?? kvSurface, port, limits, options.causes === true);
 }

@@ -90,6 +90,8 @@ export interface PeerStatus {
   readonly doubt?: PlainError;
   /** Present while a full disk prevents a checkpoint or a new log segment. The peer retries. See `docs/limits.md`. */
   readonly noSpace?: PlainError;
+  /** True if the engine runs in a worker thread (the option `thread`). Absent otherwise. */
+  readonly thread?: boolean;
 }
 
 /** The progress of a rebuild from another member. */

@@ -10,6 +10,7 @@ import type { AutopilotOptions } from './autopilot-options.js';
 import { checkClients, type ClientAccount } from './client-accounts.js';
 import { checkDiscoveryOptions, type DiscoveryService } from './discovery-options.js';
 import { checkJoin, checkRole } from './join-options.js';
+import { checkThread, type ThreadOptions } from './thread-options.js';
 import { checkedSecrets, isObject, votersMax } from './value-checks.js';
 
 interface ClusterBase {
@@ -130,6 +131,11 @@ export interface PeerOptions {
    * until `compact()` is called, as in etcd.
    */
   autoCompact?: boolean | undefined;
+  /**
+   * Runs Raft, the store and the network in a worker thread, so that a blocked event loop does not stall the cluster.
+   * Default false. See `docs/engine-thread.md`.
+   */
+  thread?: boolean | ThreadOptions | undefined;
   logger?: Logger | undefined;
   clock?: Clock | undefined;
   limits?: Readonly<Record<string, number | undefined>> | undefined;
@@ -159,7 +165,7 @@ const known: {
     ...{ name: true, dataDir: true, listen: true, transport: true, advertise: true, cluster: true, clock: true },
     ...{ heartbeatMs: true, electionTimeoutMs: true, requestTimeoutMs: true, closeTimeoutMs: true, logger: true },
     ...{ leaseReads: true, leaseDriftPercent: true, leaderPriority: true, limits: true, autopilot: true },
-    ...{ featureLevelMax: true, autoCompact: true, clients: true, learner: true, zone: true },
+    ...{ featureLevelMax: true, autoCompact: true, clients: true, learner: true, zone: true, thread: true },
   },
   cluster: {
     ...{ id: true, secret: true, lenient: true, insecure: true, learner: true },
@@ -215,6 +221,7 @@ export function checkPeerOptions(options: PeerOptions): void {
   checkClients(options.clients, options.cluster.secret, mayHaveCertificates(options));
   checkListen(options);
   checkReach(options);
+  checkThread(options);
 }
 
 function checkAdvertise(options: PeerOptions): void {

@@ -1,0 +1,45 @@
+import fs from 'node:fs';
+import path from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { Worker, type WorkerOptions } from 'node:worker_threads';
+import { invalid, type CoterieError } from '@coterie/errors';
+
+/**
+ * The application's flags that also apply to the worker: those that change how Coterie is resolved, or how it connects.
+ * Preloads and loaders stay out. V8's flags, such as `--max-old-space-size`, apply to the whole process anyway, and a
+ * worker refuses them.
+ */
+const inheritedFlag = /^--(tls-m(in|ax)-v1\.\d|preserve-symlinks|enable-source-maps|no-warnings)$/;
+const inheritedWithValue = /^(--conditions|-C|--dns-result-order)(=|$)/;
+
+/** Selects the worker's flags. */
+export function workerFlags(given: readonly string[]): string[] {
+  return given.flatMap((flag, at) => {
+    if (!inheritedWithValue.test(flag)) return inheritedFlag.test(flag) ? [flag] : [];
+    return flag.includes('=') ? [flag] : given.slice(at, at + 2);
+  });
+}
+
+/** The error for a worker's program that is missing or does not load. */
+export function workerFileError(problem: string, cause?: unknown): CoterieError {
+  const remedy = "bundle 'coterie/engine-worker' as a file of its own and pass its path, or keep coterie external";
+  return invalid('thread.workerFile', `must name the engine's worker file, but ${problem}: ${remedy}`, cause);
+}
+
+/**
+ * Starts a worker that runs `engine-worker`.
+ *
+ * @throws CoterieError ERR_INVALID_ARGUMENT if its file does not exist
+ */
+export async function startWorker(workerFile: string | URL | undefined): Promise<Worker> {
+  // The rest of the environment is kept, because `ws` and the resolver read it.
+  const { NODE_OPTIONS = '', ...env } = process.env;
+  const execArgv = workerFlags([...NODE_OPTIONS.replaceAll('"', '').split(/\s+/), ...process.execArgv]);
+  const options: WorkerOptions = { name: 'coterie-engine', env, execArgv };
+  const program = workerFile === undefined ? (await import('#engine-program')).engineProgram() : { file: workerFile };
+  if ('text' in program) return new Worker(program.text, { ...options, eval: true, workerData: program.base });
+  const named = String(program.file);
+  const file = named.startsWith('file:') ? fileURLToPath(named) : path.resolve(named);
+  if (!fs.existsSync(file)) throw workerFileError(`${file} does not exist`);
+  return new Worker(file, options);
+}

@@ -1,0 +1,186 @@
+import type { Worker } from 'node:worker_threads';
+import { CoterieError, fromPlainError, toPlainErrorWithCause } from '@coterie/errors';
+import { resolveKvLimits, type CallControl, type KvLimits } from '@coterie/kv';
+import { refuseLater } from '@coterie/session';
+import { clearTimeout, setTimeout, systemTurns, timeoutSignal } from '@coterie/system';
+import { engineSurface, type Engine, type PeerStatus, type StopReason } from '../api/engine.js';
+import { gatewaySurface, type GatewayEngine } from '../api/gateway-engine.js';
+import type { PeerMetrics } from '../api/metrics.js';
+import type { PreparedPeer } from '../assembly/start-engine.js';
+import { LatestValue } from '../lifecycle/latest-value.js';
+import { describe } from '../metrics/catalog.js';
+import { stateGauges } from '../metrics/gauges.js';
+import { portableOptions } from '../options/thread-options.js';
+import { EngineThread } from './engine-thread.js';
+import { channels, controlSurface, writerSurface, type WorkerControl, type Writer } from './protocol.js';
+import { startWorker } from './system-worker.js';
+import { ApplicationHost } from './worker-host.js';
+
+/**
+ * A peer's engine in a worker thread, as the application's thread sees it. The status, the reason for stopping and the
+ * last metrics are kept here, so that they outlive the worker.
+ */
+export class ThreadedPeer {
+  readonly engine: Engine;
+  readonly gateway: GatewayEngine;
+  readonly #prepared: PreparedPeer;
+  readonly #host: ApplicationHost;
+  readonly #thread: EngineThread;
+  readonly #control: WorkerControl;
+  readonly #remote: Engine;
+  readonly #stopped: Promise<StopReason>;
+  #settleStopped!: (reason: StopReason) => void;
+  /** Undefined until the worker has reported one. */
+  #status: LatestValue<PeerStatus> | undefined;
+  #lastMetrics: PeerMetrics;
+  /** How the engine has stopped, if it has. */
+  #ending: StopReason | undefined;
+  #closing: Promise<null> | undefined;
+
+  /** @throws the errors of `openPeer`, after the worker has exited */
+  static async open(prepared: PreparedPeer): Promise<ThreadedPeer> {
+    const { options, limits, autopilot } = prepared;
+    const source = options.cluster.discovery && prepared.discovery?.parts.source;
+    const host = new ApplicationHost(options.dataDir, source);
+    const setup = {
+      ...{ options: { ...portableOptions(options), dataDir: host.dataDir }, limits, autopilot },
+      logs: options.logger !== undefined,
+      source: source && { option: source.option, name: source.name, adviceIfUnlisted: source.adviceIfUnlisted },
+    };
+    await host.checkUnlocked();
+    const workerFile = typeof options.thread === 'object' ? options.thread.workerFile : undefined;
+    const peer = new ThreadedPeer(prepared, host, await startWorker(workerFile));
+    try {
+      const first = await peer.#control.open(setup, {});
+      if (peer.#status === undefined) peer.#setStatus(first);
+    } catch (error) {
+      await peer.#shutDown(Promise.resolve());
+      throw error;
+    }
+    peer.#remote.stopped(null, {}).then(
+      (reason) => peer.#onStopped(reason),
+      () => undefined,
+    );
+    return peer;
+  }
+
+  private constructor(prepared: PreparedPeer, host: ApplicationHost, worker: Worker) {
+    const { options, logger, limits } = prepared;
+    const thread = new EngineThread(worker, {
+      ...{ host, logger },
+      onStatus: (status) => this.#setStatus(status),
+      onDeath: (error) => this.#onDeath(error),
+    });
+    this.#prepared = prepared;
+    this.#host = host;
+    this.#thread = thread;
+    this.#stopped = new Promise((resolve) => (this.#settleStopped = resolve));
+    this.#lastMetrics = { clusterId: options.cluster.id, peer: options.name, metrics: {} };
+    this.#control = thread.connect<WorkerControl>(channels.control, controlSurface).engine;
+    this.#remote = thread.connect<Engine>(channels.engine, engineSurface).engine;
+    this.gateway = thread.connect<GatewayEngine>(channels.gateway, gatewaySurface).engine;
+    this.engine = {
+      ...this.#remote,
+      write: boundedWriter(thread, resolveKvLimits(limits.kv)),
+      ready: (_, control) => this.#ready(control),
+      metrics: (_, control) => thread.during(this.#metrics(control)),
+      statuses: () => this.#status!.stream(),
+      stopped: () => this.#stopped,
+      close: () => (this.#closing ??= this.#close()),
+    };
+  }
+
+  get status(): PeerStatus {
+    return this.#status!.value;
+  }
+
+  keepAlive(on: boolean): void {
+    // A stopped engine has no timers or sockets that would keep the process alive.
+    this.#thread.keepAlive(on && this.#ending === undefined);
+  }
+
+  #setStatus(reported: PeerStatus): void {
+    const status = { ...reported, thread: true };
+    if (this.#status === undefined) this.#status = new LatestValue<PeerStatus>(status);
+    // The peer counts as closed only once its directory is free.
+    else if (status.state !== 'closed') this.#status.set(status);
+  }
+
+  async #ready(control: CallControl): Promise<PeerStatus> {
+    const ready = this.#remote.ready(null, control);
+    // A solo peer waits only for its disk, and disk writes keep the process alive.
+    await (this.#prepared.options.cluster.solo === true ? this.#thread.during(ready) : ready);
+    return this.status;
+  }
+
+  async #metrics(control: CallControl): Promise<PeerMetrics> {
+    try {
+      return (this.#lastMetrics = await this.#remote.metrics!(null, control));
+    } catch (error) {
+      if (this.#thread.refusal === undefined) throw error;
+      const counted = Object.entries(this.#lastMetrics.metrics).filter(([, { type }]) => type !== 'gauge');
+      return { ...this.#lastMetrics, metrics: describe(stateGauges(this.status), Object.fromEntries(counted)) };
+    }
+  }
+
+  #onStopped(ending: StopReason): void {
+    this.#ending ??= ending;
+    this.keepAlive(false);
+    // `close` reports the other reasons, once the worker has exited.
+    if (ending.reason === 'failed' || ending.reason === 'removed') this.#settleStopped(ending);
+  }
+
+  #onDeath(error: CoterieError): void {
+    if (this.#status === undefined || this.#ending !== undefined) return;
+    this.#prepared.logger.error({ error: error.message, code: error.code }, 'the peer has stopped serving');
+    this.#status.set({ ...this.status, state: 'failed' });
+    this.#onStopped({ reason: 'failed', error: toPlainErrorWithCause(error) });
+  }
+
+  async #close(): Promise<null> {
+    const closed = this.#control.close(null, {}).then((metrics) => (this.#lastMetrics = metrics));
+    await this.#shutDown(closed);
+    this.#status!.set({ ...this.status, state: 'closed' });
+    this.#status!.close();
+    this.#settleStopped(this.#ending ?? { reason: 'closed' });
+    return null;
+  }
+
+  /** Ends the worker after `last` has settled, and frees the directory. Resolves within `closeTimeoutMs`. */
+  async #shutDown(last: Promise<unknown>): Promise<void> {
+    const timeoutMs = this.#prepared.options.closeTimeoutMs ?? 5000;
+    const stop = (): void => this.#thread.stop(this.#ending?.error && fromPlainError(this.#ending.error));
+    this.#host.leaving();
+    // A worker that is stuck in a system call keeps the directory locked beyond the deadline.
+    const released = last
+      .then(stop, stop)
+      .then(() => this.#thread.exited)
+      .then(() => this.#host.release());
+    let timer: NodeJS.Timeout | undefined;
+    await Promise.race([released, new Promise((resolve) => (timer = setTimeout(resolve, timeoutMs)))]);
+    clearTimeout(timer);
+    stop();
+    // A worker that died has not closed its discovery client. A registration that remains expires.
+    this.#host.unregister(null, { signal: timeoutSignal(timeoutMs / 8) }).catch(() => undefined);
+  }
+}
+
+/**
+ * The engine enforces `waitingWrites` and `waitingBytes` on the writes that it has received. This applies them to those
+ * that wait in the application's thread, in addition to what the engine would accept without waiting.
+ */
+function boundedWriter(thread: EngineThread, limits: KvLimits): Writer['write'] {
+  const renewals = thread.connect<Writer>(channels.renewals, writerSurface).engine;
+  const { engine, port } = thread.connect<Writer>(channels.writes, writerSurface);
+  const countMax = limits.waitingWrites + limits.openOperations;
+  const bytesMax = limits.waitingBytes + limits.openBytes;
+  return (request, control) => {
+    if (request.kind === 'renewLeases') return renewals.write(request, control);
+    const { unsent, unsentBytes } = port;
+    if ((unsent < countMax && unsentBytes < bytesMax) || thread.refusal !== undefined)
+      return engine.write(request, control);
+    const limit = unsent < countMax ? 'waitingBytes' : 'waitingWrites';
+    const message = `${unsent} writes with ${unsentBytes} bytes are already waiting for capacity (limit ${limit})`;
+    return refuseLater(systemTurns, new CoterieError('ERR_OVERLOADED', { message, outcome: 'not-applied' }));
+  };
+}

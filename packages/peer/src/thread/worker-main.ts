@@ -1,0 +1,105 @@
+import { parentPort } from 'node:worker_threads';
+import { invalid, invariant } from '@coterie/errors';
+import { connectEngine, guardedLogger, serveEngine, type EngineServer, type Logger, type Surface } from '@coterie/kv';
+import { diskPorts } from '@coterie/mvcc';
+import { monotonicNow, systemTurns } from '@coterie/system';
+import { engineSurface, type Engine, type PeerStatus } from '../api/engine.js';
+import { gatewaySurface, type GatewayEngine } from '../api/gateway-engine.js';
+import type { PeerMetrics } from '../api/metrics.js';
+import { startEngine } from '../assembly/start-engine.js';
+import type { PeerEngine } from '../calls/peer-engine.js';
+import { PeerGatewayEngine } from '../calls/peer-gateway-engine.js';
+import { memoryStorage, PortStorage } from '../data-dir/port-storage.js';
+import type { PeerStorage } from '../data-dir/storage.js';
+import { configuredDiscovery, type ConfiguredDiscovery } from '../discovery/configured-source.js';
+import { withBuffers } from '../options/thread-options.js';
+import { BatchLink, type LinkEnd } from './batch-link.js';
+import { ForwardedLogger } from './forwarded-logger.js';
+import { channels, controlSurface, hostSurface, threadPortLimits, writerSurface } from './protocol.js';
+import type { EngineSetup, WorkerControl, WorkerHost, Writer } from './protocol.js';
+
+/** How long a closed engine may take to reject its queued writes, which it does in slices. */
+const lastAnswersMs = 500;
+
+/** The engine's side of a peer with `thread`. The application's thread terminates it. */
+class EngineWorker implements WorkerControl {
+  readonly #link: BatchLink;
+  readonly #host: WorkerHost;
+  readonly #logger: ForwardedLogger;
+  #open: { readonly engine: PeerEngine; readonly writes: EngineServer } | undefined;
+
+  constructor(end: LinkEnd) {
+    this.#link = new BatchLink(end, { onProgress: () => this.#logger.reportDropped() });
+    this.#host = connectEngine<WorkerHost>(this.#link.channel(channels.host), { surface: hostSurface }).engine;
+    this.#logger = new ForwardedLogger(this.#link.channel(channels.log));
+    this.#serve<WorkerControl>(this, channels.control, controlSurface);
+    this.#link.ping();
+  }
+
+  async open(setup: EngineSetup): Promise<PeerStatus> {
+    const options = withBuffers(setup.options);
+    const { cluster } = options;
+    const { limits, autopilot } = setup;
+    const logger: Logger = guardedLogger(setup.logs ? this.#logger : undefined);
+    const discovery = setup.source ? this.#remoteDiscovery(setup.source, cluster.expect) : configuredDiscovery(cluster);
+    const storage = this.#storage(options.dataDir, limits.checkpointBytes);
+    const { engine } = await startEngine({ options, limits, logger, autopilot, discovery }, storage);
+    this.#serve<Engine>(engine, channels.engine, engineSurface);
+    this.#serve<Writer>(engine, channels.renewals, writerSurface, true);
+    this.#serve<GatewayEngine>(new PeerGatewayEngine(engine), channels.gateway, gatewaySurface);
+    this.#open = { engine, writes: this.#serve<Writer>(engine, channels.writes, writerSurface) };
+    void this.#pushStatuses(engine);
+    return engine.status;
+  }
+
+  async close(): Promise<PeerMetrics> {
+    invariant(this.#open !== undefined, 'only an open engine is closed');
+    const { engine, writes } = this.#open;
+    await engine.close();
+    const untilMs = monotonicNow() + lastAnswersMs;
+    do await new Promise<void>((resolve) => systemTurns.defer(resolve));
+    while (writes.open.calls > 0 && monotonicNow() < untilMs);
+    return engine.metrics(null, {});
+  }
+
+  #serve<E extends object>(engine: E, channel: number, surface: Surface<E>, urgent = false): EngineServer {
+    const port = this.#link.channel(channel, urgent);
+    return serveEngine(engine, port, { surface, limits: threadPortLimits, causes: true });
+  }
+
+  /** Statuses are pushed, not pulled, so that `status()` is never older than a result that the caller has seen. */
+  async #pushStatuses(engine: PeerEngine): Promise<void> {
+    const stream = engine.statuses(null);
+    for (let next = await stream.next(); next !== undefined; next = await stream.next())
+      this.#link.setLatest(next.at(-1));
+  }
+
+  /** The application's thread has checked the directory's lock. It also holds and releases it. */
+  #storage(dataDir: string | undefined, checkpointBytes: number | undefined): PeerStorage {
+    if (dataDir === undefined) return memoryStorage();
+    const take = async () => ({ afterCrash: await this.#host.lock(null, {}), release: async () => undefined });
+    return new PortStorage({ ...diskPorts(dataDir, checkpointBytes), lock: { check: () => undefined, take } });
+  }
+
+  #remoteDiscovery(described: NonNullable<EngineSetup['source']>, expect: number | undefined): ConfiguredDiscovery {
+    const host = this.#host;
+    const source: ConfiguredDiscovery['parts']['source'] = {
+      ...described,
+      list: ({ name, url }, signal) => host.list({ name, url }, { signal }),
+      record: (uid, signal) => host.record(uid, { signal }),
+      close: async (signal) => void (await host.unregister(null, { signal })),
+    };
+    return { parts: { source, expect }, dialling: {} };
+  }
+}
+
+/**
+ * Serves one peer's engine to the thread that started this worker.
+ *
+ * @throws CoterieError ERR_INVALID_ARGUMENT outside a worker thread
+ */
+export function runEngineWorker(): void {
+  if (parentPort === null)
+    throw invalid('engine-worker', 'is not for importing or running: pass its path as thread.workerFile');
+  new EngineWorker(parentPort);
+}
