@@ -5,6 +5,7 @@ import { openStore } from 'coterie/mvcc';
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 
 const secret = 'the secret of this cluster';
@@ -97,6 +98,21 @@ test('a read-only client can read a cache and a topic, and gets ERR_PERMISSION f
   await subscription.ready;
   await createTopics(peers[0]!.namespace('shop/')).topic('read').publish('hello');
   expect(await receive(subscription, 1)).toEqual(['hello']);
+});
+
+test('a subscription that starts during an outage gets the messages that its process publishes afterwards', async () => {
+  const ports = { a: await freePort(), b: await freePort() };
+  const cluster = { id: 'late', peers: { a: `ws://127.0.0.1:${ports.a}`, b: `ws://127.0.0.1:${ports.b}` } };
+  const requestTimeoutMs = 500;
+  await using a = await openPeer({ name: 'a', listen: { port: ports.a }, cluster, requestTimeoutMs });
+  const topic = createTopics(a).topic<string>('t');
+  const subscription = topic.subscribe();
+  const early = topic.publish('early', { timeoutMs });
+  await sleep(2 * requestTimeoutMs);
+  await using b = await openPeer({ name: 'b', listen: { port: ports.b }, cluster });
+  await Promise.all([b.ready(), early, subscription.ready]);
+  await topic.publish('late', { timeoutMs });
+  expect(await receive(subscription, 1)).toEqual(['early']);
 });
 
 test('every process gets through on a key that the others take without pause', async () => {

@@ -12,8 +12,9 @@ export async function startingPoint(
 ): Promise<Position> {
   if (from !== 'latest') return from === 'earliest' || from === 0 ? beginning : startOf(from);
   // A transaction is ordered before this process's later writes, which a read is not. So a `publish` directly after
-  // `subscribe` is delivered.
-  const { revision } = await place.kv.txn({ success: [place.kv.op.get(trimmedOf(place))] }, { signal });
+  // `subscribe` is delivered. There is no timeout, because a retry would be ordered after those writes.
+  const opts = { signal, timeoutMs: Infinity };
+  const { revision } = await place.kv.txn({ success: [place.kv.op.get(trimmedOf(place))] }, opts);
   return startOf(revision + 1);
 }
 

@@ -8,7 +8,7 @@ import { startingPoint } from './broadcast-source.js';
 import { MessageReader, type StoredMessage } from './message-reader.js';
 import type { MessageSource, TopicMessage } from './message.js';
 import { beginning, groupOf, revisionAt, type Position } from './positions.js';
-import type { SubscribeSettings, TopicPlace } from './topic-options.js';
+import { ttlMsMin, type SubscribeSettings, type TopicPlace } from './topic-options.js';
 
 /** A delivered message that is not acknowledged. It has a copy of the data, so retention cannot take it away. */
 interface Pending {
@@ -81,10 +81,14 @@ export class GroupSource implements MessageSource {
     }
   }
 
-  async release(): Promise<void> {
+  async release(undelivered?: TopicMessage<unknown>): Promise<void> {
     this.#stopReading();
     const opts = { timeoutMs: releaseTimeoutMs };
-    await Promise.allSettled([...this.#claims].map(([position, claim]) => this.#nack(position, claim, 0, opts)));
+    await Promise.allSettled(
+      [...this.#claims].map(([position, claim]) =>
+        position === undelivered?.id ? this.#undoClaim(undelivered, claim, opts) : this.#nack(position, claim, 0, opts),
+      ),
+    );
   }
 
   #pendingKey(position: Position): string {
@@ -216,11 +220,20 @@ export class GroupSource implements MessageSource {
     };
   }
 
+  /** Ends the claim of a message that the application never received, without counting the attempt. */
+  async #undoClaim({ id, attempt, data }: TopicMessage<unknown>, claim: number, opts: CallOptions): Promise<void> {
+    const { kv } = this.#place;
+    const key = this.#claimKey(id);
+    const pending: Pending = { attempts: attempt - 1, text: JSON.stringify(data) };
+    const success = [kv.op.put(this.#pendingKey(id), JSON.stringify(pending), this.#ttl), kv.op.delete(key)];
+    await kv.txn({ compare: [kv.cmp.modRevision(key, '==', claim)], success }, opts);
+  }
+
   /** Ends a claim now or after a delay, unless it has already ended. */
   async #nack(position: Position, claim: number, delayMs: number, opts: CallOptions): Promise<void> {
     const { kv } = this.#place;
     const key = this.#claimKey(position);
-    const end = delayMs === 0 ? kv.op.delete(key) : kv.op.put(key, '', { ttlMs: delayMs });
+    const end = delayMs === 0 ? kv.op.delete(key) : kv.op.put(key, '', { ttlMs: Math.max(delayMs, ttlMsMin) });
     await kv.txn({ compare: [kv.cmp.modRevision(key, '==', claim)], success: [end] }, opts);
   }
 }

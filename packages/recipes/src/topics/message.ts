@@ -11,7 +11,10 @@ export interface TopicMessage<T> {
   readonly attempt: number;
   /** Marks the message as processed by the group. Idempotent. Without a group, it does nothing. */
   ack(opts?: CallOptions): Promise<void>;
-  /** Has the message delivered to the group again, after `delayMs` (default 0). Without a group, it does nothing. */
+  /**
+   * Redelivers the message to the group after `delayMs` (default 0). A delay from 1 to 99 is rounded up to 100. Without
+   * a group, it does nothing.
+   */
   nack(opts?: CallOptions & { delayMs?: number | undefined }): Promise<void>;
 }
 
@@ -31,6 +34,10 @@ export interface TopicSubscription<T> extends AsyncIterableIterator<TopicMessage
 export interface MessageSource {
   start(): Promise<void>;
   next(): Promise<TopicMessage<unknown>>;
-  /** Called once, after the source's signal has aborted. Does not reject. */
-  release(): Promise<void>;
+  /**
+   * Called once, after the source's signal has aborted. Does not reject.
+   *
+   * @param undelivered a result of `next` that came too late to reach the application
+   */
+  release(undelivered?: TopicMessage<unknown>): Promise<void>;
 }

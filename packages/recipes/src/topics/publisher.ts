@@ -54,7 +54,9 @@ export class Publisher {
 
   /** Resolves when the topic is not far above its limit, so that publishing cannot outrun trimming. */
   async keepUp(place: TopicPlace): Promise<void> {
-    while ((this.#untrimmed.get(place.prefix)?.messages ?? 0) >= stepOf(place)) {
+    // The message is committed now. The trim that was scheduled for it may have run before that.
+    this.#scheduleTrim(place);
+    while (this.#isDue(place)) {
       const running = this.#trimming.get(place.prefix);
       if (running === undefined) void this.#trim(place.prefix);
       else await running;
@@ -62,6 +64,16 @@ export class Publisher {
   }
 
   #count(place: TopicPlace): void {
+    // Messages in the caller's own transactions never reach `keepUp`.
+    if (this.#isDue(place)) void this.#trim(place.prefix);
+    this.#scheduleTrim(place).messages++;
+  }
+
+  #isDue(place: TopicPlace): boolean {
+    return (this.#untrimmed.get(place.prefix)?.messages ?? 0) >= stepOf(place);
+  }
+
+  #scheduleTrim(place: TopicPlace): Untrimmed {
     const { prefix, kv, clock } = place;
     let topic = this.#untrimmed.get(prefix);
     if (topic === undefined) {
@@ -72,7 +84,7 @@ export class Publisher {
       const timer = startIdleTimer(clock, () => void this.#trim(prefix), trimDelayMs);
       this.#untrimmed.set(prefix, (topic = { place, timer, onClose, messages: 0 }));
     }
-    topic.messages++;
+    return topic;
   }
 
   async #trim(prefix: string): Promise<void> {

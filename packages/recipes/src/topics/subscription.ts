@@ -30,7 +30,7 @@ export class Subscription implements TopicSubscription<unknown> {
   readonly #stop = new AbortController();
   readonly #onClose: Disposable;
   readonly #unlisten: (() => void) | undefined;
-  #pulling: Promise<unknown> | undefined;
+  #pulling: Promise<TopicMessage<unknown> | undefined> | undefined;
   #closed: Promise<void> | undefined;
 
   constructor(place: TopicPlace, signal: AbortSignal | undefined, source: (signal: AbortSignal) => MessageSource) {
@@ -79,8 +79,8 @@ export class Subscription implements TopicSubscription<unknown> {
     this.#stop.abort();
     this.#unlisten?.();
     const limits = { signal: undefined, timeoutMs: closeWaitMs };
-    if (this.#pulling !== undefined) await within(this.#pulling, limits, this.#place.clock).catch(() => undefined);
-    await this.#source.release();
+    const pulled = this.#pulling && within(this.#pulling, limits, this.#place.clock).catch(() => undefined);
+    await this.#source.release(pulled && (await pulled));
     this.#onClose[Symbol.dispose]();
   }
 

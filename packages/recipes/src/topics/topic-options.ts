@@ -53,6 +53,8 @@ export interface SubscribeSettings {
 /** Subscribers and trimming sort the keys of all retained messages in memory. */
 const retainedMax = 100_000;
 const inFlightMax = 100;
+/** The shortest TTL that the store accepts. */
+export const ttlMsMin = 100;
 
 /** @throws CoterieError ERR_INVALID_ARGUMENT */
 export function retentionOf(opts: TopicOptions | undefined): TopicPlace['retention'] {
@@ -60,7 +62,10 @@ export function retentionOf(opts: TopicOptions | undefined): TopicPlace['retenti
   if (retention !== undefined && !isPlainObject(retention))
     throw invalidWrite('retention', 'must be a plain object, such as { count: 1000 }');
   const { count = 10_000, ms = 86_400_000 } = optionsOf(opts?.retention, ['count', 'ms']);
-  return { count: integerIn(count, 'retention.count', 1, retainedMax), ms: integerIn(ms, 'retention.ms', 1, yearMs) };
+  return {
+    count: integerIn(count, 'retention.count', 1, retainedMax),
+    ms: integerIn(ms, 'retention.ms', ttlMsMin, yearMs),
+  };
 }
 
 /** A group's name as part of a key. @throws CoterieError ERR_INVALID_ARGUMENT */
@@ -85,7 +90,7 @@ export function subscribeSettings(opts: SubscribeOptions | undefined): Subscribe
     throw invalidWrite('from', "must be 'earliest', 'latest', 'last-ack' or a revision");
   return {
     ...{ signal, group, from: from === 'last-ack' ? 'earliest' : from },
-    ackTimeoutMs: integerIn(ackTimeoutMs, 'ackTimeoutMs', 1, 86_400_000),
+    ackTimeoutMs: integerIn(ackTimeoutMs, 'ackTimeoutMs', ttlMsMin, 86_400_000),
     maxAttempts: integerIn(maxAttempts, 'maxAttempts', 1, Number.MAX_SAFE_INTEGER),
     maxInFlight: integerIn(maxInFlight, 'maxInFlight', 1, inFlightMax),
   };

@@ -71,7 +71,57 @@ describe('without a group', () => {
   });
 });
 
+describe('retention.count', () => {
+  it('is enforced while messages come only from transactions', async () => {
+    const { world, a } = threeProcesses();
+    const topic = topicIn(a, { retention: { count: 10 } });
+    for (const n of upTo(100)) {
+      await a.kv.txn({ success: [topic.publishOp(n)] });
+      await world.settle();
+    }
+    expect((await world.keys()).length).toBeLessThanOrEqual(10 + 2 * 16 + 1);
+  });
+
+  it('is enforced on messages that are committed long after they were published', async () => {
+    const { world, a } = threeProcesses();
+    const topic = topicIn(a, { retention: { count: 2 } });
+    a.cut = true;
+    const publishing = Promise.all(upTo(10).map((n) => topic.publish(n)));
+    await world.pass(5_100);
+    a.cut = false;
+    await publishing;
+    await world.pass(5_100);
+    expect((await world.keys()).filter((key) => key.includes('/messages/'))).toHaveLength(2);
+  });
+});
+
 describe('in a group', () => {
+  it('does not count an attempt if the subscription closes before it delivers the message', async () => {
+    const { world, a, b } = threeProcesses();
+    const closing = topicIn(a).subscribe({ group: 'g', maxAttempts: 1 });
+    await closing.ready;
+    await topicIn(b).publish('once');
+    a.fates.push('answer-late');
+    const pulled = closing.next();
+    await world.settle();
+    const closed = closing.close();
+    a.cut = false;
+    await closed;
+    expect((await pulled).done).toBe(true);
+    const received = collect(topicIn(b).subscribe({ group: 'g', maxAttempts: 1 }));
+    await world.settle();
+    expect(received).toEqual(['once']);
+  });
+
+  it('accepts a delay below the shortest TTL', async () => {
+    const { world, a } = threeProcesses();
+    await topicIn(a).publish(0);
+    const subscription = topicIn(a).subscribe({ group: 'g' });
+    await (await next(subscription)).nack({ delayMs: 10 });
+    await world.pass(200);
+    expect((await next(subscription)).attempt).toBe(2);
+  });
+
   it('delivers each message once and in order to each group', async () => {
     const { world, a, b, c } = threeProcesses();
     const topic = topicIn(a);
@@ -155,10 +205,11 @@ it('refuses bad input and writes nothing', async () => {
   const invalid = expect.objectContaining({ code: 'ERR_INVALID_ARGUMENT' }) as Error;
   const topic = topicIn(a);
   expect(() => createTopics(a.kv).topic('')).toThrow(invalid);
-  for (const retention of [5, { count: 0 }, { ms: Infinity }, { bytes: 1 }])
+  for (const retention of [5, { count: 0 }, { ms: Infinity }, { ms: 99 }, { bytes: 1 }])
     expect(() => topicIn(a, { retention } as never)).toThrow(invalid);
   for (const bad of [{ group: '' }, { from: -1 }, { from: 'now' }, { maxAttempts: 2 }, { group: 'g', maxInFlight: 0 }])
     expect(() => topic.subscribe(bad as never)).toThrow(invalid);
+  expect(() => topic.subscribe({ group: 'g', ackTimeoutMs: 99 })).toThrow(invalid);
   for (const data of [undefined, 1n, new Map()]) expect(await failure(topic.publish(data))).toEqual(invalid);
   expect((await failure(topic.publish('x'.repeat(300_000)))).code).toBe('ERR_TOO_LARGE');
   expect(await world.keys()).toEqual([]);
