@@ -167,8 +167,10 @@ export class KeyLimiter {
     if (onUnavailable === 'deny') return { ok: false, remaining: 0, retryAfterMs: outageRetryMs, degraded: true };
     const bucket = (this.#local ??= new Bucket(local, clock.now()));
     bucket.refill(clock.now());
-    const ok = cost <= bucket.permits;
+    // A cost above the local burst would never fit. It is granted from a full bucket, and later takes repay the debt.
+    const needed = Math.min(cost, Math.floor(local.burst));
+    const ok = needed <= bucket.permits;
     if (ok) bucket.level -= cost;
-    return { ok, remaining: bucket.permits, retryAfterMs: ok ? 0 : bucket.msUntil(cost), degraded: true };
+    return { ok, remaining: bucket.permits, retryAfterMs: ok ? 0 : bucket.msUntil(needed), degraded: true };
   }
 }

@@ -106,6 +106,20 @@ it.each([
   expect(await limiter.take('k')).toEqual({ ok: true, remaining: 5, retryAfterMs: 0 });
 });
 
+it('grants a cost above the local share of the burst at the local rate', async () => {
+  const { world, a } = threeProcesses();
+  const limiter = limiterIn(a, { onUnavailable: 'local', localShare: 0.5, burst: 6, timeoutMs: 200 });
+  a.cut = true;
+  const first = limiter.take('k', 5);
+  await world.settle();
+  await world.pass(200);
+  expect(await first).toMatchObject({ ok: true, degraded: true });
+  expect(await limiter.take('k', 5)).toMatchObject({ ok: false, retryAfterMs: 1_000 });
+  await world.pass(1_000);
+  expect(await limiter.take('k', 5)).toMatchObject({ ok: true, degraded: true });
+  a.cut = false;
+});
+
 it('accepts keys of any shape, and leaves nothing behind', async () => {
   const { world, a } = threeProcesses();
   const limiter = limiterIn(a);
