@@ -56,7 +56,7 @@ export class LevelTwo {
     await this.#attempt('set', () => this.#store.set(this.#prefix + id, JSON.stringify(entry), ttlMs));
   }
 
-  /** Frees an entry's memory. Its tombstone has already made it invalid. */
+  /** Removes an entry. Invalidation does not depend on this: the tombstone has already made the entry invalid. */
   async delete(id: string): Promise<void> {
     await this.#attempt('delete', () => this.#store.delete(this.#prefix + id));
   }

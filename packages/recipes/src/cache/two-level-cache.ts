@@ -249,6 +249,7 @@ export class TwoLevelCache {
     if (!this.#isCurrent) return { value: frozenValue((await this.#load(key)).text), revision };
     const l2 = this.#l2;
     let cached = l2 && (await l2.get(id, revision));
+    const wasInL2 = cached !== undefined;
     const loads = cached === undefined || (cached.freshMs <= 0 && !acceptsStale);
     const epoch = loads && l2 !== undefined && this.#settings.load !== undefined ? await l2.epoch(revision) : undefined;
     revision = Math.max(revision, epoch?.revision ?? 0);
@@ -256,6 +257,8 @@ export class TwoLevelCache {
     const value = frozenValue(cached.text);
     this.#l1.store(fill, revision, value, cached);
     if (epoch !== undefined && fill.invalidatedAt <= revision) await l2?.set(id, cached, { ...epoch, revision });
+    // The source no longer has the value, so its stale entry must not be served again.
+    if (wasInL2 && cached.text === undefined) await l2?.delete(id);
     return { value, revision };
   }
 

@@ -200,6 +200,17 @@ describe('loading', () => {
     expect(await cache.get('k')).toBe('third');
   });
 
+  it('stops serving a stale value from level 2 once a reload finds that it is gone', async () => {
+    const { world, a, source, cacheIn } = scene({ l2: new Map(), ttlMs: 100, staleWhileRevalidateMs: 10_000 });
+    const cache = cacheIn(a);
+    await cache.get('k');
+    source.delete('k');
+    await world.pass(200);
+    expect(await cache.get('k')).toBe('old');
+    await world.settle();
+    expect(await cache.get('k')).toBeUndefined();
+  });
+
   it('keeps an entry from level 2 for the shorter of l1.ttlMs and its remaining time', async () => {
     const l2 = forgetfulStore();
     const { world, a, b, c, source, cacheIn } = scene({ l2, ttlMs: 1_000 });
