@@ -29,6 +29,7 @@ export interface Container {
 
 export interface Probe {
   readonly httpGet: { readonly path: string; readonly port: string };
+  readonly periodSeconds: number;
 }
 
 interface Variable {

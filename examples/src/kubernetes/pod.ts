@@ -45,6 +45,7 @@ export class Pod {
     await until(
       `${this.name} to be ready`,
       async () => (await this.#passes(readinessProbe)) && this.#passes(livenessProbe),
+      readinessProbe.periodSeconds * 1000,
     );
   }
 

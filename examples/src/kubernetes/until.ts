@@ -4,10 +4,10 @@ import { setTimeout as sleep } from 'node:timers/promises';
 const waitMsMax = 120_000;
 
 /** Polls until `isDone` returns true. An error counts as false. @throws Error that names `what` */
-export async function until(what: string, isDone: () => Promise<boolean>): Promise<void> {
+export async function until(what: string, isDone: () => Promise<boolean>, periodMs = 200): Promise<void> {
   const begunMs = performance.now();
   while (!(await isDone().catch(() => false))) {
     if (performance.now() - begunMs > waitMsMax) throw new Error(`timed out waiting for ${what}`);
-    await sleep(200);
+    await sleep(periodMs);
   }
 }

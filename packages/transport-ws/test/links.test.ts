@@ -259,3 +259,20 @@ it('a handler that throws breaks neither the link nor the process', async () => 
   expect(b.journal.lines.join('\n')).toContain('a transport handler threw');
   expect(a.unreachable).toEqual([]);
 });
+
+describe('a peer that does not list this one yet', () => {
+  it('is not dialed again when other links recover, but as soon as it connects', async () => {
+    const slow = { limits: { ...limits, backoffCapMs: 30_000 } };
+    const [a, joiner, other] = [await open(1, slow), await open(2, slow), await open(3, slow)];
+    const refusals = () => joiner.journal.lines.filter((line) => line.includes('connection refused')).length;
+    const failures = () => a.journal.lines.filter((line) => line.includes('cannot connect') && line.includes('"n2"'));
+    a.transport.setPeers([joiner.peer, other.peer]);
+    await until('it is refused', () => refusals() > 0 && failures().length > 0);
+    other.transport.setPeers([a.peer]);
+    await until('the other link connects', () => a.state(other) === 'connected');
+    await pause(50);
+    expect(failures()).toHaveLength(1);
+    joiner.transport.setPeers([a.peer]);
+    await until('the link connects', () => a.state(joiner) === 'connected');
+  });
+});

@@ -20,6 +20,8 @@ export interface Observed {
   readonly listed?: boolean | undefined;
   /** The role that an operator (`voter`, `demoted`) or the member itself (`learner`) asked for. */
   readonly wanted?: 'voter' | 'learner' | 'demoted' | undefined;
+  /** It has not caught up since it was admitted. */
+  readonly joining?: boolean | undefined;
   readonly condition: Condition;
   /** It has announced that it is shutting down, and has not restarted since. */
   readonly closing: boolean;

@@ -42,8 +42,7 @@ function* steps(members: readonly Observed[], settings: AutopilotSettings): Gene
   if (listed !== undefined) yield { reason: 'listed', promote: [listed.id] };
   if (next !== undefined && voters.length < least) yield { reason: 'too few voters', promote: [next.id] };
 
-  // A member that an operator demoted stays: after a removal it would rejoin as a candidate.
-  const dead = members.filter((m) => !m.voter && m.condition === 'dead' && m.listed !== true && m.wanted !== 'demoted');
+  const dead = members.filter(isDeadLearner);
   if (dead.length > 0) yield { reason: 'dead', remove: dead.map(({ id }) => id) };
 
   // The remaining steps retire a healthy voter, so they wait until every voter is stable.
@@ -54,6 +53,14 @@ function* steps(members: readonly Observed[], settings: AutopilotSettings): Gene
   if (voters.length > most) yield { reason: 'too many voters', demote: [crowded.id] };
   else if (next?.condition === 'stable' && inZone(voters, next) + 1 < inZone(voters, crowded))
     yield { reason: 'zones', promote: [next.id], demote: [crowded.id] };
+}
+
+/**
+ * A member that an operator demoted stays: after a removal it would rejoin as a candidate. A joining member is silent
+ * until it learns of its admission, and has the join timeout instead.
+ */
+function isDeadLearner({ voter, condition, listed, wanted, joining }: Observed): boolean {
+  return !voter && condition === 'dead' && listed !== true && wanted !== 'demoted' && joining !== true;
 }
 
 function wantedVoters(members: number, { voters, minVoters }: AutopilotSettings): number {

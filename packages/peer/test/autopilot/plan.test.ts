@@ -17,6 +17,7 @@ function members(...items: string[]): Observed[] {
       closing: words.includes('closing'),
       caughtUp: !words.includes('lagging'),
       listed: words.includes('listed'),
+      joining: words.includes('joining') || undefined,
       zone: words.find((word) => word.startsWith('@')),
       wanted: words.includes('promoted') ? 'voter' : words.includes('replica') ? 'learner' : among('demoted'),
     };
@@ -79,9 +80,10 @@ describe('a dead voter', () => {
   });
 });
 
-test('dead learners are removed, except listed and demoted ones', () => {
+test('dead learners are removed, except listed, demoted and joining ones', () => {
   const learners = ['learner dead', 'learner dead replica', 'learner dead listed', 'learner dead demoted'];
   expect(next([...times(3, 'voter'), ...learners, 'learner silent'])).toEqual({ reason: 'dead', remove: [4, 5] });
+  expect(next([...times(3, 'voter'), 'learner dead joining'])).toBeUndefined();
 });
 
 test('a closing voter passes its vote on, after voters that are already gone', () => {

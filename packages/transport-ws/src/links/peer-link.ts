@@ -54,6 +54,10 @@ export class PeerLink {
   #lastFailure: string | undefined;
   /** The previous connection broke before its first tick, and the current one has not reached a tick yet. */
   #dropped = false;
+  /** Whether the peer has connected to this one since the last dial began. */
+  #called = false;
+  /** The peer refused the last dial because it does not list this one. It connects as soon as it does. */
+  #unlisted = false;
 
   constructor(peer: TransportPeer, host: LinkHost) {
     this.peer = peer;
@@ -103,9 +107,15 @@ export class PeerLink {
    * one may too, and two ends that trigger each other would redial in a tight loop.
    */
   redialNow(): void {
-    if (this.#state !== 'waiting' || this.#dropped) return;
+    if (this.#state !== 'waiting' || this.#dropped || this.#unlisted) return;
     clearTimeout(this.#timer);
     this.open();
+  }
+
+  /** The peer has connected to this one, so it lists it. */
+  called(): void {
+    this.#called = true;
+    this.#unlisted = false;
   }
 
   /** A connection that is still open at a keepalive tick counts as stable. */
@@ -154,6 +164,7 @@ export class PeerLink {
 
   async #dial(): Promise<void> {
     this.#state = 'connecting';
+    this.#called = this.#unlisted = false;
     try {
       this.#connected(await this.#host.dial(this.peer, this.#cancelDial.signal));
     } catch (error) {
@@ -192,6 +203,7 @@ export class PeerLink {
     this.#host.logger[level]({ peer: name, address, error: error.message }, 'cannot connect');
     this.#lastFailure = error.message;
     this.#dropped = false;
+    this.#unlisted = error.fault?.reason === 'other-list' && !this.#called;
     this.#host.faults.dialled(id, error.fault ?? { reason: 'dropped', detail: error.message });
     this.#wait();
     this.#host.unreachable(this.peer.id, error.reason);
@@ -223,9 +235,15 @@ export class PeerLink {
     this.#host.unreachable(this.peer.id, 'lost');
   }
 
+  /**
+   * A joining peer refuses all members until it learns of its admission. Each refusal costs a TLS handshake, so fast
+   * retries to many such peers would leave the leader no time to answer them.
+   */
   #wait(): void {
     this.#state = 'waiting';
-    this.#timer = setTimeout(() => this.open(), this.#backoff.next());
+    const slowMs = 2 * this.#host.limits.backoffCapMs;
+    const waitMs = this.#unlisted ? slowMs + this.#host.random.nextInt(slowMs) : this.#backoff.next();
+    this.#timer = setTimeout(() => this.open(), waitMs);
     this.#timer.unref();
   }
 

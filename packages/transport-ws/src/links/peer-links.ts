@@ -88,6 +88,7 @@ export class PeerLinks {
     this.#incoming.set(peer.id, connection);
     this.#host.faults.heard(peer.id, socket.socket.remoteAddress ?? 'somewhere');
     this.#open.add(connection);
+    this.#outgoing.get(peer.id)?.called();
     this.redialNow();
   }
 

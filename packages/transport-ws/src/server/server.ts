@@ -50,8 +50,8 @@ export interface ServerHost extends RequestHost {
 
 /** An allowance for WebSocket framing around the hello. It does not include the HTTP upgrade. */
 const helloSlackBytes = 1 << 10;
-/** With the default backoff, this many dials take about two seconds. */
-const earlyDials = 8;
+/** With the default backoff, this many refused dials take about ten seconds. */
+const earlyDials = 3;
 const unlistedMax = 256;
 
 /** Listens on a dedicated port or on a path of the application's server, and accepts connections with a valid hello. */
