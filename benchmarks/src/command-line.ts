@@ -2,6 +2,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { parseArgs } from 'node:util';
 import type { Suite } from './suite.js';
+import type { Target } from './systems/target.js';
 
 /** What the command line asks for, with its defaults. */
 export interface CommandLine {
@@ -14,6 +15,10 @@ export interface CommandLine {
   readonly clients: readonly number[] | undefined;
   readonly minutes: number | undefined;
   readonly against: string | undefined;
+  readonly seconds: number | undefined;
+  readonly target: Target | undefined;
+  /** The file for the report. */
+  readonly html: string | undefined;
   /** The file for the figures. */
   readonly json: string | undefined;
   /** The folder for data. */
@@ -24,6 +29,10 @@ const repeatMax = 100;
 /** A week. */
 const minutesMax = 7 * 24 * 60;
 const repeatDefault = { quick: 1, full: 3 };
+const secondsMin = 0.1;
+const secondsMax = 600;
+/** The suites that accept `--urls` and `--seconds`. */
+const clusterSuites = ['overview', 'cluster'];
 
 const list = (text: string | undefined): ReadonlySet<string> | undefined =>
   text === undefined ? undefined : new Set(text.split(','));
@@ -42,15 +51,27 @@ export function readCommandLine(args: readonly string[]): CommandLine {
       minutes: { type: 'string' },
       against: { type: 'string' },
       json: { type: 'string' },
+      html: { type: 'string' },
       data: { type: 'string' },
+      seconds: { type: 'string' },
+      urls: { type: 'string' },
+      cluster: { type: 'string' },
+      name: { type: 'string' },
+      prefix: { type: 'string' },
+      insecure: { type: 'boolean' },
     },
   });
-  const { quick, against, json, data } = values;
-  const [named, ...others] = positionals;
-  if (named === undefined || others.length > 0) throw new Error('name one suite, or several with commas between');
+  const { quick, against, json, html, data } = values;
+  const [named = 'overview', ...others] = positionals;
+  if (others.length > 0) throw new Error('name one suite, or several with commas between');
   const suites = [...new Set(named.split(','))];
   if (against !== undefined && !suites.includes('compare')) throw new Error('--against is for the suite compare only');
-  const repeat = Number(values.repeat ?? (quick ? repeatDefault.quick : repeatDefault.full));
+  for (const option of ['urls', 'seconds'] as const) {
+    if (values[option] !== undefined && !suites.every((suite) => clusterSuites.includes(suite))) {
+      throw new Error(`--${option} applies only to the suites ${clusterSuites.join(' and ')}`);
+    }
+  }
+  const repeat = Number(values.repeat ?? (quick || named === 'overview' ? repeatDefault.quick : repeatDefault.full));
   if (!Number.isInteger(repeat) || repeat < 1 || repeat > repeatMax) {
     throw new Error(`--repeat is a whole number from 1 to ${repeatMax}`);
   }
@@ -60,7 +81,26 @@ export function readCommandLine(args: readonly string[]): CommandLine {
   }
   const cases = list(values.cases);
   const minutes = minutesOf(values.minutes, cases);
-  return { suites, quick, repeat, systems: list(values.systems), cases, clients, minutes, against, json, data };
+  const seconds = values.seconds === undefined ? undefined : Number(values.seconds);
+  if (seconds !== undefined && !(seconds >= secondsMin && seconds <= secondsMax)) {
+    throw new Error(`--seconds must be a number from ${secondsMin} to ${secondsMax}`);
+  }
+  const [systems, target] = [list(values.systems), targetOf(values)];
+  if (target !== undefined && systems !== undefined) throw new Error('--systems cannot be combined with --urls');
+  return { suites, quick, repeat, systems, cases, clients, minutes, seconds, against, target, json, html, data };
+}
+
+type TargetFlags = Partial<Record<'urls' | 'cluster' | 'name' | 'prefix', string> & { insecure: boolean }>;
+
+/** `COTERIE_URLS` is ignored on purpose: a variable left in the shell must not put load on a production cluster. */
+function targetOf({ urls, cluster, name, prefix, insecure }: TargetFlags): Target | undefined {
+  if (urls === undefined) {
+    if ((cluster ?? name ?? prefix ?? insecure) === undefined) return undefined;
+    throw new Error('--cluster, --name, --prefix and --insecure need --urls');
+  }
+  const id = cluster ?? process.env.COTERIE_CLUSTER ?? '';
+  if (id === '') throw new Error('--urls needs the cluster id: pass --cluster, or set COTERIE_CLUSTER');
+  return { urls: urls.split(',').map((url) => url.trim()), cluster: id, name, prefix, insecure, credentials: true };
 }
 
 function minutesOf(given: string | undefined, cases: ReadonlySet<string> | undefined): number | undefined {
@@ -74,17 +114,21 @@ function minutesOf(given: string | undefined, cases: ReadonlySet<string> | undef
 }
 
 /** @throws Error when a suite would measure nothing of what is named, or its figures could not be written at the end */
-export function checkBefore({ cases, systems, json }: CommandLine, name: string, suite: Suite): void {
+export function checkBefore({ cases, systems, json, html }: CommandLine, name: string, suite: Suite): void {
   checkNames(`the suite ${name}`, 'case', cases, suite.cases);
   checkNames(`the suite ${name}`, 'system', systems, suite.systems);
-  if (json === undefined) return;
+  if (json !== undefined) checkWritable('--json', json);
+  if (html !== undefined) checkWritable('--html', html);
+}
+
+function checkWritable(option: string, file: string): void {
   try {
-    const folder = path.dirname(json);
+    const folder = path.dirname(file);
     if (!fs.statSync(folder).isDirectory()) throw new Error(`${folder} is no folder`);
-    if (fs.statSync(json, { throwIfNoEntry: false })?.isDirectory() === true) throw new Error('it is a folder');
-    fs.accessSync(fs.existsSync(json) ? json : folder, fs.constants.W_OK);
+    if (fs.statSync(file, { throwIfNoEntry: false })?.isDirectory() === true) throw new Error('it is a folder');
+    fs.accessSync(fs.existsSync(file) ? file : folder, fs.constants.W_OK);
   } catch (error) {
-    throw new Error(`--json ${json} cannot be written: ${(error as Error).message}`, { cause: error });
+    throw new Error(`${option} ${file} cannot be written: ${(error as Error).message}`, { cause: error });
   }
 }
 

@@ -2,8 +2,11 @@
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { checkBefore, readCommandLine, type CommandLine } from './command-line.js';
 import { interruption } from './interruption.js';
+import { describeMachine } from './machine.js';
+import type { Run } from './report/run.js';
 import type { Suite, SuiteOptions } from './suite.js';
 
 /**
@@ -11,6 +14,8 @@ import type { Suite, SuiteOptions } from './suite.js';
  * People type their names: one that was released stays.
  */
 const suites: Readonly<Record<string, () => Promise<Suite>>> = {
+  overview: async () => (await import('./cluster/cluster-suite.js')).overviewSuite,
+  cluster: async () => (await import('./cluster/cluster-suite.js')).clusterSuite,
   commit: async () => (await import('./commit/commit-suite.js')).commitSuite,
   compare: async () => (await import('./commit/compare-suite.js')).compareSuite,
   budget: async () => (await import('./budget/budget-suite.js')).budgetSuite,
@@ -39,31 +44,25 @@ async function usage(): Promise<string> {
     }),
   );
   return [
-    'usage: npm run bench -- SUITE[,SUITE] [--quick] [--repeat N] [--systems A,B] [--cases A,B] [--clients N,M] [--minutes N] [--against DIR] [--json FILE] [--data DIR]',
+    'usage: npm run bench -- [SUITE[,SUITE]] [OPTIONS]   (default: overview)',
+    '       npm run bench -- publish   (writes the report, charts and tables of benchmarks/results/cluster.json)',
     '',
     ...lines,
     '',
-    '  --quick        about five seconds a row',
-    '  --repeat N     how often a row is measured, for its median (default 3, 1 with --quick)',
-    '  --systems A,B  only these of the suite: coterie, coterie-tls, coterie-remote, floor, etcd3, etcd-go, redlock, redis',
+    '  --quick        short rows, for a rough result',
+    '  --repeat N     runs per row, for the median (default 3; 1 for overview and with --quick)',
+    '  --seconds N    measured time per row (overview, cluster)',
+    '  --systems A,B  only these: coterie, coterie-tls, coterie-remote, coterie-go, coterie-etcd3, floor, etcd-go, etcd3, redlock, redis',
     '  --cases A,B    only these cases of the suite',
     '  --clients N,M  main rows with so many clients (default 1,64,1000; hand-overs: 50)',
     '  --minutes N    for how long the case hour goes on (default 60, 2 with --quick)',
     '  --against DIR  the other checkout of the suite compare, built',
     '  --json FILE    the figures as JSON as well',
+    '  --html FILE    a self-contained report with charts',
+    '  --urls A,B     measure your running cluster (overview, cluster), with --cluster ID [--name NAME] [--prefix P] [--insecure]',
+    '                 and COTERIE_SECRET, COTERIE_CA_FILE, COTERIE_CERT_FILE, COTERIE_KEY_FILE',
     '  --data DIR     where data goes, so which disk is measured (default: the temporary folder)',
   ].join('\n');
-}
-
-function machine(): object {
-  const cpus = os.cpus();
-  return {
-    cpu: cpus[0]?.model ?? 'unknown',
-    cores: cpus.length,
-    memoryGiB: Math.round(os.totalmem() / 2 ** 30),
-    platform: `${os.platform()} ${os.release()} ${os.arch()}`,
-    node: process.version,
-  };
 }
 
 interface Job {
@@ -91,27 +90,41 @@ async function jobOf(args: readonly string[]): Promise<Job | undefined> {
 }
 
 async function main(args: readonly string[]): Promise<number> {
+  if (args.includes('--help') || args.includes('-h')) {
+    console.log(await usage());
+    return 0;
+  }
+  if (args[0] === 'publish') {
+    if (args.length > 1) throw new Error('publish takes no arguments');
+    const { publish } = await import('./report/publish.js');
+    for (const file of await publish(path.resolve(fileURLToPath(import.meta.url), '../../..')))
+      console.log(`wrote ${file}`);
+    return 0;
+  }
   const job = await jobOf(args);
   if (job === undefined) return 2;
-  const { asked } = job;
-  const { quick, repeat, systems, cases, clients, minutes, against, json } = asked;
-  const folder = fs.mkdtempSync(path.join(asked.data ?? os.tmpdir(), 'coterie-bench-'));
+  const { suites: names, json, html, data = os.tmpdir(), ...asked } = job.asked;
+  const folder = fs.mkdtempSync(path.join(data, 'coterie-bench-'));
   const signal = interruption();
   try {
-    const about = { suite: asked.suites.join(), at: new Date().toISOString(), quick, machine: machine() };
+    const about = { suite: names.join(), at: new Date().toISOString(), quick: asked.quick, machine: describeMachine() };
     console.log(Object.values(about.machine).join(', '));
-    const print = (line: string): void => console.log(line);
-    const options: SuiteOptions = { quick, repeat, systems, cases, clients, minutes, against, folder, signal, print };
+    const output: string[] = [];
+    const print = (line: string): void => {
+      output.push(line);
+      console.log(line);
+    };
+    const options: SuiteOptions = { ...asked, folder, signal, print };
     const figures: Awaited<ReturnType<Suite['run']>>[] = [];
     for (const suite of job.suites) figures.push(await suite.run(options));
-    if (json === undefined) return 0;
-    const all = {
+    const run: Run = {
       ...about,
       ...figures.reduce((all, one) => ({ ...all, ...one })),
       rows: figures.flatMap(({ rows }) => rows),
     };
-    fs.writeFileSync(json, `${JSON.stringify(all, undefined, 2)}\n`);
-    return 0;
+    if (json !== undefined) fs.writeFileSync(json, `${JSON.stringify(run, undefined, 2)}\n`);
+    if (html !== undefined) fs.writeFileSync(html, (await import('./report/html.js')).htmlReport(run, output));
+    return (run.failures ?? []).length === 0 ? 0 : 1;
   } catch (error) {
     // Whatever an interruption breaks first, it is not the cause.
     throw signal.aborted ? signal.reason : error;

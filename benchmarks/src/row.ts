@@ -13,6 +13,8 @@ export interface Row {
   readonly opsPerSec: number;
   /** The rate at which puts began, where it was not the system that set it: an open loop. */
   readonly offeredPerSec?: number;
+  /** Watches that receive each put. */
+  readonly watchers?: number;
   readonly p50Us: number;
   readonly p99Us: number;
   readonly p999Us: number;

@@ -1,6 +1,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import type { Row } from './row.js';
+import type { Target } from './systems/target.js';
 
 /** What every suite is told. */
 export interface SuiteOptions {
@@ -18,6 +19,10 @@ export interface SuiteOptions {
   readonly minutes: number | undefined;
   /** Another checkout, built, to compare this one with. */
   readonly against?: string | undefined;
+  /** The measured time per row, for `overview` and `cluster`. */
+  readonly seconds?: number | undefined;
+  /** A running cluster to measure instead of local ones, for `overview` and `cluster`. */
+  readonly target?: Target | undefined;
   /** Where suites put their data: the disk that is measured. A fresh folder, removed at the end. */
   readonly folder: string;
   /** Fires on Ctrl-C. A suite then stops what it started and throws. */

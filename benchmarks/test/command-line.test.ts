@@ -20,7 +20,7 @@ beforeAll(() => {
 afterAll(() => fs.rmSync(folder, { recursive: true }));
 
 describe('the command line of the benchmarks', () => {
-  it.each([[[]], [['a', 'b']], [['a', '--repeat', '0']], [['a', '--clients', '1,x']], [['a', '--unknown']]])(
+  it.each([[['a', 'b']], [['a', '--repeat', '0']], [['a', '--clients', '1,x']], [['a', '--unknown']]])(
     'refuses %j',
     (args) => {
       expect(() => readCommandLine(args)).toThrow();
@@ -30,6 +30,25 @@ describe('the command line of the benchmarks', () => {
   it('repeats three times, once when it is to be quick', () => {
     expect(readCommandLine(['commit']).repeat).toBe(3);
     expect(readCommandLine(['commit', '--quick']).repeat).toBe(1);
+  });
+
+  it('runs the overview once by default', () => {
+    expect(readCommandLine([])).toMatchObject({ suites: ['overview'], repeat: 1, target: undefined });
+  });
+
+  it('reads the address of a running cluster', () => {
+    const { target } = readCommandLine(['--urls', 'ws://a:1, ws://b:1', '--cluster', 'orders']);
+    expect(target).toMatchObject({ urls: ['ws://a:1', 'ws://b:1'], cluster: 'orders' });
+  });
+
+  it.each([
+    ['commit --urls ws://a:1 --cluster c', 'only to the suites overview and cluster'],
+    ['--urls ws://a:1 --cluster c --systems coterie', 'cannot be combined'],
+    ['--urls ws://a:1 --cluster=', 'needs the cluster id'],
+    ['--prefix app/', 'need --urls'],
+    ['--seconds x', 'must be a number'],
+  ])('explains what is wrong with %s', (args, message) => {
+    expect(() => readCommandLine(args.split(' '))).toThrow(message);
   });
 
   it('takes several suites, each once', () => {
@@ -56,6 +75,7 @@ describe('the command line of the benchmarks', () => {
     expect(() => check('--json', file)).not.toThrow();
     expect(fs.existsSync(file)).toBe(false);
     expect(() => check('--json', path.join(folder, 'missing', 'figures.json'))).toThrow('cannot be written');
+    expect(() => check('--html', folder)).toThrow('--html');
     expect(() => check('--json', folder)).toThrow('it is a folder');
   });
 });

@@ -1,9 +1,8 @@
 import { measureDiskSync } from '../disk-sync.js';
 import { medianRow, printRows, type Row } from '../row.js';
 import { inFolder, type Suite, type SuiteOptions } from '../suite.js';
-import { coterie, coterieEtcd, coterieRemote, coterieTls } from '../systems/coterie.js';
-import { etcd } from '../systems/etcd.js';
-import { goBenchmark, measureGo } from '../systems/etcd-go.js';
+import { coterie, coterieEtcd, coterieGo, coterieRemote, coterieTls } from '../systems/coterie.js';
+import { etcd, etcdGo } from '../systems/etcd.js';
 import { floor } from '../systems/floor.js';
 import type { System } from '../systems/system.js';
 import { measureRow, settled, type Cell, type Pace } from './measure-row.js';
@@ -14,8 +13,7 @@ const keys = 100_000;
 const manyKeys = 1_000_000;
 const fewKeys = 1_000;
 const valueBytes = 256;
-const systems: readonly System[] = [coterie, coterieTls, coterieRemote, floor, coterieEtcd, etcd];
-const goSystem = 'etcd-go';
+const systems: readonly System[] = [coterie, coterieTls, coterieRemote, floor, coterieEtcd, coterieGo, etcd, etcdGo];
 const cases = ['put', 'put-spread', 'put-existing', 'put-open', 'put-pool'] as const;
 type Case = (typeof cases)[number];
 /** The closed loops whose rate the open loop goes by. */
@@ -35,7 +33,7 @@ const quickPace: Pace = { warmUpMs: 1_000, minMs: 5_000, minCheckpoints: 1, maxM
 export const commitSuite: Suite = {
   summary: 'puts on three processes, beside the floor of this machine and etcd',
   cases,
-  systems: [...systems.map(({ name }) => name), goSystem],
+  systems: systems.map(({ name }) => name),
   async run(options) {
     const run = new CommitRun(options);
     const disk = measureDiskSync(options.folder, options.quick ? 500 : 2_000);
@@ -86,7 +84,6 @@ class CommitRun {
     } finally {
       for (const rows of found.values()) if (rows.length > 0) this.rows.push(medianRow(rows));
     }
-    await this.#go(cell);
   }
 
   /** The floor with as many puts to a sync as coterie had. */
@@ -140,23 +137,8 @@ class CommitRun {
     await this.#measure(coterie, [cell, burning]);
   }
 
-  async #go({ clients }: Cell): Promise<void> {
-    const program = goBenchmark();
-    const { systems: asked, print, quick, signal } = this.#options;
-    const wanted = asked?.has(goSystem) ?? true;
-    if (program === undefined || !wanted) {
-      if (clients === 1 && wanted) print('no etcd-go rows: ETCD_BENCHMARK_BIN names no program');
-      return;
-    }
-    const seconds = (quick ? quickPace : fullPace).minMs / 1000;
-    // About as long as the others, by what etcd did through the other client.
-    const puts = Math.max(1000, Math.round((this.#row('put', clients, etcd.name)?.opsPerSec ?? 500) * seconds));
-    const load = { clients, keys, valueBytes, puts };
-    this.rows.push(await inFolder(this.#options, (folder) => measureGo(program, load, { folder, signal })));
-  }
-
-  #row(name: string, clients: number, system = coterie.name): Row | undefined {
-    return this.rows.find((row) => row.case === name && row.clients === clients && row.system === system);
+  #row(name: string, clients: number): Row | undefined {
+    return this.rows.find((row) => row.case === name && row.clients === clients && row.system === coterie.name);
   }
 
   #wanted(name: Case): boolean {

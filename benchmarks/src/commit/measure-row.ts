@@ -7,14 +7,12 @@ import { sumOfCodes, type Row } from '../row.js';
 import type { RunningSystem, System, SystemMark } from '../systems/system.js';
 
 /** One row to measure. */
-export interface Cell {
+export interface Cell extends LoadOptions {
   readonly case: string;
-  readonly clients: number;
-  readonly keys: number;
-  readonly valueBytes: number;
+  /** The cluster's size, if it is not the system's default. */
+  readonly members?: number;
   /** Clients in every process that can carry them, instead of the first one. */
   readonly spread?: boolean;
-  readonly perSecond?: number;
   /** Derivations of passwords on the leader meanwhile. */
   readonly burn?: number;
 }
@@ -60,13 +58,14 @@ function progressOf(workers: readonly Worker[]): Promise<Progress[]> {
   return Promise.all(workers.map((worker) => worker.call<Progress>({ type: 'progress' })));
 }
 
-async function begin(loaders: readonly Worker[], { clients, keys, valueBytes, perSecond }: Cell): Promise<void> {
+async function begin(loaders: readonly Worker[], cell: Cell): Promise<void> {
+  const { workload, watchers, clients, keys, valueBytes, perSecond } = cell;
   const share = (of: number, i: number): number =>
     Math.floor((of * (i + 1)) / loaders.length) - Math.floor((of * i) / loaders.length);
   await Promise.all(
     loaders.map((worker, i) => {
       const rate = perSecond === undefined ? {} : { perSecond: perSecond / loaders.length };
-      const load: LoadOptions = { clients: share(clients, i), keys, valueBytes, ...rate };
+      const load: LoadOptions = { workload, watchers, clients: share(clients, i), keys, valueBytes, ...rate };
       return worker.call({ type: 'load', load });
     }),
   );
@@ -82,7 +81,7 @@ async function untilDone(
 ): Promise<string | undefined> {
   const begun = performance.now();
   for (;;) {
-    await sleep(progressEveryMs, undefined, { signal });
+    await sleep(Math.min(progressEveryMs, minMs), undefined, { signal });
     const [ofMembers, ofLoaders] = await Promise.all([progressOf(members), progressOf(loaders)]);
     const ms = performance.now() - begun;
     const made = Math.min(...ofMembers.map((one) => one.checkpoints));
@@ -108,18 +107,19 @@ function toRow(
   // Histograms do not cross processes: of clients that are spread the slowest process counts.
   const worst = (of: (mark: Mark) => number): number => Math.max(...marks.map(of));
   const codes = sumOfCodes(marks.map(({ errors }) => errors));
-  const { leader, checkpoints, rssBytes } = after;
+  const { leader, checkpoints, rssBytes, cpuMicros } = after;
   const { walSyncs, levelOps, backlogBytes } = leader.counts;
   return {
     case: cell.case,
     system: system.name,
     clients: cell.clients,
-    members: system.members,
+    members: cell.members ?? system.members,
     valueBytes: cell.valueBytes,
     keys: cell.keys,
     seconds: leader.ms / 1000,
     opsPerSec: marks.reduce((sum, mark) => sum + (mark.puts * 1000) / mark.ms, 0),
     ...(cell.perSecond === undefined ? {} : { offeredPerSec: cell.perSecond }),
+    ...(cell.watchers === undefined ? {} : { watchers: cell.watchers }),
     p50Us: worst((mark) => mark.p50Us),
     p99Us: worst((mark) => mark.p99Us),
     p999Us: worst((mark) => mark.p999Us),
@@ -127,12 +127,12 @@ function toRow(
     errors: Object.values(codes).reduce((sum, n) => sum + n, 0),
     ...(Object.keys(codes).length === 0 ? {} : { errorCodes: codes }),
     ...(walSyncs === undefined ? {} : { syncs: walSyncs, opsPerSync: puts / Math.max(1, walSyncs) }),
-    cpuUsPerOp: perPut(after.cpuMicros),
-    leaderCpuUsPerOp: perPut(leader.cpuMicros),
+    ...(cpuMicros === undefined
+      ? {}
+      : { cpuUsPerOp: perPut(cpuMicros), leaderCpuUsPerOp: perPut(leader.cpuMicros), loopStallMs: leader.loopStallMs }),
     ...(levelOps === undefined ? {} : { levelOpsPerOp: perPut(levelOps) }),
     ...(checkpoints === undefined ? {} : { checkpoints }),
     ...(backlogBytes === undefined ? {} : { backlogBytes: backlogBytes - (before.leader.counts.backlogBytes ?? 0) }),
-    loopStallMs: leader.loopStallMs,
     ...(rssBytes === undefined ? {} : { rssMiB: rssBytes / 2 ** 20 }),
     ...(note === undefined ? {} : { note }),
   };

@@ -1,10 +1,18 @@
 import { randomBytes } from 'node:crypto';
 import { createHistogram, type RecordableHistogram } from 'node:perf_hooks';
-import { setTimeout as sleep } from 'node:timers/promises';
+import { setImmediate as nextIteration, setTimeout as sleep } from 'node:timers/promises';
 import type { LoadOptions } from './worker-messages.js';
 
 /** One put of the system that is measured. */
 export type Put = (key: string, value: string) => Promise<unknown>;
+
+/** What a workload needs besides its operation. */
+export interface LoadHooks {
+  /** The operation can finish without I/O, so its loops must yield, or the process would stop serving. */
+  readonly local?: boolean;
+  /** Runs after the last operation. */
+  readonly release?: () => Promise<unknown>;
+}
 
 /** Puts that go on until they are stopped, and what is counted of them. */
 export interface Load {
@@ -19,6 +27,9 @@ export interface Load {
 
 /** So many different values, and random ones, so that nothing compresses them away. */
 export const differentValues = 1024;
+/** Large values are fewer. */
+const valueBytesMax = 16 << 20;
+const localOpsPerIteration = 16;
 /** An open loop begins what has become due so often. */
 const tickMs = 1;
 /** A client that was refused waits for so long. */
@@ -26,14 +37,15 @@ const refusedMs = 5;
 
 /** Values of this size that do not compress. */
 export function randomValues(bytes: number): readonly string[] {
-  return Array.from({ length: differentValues }, () => randomBytes(bytes).toString('base64').slice(0, bytes));
+  const length = Math.min(differentValues, Math.ceil(valueBytesMax / bytes));
+  return Array.from({ length }, () => randomBytes(bytes).toString('base64').slice(0, bytes));
 }
 
 /** The name of the n-th key of the key space. */
 export const keyName = (n: number): string => `bench/${n}`;
 
 /**
- * Puts on random keys, as closed loops or as an open one.
+ * Puts, or other operations with a random key and value, as closed loops or as an open one.
  *
  * The open one counts the time of a put from when it was due, not from when it was begun: a pause then shows in all the
  * puts that would have been made meanwhile (no coordinated omission).
@@ -44,12 +56,14 @@ export class PutLoad implements Load {
   puts = 0;
   readonly #put: Put;
   readonly #options: LoadOptions;
+  readonly #hooks: LoadHooks;
   readonly #values: readonly string[];
   #stopping = false;
   #open = 0;
   readonly #running: Promise<unknown>;
 
-  constructor(put: Put, options: LoadOptions) {
+  constructor(put: Put, options: LoadOptions, hooks: LoadHooks = {}) {
+    this.#hooks = hooks;
     this.#put = put;
     this.#options = options;
     this.#values = randomValues(options.valueBytes);
@@ -69,11 +83,13 @@ export class PutLoad implements Load {
   async stop(): Promise<void> {
     this.#stopping = true;
     await this.#running;
+    await this.#hooks.release?.();
   }
 
   async #client(): Promise<void> {
-    while (!this.#stopping) {
+    for (let n = 1; !this.#stopping; n++) {
       await this.#one(performance.now());
+      if (this.#hooks.local === true && n % localOpsPerIteration === 0) await nextIteration();
     }
   }
 
@@ -84,7 +100,7 @@ export class PutLoad implements Load {
       for (; begun + (count * 1000) / perSecond <= performance.now(); count++) {
         const due = begun + (count * 1000) / perSecond;
         if (this.#open < this.#options.clients) void this.#one(due);
-        else this.#failed('not begun: too many open');
+        else this.#failed('dropped: too many in flight');
       }
       await sleep(tickMs);
     }
@@ -93,7 +109,7 @@ export class PutLoad implements Load {
 
   async #one(due: number): Promise<void> {
     const key = keyName(Math.floor(Math.random() * this.#options.keys));
-    const value = this.#values[Math.floor(Math.random() * differentValues)]!;
+    const value = this.#values[Math.floor(Math.random() * this.#values.length)]!;
     this.#open++;
     try {
       await this.#put(key, value);

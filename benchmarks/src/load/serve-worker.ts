@@ -21,8 +21,8 @@ import type {
 
 /** What a measured process is able to do. */
 export interface Served {
-  /** Begins puts. */
-  load(options: LoadOptions): Load;
+  /** Starts a workload. */
+  load(options: LoadOptions): Load | Promise<Load>;
   fill(options: FillOptions): Promise<void>;
   status(): WorkerStatus | Promise<WorkerStatus>;
   counts(): SystemCounts | Promise<SystemCounts>;
@@ -83,7 +83,7 @@ class ServedWorker {
       case 'mark':
         return this.#mark();
       case 'load':
-        this.#load = this.#served.load(request.load);
+        this.#load = await this.#served.load(request.load);
         return null;
       case 'unload':
         await this.#load?.stop();

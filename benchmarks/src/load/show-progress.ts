@@ -4,7 +4,7 @@ import type { Progress } from './worker-messages.js';
 export function showProgress(ms: number, loaders: readonly Progress[], checkpoints: number): void {
   if (!process.stderr.isTTY) return;
   const puts = loaders.reduce((sum, one) => sum + one.puts, 0);
-  process.stderr.write(`\r  ${(ms / 1000).toFixed(0)} s, ${puts} puts, ${checkpoints} checkpoints \u001b[K`);
+  process.stderr.write(`\r  ${(ms / 1000).toFixed(0)} s, ${puts} operations, ${checkpoints} checkpoints \u001b[K`);
 }
 
 /** Takes that line away. */

@@ -3,8 +3,16 @@ import type { FootprintOrder } from '../footprint/footprint-orders.js';
 import type { RegistryOrder } from '../registry/registry-work.js';
 import type { TurnOptions } from '../turns/turn.js';
 
-/** Puts on random keys. */
+/** What each client does in a loop. `workloads.ts` defines them. */
+export type Workload =
+  'put' | 'get' | 'get-lease' | 'get-serializable' | 'range' | 'mixed' | 'cas' | 'cas-hot' | 'keep-alive' | 'watch';
+
+/** Operations on random keys. */
 export interface LoadOptions {
+  /** Default: `put`. */
+  readonly workload?: Workload | undefined;
+  /** For the workload `watch`. */
+  readonly watchers?: number | undefined;
   /** Closed loops: each client waits for its answer before it asks again. In an open loop, how many may be open. */
   readonly clients: number;
   readonly keys: number;
@@ -57,6 +65,7 @@ export interface Progress {
 /** What happened in a process since its last mark. */
 export interface Mark {
   readonly ms: number;
+  /** Successful operations of any workload. `compare` reads this field from released builds too. */
   readonly puts: number;
   /** By error code. */
   readonly errors: Readonly<Record<string, number>>;

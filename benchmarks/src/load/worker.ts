@@ -1,5 +1,6 @@
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
+import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import type { WorkerReply, WorkerRequest } from './worker-messages.js';
@@ -17,17 +18,21 @@ export class Worker {
   readonly opened: Promise<void>;
 
   /**
-   * @param module the program, which ends in `serveWorker`
+   * @param program a module that ends in `serveWorker`, or the path of an executable that exchanges the same messages
+   *   as JSON lines on its standard input and output
    * @param options for it, as JSON in its first argument
    * @param execArgv for Node
    */
-  constructor(name: string, module: URL, options: object, execArgv: readonly string[] = []) {
+  constructor(name: string, program: URL | string, options: object, execArgv: readonly string[] = []) {
     this.name = name;
     const { BENCH_NODE_OPTIONS = '' } = process.env;
     const nodeOptions = [...execArgv, ...(BENCH_NODE_OPTIONS === '' ? [] : BENCH_NODE_OPTIONS.split(' '))];
-    this.#child = spawn(process.execPath, [...nodeOptions, fileURLToPath(module), JSON.stringify(options)], {
-      stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
-    });
+    this.#child =
+      typeof program === 'string'
+        ? spawnWithLines(program, JSON.stringify(options))
+        : spawn(process.execPath, [...nodeOptions, fileURLToPath(program), JSON.stringify(options)], {
+            stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
+          });
     this.opened = new Promise((resolve, reject) => {
       this.#child.once('message', () => resolve());
       this.#child.once('exit', () => reject(new Error(`${this.name} did not start`)));
@@ -65,11 +70,13 @@ export class Worker {
       const id = this.#nextId++;
       this.#calls.set(id, { resolve: resolve, reject });
       // Ctrl-C ends all processes of a terminal: a channel may be gone before its process is known to be.
-      this.#child.send({ id, request }, (error) => {
-        if (error === null) return;
+      const sent = (error?: Error | null): void => {
+        if (!error) return;
         this.#calls.delete(id);
         reject(new Error(`${this.name} cannot be asked`, { cause: error }));
-      });
+      };
+      if (this.#child.stdin === null) this.#child.send({ id, request }, sent);
+      else this.#child.stdin.write(`${JSON.stringify({ id, request })}\n`, sent);
     });
   }
 
@@ -80,10 +87,20 @@ export class Worker {
     await Promise.race([this.call({ type: 'close' }).catch(() => undefined), sleep(closeMsMax, undefined, inTime)]);
     // It ends by itself then, and writes what Node was asked to write at the end.
     if (this.#child.connected) this.#child.disconnect();
+    this.#child.stdin?.end();
     await Promise.race([ended, sleep(closeMsMax, undefined, inTime)]);
     this.#child.kill('SIGKILL');
     await ended;
   }
+}
+
+/** The child emits each line of its output as a `message` event. */
+function spawnWithLines(executable: string, argument: string): ChildProcess {
+  const child = spawn(executable, [argument], { stdio: ['pipe', 'pipe', 'inherit'] });
+  createInterface({ input: child.stdout }).on('line', (line) => child.emit('message', JSON.parse(line)));
+  // The callback of the failed write reports the error.
+  child.stdin.on('error', () => undefined);
+  return child;
 }
 
 /** Starts them together; closes all when one does not start. */

@@ -5,9 +5,10 @@ import { Budget } from '../budget/budget.js';
 import { ThreadTimes } from '../budget/thread-times.js';
 import { ConfigWork } from '../config/config-work.js';
 import { fill } from '../load/fill.js';
-import { keyName, PutLoad, randomValues } from '../load/put-load.js';
+import { keyName, randomValues } from '../load/put-load.js';
 import { RegistryWork } from '../registry/registry-work.js';
 import { serveWorker } from '../load/serve-worker.js';
+import { startLoad } from '../load/workloads.js';
 
 /** What a member process is started with. */
 export interface CoterieMemberOptions {
@@ -19,12 +20,14 @@ export interface CoterieMemberOptions {
   readonly tls?: { readonly certFile: string; readonly keyFile: string; readonly caFile: string } | undefined;
   /** The port of an etcd gateway. */
   readonly etcdPort?: number | undefined;
+  readonly leaseReads?: boolean | undefined;
 }
 
-const { name, port, dataDir, peers, tls, etcdPort } = JSON.parse(process.argv[2] ?? '{}') as CoterieMemberOptions;
+const given = JSON.parse(process.argv[2] ?? '{}') as CoterieMemberOptions;
+const { name, port, dataDir, peers, tls, etcdPort, leaseReads } = given;
 const times = new ThreadTimes();
 const peer = await openPeer({
-  ...{ name, dataDir, listen: { port, host: '127.0.0.1', tls } },
+  ...{ name, dataDir, leaseReads, listen: { port, host: '127.0.0.1', tls } },
   cluster: { id: 'bench', peers, ...(tls === undefined ? {} : { secret: 'of the benchmarks alone' }) },
 });
 if (etcdPort !== undefined) {
@@ -34,7 +37,7 @@ if (etcdPort !== undefined) {
 }
 
 serveWorker({
-  load: (options) => new PutLoad((key, value) => peer.put(key, value), options),
+  load: (options) => startLoad(peer, options),
   async fill({ keys, valueBytes }) {
     const values = randomValues(valueBytes);
     await fill(peer, keys, (n) => [keyName(n), values[n % values.length]!]);

@@ -6,22 +6,22 @@ import { pathToFileURL } from 'node:url';
 import { freePorts } from '@coterie/examples/free-ports';
 import type { Mark, WorkerStatus } from '../load/worker-messages.js';
 import { startWorkers, Worker } from '../load/worker.js';
-import type { CoterieClientOptions } from './coterie-client.js';
 import type { CoterieMemberOptions } from './coterie-member.js';
 import type { EtcdClientOptions } from './etcd-client.js';
+import { goClient, goClientUnavailable } from './go-client.js';
 import { canRun } from './server-process.js';
-import type { RunningSystem, System, SystemMark, SystemOptions } from './system.js';
+import { memberNames, type RunningSystem, type System, type SystemMark, type SystemOptions } from './system.js';
+import type { Target } from './target.js';
 
 const memberModule = new URL('./coterie-member.js', import.meta.url);
 const clientModule = new URL('./coterie-client.js', import.meta.url);
 const etcdClientModule = new URL('./etcd-client.js', import.meta.url);
 const readyMsMax = 20_000;
-const names = ['a', 'b', 'c'];
 
 /** Coterie: three processes of an application, the clients inside them. */
 export const coterie: System = {
   name: 'coterie',
-  members: names.length,
+  members: 3,
   unavailable: () => undefined,
   start: (options) => CoterieCluster.start(options),
 };
@@ -52,7 +52,7 @@ export const coterieRemote: System = {
   async start(options) {
     const cluster = await CoterieCluster.start(options);
     return RemoteLoad.start(cluster, (name) => {
-      const given: CoterieClientOptions = { urls: cluster.urls };
+      const given: Target = { urls: cluster.urls, cluster: 'bench' };
       return new Worker(name, clientModule, given, options.execArgv);
     });
   },
@@ -68,6 +68,17 @@ export const coterieEtcd: System = {
       const given: EtcdClientOptions = { url: cluster.gatewayUrls.get(name)! };
       return new Worker(name, etcdClientModule, given);
     });
+  },
+};
+
+/** The same members with etcd gateways, and the Go client of the system `etcd-go`. */
+export const coterieGo: System = {
+  ...coterie,
+  name: 'coterie-go',
+  unavailable: goClientUnavailable,
+  async start(options) {
+    const cluster = await CoterieCluster.start(options, { gateways: true });
+    return RemoteLoad.start(cluster, (name) => goClient(name, cluster.gatewayUrls.get(name)!));
   },
 };
 
@@ -107,9 +118,10 @@ class CoterieCluster implements RunningSystem {
   }
 
   static async start(
-    { folder, signal, execArgv }: SystemOptions,
+    { folder, signal, execArgv, members, leaseReads }: SystemOptions,
     { tls, module = memberModule, gateways = false }: Variant = {},
   ): Promise<CoterieCluster> {
+    const names = memberNames(members);
     const ports = await freePorts(2 * names.length);
     const etcdPorts = gateways ? ports.slice(names.length) : [];
     const peers = Object.fromEntries(
@@ -117,7 +129,7 @@ class CoterieCluster implements RunningSystem {
     );
     const workers = names.map((name, i) => {
       const options: CoterieMemberOptions = { name, port: ports[i]!, dataDir: path.join(folder, name), peers, tls };
-      return new Worker(name, module, { ...options, etcdPort: etcdPorts[i] }, execArgv);
+      return new Worker(name, module, { ...options, etcdPort: etcdPorts[i], leaseReads }, execArgv);
     });
     const cluster = new CoterieCluster(await startWorkers(workers), Object.values(peers), signal);
     for (const [i, port] of etcdPorts.entries()) cluster.gatewayUrls.set(names[i]!, `http://127.0.0.1:${port}`);
@@ -172,7 +184,7 @@ class RemoteLoad implements RunningSystem {
   /** @param clientOf starts the client process for a member, under that member's name */
   static async start(cluster: CoterieCluster, clientOf: (name: string) => Worker): Promise<RemoteLoad> {
     try {
-      return new RemoteLoad(cluster, await startWorkers(names.map(clientOf)));
+      return new RemoteLoad(cluster, await startWorkers(memberNames(cluster.urls.length).map(clientOf)));
     } catch (error) {
       await cluster.close();
       throw error;

@@ -1,19 +1,23 @@
-import { spawn, type ChildProcess } from 'node:child_process';
+import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { freePorts } from '@coterie/examples/free-ports';
 import type { Mark } from '../load/worker-messages.js';
 import { startWorkers, Worker } from '../load/worker.js';
 import type { EtcdClientOptions } from './etcd-client.js';
+import { goClient, goClientUnavailable } from './go-client.js';
 import { canRun, cpuMicrosOf, rssBytesOf, stopServers } from './server-process.js';
-import type { RunningSystem, System, SystemMark } from './system.js';
+import { memberNames, type RunningSystem, type System, type SystemMark, type SystemOptions } from './system.js';
 
 const clientModule = new URL('./etcd-client.js', import.meta.url);
-const names = ['a', 'b', 'c'];
 const readyMsMax = 20_000;
 
 /** Where etcd's server is: `ETCD_BIN`, or in the path. */
 const binary = (): string => process.env.ETCD_BIN ?? 'etcd';
+
+/** The server's version, such as 3.4.23. */
+export const etcdVersion = (): string | undefined =>
+  /Version: (\S+)/.exec(execFileSync(binary(), ['--version'], { encoding: 'utf8' }))?.[1];
 
 /** One member of etcd. */
 export interface EtcdServer {
@@ -28,24 +32,35 @@ export interface EtcdServer {
  */
 export const etcd: System = {
   name: 'etcd3',
-  members: names.length,
+  members: 3,
   unavailable: () =>
     canRun(binary()) ? undefined : `there is no ${binary()}: install etcd-server, or name the program in ETCD_BIN`,
-  async start({ folder, signal }) {
-    const servers = await startServers(folder, signal);
-    const endpoints = [servers.leader, ...servers.all.filter((server) => server !== servers.leader)];
-    const workers = endpoints.map(({ name, client }) => {
-      const options: EtcdClientOptions = { url: client };
-      return new Worker(`clients of ${name}`, clientModule, options);
-    });
-    try {
-      return new EtcdCluster(servers, await startWorkers(workers));
-    } catch (error) {
-      await stop(servers.all);
-      throw error;
-    }
-  },
+  start: (options) =>
+    start(options, (name, url) => new Worker(name, clientModule, { url } satisfies EtcdClientOptions)),
 };
+
+/** The same with etcd's Go client, which costs much less CPU time per call. */
+export const etcdGo: System = {
+  ...etcd,
+  name: 'etcd-go',
+  unavailable: () => etcd.unavailable() ?? goClientUnavailable(),
+  start: (options) => start(options, goClient),
+};
+
+async function start(
+  { folder, signal, members }: SystemOptions,
+  clientOf: (name: string, url: string) => Worker,
+): Promise<RunningSystem> {
+  const servers = await startServers(folder, signal, members);
+  const endpoints = [servers.leader, ...servers.all.filter((server) => server !== servers.leader)];
+  try {
+    const workers = endpoints.map(({ name, client }) => clientOf(`clients of ${name}`, client));
+    return new EtcdCluster(servers, await startWorkers(workers));
+  } catch (error) {
+    await stop(servers.all);
+    throw error;
+  }
+}
 
 /** Members that have a leader. */
 export interface EtcdServers {
@@ -53,8 +68,9 @@ export interface EtcdServers {
   readonly leader: EtcdServer;
 }
 
-/** Starts three members and waits until they have a leader. */
-export async function startServers(folder: string, signal: AbortSignal): Promise<EtcdServers> {
+/** Starts the members and waits until they have a leader. */
+export async function startServers(folder: string, signal: AbortSignal, members?: number): Promise<EtcdServers> {
+  const names = memberNames(members);
   const ports = await freePorts(2 * names.length);
   const url = (port: number): string => `http://127.0.0.1:${port}`;
   const cluster = names.map((name, i) => `${name}=${url(ports[2 * i]!)}`).join();

@@ -8,7 +8,14 @@ export interface SystemOptions {
   readonly signal: AbortSignal;
   /** For the Node of its processes, where they are ours. */
   readonly execArgv?: readonly string[];
+  /** The cluster's size, for Coterie and etcd. Default: 3. */
+  readonly members?: number;
+  /** Coterie's option of that name. */
+  readonly leaseReads?: boolean;
 }
+
+/** The names of a cluster's members: a, b, c and so on. */
+export const memberNames = (count = 3): string[] => Array.from({ length: count }, (_, i) => (10 + i).toString(36));
 
 /** A replicated store, or what stands for one, in processes of its own: three members, every put synced by two. */
 export interface System {
@@ -25,8 +32,8 @@ export interface SystemMark {
   readonly loaders: readonly Mark[];
   /** Of the member that leads. */
   readonly leader: Mark;
-  /** CPU of all processes that serve. */
-  readonly cpuMicros: number;
+  /** CPU of all processes that serve. Unknown for a cluster that runs elsewhere. */
+  readonly cpuMicros?: number;
   readonly checkpoints?: number;
   readonly rssBytes?: number;
 }

@@ -1,0 +1,85 @@
+// Command etcd-load generates load with etcd's Go client, against etcd or Coterie's etcd gateway.
+//
+// It is the Go counterpart of src/load/serve-worker.ts: it reads one JSON request per line from standard input, and
+// writes one reply per line. Its only argument is {"url": "http://host:port"}.
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"log"
+	"os"
+	"runtime/debug"
+	"time"
+
+	"go.etcd.io/etcd/clientv3"
+	"google.golang.org/grpc"
+)
+
+type request struct {
+	Type string
+	Load options
+	Fill options
+}
+
+type worker struct {
+	client *clientv3.Client
+	stats  *stats
+	stop   func()
+}
+
+func (w *worker) handle(r request) (result interface{}, err error) {
+	switch r.Type {
+	case "fill":
+		err = fill(w.client, r.Fill)
+	case "load":
+		w.stop, err = startLoad(w.client, r.Load, w.stats)
+	case "unload", "close":
+		if w.stop != nil {
+			w.stop()
+			w.stop = nil
+		}
+	case "progress":
+		result = w.stats.progress()
+	case "mark":
+		result = w.stats.mark()
+	default:
+		err = fmt.Errorf("unknown request %q", r.Type)
+	}
+	return result, err
+}
+
+func main() {
+	// The client shares the cores with the servers, so it trades memory for CPU time.
+	debug.SetGCPercent(800)
+	var target struct{ URL string }
+	if len(os.Args) != 2 || json.Unmarshal([]byte(os.Args[1]), &target) != nil {
+		log.Fatal(`usage: etcd-load '{"url": "http://host:port"}'`)
+	}
+	// All clients share one connection, which lets gRPC batch their frames.
+	client, err := clientv3.New(clientv3.Config{
+		Endpoints:   []string{target.URL},
+		DialTimeout: 20 * time.Second,
+		DialOptions: []grpc.DialOption{grpc.WithBlock()},
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+	w := worker{client: client, stats: newStats()}
+	in, out := json.NewDecoder(os.Stdin), json.NewEncoder(os.Stdout)
+	var reply interface{} = "open"
+	for out.Encode(reply) == nil {
+		var message struct {
+			ID      int
+			Request request
+		}
+		if in.Decode(&message) != nil {
+			return
+		}
+		if result, err := w.handle(message.Request); err != nil {
+			reply = object{"id": message.ID, "error": err.Error()}
+		} else {
+			reply = object{"id": message.ID, "result": result}
+		}
+	}
+}

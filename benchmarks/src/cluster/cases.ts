@@ -1,0 +1,62 @@
+import type { Cell } from '../commit/measure-row.js';
+
+/** One row of the suites `cluster` and `overview`. */
+export interface ClusterCell extends Cell {
+  readonly members: number;
+  /** Runs long enough to include checkpoints. */
+  readonly long?: boolean;
+  /** Also measured by `overview`, and through the etcd gateway. */
+  readonly main?: boolean;
+}
+
+const base = { members: 3, clients: 64, keys: 100_000, valueBytes: 256 };
+/** Fresh clusters with few keys, which start quickly. */
+const small = { ...base, keys: 1_000 };
+/** An open loop drops and counts the arrivals beyond this many puts in flight. */
+const inFlightMax = 4_000;
+
+/**
+ * In the order of measurement. Consecutive cells with the same `members` and `keys` share a cluster, so the cells that
+ * leave a backlog come last in their group.
+ */
+export const cells: readonly ClusterCell[] = [
+  { ...base, case: 'put', long: true, main: true },
+  { ...base, case: 'put', clients: 1_000, long: true, main: true },
+  { ...base, case: 'mixed', workload: 'mixed', main: true },
+  { ...base, case: 'get', workload: 'get', main: true },
+  { ...base, case: 'get', workload: 'get', clients: 1 },
+  { ...base, case: 'get-lease', workload: 'get-lease' },
+  { ...base, case: 'get-serializable', workload: 'get-serializable' },
+  { ...base, case: 'range', workload: 'range' },
+  { ...base, case: 'put', clients: 1, main: true },
+  { ...base, case: 'cas', workload: 'cas' },
+  { ...base, case: 'cas-hot', workload: 'cas-hot' },
+  { ...base, case: 'keep-alive', workload: 'keep-alive' },
+  ...[2_000, 6_000, 12_000, 20_000].map((perSecond) => ({ ...base, case: 'open', clients: inFlightMax, perSecond })),
+  ...[1, 100, 10_000].map(
+    (watchers) =>
+      ({ ...base, case: 'watch', workload: 'watch', clients: 1, watchers, main: watchers === 100 }) as const,
+  ),
+  { ...small, case: 'members' },
+  ...[16, 4 << 10, 256 << 10].map((valueBytes) => ({ ...small, case: 'values', valueBytes })),
+  ...[1, 5].map((members) => ({ ...small, case: 'members', members })),
+];
+
+/** Whether a system can run a cell at all. */
+export function supports(system: string, cell: Cell): boolean {
+  if (system === 'floor') return cell.case === 'put';
+  if (system === 'urls') return cell.case !== 'members';
+  // etcd's API has no such consistency level.
+  return cell.case !== 'get-lease' || system === 'coterie' || system === 'coterie-remote';
+}
+
+/** Splits cells into the groups that share a cluster. */
+export function groupsOf(chosen: readonly ClusterCell[]): ClusterCell[][] {
+  const groups: ClusterCell[][] = [];
+  for (const cell of chosen) {
+    const last = groups.at(-1);
+    if (last?.[0]?.members === cell.members && last[0].keys === cell.keys) last.push(cell);
+    else groups.push([cell]);
+  }
+  return groups;
+}

@@ -1,0 +1,186 @@
+import { execFileSync } from 'node:child_process';
+import { measureRow, type Pace } from '../commit/measure-row.js';
+import { measureDiskSync } from '../disk-sync.js';
+import { labelOf, textTables } from '../report/tables.js';
+import { medianRow, type Row } from '../row.js';
+import { inFolder, type Suite, type SuiteOptions } from '../suite.js';
+import { coterie, coterieGo, coterieRemote } from '../systems/coterie.js';
+import { etcdGo, etcdVersion } from '../systems/etcd.js';
+import { floor } from '../systems/floor.js';
+import { withRunningCluster } from '../systems/running-cluster.js';
+import type { RunningSystem, System } from '../systems/system.js';
+import { cells, groupsOf, supports, type ClusterCell } from './cases.js';
+
+const seconds = { short: 1.5, long: 5, overview: 3, quick: 0.5 };
+const warmUpMs = 500;
+/** The first row on a new Coterie cluster waits longer, while V8 compiles the hot paths. */
+const firstWarmUpMs = 4_000;
+/** A user's cluster gets a smaller data set. */
+const targetKeysMax = 10_000;
+
+/** Every case, beside etcd with its Go client. */
+export const clusterSuite = suiteOf(
+  'every operation beside etcd with its Go client; about 15 minutes',
+  [coterie, etcdGo, coterieRemote, coterieGo, floor],
+  cells,
+);
+
+/** The main cases only. */
+export const overviewSuite = suiteOf(
+  'the main cases of cluster, once each; under three minutes',
+  [coterie, etcdGo, coterieRemote],
+  cells.filter(({ main }) => main),
+  seconds.overview,
+);
+
+function suiteOf(
+  summary: string,
+  systems: readonly System[],
+  all: readonly ClusterCell[],
+  shortSeconds?: number,
+): Suite {
+  return {
+    summary,
+    cases: [...new Set(all.map((cell) => cell.case))],
+    systems: systems.map(({ name }) => name),
+    async run(options) {
+      const { target, print, cases, clients } = options;
+      const named = all.filter((cell) => cases?.has(cell.case) ?? true);
+      const chosen = clients === undefined ? named : withClients(named, clients);
+      const run = new ClusterRun(options, shortSeconds ?? seconds.short);
+      if (target !== undefined) {
+        const fewer = chosen.map((cell) => ({ ...cell, keys: Math.min(cell.keys, targetKeysMax) }));
+        return withRunningCluster(target, print, (system) =>
+          run.measure(
+            [system],
+            fewer.map((cell) => ({ ...cell, members: system.members })),
+          ),
+        );
+      }
+      const skipped: string[] = [];
+      const available = systems.filter((system) => {
+        if (options.systems?.has(system.name) === false) return false;
+        const why = system.unavailable();
+        if (why !== undefined) skipped.push(`no ${system.name} rows: ${why}`);
+        return why === undefined;
+      });
+      for (const note of skipped) print(note);
+      const etcd = available.includes(etcdGo) ? etcdVersion() : undefined;
+      const about = { commit: commitId(), etcd, disk: measureDiskSync(options.folder, 500), skipped };
+      return { ...about, ...(await run.measure(available, chosen)) };
+    },
+  };
+}
+
+/** Replaces the client counts of the closed loops. A watch has one writer. */
+function withClients(chosen: readonly ClusterCell[], counts: readonly number[]): ClusterCell[] {
+  const all = chosen.flatMap((cell) =>
+    cell.case === 'watch' || cell.case === 'open' ? [cell] : counts.map((clients) => ({ ...cell, clients })),
+  );
+  return all.filter((cell, i) => all.findIndex((other) => labelOf(other) === labelOf(cell)) === i);
+}
+
+function commitId(): string | undefined {
+  try {
+    const describe = ['describe', '--always', '--dirty', '--exclude=*'];
+    return execFileSync('git', describe, { encoding: 'utf8', stdio: 'pipe' }).trim();
+  } catch {
+    return undefined;
+  }
+}
+
+class ClusterRun {
+  readonly #options: SuiteOptions;
+  readonly #shortSeconds: number;
+  /** The runs of each system and cell. */
+  readonly #runs = new Map<string, Row[]>();
+  readonly #failures: string[] = [];
+  readonly #begun = performance.now();
+  #done = 0;
+  #total = 0;
+
+  constructor(options: SuiteOptions, shortSeconds: number) {
+    this.#options = options;
+    this.#shortSeconds = shortSeconds;
+  }
+
+  /** Systems alternate, and each round starts with another one, so that a drift of the machine affects them alike. */
+  async measure(systems: readonly System[], chosen: readonly ClusterCell[]) {
+    const { repeat, print } = this.#options;
+    const groups = groupsOf(chosen);
+    this.#total = repeat * systems.flatMap((system) => this.#cellsOf(system, chosen)).length;
+    if (this.#total === 0) throw new Error('nothing to measure: no available system supports these cases');
+    const rows = (): Row[] => [...this.#runs.values()].map(medianRow);
+    try {
+      for (let round = 0; round < repeat; round++) {
+        for (const group of groups) {
+          for (let i = 0; i < systems.length; i++) {
+            const system = systems[(round + i) % systems.length]!;
+            await this.#measureGroup(system, this.#cellsOf(system, group));
+          }
+        }
+      }
+    } finally {
+      print(textTables({ rows: rows(), failures: this.#failures }));
+    }
+    return { repeat, failures: this.#failures, rows: rows() };
+  }
+
+  #cellsOf({ name }: System, group: readonly ClusterCell[]): ClusterCell[] {
+    // To save time, the gateway runs only the main cases unless it or the cases are named.
+    const all = name !== coterieGo.name || (this.#options.systems ?? this.#options.cases) !== undefined;
+    return group.filter((cell) => supports(name, cell) && (all || cell.main === true));
+  }
+
+  /** A failure, such as a leader change, costs one run of one cell. The remaining cells get a new cluster. */
+  async #measureGroup(system: System, remaining: ClusterCell[]): Promise<void> {
+    const { signal } = this.#options;
+    while (remaining.length > 0) {
+      await inFolder(this.#options, async (folder) => {
+        let running: RunningSystem | undefined;
+        try {
+          const { members, keys } = remaining[0]!;
+          running = await system.start({ folder, signal, members, leaseReads: true });
+          const [loader] = await running.loaders();
+          await loader!.call({ type: 'fill', fill: { keys, valueBytes: 256 } });
+          for (let first = true; remaining.length > 0; first = false) {
+            const cell = remaining[0]!;
+            this.#record(await measureRow(system, running, cell, this.#paceOf(system, cell, first), signal));
+            remaining.shift();
+          }
+        } catch (error) {
+          signal.throwIfAborted();
+          this.#failures.push(`${labelOf(remaining.shift()!)}, ${system.name}: ${(error as Error).message}`);
+          this.#progress(`failed: ${this.#failures.at(-1)}`);
+        } finally {
+          await running?.close();
+        }
+      });
+    }
+  }
+
+  #paceOf(system: System, { long = false }: ClusterCell, first: boolean): Pace {
+    const { quick, seconds: asked } = this.#options;
+    const usual = long && system !== floor ? seconds.long : this.#shortSeconds;
+    const ms = 1000 * (asked ?? (quick ? seconds.quick : usual));
+    const cold = first && system !== etcdGo && system !== floor;
+    // Very short rows only show that a case works.
+    return {
+      warmUpMs: ms < 1000 ? Math.min(ms, warmUpMs) : cold ? firstWarmUpMs : warmUpMs,
+      minMs: ms,
+      maxMs: ms,
+      minCheckpoints: 0,
+    };
+  }
+
+  #record(row: Row): void {
+    const name = `${labelOf(row)}, ${row.system}`;
+    this.#runs.set(name, [...(this.#runs.get(name) ?? []), row]);
+    this.#progress(`${name}: ${Math.round(row.opsPerSec)} op/s, p50 ${row.p50Us} µs, ${row.errors} errors`);
+  }
+
+  #progress(text: string): void {
+    const elapsed = Math.round((performance.now() - this.#begun) / 1000);
+    this.#options.print(`[${++this.#done}/${this.#total}, ${elapsed} s] ${text}`);
+  }
+}

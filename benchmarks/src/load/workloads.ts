@@ -1,0 +1,114 @@
+// Coterie's side of each workload. etcd-load/workloads.go does the same through etcd's client: keep the two in step.
+import type { Consistency, Kv } from '@coterie/kv';
+import { keyName, PutLoad, type Load, type LoadHooks, type Put } from './put-load.js';
+import type { LoadOptions, Workload } from './worker-messages.js';
+
+const rangeKeys = 100;
+const writeShare = 0.1;
+/** The longest row. A lease that an interrupted run leaves behind has no keys, and expires. */
+const leaseTtlMs = 600_000;
+const watchedKey = 'bench/watched';
+const deliveryMsMax = 10_000;
+
+interface Prepared extends LoadHooks {
+  readonly operate: Put;
+}
+
+const failure = (code: string): Error => Object.assign(new Error(code), { code });
+
+const workloads: Readonly<Record<Workload, (kv: Kv, options: LoadOptions) => Prepared | Promise<Prepared>>> = {
+  put: (kv) => ({ operate: (key, value) => kv.put(key, value) }),
+  get: (kv) => ({ operate: reader(kv, 'linearizable') }),
+  'get-lease': (kv) => ({ operate: reader(kv, 'lease'), local: true }),
+  'get-serializable': (kv) => ({ operate: reader(kv, 'serializable'), local: true }),
+  range: (kv, { keys }) => ({
+    async operate() {
+      // With a power of ten as `keys`, each of these prefixes matches 111 keys: 12, 120 to 129, and 1200 to 1299.
+      const prefix = keyName(keys / 1000 + Math.floor(Math.random() * (keys / 100 - keys / 1000)));
+      const { entries } = await kv.range({ prefix }, { limit: rangeKeys });
+      if (entries.length !== rangeKeys) throw failure('wrong result');
+    },
+  }),
+  mixed(kv) {
+    const read = reader(kv, 'linearizable');
+    return { operate: (key, value) => (Math.random() < writeShare ? kv.put(key, value) : read(key)) };
+  },
+  cas: (kv) => ({ operate: (key, value) => swap(kv, key, value) }),
+  'cas-hot': (kv) => ({ operate: (_, value) => swap(kv, keyName(0), value) }),
+  'keep-alive': keepAlive,
+  watch: fanOut,
+};
+
+/** Sets up a workload and starts its clients. All workloads but `put`, `keep-alive` and `watch` need existing keys. */
+export async function startLoad(kv: Kv, options: LoadOptions): Promise<Load> {
+  const { operate, ...hooks } = await workloads[options.workload ?? 'put'](kv, options);
+  return new PutLoad(operate, options, hooks);
+}
+
+function reader(kv: Kv, consistency: Consistency): (key: string) => Promise<void> {
+  const options = { consistency };
+  return async (key) => {
+    if ((await kv.get(key, options)) === undefined) throw failure('wrong result');
+  };
+}
+
+/** One successful swap: a read, then conditional puts until one succeeds. A conflict returns the current entry. */
+async function swap(kv: Kv, key: string, value: string): Promise<void> {
+  for (let current = await kv.get(key); current !== undefined;) {
+    const result = await kv.put(key, value, { ifRevision: current.modRevision });
+    if (result.ok) return;
+    current = result.current;
+  }
+  throw failure('wrong result');
+}
+
+/** One renewal. There is a lease for each client. */
+async function keepAlive(kv: Kv, { clients }: LoadOptions): Promise<Prepared> {
+  const grant = { ttlMs: leaseTtlMs, keepAlive: false };
+  const idle = await Promise.all(Array.from({ length: clients }, () => kv.lease(grant)));
+  return {
+    async operate() {
+      const lease = idle.pop()!;
+      try {
+        await lease.renew();
+      } finally {
+        idle.push(lease);
+      }
+    },
+    release: () => Promise.all(idle.map((lease) => lease.close())),
+  };
+}
+
+/** One put, until it is acknowledged and the last watch has delivered it. For a single client. */
+async function fanOut(kv: Kv, { watchers = 1 }: LoadOptions): Promise<Prepared> {
+  let current = { value: '', missing: 0, done: (): void => undefined };
+  let sequence = 0;
+  const watches = Array.from({ length: watchers }, () => kv.watch(watchedKey));
+  await Promise.all(watches.map(({ ready }) => ready));
+  // If a watch fails, the following operations time out and count as errors.
+  const consumers = Promise.allSettled(
+    watches.map(async (watch) => {
+      for await (const { events } of watch) {
+        for (const event of events) {
+          if (event.type === 'put' && event.entry.value === current.value && --current.missing === 0) current.done();
+        }
+      }
+    }),
+  );
+  return {
+    async operate(_, random) {
+      const value = `${++sequence} ${random}`.slice(0, random.length);
+      let late: NodeJS.Timeout | undefined;
+      const delivered = new Promise<void>((done, fail) => {
+        current = { value, missing: watchers, done };
+        late = setTimeout(() => fail(failure('event not delivered')), deliveryMsMax);
+      });
+      try {
+        await Promise.all([kv.put(watchedKey, value), delivered]);
+      } finally {
+        clearTimeout(late);
+      }
+    },
+    release: () => Promise.all([...watches.map((watch) => watch.close()), consumers]),
+  };
+}

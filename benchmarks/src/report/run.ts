@@ -1,0 +1,34 @@
+import type { DiskSync } from '../disk-sync.js';
+import type { Machine } from '../machine.js';
+import type { Row } from '../row.js';
+import type { MicroRow } from '../suite.js';
+
+/** What `--json` stores. */
+export interface Run {
+  readonly suite: string;
+  readonly at: string;
+  readonly quick: boolean;
+  readonly machine: Machine;
+  readonly rows: readonly (Row | MicroRow)[];
+  readonly commit?: string;
+  /** etcd's version. */
+  readonly etcd?: string;
+  readonly disk?: DiskSync;
+  readonly repeat?: number;
+  /** Why systems were not measured. */
+  readonly skipped?: readonly string[];
+  /** Measurements that ended without a result. */
+  readonly failures?: readonly string[];
+}
+
+/** When and where a run was made, as a paragraph. */
+export function describeRun({ at, quick, machine, commit, etcd, disk, repeat }: Run): string {
+  return [
+    `Measured on ${at.slice(0, 10)}${commit === undefined ? '' : ` at commit ${commit}`}:`,
+    `${machine.cpu}, ${machine.cores} cores, ${machine.memoryGiB} GiB, ${machine.platform},`,
+    `Node ${machine.node}${etcd === undefined ? '' : `, etcd ${etcd}`}.`,
+    ...(disk === undefined ? [] : [`A 512-byte write with its sync takes ${disk.p50Ms.toFixed(2)} ms.`]),
+    ...(repeat === undefined ? [] : [repeat === 1 ? 'Each row ran once.' : `Figures are medians of ${repeat} runs.`]),
+    ...(quick ? ['This is a quick run, too short for comparisons.'] : []),
+  ].join(' ');
+}

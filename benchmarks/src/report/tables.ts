@@ -1,0 +1,161 @@
+// The tables of the suites `cluster` and `overview`, shared by the terminal, the HTML report and the docs.
+import type { Row } from '../row.js';
+import { table } from '../table.js';
+import type { Run } from './run.js';
+
+/** The systems in the order of their columns. The colors stay distinct with color-vision deficiency. */
+export const systems = [
+  { name: 'coterie', title: 'Coterie, in-process', color: '#0072b2' },
+  { name: 'coterie-remote', title: 'Coterie, connect()', color: '#56b4e9' },
+  { name: 'coterie-go', title: 'Coterie, etcd gateway', color: '#009e73' },
+  { name: 'etcd-go', title: 'etcd, Go client', color: '#e69f00' },
+  { name: 'urls', title: 'Your cluster', color: '#0072b2' },
+  { name: 'floor', title: 'Floor', color: '#999999' },
+] as const;
+
+/** The cases of one table and its chart. */
+export interface Section {
+  readonly id: string;
+  readonly title: string;
+  readonly cases: readonly string[];
+}
+
+/** Each case is in exactly one section. */
+export const sections: readonly Section[] = [
+  { id: 'puts', title: 'Puts', cases: ['put'] },
+  { id: 'open', title: 'Latency under an open loop', cases: ['open'] },
+  { id: 'reads', title: 'Reads', cases: ['get', 'get-lease', 'get-serializable', 'range', 'mixed'] },
+  { id: 'updates', title: 'Compare-and-swap and leases', cases: ['cas', 'cas-hot', 'keep-alive'] },
+  { id: 'watches', title: 'Watches', cases: ['watch'] },
+  { id: 'members', title: 'Cluster size', cases: ['members'] },
+  { id: 'values', title: 'Value size', cases: ['values'] },
+];
+
+const names: Readonly<Record<string, string>> = {
+  put: 'Put',
+  get: 'Linearizable get',
+  'get-lease': 'Lease get',
+  'get-serializable': 'Serializable get',
+  range: 'Range of 100',
+  mixed: '90 % get, 10 % put',
+  cas: 'Swap, cold keys',
+  'cas-hot': 'Swap, one hot key',
+  'keep-alive': 'Lease keep-alive',
+};
+
+/** A whole number with thousands separators. */
+export const whole = (n: number): string => Math.round(n).toLocaleString('en-US');
+const count = (n: number, noun: string, plural = `${noun}s`): string => `${whole(n)} ${n === 1 ? noun : plural}`;
+const ms = (us: number): string => (us / 1000).toLocaleString('en-US', { maximumSignificantDigits: us < 1e5 ? 2 : 3 });
+
+type Labeled = Pick<Row, 'case' | 'clients' | 'members' | 'valueBytes' | 'offeredPerSec'> & {
+  readonly watchers?: number | undefined;
+  readonly perSecond?: number;
+};
+
+/** Identifies a cell or its row within a run. */
+export function labelOf(row: Labeled): string {
+  if (row.case === 'watch') return count(row.watchers ?? 1, 'watch', 'watches');
+  if (row.case === 'open') return `${whole(row.offeredPerSec ?? row.perSecond ?? 0)} puts/s offered`;
+  const size = row.valueBytes < 1024 ? `${row.valueBytes} bytes` : `${row.valueBytes / 1024} KiB`;
+  const name = row.case === 'members' ? count(row.members, 'member') : row.case === 'values' ? size : names[row.case];
+  return `${name ?? row.case}, ${count(row.clients, 'client')}`;
+}
+
+/** The rows of a section in the order of display. */
+export function rowsOf(rows: readonly Row[], { cases }: Pick<Section, 'cases'>): Row[] {
+  return cases.flatMap((name) =>
+    rows.filter((row) => row.case === name).sort((a, b) => a.members - b.members || a.clients - b.clients),
+  );
+}
+
+/** The systems that have one of these rows. */
+export const systemsOf = (rows: readonly Row[]) =>
+  systems.filter(({ name }) => rows.some((row) => row.system === name));
+
+/** The row of a system for a label, if it was measured. */
+export const rowAt = (rows: readonly Row[], label: string, system: string): Row | undefined =>
+  rows.find((row) => row.system === system && labelOf(row) === label);
+
+/** A system's throughput divided by etcd's. */
+export function ratioAt(rows: readonly Row[], label: string, system: string): string {
+  const [own, etcd] = [rowAt(rows, label, system), rowAt(rows, label, 'etcd-go')];
+  if (own === undefined || etcd === undefined || etcd.opsPerSec === 0) return '–';
+  const ratio = own.opsPerSec / etcd.opsPerSec;
+  return `${ratio.toFixed(ratio < 1 ? 2 : 1)}×`;
+}
+
+/** How to read a cell of `sectionTable`. */
+export const legend =
+  'Each cell has operations per second (± half the range of the runs), then p50 / p99 latency. ' +
+  "The last column divides Coterie's throughput by etcd's.";
+
+function cellOf(row: Row | undefined): string {
+  if (row === undefined) return '–';
+  const spread = Number.isFinite(row.spread) ? ` ±${Math.round(row.spread! * 50)}%` : '';
+  const latency = row.opsPerSec === 0 ? 'none finished' : `${ms(row.p50Us)} / ${ms(row.p99Us)} ms`;
+  return `${whole(row.opsPerSec)}${spread}\n${latency}${row.errors === 0 ? '' : `\n${count(row.errors, 'error')}`}`;
+}
+
+/** A header and one line per case. Cells have line breaks. Empty if the section was not measured. */
+export function sectionTable(all: readonly Row[], section: Section): string[][] {
+  const rows = rowsOf(all, section);
+  if (rows.length === 0) return [];
+  const shown = systemsOf(rows);
+  // An open loop sets the throughput itself.
+  const hasRatio = section.id !== 'open' && shown.some(({ name }) => name === 'etcd-go');
+  const compared = hasRatio ? shown.filter(({ name }) => name === 'coterie' || name === 'coterie-remote') : [];
+  const ratios = (label: string): string =>
+    compared.map(({ name, title }) => `${title.replace('Coterie, ', '')} ${ratioAt(rows, label, name)}`).join('\n');
+  return [
+    ['Case', ...shown.map(({ title }) => title), ...(compared.length > 0 ? ['Against etcd'] : [])],
+    ...[...new Set(rows.map(labelOf))].map((label) => [
+      label,
+      ...shown.map(({ name }) => cellOf(rowAt(rows, label, name))),
+      ...(compared.length === 0 ? [] : [rowAt(rows, label, 'etcd-go') === undefined ? '–' : ratios(label)]),
+    ]),
+  ];
+}
+
+/** What the servers spend on the `put` rows. Empty if that is unknown. */
+export function costTable(all: readonly Row[]): string[][] {
+  const rows = rowsOf(all, { cases: ['put'] }).filter(({ system }) => system === 'coterie' || system === 'etcd-go');
+  if (rows.length === 0) return [];
+  const show = (n: number | undefined): string => (n === undefined ? '–' : whole(n));
+  return [
+    ['System', 'Clients', 'CPU µs per put', 'Puts per sync', 'Checkpoints', 'Longest stall, ms', 'Largest RSS, MiB'],
+    ...systemsOf(rows).flatMap(({ name, title }) =>
+      rows
+        .filter(({ system }) => system === name)
+        .map((row) => [
+          title,
+          ...[row.clients, row.cpuUsPerOp, row.opsPerSync, row.checkpoints, row.loopStallMs, row.rssMiB].map(show),
+        ]),
+    ),
+  ];
+}
+
+type Outcome = Pick<Run, 'skipped' | 'failures'> & { readonly rows: readonly Row[] };
+
+/** Errors by cause, and what was not measured. */
+export function notesOf({ rows, skipped = [], failures = [] }: Outcome): string[] {
+  const errors = rows.flatMap((row) =>
+    Object.entries(row.errorCodes ?? {}).map(([code, n]) => `${labelOf(row)}, ${row.system}: ${whole(n)} × ${code}`),
+  );
+  const summary = errors.length === 0 ? 'No operation failed.' : 'No other operation failed.';
+  return [...skipped, ...failures.map((failure) => `Run without a result: ${failure}`), ...errors, summary];
+}
+
+/** All tables for a terminal. */
+export function textTables(outcome: Outcome): string {
+  const splitLines = (cells: readonly string[]): string[][] => {
+    const parts = cells.map((cell) => cell.split('\n'));
+    const length = Math.max(...parts.map((lines) => lines.length));
+    return Array.from({ length }, (_, i) => parts.map((lines) => lines[i] ?? ''));
+  };
+  const tables = sections.flatMap((section) => {
+    const [header, ...lines] = sectionTable(outcome.rows, section);
+    return header === undefined ? [] : [table([header.with(0, section.title), ...lines.flatMap(splitLines)])];
+  });
+  return ['', ...tables, legend, notesOf(outcome).join('\n')].join('\n\n').slice(1);
+}

@@ -1,0 +1,76 @@
+import fs from 'node:fs';
+import os from 'node:os';
+import path from 'node:path';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { cells, supports } from '../src/cluster/cases.js';
+import { describeMachine } from '../src/machine.js';
+import { htmlReport } from '../src/report/html.js';
+import { publish } from '../src/report/publish.js';
+import type { Run } from '../src/report/run.js';
+import { labelOf, sections } from '../src/report/tables.js';
+import type { Row } from '../src/row.js';
+
+const rates = { coterie: 30_000, 'coterie-remote': 15_000, 'etcd-go': 10_000 };
+const rows = Object.entries(rates).flatMap(([system, opsPerSec]) =>
+  cells
+    .filter((cell) => supports(system, cell))
+    .map(({ case: name, clients, members, keys, valueBytes, watchers, perSecond }): Row => ({
+      ...{ case: name, clients, members, keys, valueBytes, system, opsPerSec },
+      ...{ seconds: 1, p50Us: 1_500, p99Us: 20_000, p999Us: 0, maxUs: 0, errors: 0 },
+      ...(watchers === undefined ? {} : { watchers }),
+      ...(perSecond === undefined ? {} : { offeredPerSec: perSecond }),
+    })),
+);
+const run: Run = { suite: 'cluster', at: '2026-01-02', quick: false, machine: describeMachine(), etcd: '3.4', rows };
+const pages = ['README.md', 'docs/performance.md'];
+
+let root: string;
+const read = (file: string): string => fs.readFileSync(path.join(root, file), 'utf8');
+const store = (changes: Partial<Run>): void =>
+  fs.writeFileSync(path.join(root, 'benchmarks/results/cluster.json'), JSON.stringify({ ...run, ...changes }));
+
+beforeEach(() => {
+  root = fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-bench-test-'));
+  fs.mkdirSync(path.join(root, 'benchmarks/results'), { recursive: true });
+  for (const page of pages) fs.cpSync(new URL(`../../${page}`, import.meta.url), path.join(root, page));
+});
+afterEach(() => fs.rmSync(root, { recursive: true }));
+
+describe('the benchmark report', () => {
+  it('has a distinct label and one section for every cell', () => {
+    expect(new Set(cells.map(labelOf)).size).toBe(cells.length);
+    for (const cell of cells) expect(sections.filter(({ cases }) => cases.includes(cell.case))).toHaveLength(1);
+  });
+
+  it('is one page with a chart per section, and shows errors as text', () => {
+    const failed = { ...rows[0]!, errors: 2, errorCodes: { '<script>': 2 } };
+    const html = htmlReport({ ...run, rows: [failed, ...rows.slice(1)] });
+    expect(html.match(/<svg /g)).toHaveLength(sections.length);
+    expect(html).toContain('2 × &#60;script&#62;');
+    expect(html).not.toMatch(/<script|<link| src=|NaN|undefined/);
+  });
+
+  it('fills the pages from the stored run, and gives the same pages the second time', async () => {
+    store({});
+    await publish(root);
+    const first = pages.map(read);
+    expect(read('README.md')).toMatch(/Put, 64 clients +\| +30,000 \(3\.0×\) \| +15,000 \(1\.5×\) \| +10,000 \|/);
+    for (const cell of cells) expect(read('docs/performance.md').split(`| ${labelOf(cell)} `)).toHaveLength(2);
+    expect(read('docs/charts/put-throughput.svg')).toContain('>30,000<');
+    expect(read('docs/charts/put-latency.svg')).toContain('p99');
+    await publish(root);
+    expect(pages.map(read)).toEqual(first);
+  });
+
+  it('publishes nothing from a missing, quick or partial run, or if a page lacks a block', async () => {
+    await expect(publish(root)).rejects.toThrow('does not exist');
+    store({ quick: true });
+    await expect(publish(root)).rejects.toThrow('quick run');
+    store({ rows: rows.filter(({ system }) => system !== 'etcd-go') });
+    await expect(publish(root)).rejects.toThrow('of etcd-go');
+    store({});
+    fs.writeFileSync(path.join(root, 'README.md'), '# Coterie\n');
+    await expect(publish(root)).rejects.toThrow('README.md lacks the block');
+    expect(fs.readdirSync(path.join(root, 'docs'))).toEqual(['performance.md']);
+  });
+});
