@@ -27,12 +27,21 @@ function changing(result: string, change: (members: Members, name: string, call:
 export const add: Command = changing('added', (members, name, { operands, options }) =>
   members.add(name, operands[1]!, { learner: options.learner }),
 );
-export const remove: Command = changing('removed', (members, name) => members.remove(name));
 export const promote: Command = changing('promoted', (members, name) => members.promote(name));
 export const demote: Command = changing('demoted', (members, name) => members.demote(name));
 export const update: Command = changing('updated', (members, name, { operands }) =>
   members.update(name, { url: operands[1]! }),
 );
+
+/** An unknown name is not an error, so that a retry succeeds. The result tells it apart, because it may be a typo. */
+export const remove: Command = async ({ operands, out, connect }) => {
+  const name = operands[0]!;
+  const { client } = await connect();
+  const result = (await client.members.list()).some((member) => member.name === name) ? 'removed' : 'absent';
+  await client.members.remove(name);
+  await out.line([name, result], { name, result });
+  return exitCodes.success;
+};
 
 export const transfer: Command = async ({ operands: [to], out, connect }) => {
   const { client } = await connect();

@@ -52,7 +52,8 @@ test('a member is added, promoted, made the leader, demoted and removed', { time
   expect(await coterie('transfer a --json')).toMatchObject({ code: 0, out: '{"leader":"a"}\n' });
   expect(await coterie('members demote b')).toMatchObject({ code: 0, out: 'b\tdemoted\n' });
   expect(await roles()).toEqual(['a leader', 'b learner']);
-  for (let times = 0; times < 2; times++) expect(await coterie('members remove b')).toMatchObject({ code: 0 });
+  expect(await coterie('members remove b')).toMatchObject({ code: 0, out: 'b\tremoved\n' });
+  expect(await coterie('members remove b')).toMatchObject({ code: 0, out: 'b\tabsent\n' });
   expect((await b.closed).reason).toBe('removed');
   expect((await coterie('members list')).out).toBe((await coterie('members')).out);
 });
