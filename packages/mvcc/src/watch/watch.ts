@@ -11,6 +11,11 @@ export interface ProgressWatch extends EngineStream<RawBatch> {
   readonly caughtUp: boolean;
   /** Queues a `progress` batch for the latest revision, behind the queued events. Does nothing unless `caughtUp`. */
   requestProgress(): void;
+  /**
+   * After `close`, the `fromRevision` with which another watch continues this one without a gap or a repetition.
+   * Undefined if the opening or the initial state was not delivered completely.
+   */
+  readonly resumeRevision: number | undefined;
 }
 
 /** What a watch needs of its hub. */
@@ -43,6 +48,7 @@ export interface WatchSource {
  */
 export class Watch implements ProgressWatch, LateWatch {
   readonly request: WatchRequest;
+  resumeRevision: number | undefined;
   readonly #source: WatchSource;
   #queue: RawBatch[] | undefined;
   #bytes = 0;
@@ -101,8 +107,19 @@ export class Watch implements ProgressWatch, LateWatch {
 
   close(): void {
     if (this.#ended !== undefined) return;
+    this.resumeRevision = this.#firstUndelivered();
     this.#queue = undefined;
     this.#end(undefined);
+  }
+
+  #firstUndelivered(): number | undefined {
+    const queue = this.#queue ?? [];
+    if (this.#initial !== undefined || queue.some(({ kind }) => kind !== 'change' && kind !== 'progress'))
+      return undefined;
+    const change = queue.find(({ kind }) => kind === 'change');
+    if (change !== undefined) return change.revision;
+    // `#next` stays behind while no change matches, and that revision may be compacted by now.
+    return this.caughtUp ? Math.max(this.#next, this.#source.offering + 1) : this.#next;
   }
 
   // ------------------------------------------------------------------------------------------------ what the hub tells

@@ -40,6 +40,19 @@ describe('a watch', () => {
     expect(world.hub.size).toBe(0);
   });
 
+  test('reports where another watch can resume after it is closed', async () => {
+    const world = new WatchWorld();
+    const open = (key: string, initial = false) =>
+      world.hub.watch({ ranges: [keyAlone(key)], prev: false, initial, progress: false, overflow: 'resume' });
+    const watches = { quiet: open('x'), unread: open('k'), unopened: open('k'), loading: open('k', true) };
+    await Promise.all([watches.quiet.next(), watches.unread.next(), watches.loading.next()]);
+    for (const key of ['other', 'k', 'k']) world.put(key);
+    world.publish();
+    world.scheduler.run();
+    for (const watch of Object.values(watches)) watch.close();
+    expect(Object.values(watches).map(({ resumeRevision }) => resumeRevision)).toEqual([5, 3, undefined, undefined]);
+  });
+
   test('asks once at a time', async () => {
     const world = new WatchWorld();
     const stream = world.hub.watch({

@@ -32,6 +32,7 @@ import { awaitFeatureLevel } from './feature-level-gate.js';
 import { withLeaseId } from './lease-ids.js';
 import { MembershipCalls } from './membership-calls.js';
 import { ReadGate, type Freshness } from './read-gate.js';
+import { remaining, resumingWatch } from './rejoin.js';
 import { handoverAnswer } from './trace-calls.js';
 
 /**
@@ -93,13 +94,26 @@ export class PeerEngine implements Engine {
   }
 
   write(request: WriteRequest, control: CallControl): Promise<WriteResult> {
-    const written = this.#write(request, control);
+    const leaderless = this.replica?.node.leader === 0;
+    const written = leaderless ? this.#writeAcrossRejoin(request, control) : this.#write(request, control);
     this.calls?.countWrite(written);
     return written;
   }
 
-  async #write(request: WriteRequest, control: CallControl): Promise<WriteResult> {
-    const replica = this.replica ?? (await this.#awaitReplica('a write', control, 'not-applied'));
+  /** Repeats an unsent write after a rejoin. New writes are refused during the reset, so they cannot overtake it. */
+  async #writeAcrossRejoin(request: WriteRequest, control: CallControl): Promise<WriteResult> {
+    const begunMs = this.#parts.ports.clock.now();
+    try {
+      return await this.#write(request, control);
+    } catch (error) {
+      if (!this.#isDueToRejoin(error) || error.outcome !== 'not-applied') throw error;
+      const rest = this.#remaining(control, begunMs);
+      return this.#write(request, rest, this.#nextReplica('a write', rest, 'not-applied'));
+    }
+  }
+
+  async #write(request: WriteRequest, control: CallControl, next?: Promise<Replica>): Promise<WriteResult> {
+    const replica = this.replica ?? (await (next ?? this.#awaitReplica('a write', control, 'not-applied')));
     const { stage } = this.#lifecycle;
     const { requestTimeoutMs } = this.#parts;
     const running = stage.name === 'running' ? stage : undefined;
@@ -145,11 +159,20 @@ export class PeerEngine implements Engine {
 
   watch(request: WatchRequest): EngineStream<RawBatch> {
     // With a replica, the watch is registered synchronously, so it sees every change after this call.
-    if (this.replica !== undefined && this.#refusal === undefined)
-      return this.#failOnRebuild(this.replica, this.replica.machine.watch(request));
+    if (this.replica !== undefined && this.#refusal === undefined) return this.#watchOn(this.replica, request);
     return deferredStream(async (signal) => {
-      const replica = await this.#awaitReplica('a watch', { timeoutMs: 0, signal });
-      return this.#failOnRebuild(replica, replica.machine.watch(request));
+      const control = { timeoutMs: 0, signal };
+      const replica = await (this.#isDueToRejoin(this.#refusal)
+        ? this.#nextReplica('a watch', control)
+        : this.#awaitReplica('a watch', control));
+      return this.#watchOn(replica, request);
+    });
+  }
+
+  #watchOn(replica: Replica, request: WatchRequest): EngineStream<RawBatch> {
+    return resumingWatch(replica.machine.watch(request), (fromRevision) => {
+      if (fromRevision === undefined || !this.#lifecycle.dropped.has(replica)) return this.#whyCutShort(replica);
+      return this.watch({ ...request, initial: false, fromRevision });
     });
   }
 
@@ -258,25 +281,43 @@ export class PeerEngine implements Engine {
 
   /** Fails a stream that ends because its replica was discarded or the peer failed. */
   #failOnRebuild<T>(replica: Replica, stream: EngineStream<T>): EngineStream<T> {
-    return failIfCutShort(stream, () => {
-      const refusal = this.#refusal;
-      // Closing the peer ends watches normally.
-      if (refusal !== undefined) return refusal.code === 'ERR_CLOSED' ? undefined : refusal;
-      const message = "the peer's state was rebuilt during the read, or is being rebuilt: start the read again";
-      return this.replica === replica ? undefined : new CoterieError('ERR_CORRUPT', { message, retryable: true });
-    });
+    return failIfCutShort(stream, () => this.#whyCutShort(replica));
+  }
+
+  #whyCutShort(replica: Replica): CoterieError | undefined {
+    const refusal = this.#refusal;
+    // Closing the peer ends watches normally.
+    if (refusal !== undefined) return refusal.code === 'ERR_CLOSED' ? undefined : refusal;
+    const message = "the peer's state was rebuilt during the read, or is being rebuilt: start the read again";
+    return this.replica === replica ? undefined : new CoterieError('ERR_CORRUPT', { message, retryable: true });
+  }
+
+  /** Whether a call failed only because the cluster has dropped this member, which is about to rejoin. */
+  #isDueToRejoin(error: unknown): error is CoterieError {
+    const { name, refusal } = this.#lifecycle.stage;
+    const dropped = name === 'resetting' && refusal.code === 'ERR_NO_LEADER';
+    return dropped && error instanceof CoterieError && error.code === 'ERR_NO_LEADER';
+  }
+
+  #remaining(control: CallControl, begunMs: number): CallControl {
+    return remaining(control, this.#parts.requestTimeoutMs, this.#parts.ports.clock.now() - begunMs);
   }
 
   /** Returns the replica once it meets the read's consistency. */
-  async fresh(what: string, request: Freshness, control: CallControl): Promise<Replica> {
+  async fresh(what: string, request: Freshness, control: CallControl, next?: Promise<Replica>): Promise<Replica> {
+    const begunMs = this.#parts.ports.clock.now();
     try {
-      const replica = this.replica ?? (await this.#awaitReplica(what, control));
+      const replica = this.replica ?? (await (next ?? this.#awaitReplica(what, control)));
       if (this.#refusal !== undefined) throw errorForCall(this.#refusal, undefined);
       await this.#explainNoLeader(this.#reads.pass(what, replica, request, control), control);
       // Damage may have been found during the wait.
       if (this.#refusal !== undefined) throw errorForCall(this.#refusal, undefined);
       return replica;
     } catch (error) {
+      if (next === undefined && this.#isDueToRejoin(error)) {
+        const rest = this.#remaining(control, begunMs);
+        return this.fresh(what, request, rest, this.#nextReplica(what, rest));
+      }
       this.calls?.countReadFailure(error);
       throw error;
     }
@@ -285,7 +326,10 @@ export class PeerEngine implements Engine {
   /** Waits until this peer is a member. */
   #awaitReplica(what: string, control: CallControl, outcome?: 'not-applied'): Promise<Replica> {
     if (this.#refusal !== undefined) return Promise.reject(errorForCall(this.#refusal, outcome));
-    if (this.replica !== undefined) return Promise.resolve(this.replica);
+    return this.replica === undefined ? this.#nextReplica(what, control, outcome) : Promise.resolve(this.replica);
+  }
+
+  #nextReplica(what: string, control: CallControl, outcome?: 'not-applied'): Promise<Replica> {
     return this.#explainNoLeader(
       this.#lifecycle.pendingCalls.wait(what, control, this.#parts.requestTimeoutMs),
       control,

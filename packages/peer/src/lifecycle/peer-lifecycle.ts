@@ -36,6 +36,8 @@ export class PeerLifecycle {
   /** Calls that wait for a replica. */
   readonly pendingCalls: PendingCalls<Replica>;
   readonly stopped: Promise<StopReason>;
+  /** Replicas that were closed because the cluster had dropped this member. Their state was valid. */
+  readonly dropped = new WeakSet<Replica>();
   /** Set while this peer removes itself with `leave()`. Its removal is then no error. */
   leaving = false;
   readonly #identity: StoredIdentity;
@@ -327,6 +329,7 @@ export class PeerLifecycle {
     logger.error({ error: reason.message }, 'this peer gives up its id and joins as a new member');
     // The state is old but belongs to this cluster, so later reads must not go back behind it.
     if (replica !== undefined) this.#hasShown(replica);
+    if (replica !== undefined && reason.code === 'ERR_NO_LEADER') this.dropped.add(replica);
     this.#rejoined = true;
     this.#previousLog = replica?.log;
     const resetting = this.#enter({ name: 'resetting', replica: undefined, refusal: reason });

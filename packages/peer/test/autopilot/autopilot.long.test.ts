@@ -60,3 +60,32 @@ test('voters spread over the zones of members that join later', async () => {
   await until('three zones vote', () => new Set(zones()).size === 3 && zones().length === 3);
   expect(zones().sort()).toEqual(['east', 'north', 'west']);
 });
+
+test('calls and watches continue when a removed member rejoins', async () => {
+  await using cluster = new GrowingCluster({ autopilot: { voters: 1, deadAfterMs } });
+  const a = await grown(cluster, ['b']);
+  await a.put('old', 'value');
+  await cluster.peers.get('b')!.get('old');
+  await cluster.peers.get('b')!.close();
+  await untilRoster(a, 'a');
+  const missed = await a.put('key', 'missed');
+  await a.compact(missed.revision - 1);
+  await a.close();
+  // The calls begin on the old state, because no member can report the removal yet.
+  const b = await cluster.start('b', ['a']);
+  const watch = b.watch('key', { fromRevision: missed.revision });
+  const unread = b.watch('key', { fromRevision: missed.revision });
+  await Promise.all([watch.ready, unread.ready]);
+  const calls = Promise.all([watch.next(), b.get('key'), b.put('n', '1'), b.put('n', '2'), b.lease({ ttlMs: 60_000 })]);
+  const [[first, read, one, two, lease], [restarted]] = await Promise.all([calls, cluster.found(['a'])]);
+  expect(first.value).toMatchObject({ revision: missed.revision });
+  expect(read?.value).toBe('missed');
+  expect(two.revision).toBe(one.revision + 1);
+  expect(lease.held).toBe(true);
+  const later = await restarted!.put('key', 'later');
+  expect((await watch.next()).value).toMatchObject({ revision: later.revision });
+  expect((await unread.next()).value).toMatchObject({ revision: missed.revision });
+  const last = watch.next();
+  await b.close();
+  expect((await last).done).toBe(true);
+});

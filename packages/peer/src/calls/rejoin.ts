@@ -1,0 +1,55 @@
+import { CoterieError } from '@coterie/errors';
+import type { CallControl, EngineStream, RawBatch } from '@coterie/kv';
+import type { ProgressWatch } from '@coterie/mvcc';
+
+/*
+ * A member that autopilot has removed discards its replica and rejoins. That is routine, for example when a replica
+ * starts with an old disk, so calls and watches continue on the next replica.
+ */
+
+/** The options for repeating a call that has already waited for `spentMs`. */
+export function remaining(control: CallControl, defaultTimeoutMs: number, spentMs: number): CallControl {
+  const timeoutMs = control.timeoutMs ?? defaultTimeoutMs;
+  return timeoutMs === 0 ? control : { ...control, timeoutMs: Math.max(1, Math.round(timeoutMs - spentMs)) };
+}
+
+/**
+ * A watch that can outlive its replica.
+ *
+ * @param onEnd called when the watch ends without its reader having closed it, with the revision at which it can
+ *   resume. Returns the watch that continues it, an error, or undefined for a normal end.
+ */
+export function resumingWatch(
+  watch: ProgressWatch,
+  onEnd: (fromRevision: number | undefined) => EngineStream<RawBatch> | Error | undefined,
+): EngineStream<RawBatch> {
+  let successor: EngineStream<RawBatch> | undefined;
+  let closed = false;
+  const first = async (): Promise<readonly RawBatch[] | undefined> => {
+    const batches = await watch.next();
+    const next = batches === undefined && !closed ? onEnd(watch.resumeRevision) : undefined;
+    if (next === undefined) return batches;
+    if (next instanceof Error) throw next;
+    successor = next;
+    return afterOpening(next);
+  };
+  return {
+    next: () => successor?.next() ?? first(),
+    close: () => {
+      closed = true;
+      (successor ?? watch).close();
+    },
+  };
+}
+
+/** The reader has already received an `opened` batch, so the successor's is skipped. */
+async function afterOpening(watch: EngineStream<RawBatch>): Promise<readonly RawBatch[] | undefined> {
+  try {
+    const batches = (await watch.next())?.slice(1);
+    return batches?.length === 0 ? await watch.next() : batches;
+  } catch (error) {
+    // Closing the peer ends watches normally.
+    if (error instanceof CoterieError && error.code === 'ERR_CLOSED') return undefined;
+    throw error;
+  }
+}
