@@ -60,7 +60,7 @@ describe('options that cannot be', () => {
     ['cluster.peers.b', listWith({ peers: { ...peers, b: 'ws://peer-b:7001' } })],
     ['cluster.peers.a', listWith({ peers: { a: 'localhost:1' } }), 'did you mean ws://localhost:1?'],
     ['cluster.peers.a', listWith({ peers: { a: 'https://a.b:1' } }), 'did you mean wss://a.b:1?'],
-    ['listen', { ...list, listen: undefined }, 'is required with cluster.peers or cluster.join: { port: 7001 }'],
+    ['listen', { ...list, listen: undefined }, 'is required unless cluster.solo is set: { port: 7001 }'],
     ['listen', { ...list, listen: { port: 7001, server: {} } }, 'takes either port, or server and path'],
     ['listen.port', { ...list, listen: { port: '7001' } }, "not '7001': make it a number with Number()"],
     ['listen.port', { ...list, listen: { port: undefined } }, 'must be a whole number from 0 to 65535, not undefined'],

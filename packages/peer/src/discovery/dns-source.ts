@@ -26,7 +26,7 @@ export interface DnsResolver {
 export class DnsSource implements DiscoverySource {
   readonly option = 'cluster.dns';
   readonly name: string;
-  readonly adviceIfUnlisted = 'on Kubernetes, set publishNotReadyAddresses on the headless service';
+  readonly adviceIfUnlisted: string;
   readonly #target: DnsName;
   readonly #resolver: DnsResolver;
 
@@ -35,6 +35,11 @@ export class DnsSource implements DiscoverySource {
     this.name = name;
     this.#target = parseDnsName(name);
     this.#resolver = resolver;
+    const { host, port } = this.#target;
+    this.adviceIfUnlisted =
+      port === undefined && !host.startsWith('_')
+        ? `a name without a port needs SRV records. For A or AAAA records, write '${host}:PORT'`
+        : 'on Kubernetes, set publishNotReadyAddresses on the headless service';
   }
 
   async list(self: { readonly url: string }, signal: AbortSignal): Promise<Listing> {

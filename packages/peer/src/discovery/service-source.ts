@@ -1,6 +1,6 @@
-import { CoterieError } from '@coterie/errors';
-import type { AnyKv, Kv, Lease } from '@coterie/kv';
-import type { DiscoveryService } from '../options/discovery-options.js';
+import { CoterieError, invalid } from '@coterie/errors';
+import { shown, type AnyKv, type Kv, type Lease } from '@coterie/kv';
+import { isKv, type DiscoveryService } from '../options/discovery-options.js';
 import type { DiscoverySource, Listing } from './source.js';
 
 /** A registration expires this long after its peer last renewed it. */
@@ -94,6 +94,7 @@ export class ServiceSource implements DiscoverySource {
 /** The peer decides whether the process stays alive. */
 async function open(opener: () => Promise<OpenedKv>): Promise<OpenedKv> {
   const kv = await opener();
+  if (!isKv(kv)) throw invalid('cluster.discovery.kv', `must return a Kv, such as connect() does, not ${shown(kv)}`);
   kv.unref?.();
   return kv;
 }

@@ -3,7 +3,7 @@ import type { Logger } from '@coterie/kv';
 import type { LinkFault, NodeId, UnreachableReason } from '@coterie/raft';
 import type { PeerProblem, ProblemReason } from '../api/engine.js';
 import type { Link } from './link-table.js';
-import { problemText, type ProblemContext } from './problem-text.js';
+import { isStatic, problemText, type ProblemContext } from './problem-text.js';
 
 /** A problem that the membership protocol has found with a peer, possibly the local one. */
 export interface ProblemReport {
@@ -73,12 +73,13 @@ export class PeerProblems {
 
   /** Follows a change of the directory's links. */
   sync(): void {
-    const { links, book, self } = this.#context.directory;
+    const { directory } = this.#context;
+    const { links, self } = directory;
     const past = this.#records;
     const next = new Map<NodeId | string, PeerRecord>();
     for (const peer of links) {
       const known = past.get(peer.id);
-      const graceUntilMs = book === undefined || peer === self ? 0 : this.#now() + graceMs;
+      const graceUntilMs = isStatic(directory) || peer === self ? 0 : this.#now() + graceMs;
       if (known !== undefined && known.peer.address !== peer.address) known.lostAtMs = -Infinity;
       next.set(
         peer.id,

@@ -10,10 +10,15 @@ export interface ProblemContext {
   recordedUrl(name: string): string | undefined;
 }
 
+/** Whether `cluster.peers` alone describes the cluster. It does not after a membership change, or with discovery. */
+export function isStatic({ book, listed }: LinkDirectory): boolean {
+  return book === undefined && Object.keys(listed).length > 0;
+}
+
 /** Describes a link's fault and its remedy, as a clause that follows the peer's name. */
 export function problemText(peer: TransportPeer, fault: LinkFault, context: ProblemContext): string {
   if (fault.reason === 'other-list') return otherList(peer, fault, context);
-  const unlisted = context.directory.book !== undefined && !Object.hasOwn(context.directory.listed, peer.name);
+  const unlisted = !isStatic(context.directory) && !Object.hasOwn(context.directory.listed, peer.name);
   if (unlisted && addressFaults.has(fault.reason))
     return `${fault.detail}: start '${peer.name}', correct its address with members.update, or remove it with members.remove`;
   const remedy = remedies[fault.reason](peer, context, fault);
@@ -50,10 +55,10 @@ const remedies: Readonly<Record<Exclude<LinkFaultReason, 'other-list'>, Remedy>>
   'not-admitted': () => 'give it the same cluster.secret, and a certificate for its name or the host of its address',
   'name-taken': () =>
     'was its data directory copied, or was it started twice? Each process needs its own name and directory',
-  'one-way': ({ name }, { directory: { self, url, book } }) =>
-    book === undefined
-      ? `cluster.peers of '${name}' must list '${self.name}' at an address that it can reach; this peer advertises ${url}`
-      : `'${name}' must be able to reach this peer, which advertises ${url}`,
+  'one-way': ({ name }, { directory }) =>
+    isStatic(directory)
+      ? `cluster.peers of '${name}' must list '${directory.self.name}' at an address that it can reach; this peer advertises ${directory.url}`
+      : `'${name}' must be able to reach this peer, which advertises ${directory.url}`,
   'not-listening': () => 'call its listen()',
   certificate: () => 'renew it; the files in listen.tls are reloaded every minute',
   dropped: ({ name }) => `see the log of '${name}' for the cause`,
@@ -64,7 +69,7 @@ const remedies: Readonly<Record<Exclude<LinkFaultReason, 'other-list'>, Remedy>>
  * two names in that list.
  */
 function otherList(peer: TransportPeer, { detail, ids }: LinkFault, { directory }: ProblemContext): string {
-  if (directory.book !== undefined)
+  if (!isStatic(directory))
     return 'it does not know this peer as a member: one of the two has missed a membership change, or it was wiped';
   const here = directory.names.join(', ');
   if (ids === undefined || Math.max(ids.peer, ids.self) > peersMax)

@@ -59,12 +59,16 @@ function isServerAddress(server: unknown): boolean {
   return (isIP(v6 ?? '') === 6 || isIP(v4 ?? '') === 4) && Number(port) >= 1 && Number(port) <= 65535;
 }
 
+export function isKv(value: unknown): boolean {
+  return isObject(value) && typeof value['withEncoding'] === 'function';
+}
+
 function checkService(service: unknown): void {
   if (!isObject(service))
     throw invalid('cluster.discovery', `must be an object such as { kv, token: 'orders-1' }, not ${shown(service)}`);
   checkOptionNames('cluster.discovery.', service, { kv: true, token: true });
   const { kv, token } = service;
-  if (typeof kv !== 'function' && !(isObject(kv) && typeof kv['withEncoding'] === 'function')) {
+  if (typeof kv !== 'function' && !isKv(kv)) {
     const found = isObject(kv) && typeof kv['then'] === 'function' ? 'a promise: await it' : shown(kv);
     throw invalid('cluster.discovery.kv', `must be a Kv, such as the result of connect(), not ${found}`);
   }

@@ -350,7 +350,7 @@ function checkListen(options: PeerOptions): void {
     if (!solo)
       throw invalid(
         'listen',
-        "is required with cluster.peers or cluster.join: { port: 7001 }, or { server, path } to share the application's server",
+        "is required unless cluster.solo is set: { port: 7001 }, or { server, path } to share the application's server",
       );
     return;
   }

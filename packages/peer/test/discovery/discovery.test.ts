@@ -46,6 +46,14 @@ describe('discovery through DNS', () => {
     expect(world.clusters()).toEqual(['abc']);
   });
 
+  test('a host name without a port is reported as a missing SRV record', async () => {
+    const world = new Replicas();
+    const source = new DnsSource('orders.test', { srv: async () => [], addresses: async () => ['10.0.0.1'] });
+    const a = world.start('a', { source, expect: 1 });
+    await world.run(1000);
+    expect(problemsOf(a)).toContain("write 'orders.test:PORT'");
+  });
+
   test('a silent address blocks the bootstrap until its record expires, even if some answers omit it', async () => {
     const world = new Replicas();
     let expired = false;
@@ -254,6 +262,14 @@ describe('discovery through a service', () => {
     expect(world.clusters()).toEqual(['a']);
     await source.close(new AbortController().signal);
     await expect(kv.get('k')).rejects.toMatchObject({ code: 'ERR_CLOSED' });
+  });
+
+  test.each([undefined, {}])('a function that returns %o instead of a store is reported', async (result) => {
+    const source = new ServiceSource(async () => result as never, 't');
+    const world = new Replicas();
+    const a = world.start('a', { source, expect: 1 });
+    await world.run(1000);
+    expect(problemsOf(a)).toContain('cluster.discovery.kv must return a Kv');
   });
 
   test('a member logs an outage once, and reports a token of another cluster', async () => {

@@ -10,7 +10,7 @@ function desk(peers: Record<string, string> = { a: 'ws://h:1', b: 'ws://h:2', c:
   const warn = (fields: object): number => world.warned.push((fields as { problem: string }).problem);
   const logger = { debug: none, info: none, warn, error: none };
   const context = { directory: new LinkDirectory('a', peers), recordedUrl: () => world.recorded };
-  return { world, problems: new PeerProblems(context, logger, () => world.nowMs, 3000) };
+  return { world, directory: context.directory, problems: new PeerProblems(context, logger, () => world.nowMs, 3000) };
 }
 
 const refused: LinkFault = { reason: 'refused', detail: 'nothing listens there' };
@@ -36,6 +36,22 @@ describe('the log', () => {
     expect(world.warned).toHaveLength(8);
     expect(problems.list()).toHaveLength(1);
   });
+});
+
+test('discovered founders that start a moment apart cause no warning, and no advice about cluster.peers', () => {
+  const { world, problems, directory } = desk({});
+  const founders = ['a', 'b'].map((name, i) => ({ name, url: `ws://${name}:1`, incarnation: name, link: 100 + i }));
+  directory.enter({ memberId: 1, founders });
+  problems.sync();
+  problems.link(101, { reason: 'other-list', detail: 'it does not list this peer' });
+  expect(world.warned).toEqual([]);
+  world.nowMs = 3000;
+  problems.tick();
+  expect(world.warned).toEqual([expect.stringContaining('does not know this peer as a member')]);
+  for (const reason of ['refused', 'unresolved', 'one-way', 'misdirected'] as const)
+    problems.link(101, { reason, detail: reason });
+  expect(world.warned).toHaveLength(5);
+  expect(world.warned.join()).not.toContain('cluster.peers');
 });
 
 test('a certificate that is to be renewed keeps nobody out, and the log does not say so', () => {
