@@ -50,14 +50,17 @@ describe('a cluster with a gateway on every member', () => {
     await cluster.join('d', ['a']);
     await untilRoster(peers[0]!, 'a b c d?');
     const { ID } = (await membersOf(client)).find(({ name }) => name === 'd')!;
-    await expect.poll(() => client.call('Cluster/MemberPromote', { ID }), patiently).toBeDefined();
+    // Scripts keep the id that `member add` printed, and may send it to any member.
+    await expect.poll(() => clients[1]!.call('Cluster/MemberPromote', { ID: member.ID }), patiently).toBeDefined();
     await untilRoster(peers[0]!, 'a b c d');
     expect((await client.call('Cluster/MemberRemove', { ID }))['members']).toHaveLength(3);
     await untilRoster(peers[0]!, 'a b c');
+    await refused('MemberRemove', { ID: member.ID }, 5, 'member not found');
     const moved = (await cluster.url('elsewhere')).replace('ws:', 'http:');
     const added = await client.call('Cluster/MemberAdd', { peerURLs });
     const { members } = await client.call('Cluster/MemberUpdate', { ID: added['member'].ID, peerURLs: [moved] });
     expect(members.at(-1).peerURLs).toEqual([moved]);
+    expect((await client.call('Cluster/MemberRemove', { ID: members.at(-1).ID }))['members']).toHaveLength(3);
   });
 
   it('moves leadership, and fails calls that require a leader once the quorum is lost', async () => {

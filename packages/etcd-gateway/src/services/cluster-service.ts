@@ -4,8 +4,9 @@ import type { Peer } from '@coterie/peer';
 import { refuseSelfAdmission, type GatewayEngine, type GatewayHost, type RosterMember } from '@coterie/peer/gateway';
 import { defaultControl, type User } from '../access/user.js';
 import type { Call } from '../call.js';
-import { headerOf, numberOf, type Header, type Int64 } from '../wire/messages.js';
+import { headerOf, type Header, type Int64 } from '../wire/messages.js';
 import { etcdError, gatewayError, hasCode } from '../wire/status.js';
+import { listedId, memberWithId } from './member-ids.js';
 
 interface ById {
   readonly ID: Int64;
@@ -54,11 +55,11 @@ export class ClusterService {
 
   async remove({ ID }: ById, { rights }: User): Promise<MemberList> {
     rights?.checkManage('remove a member');
-    const { id, name } = find(await this.#members(), ID);
+    const removed = find(await this.#members(), ID);
     // Read first, because a member that removes itself cannot answer afterwards.
     const { header, members } = await this.list(false);
-    await keepingQuorum(this.#peer.members.remove(name));
-    return { header, members: members.filter((member) => member.ID !== id) };
+    await keepingQuorum(this.#peer.members.remove(removed.name));
+    return { header, members: members.filter((member) => member.ID !== listedId(removed)) };
   }
 
   async update(request: ById & WithUrls, call: Call): Promise<MemberList> {
@@ -111,17 +112,16 @@ async function keepingQuorum(change: Promise<unknown>): Promise<void> {
 }
 
 function find(members: readonly RosterMember[], id: Int64): RosterMember {
-  const member = members.find((each) => each.id === numberOf(id));
-  // Changes go by name, which means the newest id. The id of a wiped disk is listed until its successor votes.
-  if (member === undefined || members.some((each) => each.name === member.name && each.id > member.id))
-    throw etcdError('memberNotFound');
+  const member = memberWithId(members, id);
+  if (member === undefined) throw etcdError('memberNotFound');
   return member;
 }
 
-function memberOf({ id, name, url, voter, started, clientUrls }: RosterMember) {
+function memberOf(member: RosterMember) {
+  const { name, url, voter, started, clientUrls } = member;
   // Clients recognize a member that has not started by its empty name.
   const peerURLs = url === '' ? [] : [asHttp(url)];
-  return { ID: id, name: started ? name : '', peerURLs, clientURLs: clientUrls, isLearner: !voter };
+  return { ID: listedId(member), name: started ? name : '', peerURLs, clientURLs: clientUrls, isLearner: !voter };
 }
 
 function asHttp(url: string): string {

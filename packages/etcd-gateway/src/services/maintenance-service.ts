@@ -1,8 +1,9 @@
 import type { Peer, PeerStatus } from '@coterie/peer';
 import type { GatewayEngine } from '@coterie/peer/gateway';
 import { defaultControl, type User } from '../access/user.js';
-import { headerOf, numberOf, type Header, type Int64 } from '../wire/messages.js';
+import { headerOf, type Header, type Int64 } from '../wire/messages.js';
 import { etcdError, gatewayError } from '../wire/status.js';
+import { memberWithId } from './member-ids.js';
 
 /** The etcd release whose behavior the gateway offers. Kubernetes requests watch progress only from this one on. */
 export const etcdVersion = '3.5.13';
@@ -63,8 +64,8 @@ export class MaintenanceService {
       defaultControl,
     );
     if (result.leader !== position.memberId) throw etcdError('notLeader');
-    const target = result.members.find(({ id, voter }) => voter && id === numberOf(targetID));
-    if (target === undefined) throw etcdError('badTransferee');
+    const target = memberWithId(result.members, targetID);
+    if (target?.voter !== true) throw etcdError('badTransferee');
     await this.#peer.transferLeadership({ to: target.name });
     return {};
   }
