@@ -4,4 +4,5 @@
  * @packageDocumentation
  * @module coterie/etcd
  */
-export * from '@coterie/etcd-gateway';
+export { serveEtcd } from '@coterie/etcd-gateway';
+export type { EtcdGateway, EtcdLimits, EtcdOptions, EtcdTlsOptions } from '@coterie/etcd-gateway';

@@ -36,6 +36,14 @@ test('a single member starts from ETCD_* variables with tuning', async () => {
   expect(await stop(member)).toBe(0);
 });
 
+test("the metrics URL answers etcd's health probes", async () => {
+  const [{ flags }, metrics] = [await etcdMember('a'), await freeUrl()];
+  await ready(serve(`${flags} --listen-metrics-urls ${metrics} --quota-backend-bytes=-1`));
+  for (const query of ['', '?exclude=NOSPACE&serializable=true'])
+    expect(await (await fetch(`${metrics}/health${query}`)).text()).toBe('{"health":"true"}');
+  expect((await fetch(`${metrics}/v3/kv/range`, { method: 'POST' })).status).toBe(404);
+});
+
 test('a static cluster grows after member add, and restarts without its initial flags', async () => {
   const members = [await etcdMember('infra0'), await etcdMember('infra1'), await etcdMember('infra2')];
   const token = '--initial-cluster-token etcd-cluster-1';

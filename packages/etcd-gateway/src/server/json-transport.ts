@@ -67,7 +67,7 @@ export class JsonTransport {
 
   async #serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const connection = this.#track(request.socket, response);
-    const [, path = '', query] = /^([^?]*)\??(.*)$/.exec(request.url ?? '') ?? [];
+    const [, path = '', query = ''] = /^([^?]*)\??(.*)$/.exec(request.url ?? '') ?? [];
     const name = apiPath.exec(path)?.[1];
     if (name === undefined && path !== '/version' && path !== '/health') {
       if (this.#settings.fallback === undefined) throw gatewayError('NotFound', 'there is no such path');
@@ -77,10 +77,7 @@ export class JsonTransport {
     if (this.#answerBrowser(request, response)) return;
     if (name !== undefined) await this.#call(name, request, response, connection);
     else if (path === '/version') respond(response, 200, versions);
-    else {
-      const reason = await this.#health.whyUnhealthy(new URLSearchParams(query));
-      respond(response, reason === undefined ? 200 : 503, { health: String(reason === undefined), reason });
-    }
+    else await respondWithHealth(response, this.#health, query);
   }
 
   #track(socket: Socket, response: ServerResponse): Connection {
@@ -175,6 +172,12 @@ export class JsonTransport {
       response.end(`${JSON.stringify({ error: fields })}\n`);
     }
   }
+}
+
+/** Answers `/health`. */
+export async function respondWithHealth(response: ServerResponse, health: HealthService, query: string): Promise<void> {
+  const reason = await health.whyUnhealthy(new URLSearchParams(query));
+  respond(response, reason === undefined ? 200 : 503, { health: String(reason === undefined), reason });
 }
 
 function respond(response: ServerResponse, status: number, json: object): void {

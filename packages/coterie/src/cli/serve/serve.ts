@@ -51,6 +51,11 @@ async function start(settings: Settings, logger: Logger, opened: Opened): Promis
   opened.push(peer);
   const handlers = httpHandlers(peer);
   for (const listener of listeners) listener.mount(...handlers);
+  if (plan.gateways.length > 0) {
+    // etcd also serves /health on its metrics URLs, where Kubernetes probes it without a certificate.
+    const { createHealthHandler } = await import('@coterie/etcd-gateway');
+    for (const listener of listeners) listener.mount(createHealthHandler(peer));
+  }
   const http = listeners.map(({ address }) => `http://${hostAndPort(address)}`);
   const etcd: string[] = [];
   for (const options of plan.gateways) {
