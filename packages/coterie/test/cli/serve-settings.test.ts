@@ -143,6 +143,34 @@ describe("etcd's flags", () => {
     ]);
   });
 
+  test('a single member may advertise a wildcard address, as in container commands', async () => {
+    const url = 'http://0.0.0.0:2380';
+    const flags = `--name s1 --listen-peer-urls ${url} --initial-advertise-peer-urls ${url} --insecure`;
+    for (const initial of ['', `--initial-cluster s1=${url}`]) {
+      expect((await plan(`${flags} ${initial}`)).peer).toMatchObject({
+        ...{ listen: { host: '0.0.0.0', port: 2380 }, advertise: 'ws://127.0.0.1:2380' },
+        cluster: { peers: { s1: 'ws://127.0.0.1:2380' } },
+      });
+    }
+    await expect(plan(`${flags} --initial-cluster s1=${url},s2=http://10.0.1.11:2380`)).rejects.toThrow('cannot dial');
+  });
+
+  test('a negative quota means no limit', async () => {
+    for (const flag of ['--quota-backend-bytes=-1', '--quota-backend-bytes -1'])
+      expect((await plan(`${local} ${flag}`)).quotaBytes).toBe(Number.MAX_SAFE_INTEGER);
+  });
+
+  test.each([
+    ...['--downgrade-check-time=5s', '--bootstrap-defrag-threshold-megabytes=100'],
+    ...[
+      '--enable-distributed-tracing',
+      '--distributed-tracing-sampling-rate=10',
+      '--peer-skip-client-san-verification',
+    ],
+  ])('%s of etcd 3.6 is ignored with a warning', async (flag) => {
+    expect((await plan(`${local} ${flag}`)).warnings).toEqual([expect.stringContaining('is ignored')]);
+  });
+
   test("ETCD_* variables apply unless the addresses are given with Coterie's flags", async () => {
     const variables = { ETCD_NAME: 'e', ETCD_LISTEN_PEER_URLS: 'http://127.0.0.1:2390', ETCD_VERSION: '3' };
     expect(await plan('', variables)).toMatchObject({ peer: { name: 'e' }, gateways: [{ port: 2379 }], warnings: [] });

@@ -52,7 +52,9 @@ const ignored: ReadonlyMap<string, string> = new Map([
     socket-reuse-port socket-reuse-address raft-read-timeout raft-write-timeout bcrypt-cost auth-token auth-token-ttl
     warning-apply-duration warning-unary-request-duration feature-gates metrics enable-pprof memory-mlock
     self-signed-cert-validity discovery-fallback discovery-proxy discovery-srv-name v2-deprecation proxy-failure-wait
-    proxy-refresh-interval proxy-dial-timeout proxy-write-timeout proxy-read-timeout`,
+    proxy-refresh-interval proxy-dial-timeout proxy-write-timeout proxy-read-timeout downgrade-check-time
+    bootstrap-defrag-threshold-megabytes enable-distributed-tracing distributed-tracing-address
+    distributed-tracing-service-name distributed-tracing-instance-id distributed-tracing-sampling-rate`,
   ),
   ...each(
     'this is always on',
@@ -63,6 +65,7 @@ const ignored: ReadonlyMap<string, string> = new Map([
     'logger log-outputs log-output log-package-levels enable-log-rotation log-rotation-config-json',
   ),
   ...each("Node.js's defaults apply; see its --tls-* options", 'cipher-suites tls-min-version tls-max-version'),
+  ['peer-skip-client-san-verification', "a member's certificate must have its name or host in the SAN"],
   ['wal-dir', 'the log is stored in the data directory'],
   ['enable-v2', 'only the v3 API is served'],
   ['unsafe-no-fsync', 'writes are always synced'],

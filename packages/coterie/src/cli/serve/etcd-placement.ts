@@ -44,7 +44,7 @@ export async function etcdPlacement(settings: Settings, logger: Logger): Promise
   const known =
     storedUrls.get(name) ??
     initial?.get(name) ??
-    (advertised === undefined ? undefined : memberUrl(settings.origin('initial-advertise-peer-urls'), advertised));
+    (advertised === undefined ? undefined : soleMemberUrl(settings.origin('initial-advertise-peer-urls'), advertised));
   const { tls: secure, ...listen } = await peerEndpoint(settings, known, logger);
   const dialed = isWildcard(listen.host) ? { ...listen, host: loopback } : listen;
   const advertise = known ?? `${secure ? 'wss' : 'ws'}://${hostAndPort(dialed)}`;
@@ -64,9 +64,15 @@ function initialCluster(settings: Settings): ReadonlyMap<string, string> | undef
   const pairs = settings.pairs('initial-cluster');
   if (pairs === undefined) return undefined;
   const urls = new Map<string, string>();
-  for (const [name, url] of pairs)
-    if (!urls.has(name)) urls.set(name, memberUrl(settings.origin('initial-cluster'), url));
+  const urlOf = new Set(pairs.map(([name]) => name)).size === 1 ? soleMemberUrl : memberUrl;
+  for (const [name, url] of pairs) if (!urls.has(name)) urls.set(name, urlOf(settings.origin('initial-cluster'), url));
   return urls;
+}
+
+/** Container commands for a single etcd member advertise 0.0.0.0. Dialing that address reaches loopback. */
+function soleMemberUrl(origin: string, text: string): string {
+  const { host, port, tls } = parseEndpoint(origin, text);
+  return isWildcard(host) ? `${tls ? 'wss' : 'ws'}://${loopback}:${port}` : memberUrl(origin, text);
 }
 
 async function peerEndpoint(settings: Settings, url: string | undefined, logger: Logger): Promise<Endpoint> {

@@ -63,6 +63,12 @@ export function withEtcdTuning(settings: Settings, options: PeerOptions): PeerOp
   return { ...options, limits, ...(never ? { autoCompact: false } : {}) };
 }
 
+/** The store-wide quota, or 0 to leave it unchanged. As in etcd, a negative value means no limit. */
+export function quotaBytesOf(settings: Settings): number {
+  const name = 'quota-backend-bytes';
+  return /^-[1-9]\d*$/.test(settings.text(name) ?? '') ? Number.MAX_SAFE_INTEGER : (settings.number(name) ?? 0);
+}
+
 /** Sets the store-wide quota, which is replicated: the member that started last decides. */
 export async function applyQuota(peer: Peer, bytes: number): Promise<void> {
   if (bytes === 0 || peer.status().quotas[0]?.bytes === bytes) return;

@@ -5,7 +5,7 @@ import type { EtcdOptions } from '@coterie/etcd-gateway';
 import { parseAddress, parseEndpoint, type Address } from './addresses.js';
 import { planGateways } from './etcd-gateways.js';
 import { checkToken, etcdPlacement } from './etcd-placement.js';
-import { checkEtcdFlags, isEtcdCommand, refuseEtcdData, withEtcdTuning } from './etcd-tuning.js';
+import { checkEtcdFlags, isEtcdCommand, quotaBytesOf, refuseEtcdData, withEtcdTuning } from './etcd-tuning.js';
 import { peerOptionsOf } from './peer-options.js';
 import { ownPlacement } from './placement.js';
 import type { Settings } from './settings.js';
@@ -27,7 +27,7 @@ export async function planOf(settings: Settings, logger: Logger): Promise<Plan> 
   refuseEtcdData(settings, placement.dataDir);
   const peer = withEtcdTuning(settings, await peerOptionsOf(settings, placement));
   const gateways = planGateways(settings, peer, logger);
-  const plan = { peer, gateways, http: httpOf(settings), quotaBytes: settings.number('quota-backend-bytes') ?? 0 };
+  const plan = { peer, gateways, http: httpOf(settings), quotaBytes: quotaBytesOf(settings) };
   if (etcd) await checkToken(settings, peer);
   return plan;
 }

@@ -51,7 +51,8 @@ function parseFlags(args: readonly string[]): Source {
     const spec = flags.get(name);
     if (spec === undefined && unsupported(name) === undefined)
       throw unknownOption('serve', name, origin, [...flags.keys(), ...unsupportedFlags], '');
-    const given = inline ?? (args[at + 1]?.startsWith('-') === false ? args[++at] : undefined);
+    // A negative number is a value, not the next option.
+    const given = inline ?? (/^-(?!\d)/.test(args[at + 1] ?? '--') ? undefined : args[++at]);
     if (given === undefined && spec?.takes !== undefined) throw invalid(origin, 'needs a value');
     const value = given ?? 'true';
     checkArgumentText(origin, value);
