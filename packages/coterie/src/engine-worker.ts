@@ -1,4 +1,4 @@
-// The program of the worker that `openPeer({ thread: true })` starts. Applications need it only for `thread.workerFile`.
+// The program of the engine's worker thread. Applications need it only for `thread.workerFile`.
 import { runEngineWorker } from '@coterie/peer/parts';
 
 runEngineWorker();

@@ -1,4 +1,4 @@
-import { CoterieError, fromPlainError, type Outcome, type PlainError } from '@coterie/errors';
+import { CoterieError, fromPlainError, toPlainError, type Outcome, type PlainError } from '@coterie/errors';
 import type { CallControl, EngineStream, KvEngine } from './engine.js';
 import { onceAborted } from '../api/runtime/abort-listeners.js';
 import { ofParts } from './answer-parts.js';
@@ -163,8 +163,8 @@ class Connection {
   #explained(write: boolean, outcome: Outcome): CoterieError | undefined {
     const reason = this.#whyClosed?.();
     if (reason === undefined) return undefined;
-    const { code, message, retryable, cause } = reason;
-    return new CoterieError(code, { message, retryable, cause, ...(write ? { outcome } : {}) });
+    const { code, message, retryable, fields } = toPlainError(reason);
+    return new CoterieError(code, { ...fields, message, retryable, cause: reason.cause, ...(write ? { outcome } : {}) });
   }
 
   #overloaded(name: keyof PortLimits, write: boolean): CoterieError {

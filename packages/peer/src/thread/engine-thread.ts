@@ -26,6 +26,8 @@ export interface ThreadOwner {
 export class EngineThread {
   /** Resolves when the worker and its log thread are gone. */
   readonly exited: Promise<void>;
+  /** Resolves when the worker listens, or is gone. A wrapper's own listener would consume anything sent earlier. */
+  readonly started: Promise<void>;
   readonly #worker: Worker;
   readonly #link: BatchLink;
   #refusal: CoterieError | undefined;
@@ -47,7 +49,14 @@ export class EngineThread {
     // After a blocked event loop, timers fire before the messages that have arrived meanwhile.
     const silence = setTimeout(() => setImmediate(() => this.#loaded || this.#kill('it is silent')), loadTimeoutMs);
     silence.unref();
-    worker.once('message', (first) => (this.#loaded = BatchLink.isBatch(first)));
+    const loaded = new Promise<void>((resolve) => {
+      worker.on('message', (message) => {
+        if (this.#loaded || !BatchLink.isBatch(message)) return;
+        this.#loaded = true;
+        clearTimeout(silence);
+        resolve();
+      });
+    });
     worker.on('error', (error) => (this.#fault ??= error));
     // The lost batch may have had any call's answer.
     worker.on('messageerror', (error) => this.#kill(error));
@@ -59,6 +68,7 @@ export class EngineThread {
         resolve();
       });
     });
+    this.started = Promise.race([loaded, this.exited]);
   }
 
   /** Why calls are refused, once the worker has died or was stopped. */

@@ -51,6 +51,7 @@ export class ThreadedPeer {
     const workerFile = typeof options.thread === 'object' ? options.thread.workerFile : undefined;
     const peer = new ThreadedPeer(prepared, host, await startWorker(workerFile));
     try {
+      await peer.#thread.started;
       const first = await peer.#control.open(setup, {});
       if (peer.#status === undefined) peer.#setStatus(first);
     } catch (error) {
