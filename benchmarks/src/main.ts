@@ -29,6 +29,7 @@ const suites: Readonly<Record<string, () => Promise<Suite>>> = {
   limiter: async () => (await import('./shared-state/shared-state-suites.js')).limiterSuite,
   topic: async () => (await import('./shared-state/shared-state-suites.js')).topicSuite,
   expiry: async () => (await import('./expiry/expiry-suite.js')).expirySuite,
+  eventloop: async () => (await import('./eventloop/eventloop-suite.js')).eventloopSuite,
   failover: async () => (await import('./failover/failover-suite.js')).failoverSuite,
   footprint: async () => (await import('./footprint/footprint-suite.js')).footprintSuite,
   'raft-micro': async () => (await import('./micro/raft-suite.js')).raftSuite,

@@ -150,6 +150,8 @@ const start = ({ from, entries, whole }) =>
     input: inputs(from, entries, '.js'),
     platform: 'node',
     plugins: [packages(whole, '.js'), threadProgram(), engineText(), compiledMaps()],
+    // The plugins bundle whole programs, so their share of the time is no fault.
+    checks: { pluginTimings: false },
     preserveEntrySignatures: 'allow-extension',
     // As `sideEffects` of each package.json says. Else a file imports others of which it uses nothing.
     treeshake: { moduleSideEffects: false },

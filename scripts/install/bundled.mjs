@@ -3,10 +3,10 @@ import path from 'node:path';
 
 const guide = new URL('../../docs/getting-started.md', import.meta.url);
 
-/** Starting a gateway loads gRPC and parses the .proto files. */
+/** Starting a gateway loads gRPC and parses the .proto files. The engine's worker must be in the bundle too. */
 const gatewayProgram = `import { openPeer } from 'coterie';
 import { serveEtcd } from 'coterie/etcd';
-const peer = await openPeer({ name: 'a', cluster: { id: 'example', solo: true } });
+const peer = await openPeer({ name: 'a', dataDir: 'data/gateway', cluster: { id: 'example', solo: true }, thread: true });
 const { url } = await serveEtcd(peer, { port: 0, open: true });
 const response = await fetch(url + '/v3/lease/timetolive', { method: 'POST', body: '{"ID":"9000000000000000001"}' });
 console.log((await response.json()).ID);
@@ -45,5 +45,5 @@ export function bundled(folder) {
   if (!printed.startsWith('hello\ntrue\n'))
     throw new Error(`the bundled quick start printed ${JSON.stringify(printed)}`);
   runsGateway('gateway-bundle.mjs');
-  return 'the quick start and the etcd gateway each run as one file of esbuild';
+  return 'the quick start and the etcd gateway with an engine thread each run as one file of esbuild';
 }

@@ -92,6 +92,13 @@ function newestRuntime(folder) {
   };
 }
 
+/** The worker's file must be part of the installed package. */
+const threadProgram = `import { openPeer } from 'coterie';
+const peer = await openPeer({ name: 'a', dataDir: 'data', cluster: { id: 'example', solo: true }, thread: true });
+console.log((await peer.put('k', 'v')).ok && peer.status().thread);
+await peer.close();
+`;
+
 /** @param {string} how @param {Folder} folder @param {string[]} specs */
 async function tryOut(how, folder, specs) {
   const { node } = folder.runtime;
@@ -107,6 +114,11 @@ async function tryOut(how, folder, specs) {
   const printed = folder.run(node, 'quick-start.mjs');
   if (!printed.startsWith('hello\ntrue\n')) throw new Error(`the quick start printed ${JSON.stringify(printed)}`);
   say('the quick start runs');
+  fs.rmSync(path.join(folder.path, 'data'), { recursive: true, force: true });
+  folder.write('thread.mjs', threadProgram);
+  const threaded = folder.run(node, 'thread.mjs');
+  if (threaded !== 'true\n') throw new Error(`a peer with a thread printed ${JSON.stringify(threaded)}`);
+  say("the engine's thread runs");
   fs.rmSync(path.join(folder.path, 'data'), { recursive: true, force: true });
   say(await threeProcesses(folder, node));
   say(customTransport(folder, tsc));

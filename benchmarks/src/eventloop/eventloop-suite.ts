@@ -154,7 +154,11 @@ async function costCase(options: SuiteOptions) {
     row('idle memory, MiB', ({ rssMiB }) => rssMiB),
   ];
   const cells = rows.map(({ figure, sameThread, thread }) => [
-    ...[figure, ...[sameThread, thread, thread - sameThread].map((n) => n.toFixed(0)), (thread / sameThread).toFixed(2)],
+    ...[
+      figure,
+      ...[sameThread, thread, thread - sameThread].map((n) => n.toFixed(0)),
+      (thread / sameThread).toFixed(2),
+    ],
   ]);
   const failed = rounds.flatMap(({ puts }) => puts).reduce((sum, each) => sum + each.failed, 0);
   options.print(`${table([['median', ...modes, 'difference', 'ratio'], ...cells])}\nfailed puts: ${failed}\n`);

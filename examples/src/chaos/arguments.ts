@@ -16,12 +16,14 @@ export interface ChaosArguments {
   readonly network: Network['kind'] | undefined;
   /** The file for the history. */
   readonly out: string | undefined;
+  /** Whether members run their engine in a worker thread. */
+  readonly thread: boolean;
   readonly help: boolean;
 }
 
 /** Shown for `--help` and after a mistake. */
 export const usage = `usage: npm run chaos -- [--minutes N | --seconds N] [--peers N] [--clients N]
-                             [--seed N] [--network namespaces|loopback] [--out FILE]
+                             [--seed N] [--network namespaces|loopback] [--thread] [--out FILE]
 
   --minutes N, --seconds N  for how long there are faults; default 60 seconds
   --peers N                 processes with a replica, 3 to 9; default 5
@@ -29,6 +31,7 @@ export const usage = `usage: npm run chaos -- [--minutes N | --seconds N] [--pee
   --seed N                  repeats the choices of a run: which faults, whom, when; not what becomes of them
   --network KIND            namespaces: a network for each process, with faults of its own; needs Linux, root and ip;
                             loopback: one for all, without; default: namespaces where they work
+  --thread                  members run their engine in a worker thread
   --out FILE                writes the history there, a line of JSON for each operation
   --help                    this text`;
 
@@ -52,6 +55,7 @@ export function readArguments(args: readonly string[]): ChaosArguments {
       clients: string,
       network: string,
       out: string,
+      thread: { type: 'boolean' },
       help: { type: 'boolean', short: 'h' },
     },
   });
@@ -68,6 +72,7 @@ export function readArguments(args: readonly string[]): ChaosArguments {
     clients: whole('clients', values.clients, 0, clientsMax) ?? 10,
     network: networkOf(values.network),
     out: out === undefined ? undefined : writable(out),
+    thread: values.thread ?? false,
     help: values.help ?? false,
   };
 }

@@ -86,7 +86,7 @@ async function settingOf(args: ChaosArguments, folder: string): Promise<Setting 
   const places = [...letters, ...new Set(clients.values())];
   const network = await openNetwork(args.network, places, folder, console.log).catch(String);
   if (typeof network === 'string') return network;
-  const setting = { network, members, spares, clients };
+  const setting = { network, members, spares, clients, thread: args.thread };
   if (network.kind === 'loopback') return setting;
   const secret = randomBytes(32).toString('base64');
   try {

@@ -6,11 +6,11 @@ import { ofMembers } from './clients/workload.js';
 import type { ProcessOptions } from './process-contract.js';
 
 const options = JSON.parse(process.argv[2] ?? '{}') as ProcessOptions;
-const { name, replica, peers, urls, tls, secret } = options;
+const { name, replica, peers, urls, tls, secret, thread } = options;
 const { dataDir, ...address } = replica!;
 
 const peer: Peer = await openPeer({
-  ...{ name, dataDir, listen: { ...address, tls } },
+  ...{ name, dataDir, thread, listen: { ...address, tls } },
   // A founder keeps its original list, however the membership changes.
   cluster: { id: 'chaos', secret, ...(peers === undefined ? { join: urls } : { peers }) },
 });

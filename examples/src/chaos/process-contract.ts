@@ -12,6 +12,8 @@ export interface ProcessOptions {
   readonly tls?: TlsFiles | undefined;
   /** Of the cluster; undefined: it has none, and all are on one machine. */
   readonly secret?: string | undefined;
+  /** Whether a member runs its engine in a worker thread. */
+  readonly thread?: boolean | undefined;
   /** The record of this process alone. */
   readonly log: string;
   readonly originNs: string;

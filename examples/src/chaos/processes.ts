@@ -41,6 +41,7 @@ export interface Setting {
   /** Undefined: none, and no secret either; for members on the loopback interface. */
   readonly certificates?: Certificates | undefined;
   readonly secret?: string | undefined;
+  readonly thread?: boolean | undefined;
 }
 
 /** A process of the moment. */
@@ -170,7 +171,7 @@ export class Processes {
 
   #optionsOf(name: string, logs: readonly string[]): ProcessOptions {
     const number = this.#started++;
-    const { network, clients, certificates, secret } = this.#setting;
+    const { network, clients, certificates, secret, thread } = this.#setting;
     const isRemote = clients.has(name);
     const place = this.placeOf(name);
     const peers = Object.fromEntries(this.founders.map((founder) => [founder, this.#urlOf(founder)]));
@@ -181,6 +182,7 @@ export class Processes {
       urls: this.#urlsFor(name, number),
       tls: certificates?.filesOf(place),
       secret,
+      thread,
       log: path.join(this.#folder, `${name}.${number}.jsonl`),
       originNs: String(this.#originNs),
       seed: this.#seed + number,

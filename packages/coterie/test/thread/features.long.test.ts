@@ -122,7 +122,8 @@ it("traced commits are published in the application's thread", async () => {
 it('the etcd gateway writes, reads and watches', async () => {
   const peer = await openThreaded();
   const { url } = await serveEtcd(peer, { port: 0, open: true });
-  const post = (route: string, body: object) => fetch(`${url}/v3/${route}`, { method: 'POST', body: JSON.stringify(body) });
+  const post = (route: string, body: object) =>
+    fetch(`${url}/v3/${route}`, { method: 'POST', body: JSON.stringify(body) });
   const [key, value] = [btoa('k'), btoa('v')];
   await post('kv/put', { key, value });
   expect((await peer.get('k'))?.value).toBe('v');

@@ -164,7 +164,13 @@ class Connection {
     const reason = this.#whyClosed?.();
     if (reason === undefined) return undefined;
     const { code, message, retryable, fields } = toPlainError(reason);
-    return new CoterieError(code, { ...fields, message, retryable, cause: reason.cause, ...(write ? { outcome } : {}) });
+    return new CoterieError(code, {
+      ...fields,
+      message,
+      retryable,
+      cause: reason.cause,
+      ...(write ? { outcome } : {}),
+    });
   }
 
   #overloaded(name: keyof PortLimits, write: boolean): CoterieError {

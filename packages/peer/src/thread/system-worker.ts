@@ -6,8 +6,8 @@ import { invalid, type CoterieError } from '@coterie/errors';
 
 /**
  * The application's flags that also apply to the worker: those that change how Coterie is resolved, or how it connects.
- * Preloads and loaders stay out, and so do `--conditions`, which may select sources that need a loader. V8's flags, such as `--max-old-space-size`, apply to the whole process anyway, and a
- * worker refuses them.
+ * Preloads and loaders stay out, and so do `--conditions`, which may select sources that need a loader. V8's flags,
+ * such as `--max-old-space-size`, apply to the whole process anyway, and a worker refuses them.
  */
 const inheritedFlag = /^--(tls-m(in|ax)-v1\.\d|preserve-symlinks|enable-source-maps|no-warnings)$/;
 const inheritedWithValue = /^--dns-result-order(=|$)/;

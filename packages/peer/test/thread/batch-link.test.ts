@@ -27,7 +27,8 @@ function linked(events: { readonly near?: LinkEvents; readonly far?: LinkEvents 
   const [nearEnd, farEnd] = [new End(), new End()];
   [nearEnd.other, farEnd.other] = [farEnd, nearEnd];
   const [near, far] = [new BatchLink(nearEnd, events.near), new BatchLink(farEnd, events.far)];
-  const received: any[] = []; // eslint-disable-line @typescript-eslint/no-explicit-any -- each test has its own messages
+  // eslint-disable-next-line @typescript-eslint/no-explicit-any -- each test has its own messages
+  const received: any[] = [];
   const open = (id: number, urgent = false) => {
     far.channel(id).on('message', (message) => received.push(message));
     return near.channel(id, urgent);

@@ -38,6 +38,7 @@ export const serveFlags = {
   'heartbeat-interval': { takes: 'TIME', about: 'default: a tenth of the election timeout' },
   'leader-priority': { takes: 'N', about: '0 to 100; the member with the highest is preferred as leader' },
   'feature-level-max': { takes: 'N', about: 'hold the feature level, so that an upgrade can be rolled back' },
+  thread: { about: 'run the engine in a worker thread, apart from the HTTP and etcd listeners' },
   'log-level': { takes: 'LEVEL', about: 'debug, info (default), warn or error' },
   'log-format': { takes: 'FORMAT', about: 'text (default on a terminal) or json' },
 } as const satisfies Record<string, FlagSpec>;

@@ -20,6 +20,7 @@ export async function peerOptionsOf(settings: Settings, placement: Placement): P
     ...{ name, dataDir, advertise, cluster },
     listen: { ...listen, tls, origins: settings.list('origins') },
     zone: settings.text('zone'),
+    thread: settings.boolean('thread'),
     autopilot: autopilotOf(settings),
     clients: await clientsOf(settings),
     limits: settings.raw('limits'),
