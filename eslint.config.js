@@ -39,7 +39,7 @@ export default tseslint.config(
   },
   js.configs.recommended,
   {
-    files: ['**/*.ts'],
+    files: ['**/*.{ts,tsx}'],
     extends: [tseslint.configs.strictTypeChecked],
     languageOptions: { parserOptions: { project: './tsconfig.test.json', tsconfigRootDir: import.meta.dirname } },
     linterOptions: { reportUnusedDisableDirectives: 'error' },
@@ -71,6 +71,11 @@ export default tseslint.config(
       eqeqeq: 'error',
       'no-constant-condition': ['error', { checkLoops: false }],
     },
+  },
+  {
+    // Browser code, which is compiled against the DOM instead of Node.js.
+    files: ['packages/console/ui/**/*.{ts,tsx}'],
+    languageOptions: { parserOptions: { project: './packages/console/ui/tsconfig.json' } },
   },
   {
     files: ['**/*.{js,mjs}'],

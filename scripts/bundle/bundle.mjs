@@ -6,6 +6,7 @@ import { fileURLToPath } from 'node:url';
 import { rolldown } from 'rolldown';
 import { rollup } from 'rollup';
 import { dts } from 'rollup-plugin-dts';
+import { consolePage } from './console-page.mjs';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 
@@ -149,7 +150,7 @@ const start = ({ from, entries, whole }) =>
   rolldown({
     input: inputs(from, entries, '.js'),
     platform: 'node',
-    plugins: [packages(whole, '.js'), threadProgram(), engineText(), compiledMaps()],
+    plugins: [packages(whole, '.js'), threadProgram(), consolePage(), engineText(), compiledMaps()],
     // The plugins bundle whole programs, so their share of the time is no fault.
     checks: { pluginTimings: false },
     preserveEntrySignatures: 'allow-extension',
@@ -194,8 +195,10 @@ async function bundleCode(order) {
         { name: 'command-line', test: /[\\/]coterie[\\/]build[\\/]cli[\\/]/, minShareCount: 2, priority: 3 },
         { name: 'common', test: (id) => ofClient.has(id), minShareCount: 2, priority: 2 },
         { name: 'recipe-code', test: (id) => ofRecipes.has(id), minShareCount: 2, priority: 1 },
-        // Both `coterie/etcd` and `coterie serve` use the gateway, but `import 'coterie'` must not load it.
+        // `coterie serve` shares these with `coterie/etcd` and `coterie/console`. `import 'coterie'` must not load
+        // them.
         { name: 'etcd-gateway', test: /[\\/]etcd-gateway[\\/]build[\\/]/, minShareCount: 2, priority: 1 },
+        { name: 'web-console', test: /[\\/]packages[\\/]console[\\/]build[\\/]/, minShareCount: 2, priority: 1 },
         { name: 'shared', minShareCount: 2 },
       ],
     },

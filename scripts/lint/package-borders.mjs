@@ -63,6 +63,11 @@ const borders = {
     types: [],
     external: ['@grpc/grpc-js', 'protobufjs'],
   },
+  console: {
+    values: ['errors', 'system', 'kv', 'transport-ws', 'peer', 'recipes'].map((name) => `@coterie/${name}`),
+    types: [],
+    external: [],
+  },
   simulator: {
     values: [
       ...below,
@@ -85,6 +90,7 @@ const borders = {
       '@coterie/recipes',
       '@coterie/peer',
       '@coterie/etcd-gateway',
+      '@coterie/console',
       '@coterie/simulator',
       '@coterie/client',
     ],

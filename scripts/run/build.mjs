@@ -32,6 +32,7 @@ function inputsHash(root) {
       path.join(dir, 'package.json'),
       path.join(dir, 'tsconfig.json'),
       ...filesBelow(root, path.join(dir, 'src')),
+      ...filesBelow(root, path.join(dir, 'ui')),
     );
   }
   for (const file of inputs)

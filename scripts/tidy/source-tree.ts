@@ -44,7 +44,7 @@ export function packageFolders(): string[] {
  */
 export function codeFiles(): SourceText[] {
   return ['packages', 'examples', 'benchmarks', 'scripts', '.ci']
-    .flatMap((folder) => filesBelow(folder, ['.ts', '.mjs', '.js']))
+    .flatMap((folder) => filesBelow(folder, ['.ts', '.tsx', '.mjs', '.js']))
     .map(read);
 }
 

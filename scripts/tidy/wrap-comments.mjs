@@ -62,7 +62,7 @@ export function wrapComments(source) {
 }
 
 if (import.meta.url === pathToFileURL(process.argv[1] ?? '').href) {
-  const patterns = ['*.ts', '*.mjs', '*.js'];
+  const patterns = ['*.ts', '*.tsx', '*.mjs', '*.js'];
   const listed = () =>
     execFileSync('git', ['ls-files', '-co', '--exclude-standard', ...patterns], { encoding: 'utf8' });
   const files = process.argv.length > 2 ? process.argv.slice(2) : listed().trim().split('\n');

@@ -1,0 +1,130 @@
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import { CoterieError } from '@coterie/errors';
+import type { Peer } from '@coterie/peer';
+import { gatewayHostOf, type GatewayHost } from '@coterie/peer/gateway';
+import { timeoutSignal } from '@coterie/system';
+import { Gate } from '../access/gate.js';
+import { checkSameOrigin, isConfidential } from '../access/request-guards.js';
+import { User, type Identity } from '../access/user.js';
+import { HttpError } from '../http/http-error.js';
+import { readJson } from '../http/request-body.js';
+import { sendJson } from '../http/responses.js';
+import { limits } from '../limits.js';
+import type { Settings } from '../options.js';
+import type { Session } from '../protocol.js';
+import { BackupDownload } from './backup-download.js';
+import { Input, type ActionRoutes, type Call, type ReadRoutes } from './call.js';
+import { clusterActions, clusterReads } from './cluster.js';
+import { configActions, draftReads } from './config-changes.js';
+import { configReads } from './config-reads.js';
+import { coordinationActions, coordinationReads } from './coordination.js';
+import { keyActions, keyReads } from './keys.js';
+import { Recorder } from './recorder.js';
+
+type Route = (input: never, call: Call) => Promise<unknown>;
+
+const allReads: ReadRoutes = { ...clusterReads, ...keyReads, ...coordinationReads, ...configReads, ...draftReads };
+const allActions: ActionRoutes = { ...clusterActions, ...keyActions, ...coordinationActions, ...configActions };
+const reads = new Map<string, Route>(Object.entries(allReads));
+const actions = new Map<string, Route>(Object.entries(allActions));
+
+/** A request with its response. `original` is the request as the framework passed it. */
+export interface Exchange {
+  readonly request: IncomingMessage;
+  readonly response: ServerResponse;
+  readonly original: { readonly body?: unknown };
+}
+
+/** Serves `console-api/<name>`. Calls are POST requests, which keeps keys and values out of access logs. */
+export class Api {
+  readonly #peer: Peer;
+  readonly #host: GatewayHost;
+  readonly #settings: Settings;
+  readonly #gate: Gate;
+  readonly #recorder: Recorder;
+  readonly #backups = new BackupDownload();
+  #inProgress = 0;
+
+  /** @throws CoterieError ERR_INVALID_ARGUMENT */
+  constructor(peer: Peer, settings: Settings) {
+    this.#peer = peer;
+    this.#host = gatewayHostOf(peer);
+    this.#settings = settings;
+    this.#gate = new Gate(this.#host, settings);
+    this.#recorder = new Recorder(peer);
+  }
+
+  /** @throws HttpError, CoterieError */
+  async serve(name: string, exchange: Exchange): Promise<void> {
+    const { request, response, original } = exchange;
+    const method = name === 'backup' ? 'GET' : 'POST';
+    if (request.method !== method) throw new HttpError(405, `only ${method} is allowed`, { allow: method });
+    checkSameOrigin(request, this.#settings, method === 'GET');
+    if (name === 'sign-in' || name === 'sign-out') {
+      const input = new Input<{ name: string; secret: string }>(
+        await readJson(request, original.body, limits.signInBodyBytes),
+      );
+      const cookie =
+        name === 'sign-in'
+          ? this.#gate.signIn(request, input.text('name'), input.text('secret'))
+          : this.#gate.signOut(request);
+      response.appendHeader('set-cookie', cookie);
+      return sendJson(response, 200, {});
+    }
+    const identity = await this.#gate.identify(request, original);
+    if (name === 'session') return sendJson(response, 200, this.#sessionOf(request, identity));
+    if (identity === undefined) throw new HttpError(401, 'you are not signed in');
+    if (this.#inProgress >= limits.requests) throw new HttpError(429, 'the console is busy with other requests');
+    this.#inProgress++;
+    try {
+      await (name === 'backup' ? this.#backup(exchange, identity) : this.#run(name, exchange, identity));
+    } finally {
+      this.#inProgress--;
+    }
+  }
+
+  async #backup({ response }: Exchange, identity: Identity): Promise<void> {
+    await this.#backups.send(response, this.#callOf(identity, false));
+    this.#host.logger.info({ event: 'console', user: identity.name, action: 'backup' }, 'console action');
+  }
+
+  async #run(name: string, { request, response, original }: Exchange, identity: Identity): Promise<void> {
+    const action = actions.get(name);
+    const route = action ?? reads.get(name);
+    if (route === undefined) throw new HttpError(404, 'the console has no such call: reload the page');
+    if (action !== undefined && this.#settings.readOnly) throw new HttpError(403, 'the console is read-only');
+    const body = await readJson(request, original.body, limits.bodyBytes);
+    const call = this.#callOf(identity, action !== undefined);
+    const result = await route(new Input(body) as never, call).catch((error: unknown) => {
+      if (!(error instanceof CoterieError) || error.code !== 'ERR_ABORTED') throw error;
+      const message = `the cluster did not answer in time; this member's state is '${this.#peer.status().state}'`;
+      throw new CoterieError('ERR_TIMEOUT', { message, ...(error.outcome && { outcome: error.outcome }) });
+    });
+    if (action === undefined) return sendJson(response, 200, result);
+    const target = { key: body['key'], namespace: body['namespace'], target: body['name'] };
+    this.#host.logger.info({ event: 'console', user: identity.name, action: name, ...target }, 'console action');
+    // An action's own result could contain secrets.
+    sendJson(response, 200, {});
+  }
+
+  #callOf(identity: Identity, acts: boolean): Call {
+    const [peer, { engine }, settings] = [this.#peer, this.#host, this.#settings];
+    const user = new User(engine, peer, identity, {
+      readOnly: settings.readOnly,
+      consistency: acts ? 'linearizable' : 'serializable',
+      signal: timeoutSignal(acts ? limits.actionTimeoutMs : limits.readTimeoutMs),
+    });
+    return { peer, engine, settings, user, recorder: this.#recorder };
+  }
+
+  #sessionOf(request: IncomingMessage, identity: Identity | undefined): Session {
+    const session = { access: this.#gate.access, secure: isConfidential(request, this.#settings) };
+    if (identity === undefined) return session;
+    const { name, rights, prefixes } = this.#callOf(identity, false).user;
+    const { readOnly } = this.#settings;
+    const manages = !readOnly && rights?.manages !== false;
+    // `reach` is undefined for full access and for an `allow` function.
+    const writes = !readOnly && rights?.reach?.length !== 0;
+    return { ...session, user: { name, readOnly, writes, manages, readsAll: rights?.sees('') !== false, prefixes } };
+  }
+}

@@ -1,0 +1,121 @@
+import { invalid } from '@coterie/errors';
+import {
+  createConfig,
+  parseConfig,
+  type ConfigNamespace,
+  type Draft,
+  type Gray,
+  type GrayRule,
+} from '@coterie/recipes';
+import { HttpError } from '../http/http-error.js';
+import type { Actions, DraftInput, Edit } from '../protocol.js';
+import { Input, type ActionRoutes, type Call, type ReadRoutes } from './call.js';
+import { changeOf } from './config-reads.js';
+
+type Names =
+  'publish' | 'save-draft' | 'discard-draft' | 'rollback' | `${'start' | 'widen' | 'promote' | 'abandon'}-gray`;
+
+/** A handle with the application's schema, cipher and policy. */
+function namespaceOf(input: Input<{ scope: string; namespace: string }>, { user, settings }: Call): ConfigNamespace {
+  const name = input.text('namespace');
+  return createConfig(user.kv(input.text('scope'))).namespace(name, settings.configOf(name));
+}
+
+const authorship = (input: Input<{ comment: string }>, { user }: Call) => ({
+  author: user.name,
+  comment: input.text('comment'),
+});
+
+export const draftReads: Pick<ReadRoutes, 'preview'> = {
+  async preview(input, call) {
+    const namespace = namespaceOf(input, call);
+    const draft = await draftOf(namespace, input, call);
+    const { baseVersion } = draft;
+    const expect = input.has('saved') ? ((await namespace.current())?.version ?? 0) : baseVersion;
+    const warnings = draft.warnings().map(({ message }) => message);
+    if (expect !== baseVersion)
+      warnings.push(
+        `the draft and this diff are based on v${baseVersion}; its edits will be applied on top of v${expect}`,
+      );
+    return { expect, changes: draft.diff().map(changeOf), warnings };
+  },
+};
+
+export const configActions: Pick<ActionRoutes, Names> = {
+  async publish(input, call) {
+    const draft = await draftOf(namespaceOf(input, call), input, call);
+    await draft.publish({ ...authorship(input, call), expect: input.integer('expect') });
+  },
+
+  async 'save-draft'(input, call) {
+    const draft = await draftOf(namespaceOf(input, call), input, call);
+    await draft.save({ name: input.text('name'), author: call.user.name });
+  },
+
+  'discard-draft': async (input, call) =>
+    namespaceOf(input, call).drafts.discard(input.text('name'), { author: call.user.name }),
+
+  async rollback(input, call) {
+    const { author, comment: reason } = authorship(input, call);
+    await namespaceOf(input, call).rollback({
+      to: input.integer('to'),
+      expect: input.integer('expect'),
+      author,
+      reason,
+    });
+  },
+
+  async 'start-gray'(input, call) {
+    const namespace = namespaceOf(input, call);
+    await namespace.gray.start({
+      ...{ ...authorship(input, call), name: input.text('name'), expect: input.integer('expect') },
+      // `start` validates the rules.
+      ...{ draft: await draftOf(namespace, input, call), rules: input.list('rules') as GrayRule[] },
+    });
+  },
+
+  'widen-gray': async (input, call) =>
+    (await grayOf(input, call)).setPercent(input.number('percent'), authorship(input, call)),
+  'promote-gray': async (input, call) => (await grayOf(input, call)).promote(authorship(input, call)),
+  'abandon-gray': async (input, call) => (await grayOf(input, call)).abandon(authorship(input, call)),
+};
+
+async function grayOf(input: Input<Actions['abandon-gray']>, call: Call): Promise<Gray> {
+  const gray = await namespaceOf(input, call).gray.open(input.text('name'));
+  if ((await gray.info())?.version === input.integer('version')) return gray;
+  throw new HttpError(409, 'this gray release has ended, and another one has its name');
+}
+
+async function draftOf(namespace: ConfigNamespace, input: Input<DraftInput>, { user }: Call): Promise<Draft> {
+  const author = user.name;
+  const draft = await (input.has('saved') ? openSaved(namespace, input, author) : namespace.draft({ author }));
+  for (const each of input.list('edits')) {
+    const edit = new Input<Edit>(each);
+    const key = edit.text('key');
+    if (edit.has('secret')) draft.setSecret(key, edit.text('secret'));
+    else if (edit.has('json')) draft.set(key, await parseValue(key, edit.text('json')));
+    else draft.delete(key);
+  }
+  return draft;
+}
+
+async function openSaved(namespace: ConfigNamespace, input: Input<DraftInput>, author: string): Promise<Draft> {
+  const saved = input.object('saved');
+  const draft = await namespace.drafts.open(saved.text('name'), { author });
+  const stored = (await namespace.drafts.list()).find(({ name }) => name === saved.text('name'));
+  if (stored?.at === saved.integer('at')) return draft;
+  throw new HttpError(409, 'the draft was saved again after you opened it: review it once more');
+}
+
+/** Unlike `JSON.parse`, the importer does not silently round long numbers or drop duplicate keys. */
+async function parseValue(key: string, json: string): Promise<unknown> {
+  try {
+    JSON.parse(json);
+  } catch {
+    throw invalid(`the value of '${key}'`, 'is not valid JSON');
+  }
+  const { items } = await parseConfig(`{"value":${json}}`, 'json').catch((error: unknown) => {
+    throw invalid(`the value of '${key}'`, `cannot be stored: ${(error as Error).message}`);
+  });
+  return items['value'];
+}

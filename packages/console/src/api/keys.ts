@@ -1,0 +1,142 @@
+import { CoterieError, invalid } from '@coterie/errors';
+import type { Kv } from '@coterie/kv';
+import { keyAlone, prefixRange, type BinaryKey, type RawEntry } from '@coterie/kv/commands';
+import { timeoutSignal } from '@coterie/system';
+import type { User } from '../access/user.js';
+import { HttpError } from '../http/http-error.js';
+import { limits } from '../limits.js';
+import type { Change, KeyDetail, KeyRow, KeyVersion, Reads } from '../protocol.js';
+import { keyTextOf, parseHex, parseKey, valueOf } from './bytes-as-text.js';
+import type { ActionRoutes, Call, Input, ReadRoutes } from './call.js';
+import { childrenOf, pageOf } from './listing.js';
+
+const asBytes = { key: 'bytes', value: 'bytes' } as const;
+const bytesOf = (key: BinaryKey): Buffer => Buffer.from(key, 'latin1');
+/** How long one request of the live watch collects changes. */
+const watchMs = 500;
+/** A lease is read through the leader, and must not delay the rest of the view. */
+const leaseMs = 500;
+
+function keyOf(input: Input<{ key: string }>): BinaryKey {
+  const key = parseKey('key', input.text('key'));
+  if (key === '') throw invalid('key', 'must not be empty');
+  return key;
+}
+
+export const keyReads: Pick<ReadRoutes, 'keys' | 'key' | 'changes'> = {
+  async keys(input, { user }) {
+    const prefix = parseKey('prefix', input.text('prefix'));
+    const found = await childrenOf(user, prefix, parseKey('from', input.text('from')), limits.pageRows + 1);
+    const { items: children, next } = pageOf(found, limits.pageRows);
+    const parent = prefix.lastIndexOf('/') + 1;
+    const items: KeyRow[] = [];
+    let bytes = 0;
+    for (const { key, entry } of children) {
+      const wanted = entry !== undefined && bytes < limits.previewReadBytes;
+      const value = wanted ? (await user.read(keyAlone(key))).entries[0]?.value : undefined;
+      bytes += value?.length ?? 0;
+      items.push({
+        ...{ key: keyTextOf(key), name: keyTextOf(key.slice(parent) || key), folder: entry === undefined },
+        ...{ modRevision: entry?.modRevision, leased: Boolean(entry?.lease) },
+        value: value && valueOf(value, limits.previewBytes),
+      });
+    }
+    return { items, next, readable: user.may('read', prefixRange(prefix)) };
+  },
+
+  async key(input, call) {
+    const key = keyOf(input);
+    const [entry] = (await call.user.read(keyAlone(key))).entries;
+    const writable = call.user.may('write', keyAlone(key));
+    if (entry === undefined) return { writable };
+    const [lease, history] = await Promise.all([leaseOf(call, entry), historyOf(call.user, entry)]);
+    const { createRevision } = entry;
+    return { writable, entry: { ...versionOf(entry, limits.valueBytes), createRevision, lease, ...history } };
+  },
+
+  async changes(input, call) {
+    const prefix = parseKey('prefix', input.text('prefix'));
+    const { revision } = await call.user.read(prefixRange(prefix), { limit: 1, keysOnly: true });
+    if (!input.has('after')) return { changes: [], revision, skipped: false };
+    const after = input.integer('after');
+    const result = await changesAfter(call, prefix, after);
+    // A page that cannot keep up continues at the present.
+    return { ...result, revision: result.skipped ? Math.max(revision, result.revision) : result.revision };
+  },
+};
+
+export const keyActions: Pick<ActionRoutes, 'put' | 'delete'> = {
+  async put(input, { user }) {
+    const value = input.flag('hex') ? parseHex('value', input.text('text')) : Buffer.from(input.text('text'));
+    const ifRevision = input.integer('ifRevision');
+    const kv: Kv<Uint8Array, Uint8Array> = user.kv().withEncoding(asBytes);
+    const result = await kv.put(bytesOf(keyOf(input)), value, { ifRevision, lease: 'keep' });
+    if (!result.ok) throw conflict(ifRevision, result.current?.modRevision);
+  },
+
+  async delete(input, { user }) {
+    const ifRevision = input.integer('ifRevision');
+    const kv: Kv<Uint8Array, Uint8Array> = user.kv().withEncoding(asBytes);
+    const result = await kv.delete(bytesOf(keyOf(input)), { ifRevision });
+    if (!result.ok) throw conflict(ifRevision, result.current?.modRevision);
+  },
+};
+
+function conflict(expected: number, current: number | undefined): HttpError {
+  if (expected === 0) return new HttpError(409, 'the key already exists, so nothing was written');
+  const what = current === undefined ? 'deleted' : `changed at revision ${current}`;
+  return new HttpError(409, `the key was ${what} after you opened it, so nothing was written`);
+}
+
+function versionOf({ value, version, modRevision }: RawEntry, bytesMax: number): KeyVersion {
+  return { value: valueOf(value, bytesMax), version, modRevision };
+}
+
+async function leaseOf({ engine, peer }: Call, { lease: id }: RawEntry): Promise<KeyDetail['lease']> {
+  if (!id) return undefined;
+  if (peer.status().state !== 'ready') return { id };
+  const lease = (await engine.lease({ id }, { timeoutMs: leaseMs }).catch(() => undefined))?.result;
+  return lease === undefined ? { id } : { id, ttlMs: lease.ttlMs, remainingMs: lease.remainingMs };
+}
+
+/** Each version is the key's state just before the next one was written. */
+async function historyOf(user: User, latest: RawEntry): Promise<Pick<KeyDetail, 'history' | 'historyEnd'>> {
+  const history: KeyVersion[] = [];
+  for (let entry: RawEntry | undefined = latest, bytes = 0; entry.version > 1; bytes += entry.value.length) {
+    if (history.length === limits.historyVersions || bytes > limits.previewReadBytes)
+      return { history, historyEnd: 'limit' };
+    const revision: number = entry.modRevision - 1;
+    entry = (await user.read(keyAlone(latest.key), { revision }).catch(ignoreCompaction))?.entries[0];
+    if (entry === undefined) return { history, historyEnd: 'compacted' };
+    history.push(versionOf(entry, 10 * limits.previewBytes));
+  }
+  return { history, historyEnd: 'created' };
+}
+
+function ignoreCompaction(error: unknown): undefined {
+  if (error instanceof CoterieError && error.code === 'ERR_COMPACTED') return undefined;
+  throw error;
+}
+
+/** The caller has authorized the prefix. The watch ends with the request, so any member can serve the next one. */
+async function changesAfter({ peer }: Call, prefix: BinaryKey, after: number): Promise<Reads['changes'][1]> {
+  const range = prefix === '' ? { all: true as const } : { prefix: bytesOf(prefix) };
+  const options = { fromRevision: after + 1, signal: timeoutSignal(watchMs), progress: true };
+  const changes: Change[] = [];
+  let revision = after;
+  try {
+    for await (const batch of peer.withEncoding(asBytes).watch(range, options)) {
+      ({ revision } = batch);
+      for (const event of batch.events) {
+        if (changes.length === limits.watchChanges) return { changes, revision, skipped: true };
+        const key = keyTextOf(Buffer.from(event.entry.key).toString('latin1'));
+        if (event.type === 'delete') changes.push({ revision, key, type: event.reason });
+        else changes.push({ revision, key, type: 'put', value: valueOf(event.entry.value, limits.previewBytes) });
+      }
+    }
+  } catch (error) {
+    ignoreCompaction(error);
+    return { changes, revision, skipped: true };
+  }
+  return { changes, revision, skipped: false };
+}

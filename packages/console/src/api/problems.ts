@@ -1,0 +1,62 @@
+import type { PeerStatus } from '@coterie/peer';
+import type { Member, Problem } from '../protocol.js';
+
+const quotaWarningShare = 0.9;
+
+const ofState: Partial<Record<PeerStatus['state'], Problem>> = {
+  starting: {
+    title: 'This member has not joined a cluster yet',
+    remedy: 'Start the other members, and check that they can reach each other.',
+  },
+  'no-quorum': {
+    title: 'No leader',
+    remedy:
+      'An election takes a few seconds. If this lasts, restart or reconnect a majority of the voters. ' +
+      "If their data is lost, stop a surviving member and run 'coterie recover'.",
+  },
+  removed: { title: 'This member was removed', remedy: 'Open the console of another member.' },
+  closed: { title: 'This member is closed', remedy: 'Restart it, or open the console of another member.' },
+  failed: { title: 'This member has failed', remedy: 'Its log has the cause. Fix that, then restart the member.' },
+};
+
+/** What needs an operator's attention. @param sees whether the user may learn of a quota on this prefix */
+export function problemsOf(
+  status: PeerStatus,
+  members: readonly Member[],
+  sees: (prefix: string) => boolean,
+): Problem[] {
+  const { state, problems: reported = [], rebuild, catchingUp, doubt, noSpace, quotas } = status;
+  const silent = members.filter(({ name, healthy }) => !healthy && !reported.some((each) => each.name === name));
+  const full = quotas.filter(({ prefix, bytes, used }) => sees(prefix) && used >= bytes * quotaWarningShare);
+  return [
+    ofState[state],
+    ...reported.map(({ name, reason, message }) => ({
+      title: `${name}: ${reason.replaceAll('-', ' ')}`,
+      remedy: message,
+    })),
+    ...silent.map(({ name, joining }) => ({
+      title: joining ? `${name} has not joined yet` : `${name} does not respond`,
+      remedy: 'Check its process and its network. If it will not return, remove it and add a replacement.',
+    })),
+    rebuild && {
+      title: 'This member is rebuilding its state',
+      remedy: `${rebuild.reason.message}. It copies the state of another member, which must stay up.`,
+    },
+    catchingUp && {
+      title: `This member is ${catchingUp.entries} entries behind`,
+      remedy: 'It catches up by itself. Until then, this console shows old data.',
+    },
+    doubt && {
+      title: 'Members have diverged, and writes are refused',
+      remedy: `${doubt.message}. See docs/integrity.md.`,
+    },
+    noSpace && {
+      title: 'The disk is full',
+      remedy: `${noSpace.message}. Free some space; the member retries by itself.`,
+    },
+    ...full.map(({ prefix, bytes, used }) => ({
+      title: `The quota of ${prefix === '' ? 'the store' : `'${prefix}'`} is ${Math.floor((100 * used) / bytes)} % full`,
+      remedy: 'Delete keys or raise the quota. Writes that would exceed it are refused.',
+    })),
+  ].filter((problem) => problem !== undefined);
+}

@@ -1,0 +1,41 @@
+import type { GrayRule } from '../src/protocol.js';
+
+export const count = (n: number): string => n.toLocaleString('en');
+export const plural = (n: number, noun: string): string => `${count(n)} ${noun}${n === 1 ? '' : 's'}`;
+
+export const size = (bytes: number): string =>
+  bytes < 1024 ? plural(bytes, 'byte') : `${count(Math.round(bytes / 102.4) / 10)} KiB`;
+
+export function duration(ms: number): string {
+  const units = [
+    [86_400_000, 'd'],
+    [3_600_000, 'h'],
+    [60_000, 'min'],
+  ] as const;
+  const [unitMs, unit] = units.find(([each]) => ms >= 2 * each) ?? [1_000, 's'];
+  return `${ms < 10_000 ? Math.round(ms / 100) / 10 : Math.round(ms / unitMs)} ${unit}`;
+}
+
+/** In the browser's time zone. The date is omitted for today. */
+export function time(at: number): string {
+  const date = new Date(at);
+  const today = date.toDateString() === new Date().toDateString();
+  return date.toLocaleString(undefined, {
+    timeStyle: 'medium',
+    hourCycle: 'h23',
+    ...(today ? {} : { dateStyle: 'medium' }),
+  });
+}
+
+/** Error messages start in lowercase, and have no full stop. */
+export const sentence = (text: string): string =>
+  text.replace(/^[a-z](?=[a-z]* )/, (letter) => letter.toUpperCase()) + (/[.?]$/.test(text) ? '' : '.');
+
+export function ruleText(rules: readonly GrayRule[]): string {
+  const texts = rules.map(({ labels = {}, percent, key }) => {
+    const share = percent === undefined ? 'All instances' : `${percent} % of instances`;
+    const pairs = Object.entries(labels).map(([name, value]) => `${name}=${value}`);
+    return `${share}${pairs.length === 0 ? '' : ` with ${pairs.join(', ')}`}${key === undefined ? '' : `, by ${key}`}`;
+  });
+  return texts.join('; ');
+}

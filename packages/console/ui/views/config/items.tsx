@@ -1,0 +1,202 @@
+import type { VNode } from 'preact';
+import { useState } from 'preact/hooks';
+import type { Edit, Item, SavedDraft } from '../../../src/protocol.js';
+import { act } from '../../api.js';
+import { plural, time } from '../../format.js';
+import { ask } from '../../parts/dialog.js';
+import { Card, Field, Search, type Fields } from '../../parts/layout.js';
+import { Badge } from '../../parts/states.js';
+import { PagedTable, Table, usePages, type Columns } from '../../parts/table.js';
+import { mask, type Place, type TabProps } from './changes.js';
+import { DraftButtons } from './review.js';
+
+/** The unsaved edits of each namespace. They survive navigation, and never enter the browser's storage. */
+const unsaved = new Map<string, readonly Edit[]>();
+
+addEventListener('beforeunload', (event) => {
+  if ([...unsaved.values()].flat().length > 0) event.preventDefault();
+});
+
+function useEdits(place: Place): [readonly Edit[], (edits: readonly Edit[]) => void] {
+  const id = JSON.stringify(place);
+  const [, render] = useState<readonly Edit[]>();
+  const setEdits = (edits: readonly Edit[]): void => {
+    unsaved.set(id, edits);
+    render(edits);
+  };
+  return [unsaved.get(id) ?? [], setEdits];
+}
+
+const deletes = ({ json, secret }: Edit): boolean => json === undefined && secret === undefined;
+
+function ItemValue({ json }: Item): VNode {
+  return json === undefined ? (
+    <>
+      <code>{mask}</code> <Badge>secret</Badge>
+    </>
+  ) : (
+    <div class="clip tall">
+      <code>{json}</code>
+    </div>
+  );
+}
+
+export function Items({ place, info }: TabProps): VNode {
+  const [filter, setFilter] = useState('');
+  const [edits, setEdits] = useEdits(place);
+  const without = (key: string): Edit[] => edits.filter((each) => each.key !== key);
+  const put = (edit: Edit): void => setEdits([...without(edit.key), edit]);
+  const editOf = (key: string): Edit | undefined => edits.find((each) => each.key === key);
+  const edit = (item?: Item): void =>
+    ask({
+      ...{ title: item ? 'Edit item' : 'Add item', confirm: 'Add to draft' },
+      body: <ItemFields item={item} setsSecrets={info.setsSecrets} />,
+      run: (field) => put(editFrom(field)),
+    });
+  const button = (label: string, key: string, onClick: () => void): VNode => (
+    <button aria-label={`${label}: ${key}`} onClick={onClick}>
+      {label}
+    </button>
+  );
+  const columns: Columns<Item> = {
+    Key: ({ key }) => (
+      <>
+        <code>{key}</code> {editOf(key) && <Badge tone="warn">in draft</Badge>}
+      </>
+    ),
+    Value: ItemValue,
+    ...(info.writable && {
+      Actions: (item: Item) => (
+        <div class="actions">
+          {(item.json !== undefined || info.setsSecrets) &&
+            button('Edit', item.key, () => edit({ ...item, json: editOf(item.key)?.json ?? item.json }))}
+          {button('Delete', item.key, () => put({ key: item.key }))}
+        </div>
+      ),
+    }),
+  };
+  const editColumns: Columns<Edit> = {
+    Key: ({ key }) => <code>{key}</code>,
+    'New value': (each) => (deletes(each) ? <Badge tone="bad">deleted</Badge> : <ItemValue {...each} />),
+    Actions: ({ key }) => button('Undo', key, () => setEdits(without(key))),
+  };
+  const actions = (
+    <>
+      <Search label="Key contains" value={filter} onSubmit={setFilter} />
+      {info.writable && <button onClick={() => edit()}>Add item</button>}
+    </>
+  );
+  return (
+    <>
+      {edits.length > 0 && (
+        <Card
+          title={`Your draft: ${plural(edits.length, 'edit')}`}
+          actions={<DraftButtons input={{ ...place, edits }} onDone={() => setEdits([])} />}
+        >
+          <Table kind="items" rows={edits} columns={editColumns} idOf={({ key }) => key} empty="" />
+        </Card>
+      )}
+      <Card title={info.current ? `Items of v${info.current.version}` : 'Items'} actions={actions}>
+        <PagedTable
+          kind="items"
+          paging={usePages('items', { ...place, filter })}
+          columns={columns}
+          idOf={({ key }) => key}
+          empty={
+            filter === ''
+              ? 'No items yet. Edits collect in a draft until it is published.'
+              : 'No key contains this text.'
+          }
+        />
+      </Card>
+      {info.drafts.length > 0 && <SavedDrafts place={place} info={info} />}
+    </>
+  );
+}
+
+function ItemFields({ item, setsSecrets }: { item: Item | undefined; setsSecrets: boolean }): VNode {
+  const stored: unknown = item?.json === undefined ? '' : JSON.parse(item.json);
+  // A text area would drop carriage returns.
+  const isText = typeof stored === 'string' && !stored.includes('\r');
+  const isSecret = item !== undefined && item.json === undefined;
+  const [type, setType] = useState(isSecret ? 'Secret' : isText ? 'Text' : 'JSON');
+  const types = isSecret ? ['Secret'] : ['Text', 'JSON', ...(setsSecrets ? ['Secret'] : [])];
+  return (
+    <>
+      <Field label="Key">
+        <input
+          name="key"
+          required
+          readOnly={item !== undefined}
+          defaultValue={item?.key}
+          autocomplete="off"
+          autocapitalize="off"
+        />
+      </Field>
+      <Field label="Type" hint={type === 'JSON' ? 'A number, true, false, null, a list or an object.' : undefined}>
+        <select name="type" value={type} onChange={(event) => setType(event.currentTarget.value)}>
+          {types.map((each) => (
+            <option>{each}</option>
+          ))}
+        </select>
+      </Field>
+      <Field label="Value">
+        {type === 'Secret' ? (
+          <input name="value" type="password" autocomplete="new-password" required />
+        ) : (
+          <textarea
+            name="value"
+            rows={5}
+            spellcheck={false}
+            defaultValue={isText ? stored : JSON.stringify(stored, null, 2)}
+          />
+        )}
+      </Field>
+    </>
+  );
+}
+
+function editFrom(field: Fields): Edit {
+  const [key, type, text] = [field('key'), field('type'), field('value').replaceAll('\r\n', '\n')];
+  if (type === 'Secret') return { key, secret: text };
+  if (type === 'Text') return { key, json: JSON.stringify(text) };
+  try {
+    JSON.parse(text);
+  } catch (cause) {
+    throw new Error(`the value is not valid JSON: ${(cause as Error).message}`, { cause });
+  }
+  return { key, json: text };
+}
+
+function SavedDrafts({ place, info }: TabProps): VNode {
+  const discard = (name: string): void =>
+    ask({
+      ...{ title: 'Discard the draft?', confirm: 'Discard', danger: true, done: 'The draft was discarded.' },
+      body: (
+        <p>
+          The edits in <strong>{name}</strong> are lost.
+        </p>
+      ),
+      run: () => act('discard-draft', { ...place, name }),
+    });
+  const columns: Columns<SavedDraft> = {
+    Name: ({ name }) => <strong>{name}</strong>,
+    Keys: ({ keys }) => <code>{keys.join(', ')}</code>,
+    Saved: ({ at, editor }) => `${time(at)} by ${editor}`,
+    ...(info.writable && {
+      Actions: ({ name, at }: SavedDraft) => (
+        <div class="actions">
+          <button class="danger" onClick={() => discard(name)}>
+            Discard
+          </button>
+          <DraftButtons input={{ ...place, edits: [], saved: { name, at } }} />
+        </div>
+      ),
+    }),
+  };
+  return (
+    <Card title="Saved drafts">
+      <Table rows={info.drafts} columns={columns} idOf={({ name }) => name} empty="" />
+    </Card>
+  );
+}

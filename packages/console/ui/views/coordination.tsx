@@ -1,0 +1,267 @@
+import type { ComponentChildren, VNode } from 'preact';
+import { useState } from 'preact/hooks';
+import type { Job, Queue, QueuePlace, ServiceInstance, SessionUser, Tally } from '../../src/protocol.js';
+import { act } from '../api.js';
+import { count, plural, time } from '../format.js';
+import { ask } from '../parts/dialog.js';
+import { Card, Choice, Heading, Search, Tabs } from '../parts/layout.js';
+import { Badge, TallyBadges, type Tone } from '../parts/states.js';
+import { PagedTable, Table, usePages, type Columns } from '../parts/table.js';
+import { go, href, type Route } from '../route.js';
+import { ScopeField } from './scope.js';
+
+const tabs = { locks: 'Locks', elections: 'Elections', jobs: 'Cron jobs', services: 'Services' };
+const lists = { locks: Locks, elections: Elections, jobs: Jobs, services: Services };
+
+type Listing = { scope: string; filter: string };
+
+export function CoordinationView({ route, user }: { route: Route; user: SessionUser }): VNode {
+  const tab = (Object.keys(tabs).find((each) => each === route.param('tab')) ?? 'locks') as keyof typeof tabs;
+  const [scope, filter, service] = [route.param('scope'), route.param('filter'), route.param('service')];
+  const List = lists[tab];
+  const search = (
+    <Search
+      label="Name starts with"
+      value={filter}
+      onSubmit={(text) => go('coordination', { tab, scope, filter: text })}
+    />
+  );
+  return (
+    <>
+      <Heading title="Coordination">
+        <ScopeField scope={scope} user={user} onChange={(text) => go('coordination', { tab, scope: text })} />
+      </Heading>
+      <Tabs tabs={tabs} current={tab} hrefOf={(each) => href('coordination', { tab: each, scope })} />
+      {service === '' ? (
+        <Card title={tabs[tab]} actions={search}>
+          <List scope={scope} filter={filter} />
+        </Card>
+      ) : (
+        <Instances scope={scope} service={service} />
+      )}
+    </>
+  );
+}
+
+const emptyText = ({ filter }: Listing, text: string): string =>
+  filter === '' ? text : 'No name starts with this text.';
+const nameCell = ({ name }: { name: string }): VNode => <strong>{name}</strong>;
+const kindNames = { mutex: 'mutex', rw: 'read-write', semaphore: 'semaphore', election: 'election' };
+
+function Places({
+  places,
+  total,
+  action,
+}: {
+  places: readonly QueuePlace[];
+  total: number;
+  action?: (place: QueuePlace) => ComponentChildren;
+}): VNode {
+  if (total === 0) return <span class="muted">none</span>;
+  return (
+    <ol class="places">
+      {places.map((place) => (
+        <li key={place.token}>
+          <span>
+            {place.member}{' '}
+            <span class="muted">
+              token {place.token}
+              {place.detail && `, ${place.detail}`}
+            </span>
+          </span>
+          {action?.(place)}
+        </li>
+      ))}
+      {total > places.length && <li class="muted">and {count(total - places.length)} more</li>}
+    </ol>
+  );
+}
+
+const tooLong = <span class="muted">unknown: too many waiters to read</span>;
+const waitersCell = ({ waiters, waiterCount }: Queue): VNode => (
+  <Places places={waiters.slice(0, 5)} total={waiterCount} />
+);
+
+function Locks(listing: Listing): VNode {
+  const release = (name: string, { member, token }: QueuePlace): void =>
+    ask({
+      ...{ title: 'Release the lock by force?', confirm: 'Release', danger: true, done: 'The lock was released.' },
+      body: (
+        <p>
+          <strong>{member}</strong> loses <strong>{name}</strong> (token {token}). Its fenced writes are refused from
+          then on, but work outside the store may still be running.
+        </p>
+      ),
+      run: () => act('release', { scope: listing.scope, name, token }),
+    });
+  const columns: Columns<Queue> = {
+    Name: nameCell,
+    Kind: ({ kind, limit }) => (
+      <Badge>
+        {kindNames[kind]}
+        {typeof limit === 'number' && ` of ${limit}`}
+      </Badge>
+    ),
+    Holders: ({ name, holders, holderCount, partial, writable }) =>
+      partial ? (
+        tooLong
+      ) : (
+        <Places
+          places={holders}
+          total={holderCount}
+          action={(place) =>
+            writable && (
+              <button
+                class="danger"
+                aria-label={`Release: ${name}, token ${place.token}`}
+                onClick={() => release(name, place)}
+              >
+                Release
+              </button>
+            )
+          }
+        />
+      ),
+    Waiters: waitersCell,
+  };
+  return (
+    <PagedTable
+      paging={usePages('locks', listing)}
+      columns={columns}
+      idOf={({ kind, name }) => kind + name}
+      empty={emptyText(listing, 'No lock is held or awaited.')}
+    />
+  );
+}
+
+function Elections(listing: Listing): VNode {
+  const columns: Columns<Queue> = {
+    Name: nameCell,
+    Leader: ({ holders, holderCount, partial }) =>
+      partial ? tooLong : <Places places={holders} total={holderCount} />,
+    Candidates: waitersCell,
+  };
+  return (
+    <PagedTable
+      paging={usePages('elections', listing)}
+      columns={columns}
+      idOf={({ name }) => name}
+      empty={emptyText(listing, 'No election has a candidate.')}
+    />
+  );
+}
+
+const outcome = ({ ok }: Job['runs'][number]): VNode => (
+  <Badge tone={ok ? 'good' : 'bad'}>{ok ? 'succeeded' : 'failed'}</Badge>
+);
+
+function showRuns({ name, runs }: Job): void {
+  const columns: Columns<Job['runs'][number]> = {
+    Due: ({ at }) => time(at),
+    Result: outcome,
+    Member: ({ by }) => by,
+    Error: ({ error }) => error,
+  };
+  ask({
+    title: `Runs of ${name}`,
+    body: <Table rows={runs} columns={columns} idOf={({ at }) => at} empty="No run has ended yet." />,
+  });
+}
+
+function Jobs(listing: Listing): VNode {
+  const columns: Columns<Job> = {
+    Name: nameCell,
+    Schedule: ({ expression, tz }) => (
+      <>
+        <code>{expression}</code> <span class="muted">{tz}</span>
+      </>
+    ),
+    'Next run': ({ nextAt }) => (nextAt === undefined ? '–' : time(nextAt)),
+    Running: ({ running }) =>
+      running.length === 0 ? '–' : running.map(({ by }) => <Badge tone="accent">on {by}</Badge>),
+    'Last run': ({ runs: [last] }) =>
+      last ? (
+        <>
+          {outcome(last)}{' '}
+          <span class="muted">
+            {time(last.at)} on {last.by}
+          </span>
+        </>
+      ) : (
+        '–'
+      ),
+    Actions: (job) => (
+      <button aria-label={`Runs: ${job.name}`} onClick={() => showRuns(job)}>
+        Runs
+      </button>
+    ),
+  };
+  return (
+    <PagedTable
+      paging={usePages('jobs', listing)}
+      columns={columns}
+      idOf={({ name }) => name}
+      empty={emptyText(listing, 'No cron job is scheduled.')}
+    />
+  );
+}
+
+const healthTones = new Map<string, Tone>([
+  ['passing', 'good'],
+  ['warning', 'warn'],
+  ['critical', 'bad'],
+  ['draining', 'plain'],
+  ['maintenance', 'plain'],
+]);
+const toneOf = (status: string): Tone => healthTones.get(status) ?? 'plain';
+
+function Services(listing: Listing): VNode {
+  const columns: Columns<{ name: string; health: Tally }> = {
+    Name: ({ name }) => (
+      <a href={href('coordination', { tab: 'services', scope: listing.scope, service: name })}>
+        <strong>{name}</strong>
+      </a>
+    ),
+    Instances: ({ health }) =>
+      (health.partial ? 'over ' : '') +
+      plural(
+        health.counts.reduce((sum, [, n]) => sum + n, 0),
+        'instance',
+      ),
+    Health: ({ health }) => <TallyBadges tally={health} toneOf={toneOf} />,
+  };
+  return (
+    <PagedTable
+      paging={usePages('services', listing)}
+      columns={columns}
+      idOf={({ name }) => name}
+      empty={emptyText(listing, 'No service has a registered instance.')}
+    />
+  );
+}
+
+const instanceColumns: Columns<ServiceInstance> = {
+  Instance: ({ id }) => <strong>{id}</strong>,
+  Health: ({ status }) => <Badge tone={toneOf(status)}>{status}</Badge>,
+  Address: ({ url }) => <code>{url}</code>,
+  Zone: ({ zone }) => zone || '–',
+  Version: ({ version }) => version || '–',
+  Weight: ({ weight }) => weight,
+};
+
+function Instances({ scope, service }: { scope: string; service: string }): VNode {
+  const [status, setStatus] = useState('');
+  return (
+    <Card
+      title={`Instances of ${service}`}
+      actions={<Choice label="Health" value={status} options={[...healthTones.keys()]} onChange={setStatus} />}
+    >
+      <PagedTable
+        paging={usePages('instances', { scope, service, status })}
+        columns={instanceColumns}
+        idOf={({ id }) => id}
+        empty={status === '' ? 'This service has no instances.' : 'No instance has this health.'}
+      />
+    </Card>
+  );
+}

@@ -1,0 +1,17 @@
+import type { VNode } from 'preact';
+import type { SessionUser } from '../../src/protocol.js';
+import { Search } from '../parts/layout.js';
+
+/** Selects the `kv.namespace()` whose recipes are shown. It suggests the prefixes of the user's roles. */
+export function ScopeField({
+  scope,
+  user,
+  onChange,
+}: {
+  scope: string;
+  user: SessionUser;
+  onChange: (scope: string) => void;
+}): VNode {
+  const scopes = new Set(user.prefixes.map((prefix) => prefix.replace(/~(recipes|config).*/s, '')).filter(Boolean));
+  return <Search label="Key prefix of the recipes" value={scope} options={[...scopes]} onSubmit={onChange} />;
+}
