@@ -1,6 +1,7 @@
 // The demo: a cluster of three processes under load loses its leader, and nothing else. Prints what it proved; exits 1
 // if it could not.
 import { readArguments, usage, type DemoArguments } from './arguments.js';
+import { runConsoleDemo } from './console/run-console-demo.js';
 import { makeDataFolder, type DataFolder } from './data-folder.js';
 import { DemoCluster } from './demo-cluster.js';
 import { freePorts } from './free-ports.js';
@@ -73,6 +74,7 @@ async function leave(cluster: DemoCluster, leader: string, folder: DataFolder): 
 try {
   const args = readArguments(process.argv.slice(2));
   if (args.help) console.log(usage);
+  else if (args.console) await runConsoleDemo(args.data);
   else process.exitCode = await main(args);
 } catch (error) {
   if (error instanceof Interrupted) {
