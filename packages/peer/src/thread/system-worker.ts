@@ -2,7 +2,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { Worker, type WorkerOptions } from 'node:worker_threads';
-import { invalid, type CoterieError } from '@coterie/errors';
+import { CoterieError, invalid } from '@coterie/errors';
 
 /**
  * The application's flags that also apply to the worker: those that change how Coterie is resolved, or how it connects.
@@ -29,9 +29,19 @@ export function workerFileError(problem: string, cause?: unknown): CoterieError 
 /**
  * Starts a worker that runs `engine-worker`.
  *
- * @throws CoterieError ERR_INVALID_ARGUMENT if its file does not exist
+ * @throws CoterieError ERR_INVALID_ARGUMENT if its file does not exist, or Node.js refuses to start it
  */
 export async function startWorker(workerFile: string | URL | undefined): Promise<Worker> {
+  try {
+    return await newWorker(workerFile);
+  } catch (error) {
+    if (error instanceof CoterieError) throw error;
+    if ((error as NodeJS.ErrnoException).code !== 'ERR_ACCESS_DENIED') throw workerFileError(String(error), error);
+    throw invalid('thread', 'needs the permission to start a worker: run Node.js with --allow-worker', error);
+  }
+}
+
+async function newWorker(workerFile: string | URL | undefined): Promise<Worker> {
   // The rest of the environment is kept, because `ws` and the resolver read it.
   const { NODE_OPTIONS = '', ...env } = process.env;
   const execArgv = workerFlags([...NODE_OPTIONS.replaceAll('"', '').split(/\s+/), ...process.execArgv]);

@@ -27,6 +27,7 @@ it.each<[string, object]>([
   ['thread.workerFile', { thread: { workerFile: '' } }],
   ['thread.workerFile', { thread: { workerFile: new URL('https://example.com/worker.js') } }],
   ['thread.workerFile', { thread: { workerFile: path.join(dataDir, 'missing.js') } }],
+  ['thread.workerFile', { thread: { workerFile: 'file://host/worker%2F.js' } }],
   ['limits.nothing', { limits: { nothing: 1 } }],
 ])('with a thread, %s is refused by name before the directory is touched', async (argument, changes) => {
   const options = { name: 'a', dataDir, listen: { port: 0 }, cluster, thread: true, ...changes } as PeerOptions;
