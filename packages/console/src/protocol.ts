@@ -279,6 +279,7 @@ export interface Reads {
   locks: [Listing, Page<Queue>];
   elections: [Listing, Page<Queue>];
   jobs: [Listing, Page<Job>];
+  job: [Scoped & { readonly name: string }, Pick<Job, 'runs'>];
   services: [Listing, Page<{ readonly name: string; readonly health: Tally }>];
   instances: [Scoped & Paged & { readonly service: string; readonly status: string }, Page<ServiceInstance>];
   namespaces: [Listing, Page<Namespace & { readonly name: string }>];

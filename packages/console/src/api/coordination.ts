@@ -16,11 +16,12 @@ import { pageOfNamed, type Named } from './named-things.js';
 
 const rules = { mutex: alone, rw: readersOrWriter, semaphore: permits, election: alone };
 
-export const coordinationReads: Pick<ReadRoutes, 'locks' | 'elections' | 'jobs' | 'services' | 'instances'> = {
+export const coordinationReads: Pick<ReadRoutes, 'locks' | 'elections' | 'jobs' | 'job' | 'services' | 'instances'> = {
   locks: (input, { user }) => queues(user, input, ['mutex', 'rw', 'semaphore']),
   elections: (input, { user }) => queues(user, input, ['election']),
   jobs: (input, { user }) =>
     pageOfNamed(user, input, [areaOf('cron')], ({ name }) => jobOf(user, input.text('scope'), name)),
+  job: async (input, { user }) => (await jobOf(user, input.text('scope'), input.text('name'))) ?? { runs: [] },
 
   services(input, { user }) {
     const scanner = new Scanner(user);

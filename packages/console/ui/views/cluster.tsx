@@ -84,7 +84,9 @@ function memberColumns(cluster: Cluster, manages: boolean): Columns<Member> {
       </Badge>
     ),
     Zone: ({ zone }) => zone ?? '–',
-    Lag: ({ lag }) => (lag === undefined ? '–' : `${count(lag)} ${lag === 1 ? 'entry' : 'entries'}`),
+    // A new leader counts the whole log for a member that it has not heard from.
+    Lag: ({ lag, healthy }) =>
+      lag === undefined || !healthy ? '–' : `${count(lag)} ${lag === 1 ? 'entry' : 'entries'}`,
     Address: ({ url }) => <code>{url || '–'}</code>,
     ...(manages &&
       cluster.members.length > 1 && {

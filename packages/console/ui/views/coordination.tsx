@@ -1,11 +1,11 @@
 import type { ComponentChildren, VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import type { Job, Queue, QueuePlace, ServiceInstance, SessionUser, Tally } from '../../src/protocol.js';
-import { act } from '../api.js';
+import { act, useRead } from '../api.js';
 import { count, plural, time } from '../format.js';
 import { ask } from '../parts/dialog.js';
 import { Card, Choice, Heading, Search, Tabs } from '../parts/layout.js';
-import { Badge, TallyBadges, type Tone } from '../parts/states.js';
+import { Badge, Loaded, TallyBadges, type Tone } from '../parts/states.js';
 import { PagedTable, Table, usePages, type Columns } from '../parts/table.js';
 import { go, href, type Route } from '../route.js';
 import { ScopeField } from './scope.js';
@@ -18,6 +18,7 @@ type Listing = { scope: string; filter: string };
 export function CoordinationView({ route, user }: { route: Route; user: SessionUser }): VNode {
   const tab = (Object.keys(tabs).find((each) => each === route.param('tab')) ?? 'locks') as keyof typeof tabs;
   const [scope, filter, service] = [route.param('scope'), route.param('filter'), route.param('service')];
+  const job = route.param('job');
   const List = lists[tab];
   const search = (
     <Search
@@ -32,7 +33,9 @@ export function CoordinationView({ route, user }: { route: Route; user: SessionU
         <ScopeField scope={scope} user={user} onChange={(text) => go('coordination', { tab, scope: text })} />
       </Heading>
       <Tabs tabs={tabs} current={tab} hrefOf={(each) => href('coordination', { tab: each, scope })} />
-      {service === '' ? (
+      {job !== '' ? (
+        <Runs scope={scope} job={job} />
+      ) : service === '' ? (
         <Card title={tabs[tab]} actions={search}>
           <List scope={scope} filter={filter} />
         </Card>
@@ -155,22 +158,30 @@ const outcome = ({ ok }: Job['runs'][number]): VNode => (
   <Badge tone={ok ? 'good' : 'bad'}>{ok ? 'succeeded' : 'failed'}</Badge>
 );
 
-function showRuns({ name, runs }: Job): void {
-  const columns: Columns<Job['runs'][number]> = {
-    Due: ({ at }) => time(at),
-    Result: outcome,
-    Member: ({ by }) => by,
-    Error: ({ error }) => error,
-  };
-  ask({
-    title: `Runs of ${name}`,
-    body: <Table rows={runs} columns={columns} idOf={({ at }) => at} empty="No run has ended yet." />,
-  });
+const runColumns: Columns<Job['runs'][number]> = {
+  Due: ({ at }) => time(at),
+  Result: outcome,
+  Member: ({ by }) => by,
+  Error: ({ error }) => error,
+};
+
+function Runs({ scope, job }: { scope: string; job: string }): VNode {
+  return (
+    <Card title={`Runs of ${job}`}>
+      <Loaded live={useRead('job', { scope, name: job })}>
+        {({ runs }) => <Table rows={runs} columns={runColumns} idOf={({ at }) => at} empty="No run has ended yet." />}
+      </Loaded>
+    </Card>
+  );
 }
 
 function Jobs(listing: Listing): VNode {
   const columns: Columns<Job> = {
-    Name: nameCell,
+    Name: ({ name }) => (
+      <a href={href('coordination', { tab: 'jobs', scope: listing.scope, job: name })}>
+        <strong>{name}</strong>
+      </a>
+    ),
     Schedule: ({ expression, tz }) => (
       <>
         <code>{expression}</code> <span class="muted">{tz}</span>
@@ -190,11 +201,6 @@ function Jobs(listing: Listing): VNode {
       ) : (
         '–'
       ),
-    Actions: (job) => (
-      <button aria-label={`Runs: ${job.name}`} onClick={() => showRuns(job)}>
-        Runs
-      </button>
-    ),
   };
   return (
     <PagedTable

@@ -9,7 +9,7 @@ import { Table, type Columns } from '../parts/table.js';
 import { go } from '../route.js';
 
 const historyColumns: Columns<KeyVersion> = {
-  Version: ({ version }) => count(version),
+  Version: ({ version }) => <strong>v{version}</strong>,
   Revision: ({ modRevision }) => count(modRevision),
   Value: ({ value }) => <ValueText value={value} />,
 };

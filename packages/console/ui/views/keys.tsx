@@ -26,7 +26,7 @@ export function KeysView({ route, user }: { route: Route; user: SessionUser }): 
           </button>
         )}
       </Heading>
-      <Breadcrumbs path={key || prefix} />
+      {(key || prefix) && <Breadcrumbs path={key || prefix} />}
       {key === '' ? <Browser prefix={prefix} /> : <KeyView name={key} />}
     </>
   );

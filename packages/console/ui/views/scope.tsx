@@ -13,5 +13,5 @@ export function ScopeField({
   onChange: (scope: string) => void;
 }): VNode {
   const scopes = new Set(user.prefixes.map((prefix) => prefix.replace(/~(recipes|config).*/s, '')).filter(Boolean));
-  return <Search label="Key prefix of the recipes" value={scope} options={[...scopes]} onSubmit={onChange} />;
+  return <Search label="Key prefix" value={scope} options={[...scopes]} onSubmit={onChange} />;
 }

@@ -11,7 +11,7 @@ import type { SettingName, Settings } from './settings.js';
 const defaultClientUrl = 'http://localhost:2379';
 
 /** Settings that show that access is meant to be restricted. */
-const security: readonly SettingName[] = [
+export const security: readonly SettingName[] = [
   ...(['secret', 'secret-file', 'clients', 'cert-file', 'ca-file', 'trusted-ca-file'] as const),
   ...(['peer-cert-file', 'peer-trusted-ca-file'] as const),
 ];

@@ -9,16 +9,18 @@ export interface Served {
   readonly url: string | undefined;
   readonly http: readonly string[];
   readonly etcd: readonly string[];
+  readonly consoles: readonly string[];
 }
 
 /** What is printed once the member is ready. A single unsecured member is a first try, so it also shows commands. */
-export function greeting({ name, url, http, etcd }: Served, options: PeerOptions): string {
+export function greeting({ name, url, http, etcd, consoles }: Served, options: PeerOptions): string {
   const { cluster, listen, dataDir = '' } = options;
   const lines = [
     `Member '${name}' of cluster '${cluster.id}' is ready.`,
     ...(url === undefined ? [] : [`  address   ${url}`]),
     `  data      ${resolve(dataDir)}`,
     ...http.map((each) => `  metrics   ${each}/metrics`),
+    ...consoles.map((each) => `  console   ${each}`),
     ...etcd.map((each) => `  etcd API  ${each}`),
   ];
   const alone = Object.keys(cluster.peers ?? {}).length === 1 && cluster.join === undefined;

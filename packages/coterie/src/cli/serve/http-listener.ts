@@ -1,7 +1,12 @@
 import { CoterieError } from '@coterie/errors';
+import type { Logger } from '@coterie/kv';
+import { clearInterval, setInterval } from '@coterie/system';
+import { Credentials, type CertificateFiles } from '@coterie/transport-ws';
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
-import type { AddressInfo } from 'node:net';
+import { createServer as createHttpsServer } from 'node:https';
+import type { AddressInfo, Socket } from 'node:net';
+import type { TlsOptions } from 'node:tls';
 import { hostAndPort, type Address } from './addresses.js';
 
 /** Answers a request, or calls `next` if the path is not its own. */
@@ -9,6 +14,23 @@ export type HttpHandler = (request: IncomingMessage, response: ServerResponse, n
 
 /** Scrapers and probes need few connections. The limit keeps file descriptors free for the store. */
 const connectionsMax = 512;
+const certificateReloadMs = 10_000;
+
+/** The certificate of a listener. Renewals are logged. */
+export interface ListenerTls {
+  readonly files: CertificateFiles;
+  readonly logger: Logger;
+}
+
+function tlsServer({ files, logger }: ListenerTls): Server {
+  const credentials = new Credentials<TlsOptions>(files, '--cert-file', logger);
+  const server = createHttpsServer(credentials.options);
+  const reload = (): void => {
+    if (credentials.refresh()) server.setSecureContext(credentials.options);
+  };
+  const timer = setInterval(reload, certificateReloadMs).unref();
+  return server.once('close', () => clearInterval(timer));
+}
 
 /** Offers a request to each handler in turn, and answers 404 if none takes it. */
 function dispatch(handlers: readonly HttpHandler[], request: IncomingMessage, response: ServerResponse): void {
@@ -20,10 +42,18 @@ function dispatch(handlers: readonly HttpHandler[], request: IncomingMessage, re
 /** The server on an `--http` address. It binds before the member opens, so that a taken port changes nothing. */
 export class HttpListener {
   readonly #server: Server;
+  readonly #scheme: string;
   readonly #handlers: HttpHandler[] = [];
+  /** `closeAllConnections` would miss those that are still in the TLS handshake. */
+  readonly #sockets = new Set<Socket>();
 
-  private constructor() {
-    this.#server = createServer((request, response) => {
+  private constructor(tls: ListenerTls | undefined) {
+    this.#scheme = tls === undefined ? 'http' : 'https';
+    this.#server = tls === undefined ? createServer() : tlsServer(tls);
+    this.#server.on('connection', (socket) =>
+      this.#sockets.add(socket.once('close', () => this.#sockets.delete(socket))),
+    );
+    this.#server.on('request', (request, response) => {
       if (this.#handlers.length > 0) dispatch(this.#handlers, request, response);
       // Replaying a long log must not look like a dead process to a liveness probe.
       else response.writeHead(/^\/livez\b/.test(request.url ?? '') ? 200 : 503).end('starting\n');
@@ -32,8 +62,8 @@ export class HttpListener {
   }
 
   /** @throws CoterieError ERR_LISTEN */
-  static async open(origin: string, address: Address): Promise<HttpListener> {
-    const listener = new HttpListener();
+  static async open(origin: string, address: Address, tls?: ListenerTls): Promise<HttpListener> {
+    const listener = new HttpListener(tls);
     try {
       await once(listener.#server.listen(address), 'listening');
     } catch (cause) {
@@ -50,6 +80,10 @@ export class HttpListener {
     return { host, port };
   }
 
+  get url(): string {
+    return `${this.#scheme}://${hostAndPort(this.address)}`;
+  }
+
   /** Adds handlers after the existing ones. */
   mount(...handlers: readonly HttpHandler[]): void {
     this.#handlers.push(...handlers);
@@ -57,7 +91,7 @@ export class HttpListener {
 
   async close(): Promise<void> {
     const closed = once(this.#server.close(), 'close');
-    this.#server.closeAllConnections();
+    for (const socket of this.#sockets) socket.destroy();
     await closed;
   }
 }

@@ -2,18 +2,19 @@ import { invalid } from '@coterie/errors';
 import type { Logger } from '@coterie/kv';
 import type { PeerOptions } from '@coterie/peer';
 import type { EtcdOptions } from '@coterie/etcd-gateway';
-import { parseAddress, parseEndpoint, type Address } from './addresses.js';
+import { parseAddress, parseEndpoint } from './addresses.js';
+import { withConsole, type HttpPlan } from './console-plan.js';
 import { planGateways } from './etcd-gateways.js';
 import { checkToken, etcdPlacement } from './etcd-placement.js';
 import { checkEtcdFlags, isEtcdCommand, quotaBytesOf, refuseEtcdData, withEtcdTuning } from './etcd-tuning.js';
 import { peerOptionsOf } from './peer-options.js';
-import { ownPlacement } from './placement.js';
+import { certificateFiles, ownPlacement } from './placement.js';
 import type { Settings } from './settings.js';
 
 /** Everything that `serve` starts. */
 export interface Plan {
   readonly peer: PeerOptions;
-  readonly http: readonly { readonly origin: string; readonly address: Address }[];
+  readonly http: readonly HttpPlan[];
   readonly gateways: readonly EtcdOptions[];
   /** The store-wide quota. 0 leaves it unchanged. */
   readonly quotaBytes: number;
@@ -27,18 +28,25 @@ export async function planOf(settings: Settings, logger: Logger): Promise<Plan> 
   refuseEtcdData(settings, placement.dataDir);
   const peer = withEtcdTuning(settings, await peerOptionsOf(settings, placement));
   const gateways = planGateways(settings, peer, logger);
-  const plan = { peer, gateways, http: httpOf(settings), quotaBytes: quotaBytesOf(settings) };
+  const plan = { peer, gateways, http: httpOf(settings, peer, logger), quotaBytes: quotaBytesOf(settings) };
   if (etcd) await checkToken(settings, peer);
   return plan;
 }
 
-function httpOf(settings: Settings): Plan['http'] {
+function httpOf(settings: Settings, peer: PeerOptions, logger: Logger): Plan['http'] {
   const [origin, etcdOrigin] = [settings.origin('http'), settings.origin('listen-metrics-urls')];
-  const own = settings.list('http')?.map((each) => ({ origin, address: parseAddress(origin, each) }));
+  const own = settings.list('http')?.map((each): HttpPlan => {
+    if (!/^https?:\/\//i.test(each)) return { origin, address: parseAddress(origin, each) };
+    const { tls, ...address } = parseEndpoint(origin, each);
+    if (!tls) return { origin, address };
+    const files = certificateFiles(settings, 'cert-file', 'key-file', 'ca-file');
+    if (files === undefined) throw invalid('--cert-file', `and --key-file are required for ${each}`);
+    return { origin, address, tls: files };
+  });
   const ofEtcd = settings.list('listen-metrics-urls')?.map((url) => {
     const { tls, ...address } = parseEndpoint(etcdOrigin, url);
     if (tls) throw invalid(etcdOrigin, 'must use http://; an https:// client URL also serves /metrics');
     return { origin: etcdOrigin, address };
   });
-  return [...(own ?? []), ...(ofEtcd ?? [])];
+  return [...withConsole(settings, peer, own ?? [], logger), ...(ofEtcd ?? [])];
 }

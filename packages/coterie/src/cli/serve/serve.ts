@@ -4,7 +4,7 @@ import { monotonicNow } from '@coterie/system';
 import type { Command } from '../command.js';
 import { exitCodes, report } from '../errors.js';
 import { environment, exitCodeOfSignal } from '../system-process.js';
-import { hostAndPort } from './addresses.js';
+import { consolePath, type HttpPlan } from './console-plan.js';
 import { openGateway } from './etcd-gateways.js';
 import { applyQuota } from './etcd-tuning.js';
 import { inTermsOfFlags, withFlagNames } from './flag-names.js';
@@ -43,20 +43,20 @@ export const serve: Command = async ({ ownArguments = [] }) => {
 async function start(settings: Settings, logger: Logger, opened: Opened): Promise<Peer> {
   const plan = await planOf(settings, logger);
   const listeners: HttpListener[] = [];
-  for (const { origin, address } of plan.http) {
-    listeners.push(await HttpListener.open(origin, address));
+  for (const { origin, address, tls } of plan.http) {
+    listeners.push(await HttpListener.open(origin, address, tls && { files: tls, logger }));
     opened.push(listeners.at(-1)!);
   }
   const peer = await openPeer({ ...plan.peer, logger });
   opened.push(peer);
-  const handlers = httpHandlers(peer);
-  for (const listener of listeners) listener.mount(...handlers);
+  for (const [at, listener] of listeners.entries()) listener.mount(...(await httpHandlers(peer, plan.http[at]!)));
   if (plan.gateways.length > 0) {
     // etcd also serves /health on its metrics URLs, where Kubernetes probes it without a certificate.
     const { createHealthHandler } = await import('@coterie/etcd-gateway');
     for (const listener of listeners) listener.mount(createHealthHandler(peer));
   }
-  const http = listeners.map(({ address }) => `http://${hostAndPort(address)}`);
+  const http = listeners.map(({ url }) => url);
+  const consoles = http.flatMap((url, at) => (plan.http[at]!.console === undefined ? [] : `${url}${consolePath}/`));
   const etcd: string[] = [];
   for (const options of plan.gateways) {
     // etcd serves /metrics, /livez and /readyz on its client URLs too.
@@ -64,7 +64,7 @@ async function start(settings: Settings, logger: Logger, opened: Opened): Promis
     opened.push(gateway);
     etcd.push(gateway.url);
   }
-  const served = { name: peer.name, url: plan.peer.advertise, http, etcd };
+  const served = { name: peer.name, url: plan.peer.advertise, http, etcd, consoles };
   logger.info(served, 'listening');
   peer.ready().then(
     async () => {
@@ -82,9 +82,11 @@ async function start(settings: Settings, logger: Logger, opened: Opened): Promis
   return peer;
 }
 
-/** The handlers on the `--http` address, in the order in which they are offered a request. */
-function httpHandlers(peer: Peer): readonly HttpHandler[] {
-  return [createHttpHandler(peer)];
+/** The handlers on an `--http` address, in the order in which they are offered a request. */
+async function httpHandlers(peer: Peer, { console: options }: HttpPlan): Promise<readonly HttpHandler[]> {
+  if (options === undefined) return [createHttpHandler(peer)];
+  const { createConsole } = await import('@coterie/console');
+  return [createHttpHandler(peer), createConsole(peer, options)];
 }
 
 /** Resolves at the first SIGTERM or SIGINT. A later one ends the process at once. */
