@@ -5,7 +5,7 @@ import { defineConfig } from 'vitest/config';
 // given twice. The bundlers' condition `module` is left out: with it, Node.js cannot load `@opentelemetry/api`.
 const conditions = ['@coterie/source', 'node', 'development|production'];
 
-const shared = ['errors', 'kv', 'raft', 'store', 'mvcc', 'wal', 'recipes', 'etcd-gateway'].map(
+const shared = ['errors', 'kv', 'raft', 'store', 'mvcc', 'wal', 'recipes', 'etcd-gateway', 'console'].map(
   (name) => `packages/${name}/test/**/*.test.ts`,
 );
 const all = ['{packages,examples,benchmarks}/**/test/**/*.test.ts', 'scripts/test/**/*.test.ts'];

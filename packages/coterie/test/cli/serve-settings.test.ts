@@ -238,3 +238,29 @@ peer-transport-security:\n  cert-file:\n  auto-tls: false\nlog-outputs: [stderr]
     else expect((await planned).gateways).toMatchObject([{ open: outcome }]);
   });
 });
+
+describe('--console', () => {
+  const secured = { COTERIE_SECRET: secret };
+  const consolesOf = async (line: string, variables = {}) =>
+    (await plan(`${member} ${line}`, variables)).http.map((each) => each.console);
+
+  test('is off by default, and open only on loopback without security', async () => {
+    expect(await consolesOf('--http 127.0.0.1:9001')).toEqual([undefined]);
+    expect(await consolesOf('--console --http 127.0.0.1:9001,0.0.0.0:9002')).toMatchObject([{ open: true }, undefined]);
+    expect(await consolesOf('--console --http 127.0.0.1:9001', secured)).toMatchObject([{ open: false }]);
+    expect(await consolesOf('--console --console-read-only --http 0.0.0.0:9001 --insecure', secured)).toMatchObject([
+      { open: false, insecure: true, readOnly: true },
+    ]);
+  });
+
+  test.each([
+    ['--console', {}, 'needs an address'],
+    ['--console-read-only', {}, 'needs --console'],
+    ['--console --http 0.0.0.0:9001 --insecure', {}, 'every visitor of 0.0.0.0:9001 full access'],
+    ['--console --http 0.0.0.0:9001', secured, 'without TLS'],
+    ['--console --http https://0.0.0.0:9001', secured, '--key-file are required'],
+    ['--console --http 9001 --console-hosts https://ops.example.com', {}, 'must list host names'],
+  ])('%s is refused', async (line, variables, message) => {
+    await expect(consolesOf(line, variables)).rejects.toThrow(message);
+  });
+});
