@@ -3,6 +3,7 @@ import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { CoterieError } from '@coterie/errors';
 import { checkBefore, readCommandLine, type CommandLine } from './command-line.js';
 import { interruption } from './interruption.js';
 import { describeMachine } from './machine.js';
@@ -137,6 +138,8 @@ async function main(args: readonly string[]): Promise<number> {
 try {
   process.exitCode = await main(process.argv.slice(2));
 } catch (error) {
-  console.error(error instanceof Error ? (error.stack ?? error.message) : error);
+  // These come from the cluster of `--urls`, where a stack trace would not help.
+  if (error instanceof CoterieError) console.error(`${error.code}: ${error.message}`);
+  else console.error(error instanceof Error ? (error.stack ?? error.message) : error);
   process.exitCode = 1;
 }

@@ -1,7 +1,7 @@
 import { execFileSync } from 'node:child_process';
 import { measureRow, type Pace } from '../commit/measure-row.js';
 import { measureDiskSync } from '../disk-sync.js';
-import { labelOf, textTables } from '../report/tables.js';
+import { labelOf, textTables, whole } from '../report/tables.js';
 import { medianRow, type Row } from '../row.js';
 import { inFolder, type Suite, type SuiteOptions } from '../suite.js';
 import { coterie, coterieGo, coterieRemote } from '../systems/coterie.js';
@@ -140,6 +140,7 @@ class ClusterRun {
         let running: RunningSystem | undefined;
         try {
           const { members, keys } = remaining[0]!;
+          console.error(`starting ${system.name} with ${whole(keys)} keys`);
           running = await system.start({ folder, signal, members, leaseReads: true });
           const [loader] = await running.loaders();
           await loader!.call({ type: 'fill', fill: { keys, valueBytes: 256 } });

@@ -21,7 +21,7 @@ export function goClientUnavailable(): string | undefined {
 
 function build(): string | undefined {
   if (!canRun('go', 'version')) return `Go is missing: ${remedy}`;
-  console.error('building the Go load program (about half a minute the first time)');
+  console.error('building the Go load program (up to half a minute the first time)');
   const GOPATH = [debianGoPath, process.env.GOPATH].filter(Boolean).join(path.delimiter);
   const { status, stderr, error } = spawnSync('go', ['build', '-o', program, '.'], {
     cwd: source,
