@@ -78,7 +78,7 @@ export function barChart(
 function openLoopChart(rows: readonly Row[]): string {
   const axis = { nameLocation: 'middle', nameGap: 32 } as const;
   const saturated = (row: Row): boolean => row.opsPerSec < sustainedShare * (row.offeredPerSec ?? 0);
-  return render('Put latency against throughput (a triangle did not sustain the offered rate)', 400, {
+  return render('Put latency against throughput (triangles: offered rate not sustained)', 400, {
     xAxis: { ...axis, type: 'value', name: 'completed puts per second' },
     yAxis: { ...axis, type: 'log', name: 'p99 latency in ms (logarithmic)', nameGap: 45 },
     series: systemsOf(rows).map(({ name, title, color }) => ({
