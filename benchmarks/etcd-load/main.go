@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"go.etcd.io/etcd/clientv3"
+	"go.uber.org/zap"
 	"google.golang.org/grpc"
 )
 
@@ -56,9 +57,13 @@ func main() {
 	if len(os.Args) != 2 || json.Unmarshal([]byte(os.Args[1]), &target) != nil {
 		log.Fatal(`usage: etcd-load '{"url": "http://host:port"}'`)
 	}
+	// Errors are counted. The client would also log each one.
+	quiet := zap.NewProductionConfig()
+	quiet.Level.SetLevel(zap.ErrorLevel)
 	// All clients share one connection, which lets gRPC batch their frames.
 	client, err := clientv3.New(clientv3.Config{
 		Endpoints:   []string{target.URL},
+		LogConfig:   &quiet,
 		DialTimeout: 20 * time.Second,
 		DialOptions: []grpc.DialOption{grpc.WithBlock()},
 	})

@@ -142,7 +142,7 @@ export function notesOf({ rows, skipped = [], failures = [] }: Outcome): string[
   const errors = rows.flatMap((row) =>
     Object.entries(row.errorCodes ?? {}).map(([code, n]) => `${labelOf(row)}, ${row.system}: ${whole(n)} × ${code}`),
   );
-  const summary = errors.length === 0 ? 'No operation failed.' : 'No other operation failed.';
+  const summary = errors.length + failures.length === 0 ? 'No operation failed.' : 'No other operation failed.';
   return [...skipped, ...failures.map((failure) => `Run without a result: ${failure}`), ...errors, summary];
 }
 
