@@ -3,7 +3,7 @@ import { fileURLToPath } from 'node:url';
 import { expect, it } from 'vitest';
 
 const preload = new URL('./with-thread/preload.mjs', import.meta.url).href;
-const all = ['live-config', 'sessions', 'job-runner', 'rolling-deploy', 'demo'];
+const all = ['live-config', 'sessions', 'job-runner', 'rolling-deploy'];
 const chosen = process.env['THREAD_EXAMPLES'] === 'all' ? all : all.slice(0, 1);
 
 // Each example checks its own results, and exits 0 only if they are right.

@@ -1,8 +1,12 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
+import { once } from 'node:events';
 import fs from 'node:fs';
+import http from 'node:http';
+import type { AddressInfo } from 'node:net';
 import path from 'node:path';
 import { freePorts } from '@coterie/examples/free-ports';
 import { expect, it, onTestFinished, vi } from 'vitest';
+import { createConsole } from '../../src/console.js';
 import { serveEtcd } from '../../src/etcd.js';
 import { connect, createLocks, openPeer, restoreBackup, type Peer, type PeerOptions } from '../../src/index.js';
 import { block, failure, openThreaded, solo, temporaryFolder } from './threaded.js';
@@ -132,6 +136,30 @@ it('the etcd gateway writes, reads and watches', async () => {
   for await (const chunk of (await post('watch', { create_request: { key, start_revision: 1 } })).body!)
     if ((events += Buffer.from(chunk).toString()).includes(value)) break;
   expect(events).toContain('"events"');
+});
+
+it('the console lists members, keys and locks, edits a key and downloads a backup', async () => {
+  const peer = await openThreaded();
+  await createLocks(peer).mutex('held-lock').acquire();
+  const server = http.createServer(createConsole(peer, { open: true })).listen(0, '127.0.0.1');
+  onTestFinished(() => void server.close().closeAllConnections());
+  await once(server, 'listening');
+  const api = `http://127.0.0.1:${(server.address() as AddressInfo).port}/console-api`;
+  const headers = { 'x-coterie-console': '1', 'sec-fetch-site': 'same-origin', 'content-type': 'application/json' };
+  const call = async (name: string, input: object): Promise<string> => {
+    const response = await fetch(`${api}/${name}`, { method: 'POST', headers, body: JSON.stringify(input) });
+    const text = await response.text();
+    expect(response.status, text).toBe(200);
+    return text;
+  };
+  await call('put', { key: 'edited', text: 'in the console', hex: false, ifRevision: 0 });
+  expect((await peer.get('edited'))?.value).toBe('in the console');
+  expect(await call('key', { key: 'edited' })).toContain('in the console');
+  expect(await call('keys', { prefix: '' })).toContain('edited');
+  expect(await call('cluster', {})).toContain('leader');
+  expect(await call('locks', { scope: '', filter: '' })).toContain('held-lock');
+  const backup = await fetch(`${api}/backup`, { headers });
+  expect([backup.status, (await backup.arrayBuffer()).byteLength > 0]).toEqual([200, true]);
 });
 
 it("large values cross both ways, a backup restores, and the caller's buffer stays usable", async () => {
