@@ -4,7 +4,7 @@ import { expect, it } from 'vitest';
 
 const preload = new URL('./with-thread/preload.mjs', import.meta.url).href;
 const all = ['live-config', 'sessions', 'job-runner', 'rolling-deploy'];
-const chosen = process.env['THREAD_EXAMPLES'] === 'all' ? all : all.slice(0, 1);
+const chosen = process.env['COTERIE_THREAD_EXAMPLES'] === 'all' ? all : all.slice(0, 1);
 
 // Each example checks its own results, and exits 0 only if they are right.
 it.each(chosen)("the example %s passes with the engine's thread", { timeout: 300_000 }, (name) => {

@@ -113,6 +113,7 @@ const engineText = () => ({
       input: path.join(root, 'packages/peer/build/engine-worker.js'),
       platform: 'node',
       plugins: [engineImports(), threadProgram()],
+      checks: { pluginTimings: false },
       treeshake: { moduleSideEffects: (module) => module.includes('node_modules') },
     });
     const { output } = await bundle.generate({
@@ -211,8 +212,9 @@ async function bundleTypes({ from, to, typed, whole }) {
   const bundle = await rollup({
     input: inputs(from, typed, '.d.ts'),
     plugins: [packages(whole, '.d.ts'), dts()],
-    // Types that only stand in the signature of others have never been importable by name.
-    onLog: (level, log, handle) => (/private shared type exports/.test(log.message) ? undefined : handle(level, log)),
+    // Types that only stand in the signature of others have never been importable by name. A program has no types.
+    onLog: (level, log, handle) =>
+      /private shared type exports|empty chunk/.test(log.message) ? undefined : handle(level, log),
   });
   await bundle.write({
     dir: to,

@@ -137,7 +137,9 @@ export function unknownCodes({ file, text }: SourceText, codes: readonly string[
       .filter(
         (code) =>
           !codes.includes(code) &&
-          !/^ERR_(SOCKET|SERVER|STREAM|WORKER|OUT_OF|INVALID|UNHANDLED|MODULE|USE_AFTER|TLS|SSL|HTTP)_/.test(code),
+          !/^ERR_(ACCESS|SOCKET|SERVER|STREAM|WORKER|OUT_OF|INVALID|UNHANDLED|MODULE|USE_AFTER|TLS|SSL|HTTP)_/.test(
+            code,
+          ),
       )
       .map((code) => `${file} names ${code}, which does not exist`)
   );
