@@ -142,7 +142,7 @@ it('the console lists members, keys and locks, edits a key and downloads a backu
   const peer = await openThreaded();
   await createLocks(peer).mutex('held-lock').acquire();
   const server = http.createServer(createConsole(peer, { open: true })).listen(0, '127.0.0.1');
-  onTestFinished(() => void server.close().closeAllConnections());
+  onTestFinished(() => server.close().closeAllConnections());
   await once(server, 'listening');
   const api = `http://127.0.0.1:${(server.address() as AddressInfo).port}/console-api`;
   const headers = { 'x-coterie-console': '1', 'sec-fetch-site': 'same-origin', 'content-type': 'application/json' };

@@ -87,7 +87,9 @@ class EngineWorker implements WorkerControl {
       ...described,
       list: ({ name, url }, signal) => host.list({ name, url }, { signal }),
       record: (uid, signal) => host.record(uid, { signal }),
-      close: async (signal) => void (await host.unregister(null, { signal })),
+      close: async (signal) => {
+        await host.unregister(null, { signal });
+      },
     };
     return { parts: { source, expect }, dialling: {} };
   }
