@@ -104,7 +104,7 @@ export function Search(props: {
           <option value={option} />
         ))}
       </datalist>
-      <button aria-label={`Apply: ${label}`}>Go</button>
+      <button aria-label={`Go: ${label}`}>Go</button>
     </form>
   );
 }
