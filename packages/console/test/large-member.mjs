@@ -17,7 +17,7 @@ async function repeat(count, together, step) {
 await repeat(Number(keys) / 100, 20, (batch) => {
   const folder = batch % 2 === 0 ? 'flat' : `folders/${batch}`;
   const put = (/** @type {number} */ at) => peer.op.put(`${folder}/${batch * 100 + at}`, 'v'.repeat(100));
-  return peer.txn({ success: Array.from({ length: 100 }, (_, at) => put(at)) }, { timeoutMs: 0 });
+  return peer.txn({ success: Array.from({ length: 100 }, (_, at) => put(at)) }, { timeoutMs: 600_000 });
 });
 
 /** Each TTL has its own session, as separate processes would. @param {number} at */

@@ -45,7 +45,8 @@ test.skipIf(chromiumPath === undefined).each(full ? [false, true] : [true])(
     });
     const ended = once(member, 'exit');
     onTestFinished(async () => void (member.kill('SIGKILL'), await ended));
-    const [{ port }] = (await once(member, 'message')) as [AddressInfo];
+    const [{ port }] = (await Promise.race([once(member, 'message'), ended])) as [AddressInfo];
+    expect(member.exitCode).toBeNull();
     await using browser = await launch();
     // Express mounts the console without the trailing slash too.
     const { page } = await Tab.open(browser, `http://127.0.0.1:${port}/ops/console`);
