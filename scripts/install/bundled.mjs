@@ -13,6 +13,23 @@ console.log((await response.json()).ID);
 await peer.close();
 `;
 
+/** The console's page must be in the package and in a bundle. Its reads cross to the engine's worker. */
+const consoleProgram = `import { once } from 'node:events';
+import { createServer } from 'node:http';
+import { openPeer } from 'coterie';
+import { createConsole } from 'coterie/console';
+const peer = await openPeer({ name: 'a', dataDir: 'data/console', cluster: { id: 'example', solo: true }, thread: true });
+await peer.put('greeting', 'hello');
+const server = createServer(createConsole(peer, { open: true })).listen(0, '127.0.0.1');
+await once(server, 'listening');
+const url = 'http://127.0.0.1:' + server.address().port;
+const script = await (await fetch(url + '/console.js')).text();
+const keys = await fetch(url + '/console-api/keys', { method: 'POST', headers: { 'x-coterie-console': '1' }, body: '{}' });
+console.log(script.includes('Leader changes'), (await keys.json()).items[0].key);
+server.close();
+await peer.close();
+`;
+
 /**
  * Bundles the quick start with the command of the guide, and runs it where nothing else is installed than what the
  * command leaves outside. Spoils the folder.
@@ -31,9 +48,16 @@ export function bundled(folder) {
     if (id !== '9000000000000000001\n') throw new Error(`${file} printed ${JSON.stringify(id)}`);
   };
   runsGateway('gateway.mjs');
+  fs.writeFileSync(path.join(folder.path, 'console.mjs'), consoleProgram);
+  const runsConsole = (/** @type {string} */ file) => {
+    const seen = folder.run(folder.runtime.node, file);
+    if (seen !== 'true greeting\n') throw new Error(`${file} printed ${JSON.stringify(seen)}`);
+  };
+  runsConsole('console.mjs');
   for (const each of [
     command.replace('service.mjs', 'quick-start.mjs'),
     command.replace('service.mjs', 'gateway.mjs').replace('bundle.mjs', 'gateway-bundle.mjs'),
+    command.replace('service.mjs', 'console.mjs').replace('bundle.mjs', 'console-bundle.mjs'),
   ]) {
     const said = folder.run('sh', '-c', `${each} --log-level=warning 2>&1`);
     if (said !== '') throw new Error(`esbuild said ${said}`);
@@ -45,5 +69,6 @@ export function bundled(folder) {
   if (!printed.startsWith('hello\ntrue\n'))
     throw new Error(`the bundled quick start printed ${JSON.stringify(printed)}`);
   runsGateway('gateway-bundle.mjs');
-  return 'the quick start and the etcd gateway with an engine thread each run as one file of esbuild';
+  runsConsole('console-bundle.mjs');
+  return 'the quick start, the etcd gateway and the console each run as one file of esbuild';
 }

@@ -8,7 +8,7 @@ import { chromiumPath, launch, Tab } from './browser.js';
 
 // COTERIE_CONSOLE_FULL=1 selects the size for which docs/console.md has figures.
 const full = process.env['COTERIE_CONSOLE_FULL'] === '1';
-const [keys, instances] = full ? [1_000_000, 10_000] : [10_000, 200];
+const [keys, instances] = full ? [1_000_000, 10_000] : [12_000, 200];
 const fresh = temporaryPaths();
 
 /** Each view, with a text that appears once all its data has arrived. */
