@@ -232,7 +232,8 @@ test('a peer of release 0.2.0 that joins a recovered member gets the same state'
   const peers = { a: `ws://127.0.0.1:${ports.a}`, b: `ws://127.0.0.1:${ports.b}` };
   const open = async (build: Build, name: 'a' | 'b', dir: string): Promise<current.Peer> => {
     const where = { dataDir: path.join(root, dir), listen: { port: ports[name] } };
-    const peer = await build.openPeer({ name, ...where, cluster: { ...cluster, peers } });
+    // The recovered member is alone, and would otherwise rise to a level that the release does not know.
+    const peer = await build.openPeer({ name, ...where, cluster: { ...cluster, peers }, featureLevelMax: 4 });
     opened.push(peer);
     return peer;
   };
