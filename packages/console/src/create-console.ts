@@ -52,7 +52,10 @@ export function createConsole<R = IncomingMessage>(peer: Peer, options?: Console
     const request = 'raw' in original && 'hijack' in reply ? original.raw : (original as IncomingMessage);
     const shared = typeof next === 'function';
     const target = targetOf(request, settings.prefix ?? (shared ? '' : undefined));
-    if (target === undefined && shared) return next();
+    if (target === undefined && shared) {
+      next();
+      return;
+    }
     if ('hijack' in reply) reply.hijack();
     const response = 'hijack' in reply ? reply.raw : reply;
     // An open page polls, so its connection would otherwise keep `server.close()` waiting.

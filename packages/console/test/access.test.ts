@@ -119,7 +119,7 @@ describe('roles', () => {
   it('limit a user to their prefix in every view', async () => {
     await peer.put('teams/billing/rate', '19');
     await peer.put('teams/search/token', 'private');
-    await using _outside = await createLocks(peer).mutex('outside').acquire();
+    await createLocks(peer).mutex('outside').acquire();
     const inside = await createLocks(peer.namespace('teams/billing/')).mutex('inside').acquire();
     const billing = await (await visit(peer)).signIn('billing');
     expect((await billing.read('keys', { prefix: 'teams/' })).items.map(({ key }) => key)).toEqual(['teams/billing/']);

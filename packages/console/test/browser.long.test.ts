@@ -163,11 +163,9 @@ describe.skipIf(chromiumPath === undefined)('the console in a browser', { timeou
     const held = await mutex.acquire();
     const waiting = mutex.acquire();
     await using lead = await createElections(client).election('scheduler').campaign();
-    await using _job = await createCron(client).schedule('digest', '* * * * * *', () =>
-      Promise.reject(new Error(html)),
-    );
+    const job = await createCron(client).schedule('digest', '* * * * * *', () => Promise.reject(new Error(html)));
     const instance = { name: 'pay', address: '127.0.0.1', port: 8080 };
-    await using _first = await createRegistry(client).register({ ...instance, id: 'first' });
+    await createRegistry(client).register({ ...instance, id: 'first' });
     await using second = await createRegistry(client).register({ ...instance, id: 'second' });
 
     const tab = await signedIn('admin', 'coordination');
@@ -186,6 +184,7 @@ describe.skipIf(chromiumPath === undefined)('the console in a browser', { timeou
     await tab.checkAccessibility();
     await tab.follow('digest');
     await tab.sees(html, tab.card('Runs of digest'));
+    await job.close();
     await tab.follow('Services');
     await tab.sees('2 passing');
     await second.setStatus('maintenance');
@@ -281,7 +280,7 @@ describe.skipIf(chromiumPath === undefined)('the console in a browser', { timeou
   });
 
   test('offers no action to a read-only user', async () => {
-    await using _lock = await createLocks(client).mutex('held').acquire();
+    await createLocks(client).mutex('held').acquire();
     const tab = await signedIn('viewer', 'cluster');
     const views = {
       ...{ cluster: 'zone-a', 'keys?key=logo': 'ff 00 01', coordination: 'held', config: 'pay/prod' },
@@ -299,7 +298,7 @@ describe.skipIf(chromiumPath === undefined)('the console in a browser', { timeou
   });
 
   test('limits a user to a prefix', async () => {
-    await using _lock = await createLocks(client.namespace('teams/billing/')).mutex('invoices').acquire();
+    await createLocks(client.namespace('teams/billing/')).mutex('invoices').acquire();
     const tab = await signedIn('billing', 'keys');
     await tab.sees('can read only the prefixes below');
     expect(await tab.row().count()).toBe(1);

@@ -48,7 +48,10 @@ test.skipIf(noBrowser)(
     const main = new URL('../../../examples/dist/demo/main.js', import.meta.url);
     const demo = fork(main, ['--console', '--data', data], { execArgv: [], stdio: ['pipe', 'pipe', 'inherit', 'ipc'] });
     const ended = once(demo, 'exit');
-    onTestFinished(async () => void (demo.kill(), await ended));
+    onTestFinished(async () => {
+      demo.kill();
+      await ended;
+    });
     let output = '';
     demo.stdout!.on('data', (chunk) => (output += String(chunk)));
     await expect.poll(() => output, { timeout: 90_000 }).toMatch(/(?=[^]*leads)[^]*Press Enter/);

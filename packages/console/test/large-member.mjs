@@ -20,21 +20,27 @@ await repeat(Number(keys) / 100, 20, (batch) => {
   return peer.txn({ success: Array.from({ length: 100 }, (_, at) => put(at)) }, { timeoutMs: 600_000 });
 });
 
-/** Each TTL has its own session, as separate processes would. @param {number} at */
-const sessionOf = (at) => ({ ttlMs: 600_000 + Math.floor(at / 100) });
+const session = { ttlMs: 600_000 };
 const draft = await createConfig(peer).namespace('pay').draft();
 for (let item = 0; item < 1_000; item++) draft.set(`item-${item}`, item);
 await repeat(30, 1, (at) => draft.set('release', at).publish({ author: 'test' }));
-await repeat(Number(instances), 100, async (at) => {
-  await createRegistry(peer, sessionOf(at)).register({ name: 'pay', address: '127.0.0.1', port: 1 + at });
-  await createConfig(peer, sessionOf(at))
-    .namespace('pay')
-    .client({ instanceId: `pay-${at}` });
-});
+
+// One process cannot run this many clients cheaply, so the records of one real instance are copied.
+await createRegistry(peer, session).register({ name: 'pay', id: 'original', address: '127.0.0.1', port: 8080 });
+await createConfig(peer, session).namespace('pay').client({ instanceId: 'original' });
+for (const prefix of ['~recipes/service/pay/', '~config-instances/pay/']) {
+  const watch = peer.watch({ prefix }, { initial: true });
+  /** @type {string} */
+  let record = '';
+  while (record === '') record = (await watch.next()).value.events[0]?.entry.value ?? '';
+  await watch.close();
+  const copy = (/** @type {number} */ at) => peer.put(`${prefix}pay-${at}`, record.replace('original', `pay-${at}`));
+  await repeat(Number(instances) - 1, 1_000, copy);
+}
 await repeat(60, 60, async (at) => {
-  await createLocks(peer, sessionOf(0)).mutex(`lock-${at}`).acquire();
-  await createElections(peer, sessionOf(0)).election(`election-${at}`).campaign();
-  await createCron(peer, sessionOf(0)).schedule(`job-${at}`, '0 3 1 1 *', () => undefined);
+  await createLocks(peer, session).mutex(`lock-${at}`).acquire();
+  await createElections(peer, session).election(`election-${at}`).campaign();
+  await createCron(peer, session).schedule(`job-${at}`, '0 3 1 1 *', () => undefined);
 });
 
 const app = express()

@@ -6,7 +6,8 @@ import { expect, onTestFinished, test } from 'vitest';
 import { temporaryPaths } from '../../wal/test/files/temporary-paths.js';
 import { chromiumPath, launch, Tab } from './browser.js';
 
-// COTERIE_CONSOLE_FULL=1 selects the size for which docs/console.md has figures.
+// COTERIE_CONSOLE_FULL=1 selects the size for which docs/console.md has figures. They are measured without an engine
+// thread, which is the default.
 const full = process.env['COTERIE_CONSOLE_FULL'] === '1';
 const [keys, instances] = full ? [1_000_000, 10_000] : [12_000, 200];
 const fresh = temporaryPaths();
@@ -36,7 +37,7 @@ const stopwatch = `new MutationObserver(() => {
   if (document.body?.textContent.includes(text)) window.openedMs ??= performance.now();
 }).observe(document, { childList: true, subtree: true, characterData: true })`;
 
-test.skipIf(chromiumPath === undefined).each(full ? [false, true] : [true])(
+test.skipIf(chromiumPath === undefined).each([!full])(
   'every view of a large store loads only a page (engine thread: %s)',
   { timeout: full ? 1_200_000 : 180_000 },
   async (thread) => {
@@ -44,7 +45,10 @@ test.skipIf(chromiumPath === undefined).each(full ? [false, true] : [true])(
       execArgv: [],
     });
     const ended = once(member, 'exit');
-    onTestFinished(async () => void (member.kill('SIGKILL'), await ended));
+    onTestFinished(async () => {
+      member.kill('SIGKILL');
+      await ended;
+    });
     const [{ port }] = (await Promise.race([once(member, 'message'), ended])) as [AddressInfo];
     expect(member.exitCode).toBeNull();
     await using browser = await launch();

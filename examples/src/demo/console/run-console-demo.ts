@@ -64,7 +64,10 @@ function start(member: Member): Promise<void> {
     });
     child.once('exit', (code, signal) => {
       member.report = undefined;
-      if (code === 0) return console.log(`${name} has left the cluster.`);
+      if (code === 0) {
+        console.log(`${name} has left the cluster.`);
+        return;
+      }
       console.log(`${name} ended (${signal ?? code!}). It restarts in ${restartMs / 1000} s.`);
       setTimeout(() => resolve(start(member)), restartMs);
     });

@@ -69,10 +69,14 @@ export class Api {
           ? this.#gate.signIn(request, input.text('name'), input.text('secret'))
           : this.#gate.signOut(request);
       response.appendHeader('set-cookie', cookie);
-      return sendJson(response, 200, {});
+      sendJson(response, 200, {});
+      return;
     }
     const identity = await this.#gate.identify(request, original);
-    if (name === 'session') return sendJson(response, 200, this.#sessionOf(request, identity));
+    if (name === 'session') {
+      sendJson(response, 200, this.#sessionOf(request, identity));
+      return;
+    }
     if (identity === undefined) throw new HttpError(401, 'you are not signed in');
     if (this.#inProgress >= limits.requests) throw new HttpError(429, 'the console is busy with other requests');
     this.#inProgress++;
@@ -100,7 +104,10 @@ export class Api {
       const message = `the cluster did not answer in time; this member's state is '${this.#peer.status().state}'`;
       throw new CoterieError('ERR_TIMEOUT', { message, ...(error.outcome && { outcome: error.outcome }) });
     });
-    if (action === undefined) return sendJson(response, 200, result);
+    if (action === undefined) {
+      sendJson(response, 200, result);
+      return;
+    }
     const target = { key: body['key'], namespace: body['namespace'], target: body['name'] };
     this.#host.logger.info({ event: 'console', user: identity.name, action: name, ...target }, 'console action');
     // An action's own result could contain secrets.

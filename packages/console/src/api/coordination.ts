@@ -71,7 +71,7 @@ async function queueOf(user: User, scanner: Scanner, { name, key }: Named, kind:
   return {
     ...{ name, kind, partial, holderCount, waiterCount: state.entries.length - holderCount },
     ...{ holders: places(0, holderCount), waiters: places(holderCount, Infinity) },
-    limit: kind === 'semaphore' ? Number(limitOf(state)) : undefined,
+    limit: kind === 'semaphore' ? limitOf(state) : undefined,
     writable: user.may('write', prefixRange(key)),
   };
 }
