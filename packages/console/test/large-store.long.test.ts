@@ -37,6 +37,17 @@ const stopwatch = `new MutationObserver(() => {
   if (document.body?.textContent.includes(text)) window.openedMs ??= performance.now();
 }).observe(document, { childList: true, subtree: true, characterData: true })`;
 
+/** Opens a view from another one, as a click does, and resolves with the time that this took. */
+const switchTo = (route: string, text: string): string => `new Promise((resolve) => {
+  const startMs = performance.now();
+  location.hash = ${JSON.stringify(`/${route}`)};
+  new MutationObserver((_, observer) => {
+    if (!document.body.textContent.includes(${JSON.stringify(text)})) return;
+    observer.disconnect();
+    resolve(performance.now() - startMs);
+  }).observe(document, { childList: true, subtree: true, characterData: true });
+})`;
+
 test.skipIf(chromiumPath === undefined).each([!full])(
   'every view of a large store loads only a page (engine thread: %s)',
   { timeout: full ? 1_200_000 : 180_000 },
@@ -62,7 +73,7 @@ test.skipIf(chromiumPath === undefined).each([!full])(
     const url = page.url();
     await page.addInitScript(stopwatch);
     const report = [`${keys} keys, ${instances} instances, thread: ${thread}; bundle: ${bundleBytes} bytes gzipped`];
-    for (const route of Object.keys(views)) {
+    for (const [route, text] of Object.entries(views)) {
       // The query makes it a full page load.
       await page.goto(`${url}?${report.length}#/${route}`);
       const openedMs = (await (
@@ -72,7 +83,9 @@ test.skipIf(chromiumPath === undefined).each([!full])(
       const bytes = Math.max(...calls.map(([, size]) => size));
       expect(bytes, route).toBeLessThan(32_000);
       expect(await page.locator('tbody tr').count(), route).toBeLessThanOrEqual(50);
-      report.push(`${route.padEnd(40)} ${openedMs.toFixed(0).padStart(5)} ms ${String(bytes).padStart(6)} bytes`);
+      await page.evaluate(switchTo('coordination?filter=none', 'No name starts'));
+      const switchMs = await page.evaluate<number>(switchTo(route, text));
+      report.push(`${route}: page load ${openedMs.toFixed(0)} ms, switch ${switchMs.toFixed(0)} ms, ${bytes} bytes`);
     }
     if (full) console.log(`${report.join('\n')}\nload average: ${loadavg()[0]!}`);
   },
