@@ -14,6 +14,15 @@ const onCommand = (action: string): string =>
 
 const shape = ({ code, message, outcome, retryable }: CoterieError): object => ({ code, message, outcome, retryable });
 
+it('a refused leadership transfer has the same error as without a thread', async () => {
+  const refusal = async (thread: boolean): Promise<object> => {
+    const peer = await openThreaded({ thread });
+    await peer.ready();
+    return shape(await failure(peer.transferLeadership()));
+  };
+  expect(await refusal(true)).toEqual(await refusal(false));
+});
+
 describe('a worker that dies', () => {
   it('fails the peer, leaves pending writes unknown, and refuses later calls', async () => {
     const dataDir = temporaryFolder();

@@ -18,7 +18,7 @@ export interface ServeOptions<E> {
   /** Default: that of a {@link KvEngine}. */
   readonly surface?: Surface<E> | undefined;
   readonly limits?: Partial<PortLimits> | undefined;
-  /** Whether errors keep their `cause`. Set it only for a port within this process. Default false. */
+  /** Whether errors cross unchanged, with their `cause`. Set it only for a port within this process. Default false. */
   readonly causes?: boolean | undefined;
 }
 
@@ -43,10 +43,12 @@ class Server implements EngineServer {
   readonly #calls = new Map<number, AbortController | undefined>();
   readonly #streams = new Map<number, EngineStream<unknown>>();
   readonly #plain: (error: unknown) => PlainError;
+  readonly #inProcess: boolean;
   #closed = false;
 
   constructor(engine: object, surface: object, port: EnginePort, limits: PortLimits, causes: boolean) {
     this.#plain = causes ? toPlainErrorWithCause : toPlainError;
+    this.#inProcess = causes;
     this.#engine = engine as Readonly<Record<string, unknown>>;
     this.#surface = surface as Readonly<Record<string, MethodKind>>;
     this.#port = port;
@@ -108,7 +110,8 @@ class Server implements EngineServer {
       if (parts === undefined) this.#post({ kind: 'result', id, value: forPort(this.#port, value) });
       else await this.#answerInParts(id, parts, controller?.signal);
     } catch (error) {
-      this.#fail(id, kind === 'write' ? ofWrite(this.#plain(error)) : this.#plain(error));
+      const unchanged = kind === 'read' || (this.#inProcess && error instanceof CoterieError);
+      this.#fail(id, unchanged ? this.#plain(error) : ofWrite(this.#plain(error)));
     } finally {
       this.#calls.delete(id);
     }
