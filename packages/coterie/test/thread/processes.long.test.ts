@@ -45,6 +45,21 @@ describe('the process', () => {
     expect(run([program(`${calls} ${endless}`)])).toBe('change 1 0 a end');
   });
 
+  it('stays alive while a watch of an unreferenced peer reads from the disk, and exits afterwards', () => {
+    const main = `const first = await open({ thread: false });
+      await Promise.all(Array.from({ length: 3000 }, (_, n) => first.put('k' + n, 'v'.repeat(500))));
+      await first.close();
+      const peer = (await open()).unref();
+      for (const options of [{ initial: true }, { fromRevision: 1 }]) {
+        let seen = 0;
+        for await (const { events } of peer.watch({ prefix: 'k' }, options))
+          if ((seen += events.length) === 3000) break;
+        console.log(seen);
+      }
+      await peer.watch('never').next();`;
+    expect(run([program(main)])).toBe('3000 3000');
+  });
+
   it('is kept alive by an open peer', () => {
     const main = `const peer = (await open()).unref().ref();
       setTimeout(() => peer.close().then(() => console.log('closed')), 500).unref();`;

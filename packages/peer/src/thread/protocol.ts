@@ -41,11 +41,13 @@ export interface EngineSetup {
 /** Starts and stops the engine in a worker. */
 export interface WorkerControl {
   open(request: EngineSetup, control: CallControl): Promise<PeerStatus>;
+  /** Resolves when the engine, if it were unreferenced in the application's thread, would let the process exit. */
+  idle(request: null, control: CallControl): Promise<null>;
   /** Resolves with the final metrics, after the engine's last answers. */
   close(request: null, control: CallControl): Promise<PeerMetrics>;
 }
 
-export const controlSurface: Surface<WorkerControl> = { open: 'read', close: 'read' };
+export const controlSurface: Surface<WorkerControl> = { open: 'read', idle: 'read', close: 'read' };
 
 /** What the application's thread does for the worker. */
 export interface WorkerHost {

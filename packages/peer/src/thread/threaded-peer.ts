@@ -1,6 +1,6 @@
 import type { Worker } from 'node:worker_threads';
 import { CoterieError, fromPlainError, toPlainErrorWithCause } from '@coterie/errors';
-import { resolveKvLimits, type CallControl, type KvLimits } from '@coterie/kv';
+import { resolveKvLimits, type CallControl, type EngineStream, type KvLimits } from '@coterie/kv';
 import { refuseLater } from '@coterie/session';
 import { clearTimeout, setTimeout, systemTurns, timeoutSignal } from '@coterie/system';
 import { engineSurface, type Engine, type PeerStatus, type StopReason } from '../api/engine.js';
@@ -36,6 +36,9 @@ export class ThreadedPeer {
   /** How the engine has stopped, if it has. */
   #ending: StopReason | undefined;
   #closing: Promise<null> | undefined;
+  #referenced = true;
+  /** The requests for `#holdUntilIdle` since its loop began. 0 while it is not running. */
+  #idleRequests = 0;
 
   /** @throws the errors of `openPeer`, after the worker has exited */
   static async open(prepared: PreparedPeer): Promise<ThreadedPeer> {
@@ -83,6 +86,7 @@ export class ThreadedPeer {
     this.engine = {
       ...this.#remote,
       write: boundedWriter(thread, resolveKvLimits(limits.kv)),
+      watch: (request) => this.#held(this.#remote.watch(request)),
       ready: (_, control) => this.#ready(control),
       metrics: (_, control) => thread.during(this.#metrics(control)),
       statuses: () => this.#status!.stream(),
@@ -97,7 +101,33 @@ export class ThreadedPeer {
 
   keepAlive(on: boolean): void {
     // A stopped engine has no timers or sockets that would keep the process alive.
-    this.#thread.keepAlive(on && this.#ending === undefined);
+    this.#referenced = on && this.#ending === undefined;
+    this.#thread.keepAlive(this.#referenced);
+    // A watch may be reading already.
+    if (!this.#referenced) void this.#holdUntilIdle();
+  }
+
+  /** A watch that waits for changes lets the process exit. One that reads its history from the disk must not. */
+  #held<T>(watch: EngineStream<T>): EngineStream<T> {
+    return {
+      next: () => {
+        const items = watch.next();
+        if (!this.#referenced) void this.#holdUntilIdle();
+        return items;
+      },
+      close: () => watch.close(),
+    };
+  }
+
+  /** Keeps the process alive until the worker has done what it can for the calls made so far. */
+  async #holdUntilIdle(): Promise<void> {
+    if (this.#idleRequests++ > 0) return;
+    // An answer that is already on its way does not cover later calls.
+    for (let covered = 0; covered < this.#idleRequests;) {
+      covered = this.#idleRequests;
+      await this.#thread.during(this.#control.idle(null, {})).catch(() => undefined);
+    }
+    this.#idleRequests = 0;
   }
 
   #setStatus(reported: PeerStatus): void {

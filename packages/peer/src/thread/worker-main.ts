@@ -1,4 +1,4 @@
-import { parentPort } from 'node:worker_threads';
+import { parentPort, type MessagePort } from 'node:worker_threads';
 import { invalid, invariant } from '@coterie/errors';
 import { connectEngine, guardedLogger, serveEngine, type EngineServer, type Logger, type Surface } from '@coterie/kv';
 import { diskPorts } from '@coterie/mvcc';
@@ -13,7 +13,7 @@ import { memoryStorage, PortStorage } from '../data-dir/port-storage.js';
 import type { PeerStorage } from '../data-dir/storage.js';
 import { configuredDiscovery, type ConfiguredDiscovery } from '../discovery/configured-source.js';
 import { withBuffers } from '../options/thread-options.js';
-import { BatchLink, type LinkEnd } from './batch-link.js';
+import { BatchLink } from './batch-link.js';
 import { ForwardedLogger } from './forwarded-logger.js';
 import { channels, controlSurface, hostSurface, threadPortLimits, writerSurface } from './protocol.js';
 import type { EngineSetup, WorkerControl, WorkerHost, Writer } from './protocol.js';
@@ -23,13 +23,15 @@ const lastAnswersMs = 500;
 
 /** The engine's side of a peer with `thread`. The application's thread terminates it. */
 class EngineWorker implements WorkerControl {
+  readonly #port: MessagePort;
   readonly #link: BatchLink;
   readonly #host: WorkerHost;
   readonly #logger: ForwardedLogger;
   #open: { readonly engine: PeerEngine; readonly writes: EngineServer } | undefined;
 
-  constructor(end: LinkEnd) {
-    this.#link = new BatchLink(end, { onProgress: () => this.#logger.reportDropped() });
+  constructor(port: MessagePort) {
+    this.#port = port;
+    this.#link = new BatchLink(port, { onProgress: () => this.#logger.reportDropped() });
     this.#host = connectEngine<WorkerHost>(this.#link.channel(channels.host), { surface: hostSurface }).engine;
     this.#logger = new ForwardedLogger(this.#link.channel(channels.log));
     this.#serve<WorkerControl>(this, channels.control, controlSurface);
@@ -43,13 +45,26 @@ class EngineWorker implements WorkerControl {
     const logger: Logger = guardedLogger(setup.logs ? this.#logger : undefined);
     const discovery = setup.source ? this.#remoteDiscovery(setup.source, cluster.expect) : configuredDiscovery(cluster);
     const storage = this.#storage(options.dataDir, limits.checkpointBytes);
-    const { engine } = await startEngine({ options, limits, logger, autopilot, discovery }, storage);
+    const started = await startEngine({ options, limits, logger, autopilot, discovery }, storage);
+    const { engine } = started;
+    // Only the port keeps this thread alive, so that `idle` can detect when the engine has no work left.
+    started.keepAlive(false);
     this.#serve<Engine>(engine, channels.engine, engineSurface);
     this.#serve<Writer>(engine, channels.renewals, writerSurface, true);
     this.#serve<GatewayEngine>(new PeerGatewayEngine(engine), channels.gateway, gatewaySurface);
     this.#open = { engine, writes: this.#serve<Writer>(engine, channels.writes, writerSurface) };
     void this.#pushStatuses(engine);
     return engine.status;
+  }
+
+  idle(): Promise<null> {
+    this.#port.unref();
+    return new Promise((resolve) => {
+      process.once('beforeExit', () => {
+        this.#port.ref();
+        resolve(null);
+      });
+    });
   }
 
   async close(): Promise<PeerMetrics> {
