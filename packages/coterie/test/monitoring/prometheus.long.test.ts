@@ -102,7 +102,8 @@ test.skipIf(!installed)(
     const watch = client.watch({ prefix: 'key/' });
     for (let i = 0; i < 50; i++) await client.put(`key/${i}`, 'value');
     await watch.close();
-    await expect.poll(() => value('sum(coterie_proposals_total)'), eventually).toBe(50);
+    // A put that the client resends to another member counts on both.
+    await expect.poll(() => value('sum(coterie_proposals_total)'), eventually).toBeGreaterThanOrEqual(50);
     await expect.poll(() => value('min(count_over_time(coterie_term[1m]))'), eventually).toBeGreaterThan(5);
     for (const { http } of members)
       promtool(['check', 'metrics'], await (await fetch(`http://${http}/metrics`)).text());
