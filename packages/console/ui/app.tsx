@@ -2,11 +2,12 @@ import type { VNode } from 'preact';
 import { useEffect, useErrorBoundary, useState } from 'preact/hooks';
 import type { Session, SessionUser, Status } from '../src/protocol.js';
 import { apiEvents, listen, post, useRead, type ApiError, type Live } from './api.js';
-import { Dialogs } from './parts/dialog.js';
+import { ask, Dialogs } from './parts/dialog.js';
 import { Badge, Loaded, Notice } from './parts/states.js';
 import { ThemeButton } from './parts/theme.js';
 import { href, useRoute, type Route } from './route.js';
 import { ClusterView } from './views/cluster.js';
+import { setEditor } from './views/config/items.js';
 import { ConfigView } from './views/config/namespaces.js';
 import { CoordinationView } from './views/coordination.js';
 import { KeysView } from './views/keys.js';
@@ -25,7 +26,10 @@ export function App(): VNode {
   const [session, setSession] = useState<Live<Session>>({});
   const load = (): void =>
     void post<Session>('session', {}).then(
-      (data) => setSession({ data }),
+      (data) => {
+        if (data.user !== undefined) setEditor(data.user.name);
+        setSession({ data });
+      },
       (error: unknown) => {
         setSession({ error: error as ApiError });
         setTimeout(load, retryMs);
@@ -60,7 +64,11 @@ function Shell({ user, signsOut }: { user: SessionUser; signsOut: boolean }): VN
   const signOut = (): void =>
     void post('sign-out', {}).then(
       () => location.reload(),
-      () => undefined,
+      (error: unknown) =>
+        ask({
+          title: 'Sign-out failed',
+          body: <Notice tone="bad">You are still signed in: {(error as ApiError).message}.</Notice>,
+        }),
     );
   return (
     <>

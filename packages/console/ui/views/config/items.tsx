@@ -1,5 +1,5 @@
 import type { VNode } from 'preact';
-import { useState } from 'preact/hooks';
+import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { Edit, Item, SavedDraft } from '../../../src/protocol.js';
 import { act } from '../../api.js';
 import { plural, time } from '../../format.js';
@@ -12,6 +12,14 @@ import { DraftButtons } from './review.js';
 
 /** The unsaved edits of each namespace. They survive navigation, and never enter the browser's storage. */
 const unsaved = new Map<string, readonly Edit[]>();
+
+let editor: string | undefined;
+
+/** Discards the unsaved edits if another user has signed in. */
+export function setEditor(name: string): void {
+  if (name !== editor) unsaved.clear();
+  editor = name;
+}
 
 addEventListener('beforeunload', (event) => {
   if ([...unsaved.values()].flat().length > 0) event.preventDefault();
@@ -142,7 +150,7 @@ function ItemFields({ item, setsSecrets }: { item: Item | undefined; setsSecrets
       </Field>
       <Field label="Value">
         {type === 'Secret' ? (
-          <input name="value" type="password" autocomplete="new-password" required />
+          <SecretInput />
         ) : (
           <textarea
             name="value"
@@ -153,6 +161,33 @@ function ItemFields({ item, setsSecrets }: { item: Item | undefined; setsSecrets
         )}
       </Field>
     </>
+  );
+}
+
+/** A password field replaces line breaks with spaces, so pasted text such as a PEM key moves to a masked text area. */
+function SecretInput(): VNode {
+  const [lines, setLines] = useState<string>();
+  const area = useRef<HTMLTextAreaElement>(null);
+  useLayoutEffect(() => area.current?.focus(), [lines]);
+  const onPaste = (event: ClipboardEvent): void => {
+    const text = event.clipboardData?.getData('text') ?? '';
+    if (!/[\r\n]/.test(text.trim())) return;
+    event.preventDefault();
+    setLines(text);
+  };
+  return lines === undefined ? (
+    <input name="value" type="password" autocomplete="new-password" required onPaste={onPaste} />
+  ) : (
+    <textarea
+      ref={area}
+      name="value"
+      class="masked"
+      rows={5}
+      spellcheck={false}
+      autocomplete="off"
+      required
+      defaultValue={lines}
+    />
   );
 }
 
