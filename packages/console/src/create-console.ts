@@ -51,7 +51,12 @@ export function createConsole<R = IncomingMessage>(peer: Peer, options?: Console
   return (original, reply, next) => {
     const request = 'raw' in original && 'hijack' in reply ? original.raw : (original as IncomingMessage);
     const shared = typeof next === 'function';
-    const target = targetOf(request, settings.prefix ?? (shared ? '' : undefined));
+    const { url = '', originalUrl = url }: IncomingMessage & { originalUrl?: string } = request;
+    const { prefix } = settings;
+    const target =
+      targetOf(url, originalUrl, prefix ?? (shared ? '' : undefined)) ??
+      // The prefix may include the mount path that Express has stripped.
+      (prefix === undefined ? undefined : targetOf(originalUrl, originalUrl, prefix));
     if (target === undefined && shared) {
       next();
       return;
@@ -67,18 +72,16 @@ export function createConsole<R = IncomingMessage>(peer: Peer, options?: Console
 }
 
 /** @param prefix undefined accepts every prefix */
-function targetOf(request: IncomingMessage & { originalUrl?: string }, prefix: string | undefined): Target | undefined {
-  const pathOf = (url = ''): string => url.split('?', 1)[0]!;
-  const path = pathOf(request.url);
+function targetOf(url: string, originalUrl: string, prefix: string | undefined): Target | undefined {
+  const pathOf = (text: string): string => text.split('?', 1)[0]!;
+  const path = pathOf(url);
   const last = path.slice(path.lastIndexOf('/') + 1);
   const endsWith = (rest: string): boolean => (prefix === undefined ? path.endsWith(rest) : path === prefix + rest);
   if (/^[a-z-]+$/.test(last) && endsWith(`/console-api/${last}`)) return { kind: 'api', name: last };
   if (assetTypes.has(last) && endsWith(`/${last}`)) return { kind: 'asset', name: last };
   if (!endsWith('/') && (prefix === undefined ? last.includes('.') : path !== prefix)) return undefined;
   // Express strips its mount path, and passes `/` with or without the slash.
-  const name = pathOf(request.originalUrl ?? request.url)
-    .split('/')
-    .at(-1)!;
+  const name = pathOf(originalUrl).split('/').at(-1)!;
   return name === '' ? { kind: 'asset', name: 'index.html' } : { kind: 'slash', name };
 }
 

@@ -24,6 +24,8 @@ export const limits = Object.freeze({
   sessionMs: 12 * 3_600_000,
   /** Sessions that a member remembers as signed out. */
   signOuts: 10_000,
+  /** Session cookies whose verification a member remembers. */
+  checkedSessions: 10_000,
   /** Failed sign-ins from one address in one window, and the addresses that are tracked. */
   signInFailures: 10,
   signInWindowMs: 60_000,

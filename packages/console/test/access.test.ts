@@ -1,7 +1,7 @@
 import { createConsole, type ConsoleOptions } from '@coterie/console';
 import { openPeer, type Peer } from '@coterie/peer';
 import { createConfig, createLocks } from '@coterie/recipes';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { AttemptLimiter } from '../src/access/attempt-limiter.js';
 import { limits } from '../src/limits.js';
 import { listen, openMember, secrets, visit, Visitor } from './served-console.js';
@@ -42,6 +42,16 @@ describe('paths', () => {
       expect((await new Visitor(url).send('GET', path)).body).toBe('application');
     expect((await new Visitor(`${url}/ops`).read('status')).name).toBe('a');
   });
+
+  it('accepts a prefix that Express has already stripped as its mount path', async () => {
+    const handler = createConsole(peer, { open: true, prefix: '/ops' });
+    const url = await listen((request, response) => {
+      const mounted = Object.assign(request, { originalUrl: request.url, url: request.url!.slice(4) || '/' });
+      handler(mounted, response, () => response.writeHead(404).end());
+    });
+    expect((await new Visitor(`${url}/ops`).read('status')).name).toBe('a');
+    expect((await new Visitor(url).send('GET', '/ops')).headers.location).toBe('./ops/');
+  });
 });
 
 describe('sign-in', () => {
@@ -67,6 +77,21 @@ describe('sign-in', () => {
       expect((await visitor.call('sign-in', { name: 'admin', secret: secrets.viewer })).status).toBe(401);
     }
     await expect(visitor.signIn('admin')).rejects.toThrow(/429.*try again in/);
+  });
+
+  it('counts each wrong cookie once as a failure, and keeps known sessions working at the limit', async () => {
+    const [here, elsewhere] = [await visit(peer), await visit(peer)];
+    const host = { host: 'localhost:8080' };
+    for (const each of [here, elsewhere]) await each.call('sign-in', { name: 'viewer', secret: secrets.viewer }, host);
+    await elsewhere.call('sign-in', { name: 'admin', secret: secrets.admin }, host);
+    const statusWith = async (cookie: string): Promise<number> =>
+      (await here.call('status', {}, { ...host, cookie })).status;
+    const wrong = (at: number): string => here.cookie.slice(0, -43) + String(at).padStart(43, 'A');
+    for (let at = 0; at < limits.signInFailures; at++)
+      expect([await statusWith(wrong(at)), await statusWith(wrong(0))]).toEqual([401, 401]);
+    // The answer must not reveal whether the signature is right.
+    expect([await statusWith(wrong(-1)), await statusWith(elsewhere.cookie)]).toEqual([429, 429]);
+    expect(await statusWith(here.cookie)).toBe(200);
   });
 
   it('accepts attempts again after the window, and tracks a bounded number of addresses', () => {
@@ -162,6 +187,27 @@ describe('roles', () => {
     expect((await as('bob')).status).toBe(401);
     expect((await as('wrong')).body).toContain('authenticate must return a user');
     await expect(visitor.signIn('cluster')).rejects.toThrow('404');
+  });
+
+  it.each([
+    [{ name: 'ann', roles: ['admin'] }, 400, 'authenticate().roles must be an object'],
+    [{ name: 'ann', roles: null }, 400, 'authenticate().roles must be an object'],
+    [{ name: 'ann', roles: { '': 'readwrite' } }, 400, 'must be read, write, admin'],
+    [{ name: 'ann', roles: { 'a/': 'read' }, allow: () => true }, 400, 'needs either roles'],
+    [{ name: 'ann', role: 'admin' }, 400, 'needs either roles'],
+    ['', 401, 'not signed in'],
+  ])("are validated like an account's if the hook returns %j", async (user, status, message) => {
+    const visitor = await visit(peer, { authenticate: () => user as never });
+    expect(await visitor.call('cluster')).toMatchObject({ status, body: expect.stringContaining(message) });
+  });
+
+  it("are checked before the schema sees a reader's edits together with the secrets", async () => {
+    const validate = vi.fn((value: unknown) => ({ value }));
+    const schema = { '~standard': { version: 1, vendor: 'test', validate } } as const;
+    const viewer = await (await visit(peer, { config: { schema } as never })).signIn('viewer');
+    const draft = { namespace: 'n', expect: 0, edits: [{ key: 'a', json: '1' }], name: 'g', rules: [{ percent: 1 }] };
+    for (const name of ['publish', 'start-gray']) expect((await viewer.call(name, draft)).status).toBe(403);
+    expect(validate).not.toHaveBeenCalled();
   });
 
   it('do not override read-only mode', async () => {

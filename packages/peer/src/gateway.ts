@@ -26,3 +26,4 @@ export { gatewayHostOf, withGatewayHost, type GatewayHost } from './clients/gate
 export { GatewayUser } from './clients/gateway-user.js';
 export { leasesOf, needsOf, Rights, type Need } from './clients/rights.js';
 export { refuseSelfAdmission, type PassesAsPeer } from './clients/self-admission.js';
+export { checkRoles } from './options/client-accounts.js';

@@ -1,6 +1,6 @@
 import type { IncomingMessage } from 'node:http';
 import { invalid } from '@coterie/errors';
-import type { GatewayHost } from '@coterie/peer/gateway';
+import { checkRoles, type GatewayHost } from '@coterie/peer/gateway';
 import { HttpError } from '../http/http-error.js';
 import type { ConsoleUser, Settings } from '../options.js';
 import type { Session } from '../protocol.js';
@@ -64,10 +64,12 @@ export class Gate {
       // The application's message is for its log, not for an unauthenticated visitor.
       throw new Error(`authenticate threw ${String(cause)}`, { cause });
     }
-    if (answer === undefined || answer === null || answer === false) return undefined;
+    if (!answer) return undefined;
     const { name, roles, allow, manage } = answer as Partial<ConsoleUser>;
     if (typeof name !== 'string' || name === '')
       throw invalid('authenticate', "must return a user such as { name: 'ann', roles: { '': 'read' } }, or nothing");
-    return { name, account: { roles, allow, manage } };
+    const account = { roles, allow, manage };
+    checkRoles('authenticate()', account);
+    return { name, account };
   }
 }

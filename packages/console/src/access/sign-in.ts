@@ -26,6 +26,8 @@ export class SignIn {
   readonly #secrets = new Map<string, readonly string[]>();
   readonly #attempts = new AttemptLimiter();
   readonly #signedOut = new Set<string>();
+  /** Whether each recent token has a valid signature. */
+  readonly #checked = new Map<string, boolean>();
 
   /** @throws CoterieError ERR_INVALID_ARGUMENT if no user could sign in */
   constructor({ accounts, secrets }: GatewayHost) {
@@ -39,12 +41,10 @@ export class SignIn {
 
   /** @returns the `Set-Cookie` header. @throws HttpError */
   begin(request: IncomingMessage, name: string, given: string): string {
-    const address = request.socket.remoteAddress ?? '';
-    this.#attempts.check(address);
     const claim = `${name}.${wallNow() + limits.sessionMs}`;
     const signature = sign(claim, normalizeSecret(given));
-    if (this.#verify(name, claim, signature)) return cookie(request, `${claim}.${signature}`, limits.sessionMs);
-    this.#attempts.fail(address);
+    if (this.#attempt(request, name, claim, signature))
+      return cookie(request, `${claim}.${signature}`, limits.sessionMs);
     throw new HttpError(401, 'the account or the secret is wrong');
   }
 
@@ -56,7 +56,7 @@ export class SignIn {
     return cookie(request, '', 0);
   }
 
-  /** The account that a request is signed in with. */
+  /** The account that a request is signed in with. @throws HttpError 429 */
   accountOf(request: IncomingMessage): string | undefined {
     return this.#sessionOf(request)?.name;
   }
@@ -67,11 +67,30 @@ export class SignIn {
     const [, token, claim = '', name = '', expiresMs, signature = ''] =
       pattern.exec(request.headers.cookie ?? '') ?? [];
     if (token === undefined || this.#signedOut.has(token) || Number(expiresMs) <= wallNow()) return undefined;
-    return this.#verify(name, claim, signature) ? { name, token } : undefined;
+    const valid = this.#checked.get(token) ?? this.#attempt(request, name, claim, signature);
+    // An outdated cookie is sent with every request, and must count as only one failure.
+    if (!valid) this.#remember(token, false);
+    return valid ? { name, token } : undefined;
   }
 
-  #verify(name: string, claim: string, signature: string): boolean {
-    return this.#secrets.get(name)?.some((secret) => isSignedBy(secret, claim, signature)) === true;
+  /**
+   * Verifies a signature within the limit of failures. The limit also applies to cookies, because a client can sign one
+   * with a guessed secret.
+   *
+   * @throws HttpError 429
+   */
+  #attempt(request: IncomingMessage, name: string, claim: string, signature: string): boolean {
+    const address = request.socket.remoteAddress ?? '';
+    this.#attempts.check(address);
+    const valid = this.#secrets.get(name)?.some((secret) => isSignedBy(secret, claim, signature)) === true;
+    if (valid) this.#remember(`${claim}.${signature}`, true);
+    else this.#attempts.fail(address);
+    return valid;
+  }
+
+  #remember(token: string, valid: boolean): void {
+    this.#checked.set(token, valid);
+    if (this.#checked.size > limits.checkedSessions) this.#checked.delete(this.#checked.keys().next().value!);
   }
 }
 

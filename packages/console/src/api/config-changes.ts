@@ -10,15 +10,24 @@ import {
 import { HttpError } from '../http/http-error.js';
 import type { Actions, DraftInput, Edit } from '../protocol.js';
 import { Input, type ActionRoutes, type Call, type ReadRoutes } from './call.js';
-import { changeOf } from './config-reads.js';
+import { changeOf, rangeOfNamespace } from './config-reads.js';
 
 type Names =
   'publish' | 'save-draft' | 'discard-draft' | 'rollback' | `${'start' | 'widen' | 'promote' | 'abandon'}-gray`;
 
+type Located = Input<{ scope: string; namespace: string }>;
+
 /** A handle with the application's schema, cipher and policy. */
-function namespaceOf(input: Input<{ scope: string; namespace: string }>, { user, settings }: Call): ConfigNamespace {
+function handleOf(input: Located, { user, settings }: Call): ConfigNamespace {
   const name = input.text('namespace');
   return createConfig(user.kv(input.text('scope'))).namespace(name, settings.configOf(name));
+}
+
+/** The handle for a change. The role is checked first, because the schema's verdict can depend on decrypted secrets. */
+function namespaceOf(input: Located, call: Call): ConfigNamespace {
+  const namespace = handleOf(input, call);
+  call.user.rights?.check([{ role: 'write', range: rangeOfNamespace(input.text('scope'), input.text('namespace')) }]);
+  return namespace;
 }
 
 const authorship = (input: Input<{ comment: string }>, { user }: Call) => ({
@@ -28,7 +37,7 @@ const authorship = (input: Input<{ comment: string }>, { user }: Call) => ({
 
 export const draftReads: Pick<ReadRoutes, 'preview'> = {
   async preview(input, call) {
-    const namespace = namespaceOf(input, call);
+    const namespace = handleOf(input, call);
     const draft = await draftOf(namespace, input, call);
     const { baseVersion } = draft;
     const expect = input.has('saved') ? ((await namespace.current())?.version ?? 0) : baseVersion;

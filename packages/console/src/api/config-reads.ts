@@ -1,4 +1,4 @@
-import { prefixRange } from '@coterie/kv/commands';
+import { prefixRange, type KeyRange } from '@coterie/kv/commands';
 import { createConfig, type AuditEntry, type ConfigChange, type ConfigNamespace } from '@coterie/recipes';
 import type { ConfigInstance as Report, ReleaseInfo } from '@coterie/recipes';
 import { configArea, configKeysOf } from '@coterie/recipes/layout';
@@ -20,6 +20,9 @@ const namespaceOf = (input: Located, user: User): ConfigNamespace =>
   readerOf(user, input.text('scope'), input.text('namespace'));
 const prefixOf = (input: Located, part: 'instances' | 'audits'): string =>
   binaryOf(input.text('scope') + configKeysOf(input.text('namespace'))[part]);
+
+export const rangeOfNamespace = (scope: string, name: string): KeyRange =>
+  prefixRange(binaryOf(scope + configKeysOf(name).prefix));
 
 export const configReads: Pick<ReadRoutes, Names> = {
   namespaces: (input, call) =>
@@ -91,7 +94,7 @@ async function overviewOf({ user, settings }: Call, scope: string, name: string)
   return {
     ...{ current: current && summaryOf(current), grays },
     drafts: drafts.map((draft) => ({ ...draft, keys: draft.keys.slice(0, 5) })),
-    writable: user.may('write', prefixRange(binaryOf(scope + configKeysOf(name).prefix))),
+    writable: user.may('write', rangeOfNamespace(scope, name)),
     setsSecrets: settings.configOf(name)?.cipher !== undefined,
   };
 }

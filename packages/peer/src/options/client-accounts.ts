@@ -90,7 +90,13 @@ function checkSecrets(argument: string, given: unknown, clusterSecret: unknown):
     throw invalid(argument, 'must differ from cluster.secret, which grants full access as a peer');
 }
 
-function checkRoles(argument: string, account: Readonly<Record<string, unknown>>): void {
+/**
+ * Validates an account's `roles`, `allow` and `manage`.
+ *
+ * @param argument the account's name in the error
+ * @throws CoterieError ERR_INVALID_ARGUMENT
+ */
+export function checkRoles(argument: string, account: Readonly<Record<string, unknown>>): void {
   const { roles: granted, allow, manage } = account;
   if (manage !== undefined && typeof manage !== 'boolean')
     throw invalid(`${argument}.manage`, `must be true or false, not ${shown(manage)}`);
