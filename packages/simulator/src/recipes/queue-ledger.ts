@@ -32,7 +32,10 @@ interface Claim {
   readonly queue: string;
   readonly token: number;
   readonly member: string;
+  /** Infinity for a remote client, whose revision is unknown. */
   readonly revision: number;
+  /** The claim is checked once the ledger has reached this revision. */
+  readonly dueAt: number;
 }
 
 /**
@@ -87,7 +90,10 @@ export class QueueLedger {
     const { member, revision } = app;
     const grant: Grant = { queue, held, token: held.token, share, member };
     this.#world.note(`${member.name} holds ${queue} ${held.token}`);
-    this.#claims.push({ queue, token: held.token, member: member.name, revision });
+    // A remote client may hear of a grant before the ledger does, but not before its member has applied it.
+    const applied = this.#world.alive.map((each) => each.applied?.revision ?? 0).filter(Number.isFinite);
+    const dueAt = revision === Infinity ? Math.max(held.token, ...applied) : revision;
+    this.#claims.push({ queue, token: held.token, member: member.name, revision, dueAt });
     this.#settleClaims();
     const grants = this.#grants.get(queue) ?? new Set();
     this.#grants.set(queue, grants);
@@ -243,7 +249,7 @@ export class QueueLedger {
 
   /** Each client that was told that it holds must have held at a revision that its process knew. */
   #settleClaims(): void {
-    const due = this.#claims.filter(({ revision }) => revision <= this.#revision || revision === Infinity);
+    const due = this.#claims.filter(({ dueAt }) => dueAt <= this.#revision);
     if (due.length === 0) return;
     this.#claims = this.#claims.filter((claim) => !due.includes(claim));
     for (const { queue, token, member, revision } of due) {
