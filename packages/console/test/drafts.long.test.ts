@@ -13,7 +13,9 @@ async function addItem() {
   const { createConsole } = (await import(/* @vite-ignore */ built)) as typeof Console;
   const peer = await openMember();
   const browser = await launch();
-  onTestFinished(async () => void (await Promise.all([browser.close(), peer.close()])));
+  onTestFinished(async () => {
+    await Promise.all([browser.close(), peer.close()]);
+  });
   const tab = await Tab.open(browser, `${await listen(createConsole(peer, { config: { cipher } }))}/`);
   await tab.signIn('admin', secrets.admin);
   await tab.go('config?namespace=pay');
