@@ -4,9 +4,17 @@ import { HttpError } from '../http/http-error.js';
 import { securityHeaders } from '../http/responses.js';
 import type { Call } from './call.js';
 
+/** A download without progress for this long is ended. */
+const defaultStallMs = 60_000;
+
 /** Streams backups, one at a time, because each holds a view of the store. */
 export class BackupDownload {
+  readonly #stallMs: number;
   #running = false;
+
+  constructor(stallMs: number = defaultStallMs) {
+    this.#stallMs = stallMs;
+  }
 
   /** @throws HttpError, CoterieError */
   async send(response: ServerResponse, { peer, user, recorder }: Call): Promise<void> {
@@ -27,6 +35,7 @@ export class BackupDownload {
     });
     const disconnected = new AbortController();
     response.once('close', () => disconnected.abort());
+    response.setTimeout(this.#stallMs, () => response.destroy());
     this.#running = true;
     try {
       // Without a quorum, the local state is the best backup that exists.
