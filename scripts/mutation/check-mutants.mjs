@@ -1,5 +1,3 @@
-// `npm run sim -- --mutants [--only NAME[,NAME]] [--fresh N] [--seeds N] [--seed S] [--jobs J]`
-//
 // Puts one deliberate bug after the other into the simulated stack and shows by which seed, and by which check, each is
 // found: first the one that is recorded for it, then N fresh ones, and where none of these finds it, others up to
 // --seeds. The first that finds it counts only if nothing is wrong in its world without the mutant. One that hangs
@@ -15,23 +13,55 @@ const worldFile = fileURLToPath(new URL('mutant-world.mjs', import.meta.url));
 /** A seed that takes longer hangs. */
 const timeout = 120_000;
 
-const { values } = parseArgs({
-  options: {
-    mutants: { type: 'boolean', default: true },
-    only: { type: 'string', default: mutants.map(({ name }) => name).join() },
-    fresh: { type: 'string', default: '0' },
-    seeds: { type: 'string', default: '100' },
-    seed: { type: 'string', default: String(Date.now() % 1e9) },
-    jobs: { type: 'string', default: '2' },
-  },
-});
+const usage = `Usage: npm run sim -- --mutants [options]
+
+Injects deliberate bugs that the simulator must find. See docs/simulator.md.
+
+  --only NAME[,NAME]   run only these mutants (default: all)
+  --fresh N            also try N new seeds per mutant and report how many find it (default: 0)
+  --seeds N            most seeds to try if the recorded one does not find a mutant (default: 100)
+  --seed S             first new seed (default: from the clock)
+  --jobs J             number of processes (default: 2)
+  -h, --help           print this text`;
+
+/** @param {string} reason @returns {never} */
+function refuse(reason) {
+  console.error(`sim: ${reason} (see npm run sim -- --mutants --help)`);
+  process.exit(2);
+}
+
+function readOptions() {
+  try {
+    return parseArgs({
+      options: {
+        mutants: { type: 'boolean', default: true },
+        only: { type: 'string', default: mutants.map(({ name }) => name).join() },
+        fresh: { type: 'string', default: '0' },
+        seeds: { type: 'string', default: '100' },
+        seed: { type: 'string', default: String(Date.now() % 1e9) },
+        jobs: { type: 'string', default: '2' },
+        help: { type: 'boolean', short: 'h', default: false },
+      },
+    }).values;
+  } catch (error) {
+    return refuse(/** @type {Error} */ (error).message.replace(/\n.*/s, ''));
+  }
+}
+
+const values = readOptions();
+if (values.help) {
+  console.log(usage);
+  process.exit(0);
+}
 
 /** @param {'fresh' | 'seeds' | 'seed' | 'jobs'} name @returns {number} */
-function count(name) {
+function count(name, least = 0) {
   const value = Number(values[name]);
-  if (Number.isSafeInteger(value) && value >= 0) return value;
-  throw new Error(`--${name} takes a whole number, not '${values[name]}'`);
+  if (Number.isSafeInteger(value) && value >= least) return value;
+  return refuse(`--${name} takes a whole number of at least ${least}, not '${values[name]}'`);
 }
+
+const [first, fresh, seeds, jobs] = [count('seed'), count('fresh'), count('seeds'), count('jobs', 1)];
 
 /**
  * @param {Mutant} mutant
@@ -55,7 +85,6 @@ const checkOf = (problem) => problem.replace(/^at \S+ s: /, '').replace(/^(.{1,4
 
 /** @param {Mutant} mutant @returns {Promise<{ found: boolean, text: string }>} */
 async function look(mutant) {
-  const [first, fresh] = [count('seed'), count('fresh')];
   /** @type {{ seed: number, problem: string }[]} */
   const findings = [];
   const tryOut = async (/** @type {number} */ seed) => {
@@ -69,7 +98,7 @@ async function look(mutant) {
   const known = findings.length;
   for (let i = 0; i < fresh; i++) await tryOut(first + i);
   const rate = fresh > 0 ? `; ${findings.length - known} of ${fresh} fresh seeds from ${first}` : '';
-  for (let i = fresh; findings.length === 0 && i < count('seeds'); i++) await tryOut(first + i);
+  for (let i = fresh; findings.length === 0 && i < seeds; i++) await tryOut(first + i);
   const [finding] = findings;
   if (finding === undefined) return { found: false, text: `by no seed from ${first} on${rate}` };
   return { found: true, text: `seed ${finding.seed}: ${checkOf(finding.problem)}${rate}${moved}` };
@@ -77,7 +106,7 @@ async function look(mutant) {
 
 const names = values.only.split(',');
 const unknown = names.filter((name) => !mutants.some((mutant) => mutant.name === name));
-if (unknown.length > 0) throw new Error(`there is no mutant ${unknown.join(', ')}`);
+if (unknown.length > 0) refuse(`there is no mutant ${unknown.join(', ')}`);
 const chosen = mutants.filter(({ name }) => names.includes(name));
 const waiting = [...chosen];
 let survivors = 0;
@@ -88,6 +117,6 @@ async function work() {
     console.log(`${found ? 'found   ' : 'SURVIVES'} ${mutant.name.padEnd(32)} ${text}`);
   }
 }
-await Promise.all(Array.from({ length: count('jobs') }, work));
+await Promise.all(Array.from({ length: jobs }, work));
 console.log(`${chosen.length} mutants, ${survivors} not found; ${Math.round(performance.now() / 1000)} s`);
 process.exitCode = survivors === 0 ? 0 : 1;

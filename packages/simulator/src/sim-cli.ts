@@ -5,35 +5,46 @@ import type { SimReport } from './sim-report.js';
 import { SimSummary } from './sim-summary.js';
 import type { SimTask } from './sim-worker.js';
 
-/**
- * `npm run sim -- [--world W] [--seeds N] [--seed S] [--minutes M | --seconds S] [--recipes] [--no-config]
- * [--jobs J] [--twice]`
- */
-const { values } = parseArgs({
-  options: {
-    /** `static` has a fixed member list. In `membership`, members join and leave. */
-    world: { type: 'string', default: 'static' },
-    /** How many seeds; with `--seed` alone it is one. */
-    seeds: { type: 'string' },
-    /** The first one. Left out: by chance. */
-    seed: { type: 'string' },
-    /** Simulated minutes of faults, the mean over many seeds. */
-    minutes: { type: 'string' },
-    /** Instead: simulated seconds of faults, the same for every seed. */
-    seconds: { type: 'string' },
-    /** In every world some clients use locks, elections, barriers and jobs. */
-    recipes: { type: 'boolean', default: false },
-    /** Leaves out the live configuration workload. */
-    'no-config': { type: 'boolean', default: false },
-    /** Every world is drawn from its seed. This is so in any case; who likes may say it. */
-    swarm: { type: 'boolean', default: true },
-    /** Processes. Left out: one a core. */
-    jobs: { type: 'string' },
-    /** Runs every seed twice and compares the event hashes; without it one in twenty. */
-    twice: { type: 'boolean', default: false },
-  },
-});
+const usage = `Usage: npm run sim -- [options]
 
+Runs clusters under faults in virtual time. See docs/simulator.md.
+
+  --world W     static (default) has a fixed member list; in membership, members join and leave
+  --seeds N     number of seeds (default: 20, or 1 with --seed)
+  --seed S      first seed (default: from the clock)
+  --minutes M   mean simulated minutes of faults per seed (default: 4, or 1 with --world membership)
+  --seconds S   exact simulated seconds of faults per seed, instead of --minutes
+  --recipes     add clients that use the recipes
+  --no-config   leave out the live configuration workload
+  --jobs J      number of processes (default: one per core)
+  --twice       run every seed twice and compare event hashes (default: one seed in twenty)
+  --mutants     test the simulator with deliberate bugs; see --mutants --help
+  -h, --help    print this text`;
+
+function readOptions() {
+  try {
+    return parseArgs({
+      options: {
+        world: { type: 'string', default: 'static' },
+        seeds: { type: 'string' },
+        seed: { type: 'string' },
+        minutes: { type: 'string' },
+        seconds: { type: 'string' },
+        recipes: { type: 'boolean', default: false },
+        'no-config': { type: 'boolean', default: false },
+        /** Accepted and ignored: every world is drawn from its seed. */
+        swarm: { type: 'boolean', default: true },
+        jobs: { type: 'string' },
+        twice: { type: 'boolean', default: false },
+        help: { type: 'boolean', short: 'h', default: false },
+      },
+    }).values;
+  } catch (error) {
+    return refuse((error as Error).message.split('\n')[0]!);
+  }
+}
+
+const values = readOptions();
 const defaultSeeds = 20;
 /** One seed in so many is run twice. */
 const repeatEvery = 20;
@@ -48,6 +59,10 @@ const worlds = membership
   : `${length}${values.recipes ? ' --recipes' : ''}${values['no-config'] ? ' --no-config' : ''}`;
 
 async function main(): Promise<number> {
+  if (values.help) {
+    say(usage);
+    return 0;
+  }
   if (!membership && values.world !== 'static') refuse(`--world must be static or membership, not '${values.world}'`);
   if (membership && values.recipes) refuse('--recipes is not available with --world membership');
   const workloads = membership ? { membership: {} } : { recipes: values.recipes, config: !values['no-config'] };
@@ -108,7 +123,7 @@ function positive(name: string, text: string): number {
 }
 
 function refuse(reason: string): never {
-  say(reason);
+  process.stderr.write(`sim: ${reason} (see npm run sim -- --help)\n`);
   process.exit(2);
 }
 
