@@ -23,6 +23,9 @@ const (
 	timeout       = 10 * time.Second
 )
 
+// etcd commits to its backend every 100 ms.
+const backendCommitWait = 250 * time.Millisecond
+
 var errDropped = errors.New("dropped: too many in flight")
 
 // options are the LoadOptions of src/load/worker-messages.ts.
@@ -83,11 +86,30 @@ func inParallel(count int, step func(int) error) error {
 	return nil
 }
 
+// resetReadBuffer keeps earlier writes from slowing the reads that follow. etcd 3.4 copies its whole buffer of recent
+// writes for every read, unused capacity included. A burst of writes grows that buffer, and only a backend commit
+// without any key releases it. Granting a lease causes such a commit.
+func resetReadBuffer(ctx context.Context, client *clientv3.Client) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	time.Sleep(backendCommitWait)
+	lease, err := client.Grant(ctx, leaseTTLSeconds)
+	if err != nil {
+		return err
+	}
+	_, err = client.Revoke(ctx, lease.ID)
+	time.Sleep(backendCommitWait)
+	return err
+}
+
 // startLoad runs closed loops, or one open loop, until stop is called.
 func startLoad(client *clientv3.Client, o options, s *stats) (stop func(), err error) {
 	// One context for all calls: a deadline per call would cost a timer and a header.
 	ctx, cancel := context.WithCancel(context.Background())
 	operate, err := prepare(ctx, client, o)
+	if err == nil && reads(o.Workload) {
+		err = resetReadBuffer(ctx, client)
+	}
 	if err != nil {
 		cancel()
 		return nil, err

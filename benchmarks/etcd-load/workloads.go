@@ -29,6 +29,14 @@ var errResult = errors.New("wrong result")
 
 type operation func(key, value string) error
 
+func reads(workload string) bool {
+	switch workload {
+	case "get", "get-serializable", "range", "mixed", "cas", "cas-hot":
+		return true
+	}
+	return false
+}
+
 // prepare sets up a workload. Its watches and streams end with ctx.
 func prepare(ctx context.Context, client *clientv3.Client, o options) (operation, error) {
 	put := func(key, value string) error {

@@ -13,7 +13,7 @@ import { cells, groupsOf, supports, type ClusterCell } from './cases.js';
 
 const seconds = { short: 1.5, long: 5, overview: 3, quick: 0.5 };
 const warmUpMs = 500;
-/** The first row on a new Coterie cluster waits longer, while V8 compiles the hot paths. */
+/** The first row on a new cluster waits longer, while the store absorbs the initial keys and V8 compiles hot paths. */
 const firstWarmUpMs = 4_000;
 /** A user's cluster gets a smaller data set. */
 const targetKeysMax = 10_000;
@@ -164,7 +164,7 @@ class ClusterRun {
     const { quick, seconds: asked } = this.#options;
     const usual = long && system !== floor ? seconds.long : this.#shortSeconds;
     const ms = 1000 * (asked ?? (quick ? seconds.quick : usual));
-    const cold = first && system !== etcdGo && system !== floor;
+    const cold = first && system !== floor;
     // Very short rows only show that a case works.
     return {
       warmUpMs: ms < 1000 ? Math.min(ms, warmUpMs) : cold ? firstWarmUpMs : warmUpMs,
