@@ -29,6 +29,8 @@ const blockRecordsMax = 12;
 const misdirected = 'write misdirected';
 const misdirect: DiskStrike = { kind: 'misdirect' };
 
+/** How often a strike that is due is tried again. The atlas allows damage only in short, calm intervals. */
+const retryMs = 25;
 /** A write that was to be misdirected and has not come by then is left alone. */
 const waitMs = 20_000;
 /** Syncs of the log after which the records behind a gap tell of it: one that covers it, one of what came later. */
@@ -53,6 +55,8 @@ export class DiskDamageFaults extends FaultFamily {
   ];
   readonly #repair: DiskRepair;
   readonly #waiting = new Map<Plan, { readonly machine: SimMachine; readonly id: NodeId | undefined }>();
+  /** Whether a strike is waiting for the atlas to allow it. */
+  #due = false;
 
   constructor(world: SimWorld, random: SeededRandom, untilMs: number) {
     super(world, random, untilMs);
@@ -64,7 +68,9 @@ export class DiskDamageFaults extends FaultFamily {
     const random = this.random;
     const everyMs = random.pick([0, 0, 8000, 20_000, 60_000]);
     if (everyMs === 0) return;
-    this.strikes(everyMs, () => this.#strike());
+    this.strikes(everyMs, () => {
+      if (!this.#due) this.#strikeWhenAllowed();
+    });
     this.strikes(exportsEveryMs, () => this.#flipInSnapshot());
     for (const machine of this.world.machines.values()) machine.misread = (bits) => this.#flipInRead(bits);
   }
@@ -85,17 +91,22 @@ export class DiskDamageFaults extends FaultFamily {
     this.#repair.finish(this.world.names);
   }
 
-  #strike(): void {
-    if (this.core !== undefined) return;
+  #strikeWhenAllowed(): void {
+    if (this.stopped || this.core !== undefined || this.world.time.now >= this.untilMs) return;
     const candidates = this.world.alive.filter((member) => this.world.atlas.mayLose(member));
-    if (candidates.length === 0) return;
-    const member = this.random.pick(candidates);
+    this.#due = candidates.length === 0 || !this.#strike(this.random.pick(candidates));
+    if (this.#due) this.world.time.schedule(retryMs, () => this.#strikeWhenAllowed());
+  }
+
+  /** @returns false if the member has no data of the drawn kind yet */
+  #strike(member: SimMember): boolean {
     const kind = this.random.nextInt(files.length + 4);
     if (kind < files.length) this.#flipInFile(member, files[kind]!);
     else if (kind === files.length) this.#flipInHead(member);
     else if (kind === files.length + 1) this.#flipInStore(member);
     else if (kind === files.length + 2) this.#damageBlock(member);
     else this.#misdirectLater(member);
+    return !this.world.atlas.mayLose(member);
   }
 
   #flipInFile(member: SimMember, { count, of }: (typeof files)[number]): void {

@@ -8,12 +8,22 @@ const starting: ReadonlySet<string> = new Set(failpoints.starting);
 const snapshots: ReadonlySet<string> = new Set(failpoints.snapshots);
 const often: ReadonlySet<string> = new Set(failpoints.running);
 
-/** A plan for a snapshot may wait beside another one: it would keep every other from its machine. */
-const keyOf = (name: string, point: string): string => (snapshots.has(point) ? `${name} snapshot` : name);
+/** Points that are reached only at a checkpoint, a segment change, a membership change or a rebuild. */
+const rare: ReadonlySet<string> = new Set([
+  ...['member.identity', 'wal.mkdir', 'wal.open', 'wal.unlink', 'segment.open', 'kv.write', 'raft.conf'],
+  ...['current.write', 'current.close', 'current.rename', 'current.syncDirectory'],
+  ...['history.datasync', 'history.unlink', 'history.syncDirectory'],
+]);
 
-/** A point that has not been reached by then is given up: another one has its turn. A snapshot may take its time. */
+/** Plans that wait long have their own slots, so that they do not block the other plans for their machine. */
+function keyOf(name: string, point: string): string {
+  if (rare.has(point)) return `${name} ${point}`;
+  return snapshots.has(point) ? `${name} snapshot` : name;
+}
+
+/** A plan whose point is not reached within this time is cancelled. Snapshots and rare points get the longer time. */
 const waitMs = 5000;
-const snapshotWaitMs = 60_000;
+const longWaitMs = 60_000;
 
 /** How long after its death a process is started again, at the most; one drawn. */
 const bootWithinMs = [100, 3000];
@@ -73,7 +83,7 @@ export class FailpointFaults extends FaultFamily {
   #plan(name: string, point: string): void {
     const key = keyOf(name, point);
     const how = this.random.chance(0.6) ? 'power' : 'kill';
-    const skip = this.random.pick(often.has(point) ? [0, 0, 1, 4, 20] : [0, 0, 0, 1]);
+    const skip = rare.has(point) ? 0 : this.random.pick(often.has(point) ? [0, 0, 1, 4, 20] : [0, 0, 0, 1]);
     const struck = (): void => {
       this.world.counts.add(failpointCount(point));
       this.world.die(name, how);
@@ -84,7 +94,7 @@ export class FailpointFaults extends FaultFamily {
     const plan: Plan = { point, skip, strike: { kind: 'stop', when, struck }, fired };
     this.#waiting.set(key, plan);
     this.#machine(name).plannedFaults.plan(plan);
-    this.world.time.schedule(snapshots.has(point) ? snapshotWaitMs : waitMs, () => {
+    this.world.time.schedule(snapshots.has(point) || rare.has(point) ? longWaitMs : waitMs, () => {
       if (this.#machine(name).plannedFaults.cancel(plan)) this.#waiting.delete(key);
     });
   }

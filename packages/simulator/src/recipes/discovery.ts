@@ -1,6 +1,6 @@
-import { CoterieError } from '@coterie/errors';
 import type { SeededRandom } from '@coterie/raft/testing';
-import type { Registration, Service } from '@coterie/recipes';
+import type { Registration } from '@coterie/recipes';
+import { checkedPick, lagMs, type Numbered } from './checked-pick.js';
 import { InstanceLedger, type ShownInstance } from './instance-ledger.js';
 import type { RecipeContext, RecipeUse } from './recipe-context.js';
 import type { RecipeProcess } from './recipe-process.js';
@@ -9,15 +9,7 @@ const names = ['payments', 'payments/eu'];
 const stagesMax = 4;
 const picksMax = 6;
 const longestLookMs = 5000;
-/** What a process has applied, who picks there knows so soon. */
-const lagMs = 50;
 const pollMs = 100;
-/** Counted from when a renewal was sent, a session lives at least for this share of its time to live. */
-const certainShare = 0.9;
-
-interface Numbered {
-  readonly nth: number;
-}
 
 /** Instances that come, fail their checks, are taken out, drained or lost with their process; and who picks them. */
 export class Discovery implements RecipeUse {
@@ -95,41 +87,8 @@ export class Discovery implements RecipeUse {
       const since = app.revision;
       await this.#context.pass(app, random);
       await app.rest(lagMs);
-      this.#pickNow(app, name, service, since);
+      checkedPick(this.#context, this.#ledgers.get(name)!, app, service, since);
     }
-  }
-
-  /** What is picked was there, and was to be picked, at some moment of the short time since. */
-  #pickNow(app: RecipeProcess, name: string, service: Service<Numbered>, since: number): void {
-    const { staleMs } = service;
-    const ledger = this.#ledgers.get(name)!;
-    let picked;
-    try {
-      picked = service.pick();
-    } catch (error) {
-      if (!(error instanceof CoterieError && error.code === 'ERR_NO_INSTANCE')) throw error;
-      this.#context.count('no instance to pick');
-      return;
-    }
-    using pick = picked;
-    const { nth } = pick.instance.meta;
-    const who = `${app.member.name} picks ${nth} of ${name}`;
-    this.#context.count(pick.panic ? 'instance picked in a panic' : 'instance picked');
-    if (ledger.isDrained(nth) && staleMs < certainShare * app.ttlMs)
-      this.#context.report(`drained: ${who}, which has left, ${staleMs} ms after it has heard of the cluster`);
-    if (since === Infinity) return;
-    const { panic } = pick;
-    this.#context.whenKnown(app, (until) => {
-      const statuses = new Set(ledger.statusesSince(nth, since));
-      if (panic) {
-        // Whoever went without a word may only seem to be gone.
-        const last = ledger.lastStatus(nth, until);
-        if (last !== undefined) statuses.add(last);
-        if (statuses.has('critical')) return;
-      }
-      if (statuses.has('passing') || statuses.has('warning')) return;
-      this.#context.report(`discovery: ${who}, which since ${since} was ${[...statuses].join(', ') || 'not there'}`);
-    });
   }
 
   /** Each view is a state that was, and no earlier one comes after a later one. */

@@ -24,6 +24,7 @@ interface State {
 
 /** Instances of one service in the committed history, by the numbers that registrations have in it. */
 export class InstanceLedger {
+  readonly service: string;
   readonly #prefix: string;
   readonly #states: State[] = [{ revision: 0, instances: new Map(), text: '' }];
   /** Registrations that have left the store at some time. */
@@ -32,6 +33,7 @@ export class InstanceLedger {
   readonly #drained = new Set<number>();
 
   constructor(world: SimWorld, service: string) {
+    this.service = service;
     this.#prefix = `~recipes/service/${encodeURIComponent(service)}/`;
     world.onRevision((revision, events) => this.#shown(revision, events));
   }

@@ -10,6 +10,7 @@ export const recipeNames = [
   'cron',
   'singleton',
   'registry',
+  'registry outage',
   'deletion',
   'cache',
   'rate limiter',

@@ -17,6 +17,7 @@ import { queueAt } from './queue-rules.js';
 import { RateLimiters } from './rate-limiters.js';
 import { RecipeContext, type RecipeUse, type RecipeUseClass } from './recipe-context.js';
 import { RecipeProcess } from './recipe-process.js';
+import { RegistryOutages } from './registry-outages.js';
 import { ReadWriteLocks } from './rw-locks.js';
 import { Semaphores } from './semaphores.js';
 import { Services } from './services.js';
@@ -33,6 +34,7 @@ const uses: readonly RecipeUseClass[] = [
   Jobs,
   Services,
   Discovery,
+  RegistryOutages,
   Deletions,
   Caches,
   RateLimiters,
