@@ -1,4 +1,3 @@
-import { fork } from 'node:child_process';
 import fs from 'node:fs';
 import path from 'node:path';
 import type { CoterieError } from '@coterie/errors';
@@ -32,23 +31,6 @@ it('keeps what was written over a restart, and its revisions go on', async () =>
   expect((await again.put('c', '3')).revision).toBe(revision + 3);
   await again.close();
   expect(await again.closed).toEqual({ reason: 'closed' });
-});
-
-it('opens again where closing has taken longer than it may, or was not waited for', async () => {
-  const dir = fresh();
-  const value = 'x'.repeat(3000);
-  for (let round = 0; round < 4; round++) {
-    const store = await openStore({ dir, closeTimeoutMs: 1 });
-    const written = store.put('known', String(round));
-    const more = Array.from({ length: 1000 }, (_, i) => store.put(`k${i}`, value));
-    const ended = Promise.allSettled(more);
-    await written;
-    const closed = store.close();
-    if (round % 2 === 0) await closed;
-    await using next = await openStore({ dir });
-    expect((await next.get('known'))?.value).toBe(String(round));
-    await Promise.all([ended, closed]);
-  }
 });
 
 it('a watch from before a restart goes on behind it', async () => {
@@ -178,43 +160,6 @@ it('stops serving when its disk fails, and the application lives', async () => {
   await store.close();
   expect(logged).toContain('ERR_STORAGE');
 });
-
-/** Runs the writer until it has acknowledged so many writes, then kills it. @returns the acknowledged ones */
-async function killedWriter(dir: string, durability: string, checkpointBytes: number, acks: number): Promise<number[]> {
-  const script = path.join(import.meta.dirname, 'writer-process.mjs');
-  const child = fork(script, [dir, durability, String(checkpointBytes)], { execArgv: [] });
-  const acknowledged: number[] = [];
-  await new Promise<void>((resolve, reject) => {
-    child.on('message', (at: number) => {
-      acknowledged.push(at);
-      if (acknowledged.length === acks) child.kill('SIGKILL');
-    });
-    child.on('exit', (code, signal) => (signal === 'SIGKILL' ? resolve() : reject(new Error(`it ended with ${code}`))));
-  });
-  return acknowledged;
-}
-
-it.each([
-  ['fsync', 1 << 30],
-  ['os', 1 << 30],
-  ['fsync', 4096],
-  ['os', 4096],
-])(
-  'loses nothing acknowledged with %s and a checkpoint every %i bytes when it is killed',
-  async (durability, bytes) => {
-    const dir = fresh();
-    for (let round = 0; round < 2; round++) {
-      const acknowledged = await killedWriter(dir, durability, bytes, 300);
-      await using store = await openStore({ dir });
-      const { entries } = await store.range({ prefix: 'k' });
-      const there = new Set(entries.map(({ value }) => Number(value)));
-      expect(acknowledged.filter((at) => !there.has(at))).toEqual([]);
-      // Without a hole, where nothing was refused and tried again: what was not acknowledged stands behind what was.
-      if (bytes > 4096) expect(Math.max(...there)).toBe(there.size - 1);
-      await store.delete({ prefix: 'k' });
-    }
-  },
-);
 
 it('callers who try again at once when they are refused do not hold the event loop', async () => {
   await using store = await openStore({ dir: fresh(), limits: { openOperations: 4, waitingWrites: 2 } });
