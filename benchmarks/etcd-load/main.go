@@ -39,6 +39,7 @@ func (w *worker) handle(r request) (result interface{}, err error) {
 		if w.stop != nil {
 			w.stop()
 			w.stop = nil
+			result = w.stats.mark()["errors"]
 		}
 	case "progress":
 		result = w.stats.progress()

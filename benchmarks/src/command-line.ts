@@ -114,14 +114,21 @@ function minutesOf(given: string | undefined, cases: ReadonlySet<string> | undef
 }
 
 /** @throws Error when a suite would measure nothing of what is named, or its figures could not be written at the end */
-export function checkBefore({ cases, systems, json, html }: CommandLine, name: string, suite: Suite): void {
+export function checkBefore({ cases, systems, json, html, data }: CommandLine, name: string, suite: Suite): void {
   checkNames(`the suite ${name}`, 'case', cases, suite.cases);
   checkNames(`the suite ${name}`, 'system', systems, suite.systems);
   if (json !== undefined) checkWritable('--json', json);
   if (html !== undefined) checkWritable('--html', html);
+  if (json !== undefined && html !== undefined && path.resolve(json) === path.resolve(html)) {
+    throw new Error('--json and --html name the same file');
+  }
+  if (data !== undefined && !(fs.existsSync(data) && fs.statSync(data).isDirectory())) {
+    throw new Error(`--data must name an existing folder, not "${data}"`);
+  }
 }
 
 function checkWritable(option: string, file: string): void {
+  if (file === '' || file.endsWith(path.sep)) throw new Error(`${option} needs a file name`);
   try {
     const folder = path.dirname(file);
     if (!fs.statSync(folder).isDirectory()) throw new Error(`${folder} is no folder`);

@@ -3,11 +3,16 @@ const oneInterruptionMs = 1000;
 /** As shells have it for a program that Ctrl-C ended. */
 const interruptedCode = 130;
 
-/** Fires on Ctrl-C, for an orderly end; a second one, later, ends the process at once. */
+/** Ctrl-C, `kill` and a closed terminal. */
+export const interruptingSignals = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
+
+/** Fires on the first of these signals, for an orderly end. A later one ends the process at once. */
 export function interruption(): AbortSignal {
   const interrupted = new AbortController();
   let at = 0;
-  for (const name of ['SIGINT', 'SIGTERM'] as const) {
+  // Writes to a closed terminal or pipe fail, which must not stop the cleanup.
+  for (const stream of [process.stdout, process.stderr]) stream.on('error', () => undefined);
+  for (const name of interruptingSignals) {
     process.on(name, () => {
       if (!interrupted.signal.aborted) {
         at = performance.now();

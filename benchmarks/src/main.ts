@@ -107,10 +107,13 @@ async function main(args: readonly string[]): Promise<number> {
   if (job === undefined) return 2;
   const { suites: names, json, html, data = os.tmpdir(), ...asked } = job.asked;
   const folder = fs.mkdtempSync(path.join(data, 'coterie-bench-'));
+  // On exit, because a second Ctrl-C skips all `finally` blocks.
+  process.once('exit', () => fs.rmSync(folder, { recursive: true, force: true, maxRetries: 5, retryDelay: 100 }));
   const signal = interruption();
   try {
     const about = { suite: names.join(), at: new Date().toISOString(), quick: asked.quick, machine: describeMachine() };
-    console.log(Object.values(about.machine).join(', '));
+    const { cpu, cores, memoryGiB, platform, node } = about.machine;
+    console.log(`${cpu}, ${cores} cores, ${memoryGiB} GiB, ${platform}, Node ${node}`);
     const output: string[] = [];
     const print = (line: string): void => {
       output.push(line);
@@ -126,12 +129,10 @@ async function main(args: readonly string[]): Promise<number> {
     };
     if (json !== undefined) fs.writeFileSync(json, `${JSON.stringify(run, undefined, 2)}\n`);
     if (html !== undefined) fs.writeFileSync(html, (await import('./report/html.js')).htmlReport(run, output));
-    return (run.failures ?? []).length === 0 ? 0 : 1;
+    return (run.failures ?? []).length === 0 && run.leftover === undefined ? 0 : 1;
   } catch (error) {
     // Whatever an interruption breaks first, it is not the cause.
     throw signal.aborted ? signal.reason : error;
-  } finally {
-    fs.rmSync(folder, { recursive: true, force: true, maxRetries: 5, retryDelay: 100 });
   }
 }
 
@@ -140,6 +141,8 @@ try {
 } catch (error) {
   // These come from the cluster of `--urls`, where a stack trace would not help.
   if (error instanceof CoterieError) console.error(`${error.code}: ${error.message}`);
+  // A plain Error is a message for the user. Other classes point to a bug.
+  else if (error instanceof Error && error.constructor === Error) console.error(error.message);
   else console.error(error instanceof Error ? (error.stack ?? error.message) : error);
   process.exitCode = 1;
 }

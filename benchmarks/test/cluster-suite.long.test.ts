@@ -1,13 +1,15 @@
-import { spawn } from 'node:child_process';
+import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { freePorts } from '@coterie/examples/free-ports';
 import { openPeer, type Peer } from 'coterie';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { cells } from '../src/cluster/cases.js';
+import type { Run } from '../src/report/run.js';
 import type { Row } from '../src/row.js';
 import { canRun } from '../src/systems/server-process.js';
 
@@ -36,21 +38,28 @@ afterAll(async () => {
   fs.rmSync(folder, { recursive: true });
 });
 
-/** @param interruptAt sends SIGINT once the output contains this */
-async function bench(args: readonly string[], interruptAt?: string) {
-  const json = path.join(folder, 'run.json');
-  const child = spawn(process.execPath, [main, ...args, '--repeat', '1', '--seconds', '0.1', '--json', json], {
+/** Runs the benchmark in its own process group. Once `when` is true, calls `act`. */
+async function bench(
+  args: readonly string[],
+  during?: { when(): Promise<boolean>; act(child: ChildProcess): unknown },
+) {
+  const data = fs.mkdtempSync(path.join(folder, 'data-'));
+  const json = `${data}.json`;
+  const common = ['--repeat', '1', '--seconds', '0.1', '--json', json, '--data', data];
+  const child = spawn(process.execPath, [main, ...common, ...args], {
     env: { ...process.env, COTERIE_SECRET: secret },
+    detached: true,
   });
+  const closed = once(child, 'close');
   let output = '';
-  for (const stream of [child.stdout, child.stderr]) {
-    stream.on('data', (chunk: Buffer) => {
-      output += chunk.toString();
-      if (interruptAt !== undefined && !child.killed && output.includes(interruptAt)) child.kill('SIGINT');
-    });
+  for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk: Buffer) => (output += chunk.toString()));
+  if (during !== undefined) {
+    while (child.exitCode === null && !(await during.when())) await sleep(20);
+    await during.act(child);
   }
-  const [code] = (await once(child, 'close')) as [number];
-  const rows = code === 0 ? (JSON.parse(fs.readFileSync(json, 'utf8')) as { rows: Row[] }).rows : [];
+  const [code] = (await closed) as [number];
+  expect(fs.readdirSync(data)).toEqual([]);
+  const rows = fs.existsSync(json) ? ((JSON.parse(fs.readFileSync(json, 'utf8')) as Run).rows as Row[]) : [];
   const causes = rows.flatMap(({ errorCodes = {} }) => Object.keys(errorCodes));
   // A slow machine does not sustain the open loops.
   return { code, output, rows, errors: causes.filter((cause) => !cause.startsWith('dropped')) };
@@ -70,11 +79,35 @@ describe('the benchmark of a running cluster', { timeout }, () => {
     await expectCleanCluster();
   });
 
-  it('cleans up after an interruption', async () => {
-    const { code, output } = await bench([...target, '--prefix', 'app/'], '[1/');
+  it.each(['SIGINT', 'SIGHUP'])('cleans up after a terminal sends %s to all its processes', async (signal) => {
+    const args = ['cluster', ...target, '--prefix', 'app/', '--cases', 'keep-alive', '--seconds', '60'];
+    const { code, output } = await bench(args, {
+      when: async () => (await peer.leases()).length > 0,
+      act: (child) => process.kill(-child.pid!, signal),
+    });
     expect(code).toBe(1);
-    expect(output).toContain('interrupted by SIGINT');
+    expect(output).toContain(`interrupted by ${signal}`);
+    expect(output).not.toContain('    at ');
     await expectCleanCluster();
+  });
+
+  it('counts calls that fail after their row, and saves the results if the cluster is gone', async () => {
+    const [port = 0] = await freePorts(1);
+    const url = `ws://127.0.0.1:${port}`;
+    const doomed = await openPeer({
+      ...{ name: 'a', dataDir: path.join(folder, 'doomed'), listen: { port, host: '127.0.0.1' } },
+      cluster: { id: 'doomed', peers: { a: url }, secret },
+    });
+    onTestFinished(() => doomed.close());
+    const args = ['--urls', url, '--cluster', 'doomed', '--cases', 'put', '--clients', '4', '--seconds', '0.9'];
+    const { code, output, rows } = await bench(args, {
+      // Loading the keys takes about 100 revisions.
+      when: async () => (await doomed.range({ all: true }, { limit: 1 })).revision > 110,
+      act: () => doomed.close(),
+    });
+    expect(code).toBe(1);
+    expect(rows[0]?.errors).toBeGreaterThan(0);
+    expect(output).toContain('coterie del --prefix coterie-bench-');
   });
 
   it('stops before any load if the client may not write there', async () => {

@@ -77,5 +77,13 @@ describe('the command line of the benchmarks', () => {
     expect(() => check('--json', path.join(folder, 'missing', 'figures.json'))).toThrow('cannot be written');
     expect(() => check('--html', folder)).toThrow('--html');
     expect(() => check('--json', folder)).toThrow('it is a folder');
+    expect(() => check('--json', '')).toThrow('needs a file name');
+    expect(() => check('--html', `${file}/`)).toThrow('needs a file name');
+    expect(() => check('--json', file, '--html', path.relative('.', file))).toThrow('the same file');
+  });
+
+  it('refuses a data folder that does not exist', () => {
+    expect(() => check('--data', folder)).not.toThrow();
+    expect(() => check('--data', path.join(folder, 'missing'))).toThrow('--data');
   });
 });

@@ -45,8 +45,10 @@ export async function measureRow(
   const note = await untilDone((await running.members?.()) ?? all, loaders, before, pace, signal);
   const after = await running.mark();
   if (cell.burn !== undefined) await all[0]!.call({ type: 'relax' });
-  await Promise.all(loaders.map((worker) => worker.call({ type: 'unload' })));
-  return toRow(system, cell, loaders.length, before, after, note);
+  // A call's timeout is longer than most rows, so a call that hangs fails only now.
+  const late = await Promise.all(loaders.map((worker) => worker.call<Mark['errors'] | null>({ type: 'unload' })));
+  const marks = after.loaders.map((mark, i) => ({ ...mark, errors: sumOfCodes([mark.errors, late[i] ?? {}]) }));
+  return toRow(system, cell, loaders.length, before, { ...after, loaders: marks }, note);
 }
 
 /** Waits until a system has digested what was filled in. */

@@ -85,10 +85,12 @@ class ServedWorker {
       case 'load':
         this.#load = await this.#served.load(request.load);
         return null;
-      case 'unload':
-        await this.#load?.stop();
+      case 'unload': {
+        const load = this.#load;
+        await load?.stop();
         this.#load = undefined;
-        return null;
+        return load?.errors ?? null;
+      }
       case 'burn':
         this.#burn(request.jobs);
         return null;

@@ -35,6 +35,7 @@ export type WorkerRequest =
   | { readonly type: 'progress' }
   /** The figures since the last mark. */
   | { readonly type: 'mark' }
+  /** Waits for the calls in flight. Returns the errors since the last mark, or null from a released build. */
   | { readonly type: 'unload' }
   /** Occupies the shared pool of threads: so many derivations of about 100 ms at any time, until `relax`. */
   | { readonly type: 'burn'; readonly jobs: number }

@@ -19,6 +19,8 @@ export interface Run {
   readonly skipped?: readonly string[];
   /** Measurements that ended without a result. */
   readonly failures?: readonly string[];
+  /** The prefix whose keys could not be deleted from the cluster of `--urls`. */
+  readonly leftover?: string;
 }
 
 /** When and where a run was made, as a paragraph. */

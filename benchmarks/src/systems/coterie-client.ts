@@ -1,4 +1,5 @@
 // Clients without a replica, in a process of their own.
+import { interruptingSignals } from '../interruption.js';
 import { fill } from '../load/fill.js';
 import { keyName, randomValues } from '../load/put-load.js';
 import { serveWorker } from '../load/serve-worker.js';
@@ -6,6 +7,8 @@ import { startLoad } from '../load/workloads.js';
 import { connectTo, type Target } from './target.js';
 
 const target = JSON.parse(process.argv[2] ?? '{}') as Target;
+// A terminal signals all its processes. On a user's cluster, this one must live until it has revoked its leases.
+if (target.prefix !== undefined) for (const signal of interruptingSignals) process.on(signal, () => undefined);
 const client = await connectTo(target);
 const kv = target.prefix === undefined ? client : client.namespace(target.prefix);
 

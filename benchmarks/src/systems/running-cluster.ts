@@ -11,13 +11,13 @@ const keysPerDelete = 128;
 
 /**
  * Runs `measure` against a user's own cluster, under a new prefix. Its keys are deleted afterwards, also after an error
- * or an interruption.
+ * or an interruption. If that fails, the result has the prefix as `leftover`.
  */
-export async function withRunningCluster<T>(
+export async function withRunningCluster<T extends object>(
   target: Target,
   print: (line: string) => void,
   measure: (system: System) => Promise<T>,
-): Promise<T> {
+): Promise<T & { readonly leftover?: string }> {
   const prefix = `${target.prefix ?? ''}coterie-bench-${randomUUID()}/`;
   const client = await connectTo(target);
   try {
@@ -26,12 +26,22 @@ export async function withRunningCluster<T>(
     // Fails before any load if this client may not write there.
     await own.put('started', new Date().toISOString());
     print(`measuring ${target.cluster} under the prefix ${prefix}`);
-    try {
-      return await measure(systemOf({ ...target, prefix }, length));
-    } finally {
+    const cleanUp = async (): Promise<{ leftover?: string }> => {
       print(`deleting the keys under ${prefix}`);
-      await deleteAll(own);
-    }
+      try {
+        await deleteAll(own);
+        return {};
+      } catch (error) {
+        print(`The keys were not deleted: ${(error as Error).message}`);
+        print(`Delete them when the cluster is available: coterie del --prefix ${prefix}`);
+        return { leftover: prefix };
+      }
+    };
+    const result = await measure(systemOf({ ...target, prefix }, length)).catch(async (error: unknown) => {
+      await cleanUp();
+      throw error;
+    });
+    return { ...result, ...(await cleanUp()) };
   } finally {
     await client.close();
   }
@@ -51,7 +61,11 @@ function systemOf(target: Target, members: number): System {
           const mark = await worker.call<Mark>({ type: 'mark' });
           return { loaders: [mark], leader: mark };
         },
-        close: () => worker.close(),
+        async close() {
+          // After an interruption, this waits for the writes in flight and revokes the leases.
+          await worker.call({ type: 'unload' }).catch(() => undefined);
+          await worker.close();
+        },
       };
     },
   };
