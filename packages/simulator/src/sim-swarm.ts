@@ -48,6 +48,8 @@ export interface SimParameters {
   readonly heldMs: number;
   /** The families of faults that take part. */
   readonly families: readonly FamilyName[];
+  /** Mean time between attempts to damage stored data. Left out: the family draws it, and is often off. */
+  readonly damageEveryMs?: number;
   /** What is practised again and again beside them; usually nothing. */
   readonly drills: readonly DrillName[];
   /** Mean time from the end of a drill to the next. */
@@ -75,6 +77,15 @@ export interface SimOptions extends Partial<Omit<SimParameters, 'options' | 'cor
 const defaultMeanMs = 60_000;
 const defaultDrillEveryMs = 2000;
 const kib = 1024;
+
+/**
+ * Stored data may be damaged only while all members run and agree, which is rare under all faults together. So this
+ * share of the clusters that can survive damage runs without the faults that stop members or break links.
+ */
+const damageShare = 0.2;
+const damageWorld = { families: ['garbage', 'damage', 'setBacks', 'clients'], damageEveryMs: 2000 } as const;
+/** Such a cluster completes far more operations per simulated second, so its run is cut short. */
+const damageWorldMaxMs = 120_000;
 
 /**
  * Draws a run. Limits are mostly tiny, so that a short run turns segments over, makes checkpoints, releases the log,
@@ -121,13 +132,21 @@ export function drawParameters(seed: number, choice: SimOptions = {}): SimParame
     drills: [],
     drillEveryMs: defaultDrillEveryMs,
   };
+  const damage = concentratesOnDamage(seed, choice.members ?? members, choice)
+    ? { ...damageWorld, simulatedMs: Math.min(simulatedMs, damageWorldMaxMs) }
+    : {};
   const { options, core, meanMs: _, recipes: _recipes, config: _config, membership: _membership, ...given } = choice;
   const chosen = Object.fromEntries(Object.entries(given).filter(([, value]) => value !== undefined));
   return {
-    ...{ ...drawn, ...chosen },
+    ...{ ...drawn, ...damage, ...chosen },
     options: { ...drawn.options, ...options },
     core: { ...drawn.core, ...core },
   };
+}
+
+function concentratesOnDamage(seed: number, members: number, { families }: SimOptions): boolean {
+  if (members < 3 || families !== undefined) return false;
+  return new SeededRandom(Math.imul(seed, 0x2c1b3c6d) ^ 0xda3a).chance(damageShare);
 }
 
 /** @param log draws what stays in the log: a stream of its own, so that it moves nothing else */

@@ -66,7 +66,7 @@ export class DiskDamageFaults extends FaultFamily {
 
   override start(): void {
     const random = this.random;
-    const everyMs = random.pick([0, 0, 8000, 20_000, 60_000]);
+    const everyMs = this.world.parameters.damageEveryMs ?? random.pick([0, 0, 8000, 20_000, 60_000]);
     if (everyMs === 0) return;
     this.strikes(everyMs, () => {
       if (!this.#due) this.#strikeWhenAllowed();
