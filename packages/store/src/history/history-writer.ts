@@ -58,10 +58,11 @@ export class HistoryWriter {
    * @throws CoterieError ERR_STORAGE; call `rollBack` before the next append
    */
   async append(runs: readonly RunPart[], keepFrom: number, slices: () => number = () => 1): Promise<HistoryManifest> {
+    // Compacted files are dropped first, because the last checkpoint may have deleted them already.
+    this.#finished = this.#finished.filter(({ lastRevision }) => lastRevision >= keepFrom);
+    if (this.#open !== undefined && this.#open.segment.lastRevision < keepFrom) await this.close();
     try {
       await this.#write(runs, keepFrom, slices);
-      // The newest revision is never compacted, so the open file stays.
-      this.#finished = this.#finished.filter(({ lastRevision }) => lastRevision >= keepFrom);
     } catch (error) {
       throw storageError('cannot write the history', error);
     }
