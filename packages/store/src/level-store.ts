@@ -80,7 +80,7 @@ export class LevelStore implements Store {
 
   commit(change: RevisionEvents): void {
     const { layers, recent, slabs } = this.#current;
-    layers.memtables.active.bytes += recent.push(change);
+    layers.memtables.active.addHistory(recent.push(change));
     for (const event of change.events) {
       // A value may be a small part of a received frame, and would keep the whole frame in memory. So it is copied.
       if (event.after !== undefined) (event.after as { value: Uint8Array }).value = slabs.keep(event.after.value);
@@ -92,8 +92,9 @@ export class LevelStore implements Store {
     const { backlog, layers, compactedBytes } = this.#current;
     backlog.applied(bytes);
     // The second condition bounds compacted history files in a store with few writes.
-    const due = backlog.reaches(layers.memtables.active) || compactedBytes >= this.#ports.limits.checkpointBytes;
+    const due = backlog.reaches(layers.memtables.active) || compactedBytes >= 2 * this.#ports.limits.checkpointBytes;
     if (due) this.checkpointSoon();
+    else this.#current.writeHistoryIfDue();
   }
 
   get overloaded(): boolean {

@@ -5,6 +5,7 @@ import { Backlog } from './checkpoint/backlog.js';
 import type { CheckpointRecord } from './checkpoint/checkpoint-record.js';
 import { DiskCapacity } from './checkpoint/disk-capacity.js';
 import { DurableIndex } from './checkpoint/durable-index.js';
+import { EarlyHistory } from './checkpoint/early-history.js';
 import { slicesPerStep, writeCheckpoint } from './checkpoint/write-checkpoint.js';
 import { completion, type Defer } from './completion.js';
 import { History } from './history/history.js';
@@ -83,6 +84,8 @@ export class StoreInstance {
   readonly #host: StoreHost;
   readonly #counters: StoreCounters;
   readonly #images: DiskImages;
+  readonly #capacity: DiskCapacity;
+  readonly #early: EarlyHistory;
   /** Callers that wait for the history files below a revision to be deleted. */
   readonly #deletions = new Set<{ readonly revision: number; readonly done: (error: Error | undefined) => void }>();
   #closed = false;
@@ -107,6 +110,9 @@ export class StoreInstance {
     this.recent = new RecentChanges(checkpoint.state.revision, limits);
     this.history = new History(background, directory, checkpoint.history, limits, this.fail);
     this.views = new Views(this.layers, this.reads, limits, defer);
+    this.#capacity = new DiskCapacity(background, directory);
+    const { history, recent, fail } = this;
+    this.#early = new EarlyHistory({ history, recent, store, capacity: this.#capacity, limits, fail });
   }
 
   /** Marks the instance as broken and reports the first failure to the host. */
@@ -134,6 +140,12 @@ export class StoreInstance {
         this.throttle.release();
         this.#settleDeletions();
       });
+  }
+
+  /** Frees memory between checkpoints: see {@link EarlyHistory}. */
+  writeHistoryIfDue(): void {
+    const { active, frozen } = this.layers.memtables;
+    if (frozen === undefined && !this.#closed && !this.broken) this.#early.startIfDue(active, this.checkpoint.state);
   }
 
   /** Calls `done` once the history files below a compacted revision are deleted. */
@@ -174,6 +186,7 @@ export class StoreInstance {
   /** The ordered store is closed even after an error: while it is open, its directory stays locked. */
   async #closeFiles(): Promise<void> {
     try {
+      await this.#early.running;
       await this.#images.close();
       await this.history.close();
     } finally {
@@ -217,20 +230,22 @@ export class StoreInstance {
   }
 
   async #write({ state, previous, frozen }: Frozen): Promise<void> {
-    const { background, defer, limits } = this.#ports;
+    const { defer, limits } = this.#ports;
     this.throttle.engage();
+    if (this.#early.running !== undefined) await this.#early.running;
+    if (this.broken) return;
     const written = await writeCheckpoint({
       store: this.files.store,
       frozen,
       state,
       previous,
-      changes: this.recent.between(previous, state.revision),
+      changes: this.recent.between(Math.max(previous, this.#early.revision), state.revision),
       history: this.history,
       limits,
       counters: this.#counters,
       defer,
       logDurable: (index) => this.#logDurable(index),
-      capacity: new DiskCapacity(background, this.files.directory),
+      capacity: this.#capacity,
       images: this.#images,
       overwriting: () => this.#releaseCheckpointImage(),
       slices: () => slicesPerStep(this.layers.memtables.active, this.backlog.entries, limits),
@@ -242,6 +257,7 @@ export class StoreInstance {
     this.layers.dropFrozen(this.#nextCheckpointImage());
     this.recent.trim(state.revision, limits.recentBytes);
     this.history.publish(written.history);
+    this.#early.resume();
     this.compactedBytes = this.history.compactedBytes(this.compactRevision);
     this.views.retired(frozen);
     this.#host.checkpointed(written.state);

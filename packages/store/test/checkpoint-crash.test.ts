@@ -102,9 +102,9 @@ test('the store is overloaded while a checkpoint is stuck and memory is full, an
   let at = 0;
   while (!writer.store.overloaded) {
     writer.apply(entry(at++));
+    await world.schedule.drain();
     expect(at).toBeLessThan(200);
   }
-  await world.schedule.drain();
   expect(writer.store.overloaded).toBe(true);
   writer.store.logDurable(writer.index);
   await world.schedule.drain();

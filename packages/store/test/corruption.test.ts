@@ -9,6 +9,7 @@ async function prepare(): Promise<{ readonly world: World; readonly writer: Writ
     writer.store.logDurable(writer.index);
     await world.schedule.drain();
   }
+  await world.schedule.until(writer.store.checkpointNow());
   expect(writer.checkpoints.length).toBeGreaterThan(1);
   await world.schedule.until(writer.store.close());
   return { world, writer };

@@ -39,7 +39,7 @@ export interface CheckpointJob {
   readonly state: FrozenState;
   /** The revision of the last checkpoint. */
   readonly previous: number;
-  /** The changes since then, in runs. */
+  /** The changes since then that were not written early, in runs. */
   readonly changes: readonly RunPart[];
   readonly history: History;
   readonly limits: StoreLimits;
@@ -130,9 +130,13 @@ type WriteBatch = (filled: KeyBatch) => Promise<void>;
 function batchWriter(job: CheckpointJob, recordBytes: number): WriteBatch {
   const { capacity, store, images, frozen } = job;
   let asked: Promise<string | undefined> | undefined;
-  // Once for all batches. The changes in memory include the values that they replaced, which bounds the before-images.
+  // Once for all batches. History includes the values that were replaced, which bounds the before-images.
   const shortage: SpillShortage = (spill) =>
-    (asked ??= capacity.spaceShortage(recordBytes + frozen.bytes, store, ...(spill === undefined ? [] : [spill])));
+    (asked ??= capacity.spaceShortage(
+      recordBytes + frozen.historyBytes,
+      store,
+      ...(spill === undefined ? [] : [spill]),
+    ));
   return async ({ batch, keys }) => {
     job.overwriting();
     if (images.hasOld) await images.preserve(keys, shortage);

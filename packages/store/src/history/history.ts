@@ -28,10 +28,10 @@ interface Place {
 }
 
 /**
- * The changes of earlier checkpoints, in append-only segment files.
+ * Past changes, in append-only segment files.
  *
- * Readers see what the last checkpoint references, while the next one's changes are appended after it. A segment is
- * deleted once no durable checkpoint references it and no reader holds it.
+ * Readers see what the last checkpoint references and what was written early, while further changes are appended after
+ * that. A segment is deleted once a durable checkpoint has dropped it and no reader holds it.
  */
 export class History {
   readonly #files: BackgroundFiles;
@@ -44,6 +44,9 @@ export class History {
   readonly #unreferenced = new Set<number>();
   #unlinking = 0;
   #waiting: (() => void)[] = [];
+  /** What the last checkpoint references. */
+  #checkpointed: HistoryManifest;
+  /** What readers see. */
   #manifest: HistoryManifest;
   /** What the last append made durable. A checkpoint may reference fewer files. */
   #written: HistoryManifest;
@@ -58,6 +61,7 @@ export class History {
     this.#files = files;
     this.#directory = directory;
     this.#sliceBytes = limits.sliceBytes;
+    this.#checkpointed = manifest;
     this.#manifest = manifest;
     this.#written = manifest;
     this.#failed = failed;
@@ -89,7 +93,12 @@ export class History {
     }
   }
 
-  /** Discards what was appended since the last checkpoint. @throws CoterieError ERR_STORAGE */
+  /** As `append`, but the changes become readable at once and cannot be rolled back. */
+  async appendEarly(changes: readonly RunPart[], keepFrom: number): Promise<void> {
+    this.#manifest = await this.append(changes, keepFrom);
+  }
+
+  /** Discards what was appended and is not readable yet. @throws CoterieError ERR_STORAGE */
   rollBack(): Promise<void> {
     this.#written = this.#manifest;
     return this.#writer.rollBack(this.#manifest);
@@ -127,14 +136,15 @@ export class History {
     const named = new Set(manifest.segments.map(({ ordinal }) => ordinal));
     for (const { segments } of [this.#manifest, this.#written])
       for (const { ordinal } of segments) if (!named.has(ordinal)) this.#unreferenced.add(ordinal);
+    this.#checkpointed = manifest;
     this.#manifest = manifest;
     this.#sweep();
   }
 
-  /** Keeps the files of the last checkpoint until `release`. */
-  hold(): { readonly manifest: HistoryManifest; readonly release: () => void } {
+  /** Keeps a manifest's files until `release`. @param held default: the last checkpoint's */
+  hold(held = this.#checkpointed): { readonly manifest: HistoryManifest; readonly release: () => void } {
     // Copied, so that the set counts each holder separately.
-    const manifest = { ...this.#manifest };
+    const manifest = { ...held };
     this.#holders.add(manifest);
     return {
       manifest,
@@ -148,11 +158,11 @@ export class History {
   /**
    * Reads about `maxBytes` of whole revisions, starting at `from`. Empty if the files have none.
    *
-   * @param of a held manifest; default: the last checkpoint's
+   * @param of a held manifest; default: all readable files
    * @throws CoterieError ERR_CORRUPT, ERR_STORAGE
    */
   async read(from: number, maxBytes: number, of?: HistoryManifest): Promise<readonly RevisionEvents[]> {
-    const { manifest, release } = this.hold();
+    const { manifest, release } = this.hold(this.#manifest);
     try {
       const segment = (of ?? manifest).segments.find(({ lastRevision }) => lastRevision >= from);
       if (segment === undefined) return [];

@@ -1,4 +1,5 @@
 import { OrderedIndex } from './ordered-index.js';
+import { slabValueBytes } from './value-slabs.js';
 import type { BinaryKey } from '@coterie/kv/commands';
 import type { KeyRecord } from '../types.js';
 
@@ -22,6 +23,9 @@ const headBytes = 50;
 const recordBytes = (key: BinaryKey, record: KeyRecord | undefined): number =>
   headBytes + key.length + (record?.value.length ?? 0);
 
+/** The memory of a version besides its key and value: record, array view, slots in memtable and cache. */
+const versionBytes = 250;
+
 /** How many tombstones each change removes from the index once no view is open. Bounds the work per change. */
 const tombstonesPerChange = 16;
 
@@ -41,11 +45,25 @@ export class Memtable {
   readonly #created = new OrderedIndex();
   #tombstones: BinaryKey[] = [];
   #views = 0;
-  /** Estimated memory of all changes, also of those that were replaced: history holds them until the checkpoint. */
-  bytes = 0;
+  /** Estimated memory of the versions. */
+  #bytes = 0;
+  /** The size of the changes' history frames, which include the values that they replaced. */
+  historyBytes = 0;
+  /** The part of `historyBytes` that is only in memory. */
+  unwrittenBytes = 0;
   /** About how many bytes a checkpoint writes: the newest version of each key. */
   recordBytes = 0;
   operations = 0;
+
+  /** The estimated memory that a checkpoint frees. */
+  get bytes(): number {
+    return this.#bytes + this.unwrittenBytes;
+  }
+
+  addHistory(bytes: number): void {
+    this.historyBytes += bytes;
+    this.unwrittenBytes += bytes;
+  }
 
   /** The number of changed keys, including deleted ones. */
   get keys(): number {
@@ -68,6 +86,7 @@ export class Memtable {
     const previous = this.#versions.get(key);
     const watched = this.#views > 0;
     this.recordBytes += recordBytes(key, record) - (previous === undefined ? 0 : recordBytes(key, previous.record));
+    this.#bytes += growth(key, record, watched ? undefined : previous);
     if (previous === undefined && !existed) this.#fresh.add(key);
     if (record !== undefined) {
       if (!existed) this.#created.add(key);
@@ -115,4 +134,12 @@ export class Memtable {
       if (this.#versions.get(key)?.record === undefined) this.#created.delete(key);
     }
   }
+}
+
+/** The memory that a version adds. A replaced small value still counts, because its neighbors keep its slab alive. */
+function growth(key: BinaryKey, record: KeyRecord | undefined, replaced: Version | undefined): number {
+  const added = record?.value.length ?? 0;
+  if (replaced === undefined) return added + key.length + versionBytes;
+  const freed = replaced.record?.value.length ?? 0;
+  return freed > slabValueBytes ? added - freed : added;
 }

@@ -11,20 +11,9 @@ const copiedBytes = 64 * 1024;
 /** Runs per `recentBytes`, which sets the granularity of trimming. */
 const recentRuns = 8;
 
-/** What an event costs beside its frame and the value behind it: records, array view, slots in memtable and cache. */
-const eventBytes = 250;
-
-/** The memory that a change takes until the next checkpoint, estimated: memtable and cache have its values too. */
-export function changeCost({ events }: RevisionEvents, frameBytes: number): number {
-  let bytes = frameBytes + events.length * eventBytes;
-  // A change that is kept as an object shares its values with the memtable and the cache.
-  if (frameBytes <= copiedBytes) for (const { after } of events) bytes += after?.value.length ?? 0;
-  return bytes;
-}
-
 /**
- * The newest changes, in revision order and without gaps. It has all changes since the last checkpoint, which are not
- * in a history file yet, and a window before it, so that a slightly lagging watch reads no file.
+ * The newest changes, in revision order and without gaps. It has all changes that are not in a history file yet, and a
+ * window before them, so that a slightly lagging watch reads no file.
  *
  * Changes are stored in runs, mostly as history frames. Runs are dropped whole: a checkpoint ends with hundreds of
  * thousands of changes to drop in one event-loop iteration, and visiting each would miss the CPU cache.
@@ -61,7 +50,7 @@ export class RecentChanges {
 
   /**
    * Adds a change. Its events may be modified afterwards, unless it is too large to copy.
-   * @returns its estimated memory cost
+   * @returns the size of its frames
    */
   push(change: RevisionEvents): number {
     invariant(change.revision > this.#last, 'revisions grow', { revision: change.revision, last: this.#last });
@@ -71,7 +60,7 @@ export class RecentChanges {
     if (bytes > copiedBytes) this.#listed().push(change, bytes);
     else this.#framed(bytes).push(change);
     this.#bytes += bytes;
-    return changeCost(change, bytes);
+    return bytes;
   }
 
   /** Skips ahead to this revision, if it is in the future. */
