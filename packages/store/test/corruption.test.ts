@@ -8,8 +8,8 @@ async function prepare(): Promise<{ readonly world: World; readonly writer: Writ
     writer.apply([[`key-${at % 6}`, bytes(`value ${at} `.repeat(20))]]);
     writer.store.logDurable(writer.index);
     await world.schedule.drain();
+    if (at % 15 === 14) await world.schedule.until(writer.store.checkpointNow());
   }
-  await world.schedule.until(writer.store.checkpointNow());
   expect(writer.checkpoints.length).toBeGreaterThan(1);
   await world.schedule.until(writer.store.close());
   return { world, writer };

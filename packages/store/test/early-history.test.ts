@@ -4,7 +4,7 @@ import { allChanges, bytes, tinyLimits, World, Writer } from './fixture.js';
 import type { RevisionEvents } from '../src/types.js';
 
 /** History is written early from 5,000 bytes on. */
-const limits = { ...tinyLimits, checkpointBytes: 40_000 };
+const limits = { ...tinyLimits, checkpointBytes: 40_000, checkpointOperations: 360 };
 const first = initialState.revision + 1;
 
 async function begin(seed = 1) {
@@ -15,7 +15,7 @@ async function begin(seed = 1) {
     world,
     writer,
     changes,
-    /** Each change has about 520 bytes of history, and 200 that only a checkpoint frees. */
+    /** Each change has about 520 bytes of history. */
     async write(count: number) {
       for (let at = 0; at < count; at++) {
         changes.push(writer.apply([[`key-${writer.index % 3}`, bytes(String(writer.index).padEnd(200, '.'))]])!);
@@ -105,7 +105,7 @@ test('a failed write loses neither its own changes nor those that were written e
   const { world, writer, changes, write, read, restart } = await begin();
   await write(25);
   const full = Object.assign(new Error('no space left on device'), { code: 'ENOSPC' });
-  const failing = vi.spyOn(world.disk.background, 'write').mockImplementation((...given) => given[3](full, undefined));
+  const failing = vi.spyOn(world.disk.background, 'write').mockImplementation((...given) => given[3](full));
   await write(15);
   await world.schedule.until(writer.store.checkpointNow());
   expect(writer.store.noSpace?.code).toBe('ERR_NO_SPACE');
@@ -140,7 +140,7 @@ test('a full disk does not make a checkpoint delete compacted files a second tim
   await write(1);
   await world.schedule.until(writer.store.deleteCompacted(writer.compactRevision));
   const full = Object.assign(new Error('no space left on device'), { code: 'ENOSPC' });
-  vi.spyOn(world.disk.background, 'write').mockImplementation((...given) => given[3](full, undefined));
+  vi.spyOn(world.disk.background, 'write').mockImplementation((...given) => given[3](full));
   await write(1);
   await world.schedule.until(writer.store.checkpointNow());
   expect([writer.store.noSpace?.code, writer.failures]).toEqual(['ERR_NO_SPACE', []]);

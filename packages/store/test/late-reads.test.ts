@@ -25,7 +25,7 @@ beforeEach(async () => {
 async function checkpoint(): Promise<void> {
   const before = writer.checkpoints.length;
   while (writer.checkpoints.length === before) {
-    writer.apply([['zfiller', bytes('x'.repeat(1_500))]]);
+    writer.apply([['zfiller', bytes('x'.repeat(1_500 + 8 * (writer.index % 2)))]]);
     writer.store.logDurable(writer.index);
     await world.schedule.drain();
   }

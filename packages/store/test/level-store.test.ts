@@ -53,7 +53,7 @@ test('a store all of whose keys are in memory knows what is absent; one that let
   }
   expect(known('absent')).toBe(true);
 
-  for (let at = 20; at < 500; at++) writer.apply([[`key-${at}`, bytes('value')]]);
+  for (let at = 20; at < 1_500; at++) writer.apply([[`key-${at}`, bytes('value')]]);
   expect(known('absent')).toBe(false);
   expect(writer.store.lookup('key-0')).toBeDefined();
 });

@@ -61,7 +61,7 @@ test('the oldest views end when what they hold back is too much, the younger go 
   const writer = new Writer(await world.open({ ...tinyLimits, viewBytes: 15_000 }));
   const views: { readonly view: StoreView; readonly keys: number }[] = [];
   for (let at = 0; at < 130; at++) {
-    writer.apply([[`key-${at}`, bytes('value')]]);
+    writer.apply([[`key-${at}`, bytes('value'.repeat(40))]]);
     views.push({ view: writer.store.view(), keys: at + 1 });
     writer.store.logDurable(writer.index);
     await world.schedule.drain();

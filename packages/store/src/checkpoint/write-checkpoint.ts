@@ -177,7 +177,7 @@ async function fill(
   let bytes = 0;
   let batchBytes = 0;
   let slice = job.slices();
-  for (const [key, { record }] of job.frozen.entries()) {
+  for (const { key, record } of job.frozen.versions()) {
     job.counters.diskWrites++;
     const before = bytes;
     bytes += key.length;

@@ -32,10 +32,15 @@ export class Layers {
    */
   peek(key: BinaryKey): KeyRecord | undefined | 'on-disk' {
     const cached = this.cache.get(key);
-    if (cached !== undefined) return cached.record;
+    if (cached !== 'unknown') return cached;
     if (this.cache.live === this.#keys) return undefined;
     const version = this.memtables.find(key);
     return version === undefined ? 'on-disk' : version.record;
+  }
+
+  /** Whether `peek` would return 'on-disk'. It creates no record for a cached key. */
+  needsDisk(key: BinaryKey): boolean {
+    return !this.cache.has(key) && this.peek(key) === 'on-disk';
   }
 
   /** Applies a change to the memtable and the cache. */
@@ -52,7 +57,7 @@ export class Layers {
    * needed: a key that was changed and checkpointed during the read is no longer in the memtables.
    */
   admit(image: DiskImage, key: BinaryKey, record: KeyRecord | undefined): void {
-    if (image === this.image && this.peek(key) === 'on-disk') this.cache.put(key, record);
+    if (image === this.image && this.needsDisk(key)) this.cache.put(key, record);
   }
 
   /** Begins a checkpoint. @param image for the readers that see the frozen memtable in front of the disk */

@@ -1,30 +1,24 @@
-import { OrderedIndex } from './ordered-index.js';
-import { slabValueBytes } from './value-slabs.js';
 import type { BinaryKey } from '@coterie/kv/commands';
 import type { KeyRecord } from '../types.js';
+import { OrderedIndex } from './ordered-index.js';
+import { RecordIndex } from './record-index.js';
+import { none, RecordLog, type Address } from './record-log.js';
 
-/** A version of a key in memory. `record` undefined: deleted by that revision. */
+/** A version of a key in memory. `record` is undefined if the key was deleted. */
 export interface Version {
-  readonly revision: number;
+  readonly key: BinaryKey;
   readonly record: KeyRecord | undefined;
-  /** The previous version in this memtable, kept while a view may need it. */
-  readonly older: Version | undefined;
 }
 
-interface Slot {
-  revision: number;
-  record: KeyRecord | undefined;
-  older: Version | undefined;
-}
+/** A version's flags: no lower layer has its key, so a delete needs no tombstone; it is kept only for views. */
+const fresh = 2;
+const superseded = 4;
 
 /** The overhead of a stored record. */
 const headBytes = 50;
-
-const recordBytes = (key: BinaryKey, record: KeyRecord | undefined): number =>
-  headBytes + key.length + (record?.value.length ?? 0);
-
-/** The memory of a version besides its key and value: record, array view, slots in memtable and cache. */
-const versionBytes = 250;
+const recordBytes = (key: BinaryKey, valueLength: number): number => headBytes + key.length + Math.max(0, valueLength);
+/** The memory of a key in the sorted index, besides its characters. */
+const createdKeyBytes = 32;
 
 /** How many tombstones each change removes from the index once no view is open. Bounds the work per change. */
 const tombstonesPerChange = 16;
@@ -34,19 +28,17 @@ const tombstonesPerChange = 16;
  *
  * A scan finds all other keys in a lower layer, on disk or in the frozen memtable's index. So an overwrite needs no
  * sorted insert, which is expensive for keys with a common prefix. The index omits deleted keys too, so that scanning a
- * queue's head does not visit every popped key. While a view is open, versions keep their predecessors and deleted keys
- * stay in the index.
+ * queue's head does not visit every popped key. While a view is open, versions link to their predecessors and deleted
+ * keys stay in the index.
  */
 export class Memtable {
-  readonly #versions = new Map<BinaryKey, Slot>();
-  /** Keys that no lower layer has. Deleting one needs no tombstone. */
-  readonly #fresh = new Set<BinaryKey>();
+  readonly #log = new RecordLog();
+  readonly #newest = new RecordIndex(this.#log);
   /** Live keys that did not exist when they were put. */
   readonly #created = new OrderedIndex();
+  #createdBytes = 0;
   #tombstones: BinaryKey[] = [];
   #views = 0;
-  /** Estimated memory of the versions. */
-  #bytes = 0;
   /** The size of the changes' history frames, which include the values that they replaced. */
   historyBytes = 0;
   /** The part of `historyBytes` that is only in memory. */
@@ -55,9 +47,15 @@ export class Memtable {
   recordBytes = 0;
   operations = 0;
 
-  /** The estimated memory that a checkpoint frees. */
+  /** The memory that a checkpoint frees. A replaced version counts, unless it was overwritten or is large. */
   get bytes(): number {
-    return this.#bytes + this.unwrittenBytes;
+    const { liveBytes, discardedBytes } = this.#log;
+    return liveBytes + discardedBytes + this.#newest.bytes + this.#createdBytes + this.unwrittenBytes;
+  }
+
+  /** The number of changed keys, including deleted ones. */
+  get keys(): number {
+    return this.#newest.size;
   }
 
   addHistory(bytes: number): void {
@@ -65,55 +63,53 @@ export class Memtable {
     this.unwrittenBytes += bytes;
   }
 
-  /** The number of changed keys, including deleted ones. */
-  get keys(): number {
-    return this.#versions.size;
-  }
-
   get(key: BinaryKey): Version | undefined {
-    return this.#versions.get(key);
+    return this.#version(key, this.#newest.get(key));
   }
 
   /** The version of a key that was the newest at a revision. */
   at(key: BinaryKey, revision: number): Version | undefined {
-    let version: Version | undefined = this.#versions.get(key);
-    while (version !== undefined && version.revision > revision) version = version.older;
-    return version;
+    let address = this.#newest.get(key);
+    while (address !== none && this.#log.revision(address) > revision) address = this.#log.link(address);
+    return this.#version(key, address);
   }
 
-  /** @param existed whether the key was alive before: in this memtable or below it */
+  /**
+   * @param record its `modRevision` must be `revision`
+   * @param existed whether the key was alive before: in this memtable or below it
+   */
   set(key: BinaryKey, revision: number, record: KeyRecord | undefined, existed: boolean): void {
-    const previous = this.#versions.get(key);
+    const previous = this.#newest.get(key);
     const watched = this.#views > 0;
-    this.recordBytes += recordBytes(key, record) - (previous === undefined ? 0 : recordBytes(key, previous.record));
-    this.#bytes += growth(key, record, watched ? undefined : previous);
-    if (previous === undefined && !existed) this.#fresh.add(key);
-    if (record !== undefined) {
-      if (!existed) this.#created.add(key);
-    } else if (watched) {
-      this.#tombstones.push(key);
-    } else {
-      this.#created.delete(key);
-      if (this.#fresh.delete(key)) {
-        this.#versions.delete(key);
-        this.recordBytes -= recordBytes(key, undefined);
-        return;
-      }
+    this.#updateCreated(key, record !== undefined, existed);
+    if (previous !== none) this.recordBytes -= recordBytes(key, this.#log.valueLength(previous));
+    const isFresh = previous === none ? !existed : this.#log.hasFlag(previous, fresh);
+    if (record === undefined && isFresh && !watched) {
+      this.#newest.delete(key);
+      if (previous !== none) this.#log.discard(previous);
+      return;
     }
-    if (previous === undefined || watched) {
-      this.#versions.set(key, { revision, record, older: watched ? previous : undefined });
-    } else {
-      // With no view open nothing else references the slot, and mutating it is cheaper than replacing it.
-      previous.revision = revision;
-      previous.record = record;
-      previous.older = undefined;
+    this.recordBytes += recordBytes(key, record?.value.length ?? 0);
+    if (watched || previous === none || record === undefined || !this.#log.overwrite(previous, record)) {
+      const older = watched ? previous : none;
+      const log = this.#log;
+      const address = record === undefined ? log.appendTombstone(key, revision, older) : log.append(key, record, older);
+      if (isFresh) log.setFlag(address, fresh);
+      this.#newest.set(key, address);
+      if (older !== none) log.setFlag(older, superseded);
+      else if (previous !== none) log.discard(previous);
     }
     if (!watched && this.#tombstones.length > 0) this.#purgeTombstones();
   }
 
-  /** All changed keys, including deleted ones, unordered. */
-  entries(): IterableIterator<[BinaryKey, Version]> {
-    return this.#versions.entries();
+  /**
+   * The newest versions of all changed keys, including deleted ones. Only for a frozen memtable: values are not copied.
+   */
+  *versions(): Generator<Version, void> {
+    const log = this.#log;
+    for (const address of log.addresses()) {
+      if (!log.hasFlag(address, superseded)) yield { key: log.key(address), record: log.borrow(address) };
+    }
   }
 
   /** The created keys in [start, end), possibly with some deleted ones. Do not write during the iteration. */
@@ -129,17 +125,23 @@ export class Memtable {
     this.#views--;
   }
 
-  #purgeTombstones(): void {
-    for (const key of this.#tombstones.splice(-tombstonesPerChange)) {
-      if (this.#versions.get(key)?.record === undefined) this.#created.delete(key);
+  #version(key: BinaryKey, address: Address): Version | undefined {
+    return address === none ? undefined : { key, record: this.#log.record(address) };
+  }
+
+  #updateCreated(key: BinaryKey, exists: boolean, existed: boolean): void {
+    if (exists) {
+      if (!existed && this.#created.add(key)) this.#createdBytes += createdKeyBytes + key.length;
+    } else if (this.#views > 0) {
+      this.#tombstones.push(key);
+    } else {
+      this.#created.delete(key);
     }
   }
-}
 
-/** The memory that a version adds. A replaced small value still counts, because its neighbors keep its slab alive. */
-function growth(key: BinaryKey, record: KeyRecord | undefined, replaced: Version | undefined): number {
-  const added = record?.value.length ?? 0;
-  if (replaced === undefined) return added + key.length + versionBytes;
-  const freed = replaced.record?.value.length ?? 0;
-  return freed > slabValueBytes ? added - freed : added;
+  #purgeTombstones(): void {
+    for (const key of this.#tombstones.splice(-tombstonesPerChange)) {
+      if (this.get(key)?.record === undefined) this.#created.delete(key);
+    }
+  }
 }

@@ -8,25 +8,31 @@ import type { KeyRecord } from '../types.js';
  * integers), then the checksum of `recordChecksum` as little-endian uint32. In LevelDB the value follows at once.
  */
 export const recordHeadBytes = 36;
+export const modRevisionOffset = 8;
 
 export function writeRecordHead(view: DataView, at: number, record: KeyRecord): void {
   view.setFloat64(at, record.createRevision, true);
-  view.setFloat64(at + 8, record.modRevision, true);
+  view.setFloat64(at + modRevisionOffset, record.modRevision, true);
   view.setFloat64(at + 16, record.version, true);
   view.setFloat64(at + 24, record.lease, true);
   view.setUint32(at + 32, record.crc32c, true);
 }
 
-/** @throws CoterieError ERR_CORRUPT when head, key and value do not belong together */
-export function readRecord(view: DataView, at: number, key: BinaryKey, value: Uint8Array): KeyRecord {
-  const record: KeyRecord = {
+/** Does not verify the checksum. */
+export function readRecordHead(view: DataView, at: number, value: Uint8Array): KeyRecord {
+  return {
     value,
     createRevision: view.getFloat64(at, true),
-    modRevision: view.getFloat64(at + 8, true),
+    modRevision: view.getFloat64(at + modRevisionOffset, true),
     version: view.getFloat64(at + 16, true),
     lease: view.getFloat64(at + 24, true),
     crc32c: view.getUint32(at + 32, true),
   };
+}
+
+/** @throws CoterieError ERR_CORRUPT when head, key and value do not belong together */
+export function readRecord(view: DataView, at: number, key: BinaryKey, value: Uint8Array): KeyRecord {
+  const record = readRecordHead(view, at, value);
   checkRecord(key, record);
   return record;
 }

@@ -18,7 +18,7 @@ export class ValueSlabs {
   keep(value: Uint8Array): Uint8Array {
     const { length } = value;
     if (length === 0) return nothing;
-    if (length > slabValueBytes) return length === value.buffer.byteLength ? value : ownCopy(value);
+    if (length > slabValueBytes) return ownedValue(value);
     if (this.#used + length > slabBytes) {
       this.#slab = new ArrayBuffer(slabBytes);
       this.#used = 0;
@@ -30,7 +30,7 @@ export class ValueSlabs {
   }
 }
 
-/** A copy with a buffer of its own; also of a Buffer, whose `slice` would share. */
-function ownCopy(value: Uint8Array): Uint8Array {
-  return Uint8Array.prototype.slice.call(value);
+/** The value itself if it fills its buffer, otherwise a copy that does. A Buffer's own `slice` would not copy. */
+export function ownedValue(value: Uint8Array): Uint8Array {
+  return value.length === value.buffer.byteLength ? value : Uint8Array.prototype.slice.call(value);
 }

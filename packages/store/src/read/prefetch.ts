@@ -111,7 +111,7 @@ export class Prefetch {
   }
 
   #onDisk(keys: readonly BinaryKey[]): readonly BinaryKey[] {
-    return keys.filter((key) => this.#layers.peek(key) === 'on-disk');
+    return keys.filter((key) => this.#layers.needsDisk(key));
   }
 
   async #load(keys: readonly BinaryKey[], ranges: Wanted['ranges'], wanted: Wanted): Promise<void> {
