@@ -221,7 +221,7 @@ export class RemoteEngine implements KvEngine {
     const timeoutMs = control.timeoutMs ?? this.#requestTimeoutMs;
     const untilMs = timeoutMs === 0 ? Infinity : clock.now() + timeoutMs;
     const left = (): CallControl => ({
-      ...control,
+      signal: control.signal,
       timeoutMs: timeoutMs === 0 ? 0 : Math.max(1, Math.ceil(untilMs - clock.now())),
     });
     this.#budget.called();

@@ -12,7 +12,7 @@ const ttlAttempts = 32;
 function keysRequest(keys: readonly BinaryKey[], read: ReadRequest): RangeRequest {
   const start = keys[0]!;
   const range = { start, end: `${start}\0` };
-  return { ...read, range, keys, limit: 0, reverse: false, keysOnly: false, countOnly: false };
+  return { range, keys, limit: 0, reverse: false, keysOnly: false, countOnly: false, ...read };
 }
 
 /**

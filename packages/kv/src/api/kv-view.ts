@@ -217,7 +217,7 @@ export class KvView implements Placed {
         throw error;
       };
     }
-    return iterateEntries({ ...this.#core, codec }, make, signal);
+    return iterateEntries({ codec, ...this.#core }, make, signal);
   }
 
   watch(what: unknown, opts?: WatchOptions): Watch<unknown, unknown> {
@@ -230,7 +230,7 @@ export class KvView implements Placed {
     } catch (error) {
       checked = { error };
     }
-    return new WatchHandle(new KvWatch({ ...this.#core, codec }, checked, signal));
+    return new WatchHandle(new KvWatch({ codec, ...this.#core }, checked, signal));
   }
 
   async lease(opts: NewLeaseOptions): Promise<Lease> {

@@ -80,7 +80,8 @@ function readRequest(opts: GetOptions | undefined): ReadRequest {
 export function getRequest(codec: ViewCodec, key: unknown, given: GetOptions | undefined): GetRequest {
   const binary = codec.key(key, 'key');
   if (given === undefined) return { consistency: 'linearizable', key: binary };
-  return { ...readRequest(options(given)), key: binary };
+  // The spread comes last: V8 creates a new hidden class whenever a literal adds to a leading spread.
+  return { key: binary, ...readRequest(options(given)) };
 }
 
 export function getManyRequest(
@@ -102,8 +103,8 @@ export function rangeRequest(codec: ViewCodec, range: unknown, given: RangeOptio
   const keys = codec.range(range, 'range');
   const opts = options(given);
   return {
-    ...readRequest(opts),
     range: keys,
+    ...readRequest(opts),
     limit: optionalInteger(opts?.limit, 'limit', 1) ?? 0,
     reverse: flag(opts?.reverse, 'reverse'),
     keysOnly: flag(opts?.keysOnly, 'keysOnly'),

@@ -7,6 +7,8 @@ import type { ProgressWatch } from '@coterie/mvcc';
  * starts with an old disk, so calls and watches continue on the next replica.
  */
 
+type Batches = readonly RawBatch[] | undefined;
+
 /** The options for repeating a call that has already waited for `spentMs`. */
 export function remaining(control: CallControl, defaultTimeoutMs: number, spentMs: number): CallControl {
   const timeoutMs = control.timeoutMs ?? defaultTimeoutMs;
@@ -25,8 +27,8 @@ export function resumingWatch(
 ): EngineStream<RawBatch> {
   let successor: EngineStream<RawBatch> | undefined;
   let closed = false;
-  const first = async (): Promise<readonly RawBatch[] | undefined> => {
-    const batches = await watch.next();
+  // Not an async function: every idle watch would hold its frame.
+  const received = (batches: Batches): Batches | Promise<Batches> => {
     const next = batches === undefined && !closed ? onEnd(watch.resumeRevision) : undefined;
     if (next === undefined) return batches;
     if (next instanceof Error) throw next;
@@ -34,7 +36,7 @@ export function resumingWatch(
     return afterOpening(next);
   };
   return {
-    next: () => successor?.next() ?? first(),
+    next: () => successor?.next() ?? watch.next().then(received),
     close: () => {
       closed = true;
       (successor ?? watch).close();
@@ -43,7 +45,7 @@ export function resumingWatch(
 }
 
 /** The reader has already received an `opened` batch, so the successor's is skipped. */
-async function afterOpening(watch: EngineStream<RawBatch>): Promise<readonly RawBatch[] | undefined> {
+async function afterOpening(watch: EngineStream<RawBatch>): Promise<Batches> {
   try {
     const batches = (await watch.next())?.slice(1);
     return batches?.length === 0 ? await watch.next() : batches;
