@@ -10,6 +10,8 @@ interface Waiting {
   readonly what: string;
   readonly timeoutMs: number;
   readonly end: (error: CoterieError) => void;
+  previous: Waiting | undefined;
+  next: Waiting | undefined;
 }
 
 /**
@@ -18,7 +20,9 @@ interface Waiting {
  */
 export class Deadlines {
   readonly #clock: Clock;
-  readonly #waiting = new Set<Waiting>();
+  /** A linked list, oldest first. A Set's discarded tables would keep ended calls alive until a full collection. */
+  #first: Waiting | undefined;
+  #last: Waiting | undefined;
   #timer: unknown;
 
   constructor(clock: Clock) {
@@ -59,9 +63,11 @@ export class Deadlines {
         reject(error);
       };
       const waiting: Waiting | undefined =
-        timeoutMs > 0 ? { deadlineMs: this.#clock.now() + timeoutMs, what, timeoutMs, end } : undefined;
-      if (signal !== undefined) unlisten = onceAborted(signal, () => end(aborted(what, signal)));
+        timeoutMs > 0
+          ? { deadlineMs: this.#clock.now() + timeoutMs, what, timeoutMs, end, previous: undefined, next: undefined }
+          : undefined;
       if (waiting !== undefined) this.#add(waiting);
+      if (signal !== undefined) unlisten = onceAborted(signal, () => end(aborted(what, signal)));
       held.giveUp = begin(
         (value) => {
           if (finish()) resolve(value);
@@ -107,24 +113,39 @@ export class Deadlines {
 
   /** Rejects every waiting call that has a timeout. */
   close(error: CoterieError): void {
-    for (const waiting of [...this.#waiting]) waiting.end(error);
+    for (const waiting of this.#all()) waiting.end(error);
   }
 
   #add(waiting: Waiting): void {
-    this.#waiting.add(waiting);
+    waiting.previous = this.#last;
+    if (this.#last === undefined) this.#first = waiting;
+    else this.#last.next = waiting;
+    this.#last = waiting;
     this.#timer ??= this.#clock.setInterval(() => this.#sweep(), sweepMs);
   }
 
   #remove(waiting: Waiting): void {
-    this.#waiting.delete(waiting);
-    if (this.#waiting.size > 0 || this.#timer === undefined) return;
+    const { previous, next } = waiting;
+    if (previous === undefined) this.#first = next;
+    else previous.next = next;
+    if (next === undefined) this.#last = previous;
+    else next.previous = previous;
+    waiting.previous = waiting.next = undefined;
+    if (this.#first !== undefined || this.#timer === undefined) return;
     this.#clock.clearInterval(this.#timer);
     this.#timer = undefined;
   }
 
+  /** A copy, because ending a call may end or add others. */
+  #all(): Waiting[] {
+    const all: Waiting[] = [];
+    for (let waiting = this.#first; waiting !== undefined; waiting = waiting.next) all.push(waiting);
+    return all;
+  }
+
   #sweep(): void {
     const now = this.#clock.now();
-    for (const waiting of [...this.#waiting]) {
+    for (const waiting of this.#all()) {
       if (waiting.deadlineMs <= now) waiting.end(timedOut(waiting.what, waiting.timeoutMs));
     }
   }
