@@ -1,11 +1,11 @@
 /** Folders below `packages/store/build`, files by how their names begin, whose work is checkpoints. */
 const checkpoints =
-  'checkpoint|history|level/(?!hedged|thread-pool)|ordered|images|memory/(record-c(odec|hecksum)|content)|read/content';
+  'checkpoint|history|level/(?!hedged|thread-pool)|ordered|images|memory/(record-checksum|content)|read/content';
 const reading =
   'store/build/(read/(prefetch|point-reads)|level/(hedged|thread-pool))|mvcc/build/apply/state/entry-prefetch';
 
 /** Codecs belong to who asked for them: a call encodes a command, apply decodes it. */
-const ofCaller = /\/kv\/build\/command\/(decode|encode|byte-reader|byte-writer|request-codec|lease-codec)\./;
+const ofCaller = /\/(kv\/build\/command\/(decode|encode|byte-\w+|\w+-codec)|store\/build\/memory\/record-codec)\./;
 
 const checkpointing = 'checkpoints, history, LevelDB';
 const readingAhead = 'reading ahead';

@@ -3,8 +3,8 @@ import type { Cell } from '../commit/measure-row.js';
 /** One row of the suites `cluster` and `overview`. */
 export interface ClusterCell extends Cell {
   readonly members: number;
-  /** Runs long enough to include checkpoints. */
-  readonly long?: boolean;
+  /** The length of a round, if the default is too short. */
+  readonly seconds?: number;
   /** Also measured by `overview`, and through the etcd gateway. */
   readonly main?: boolean;
 }
@@ -14,14 +14,18 @@ const base = { members: 3, clients: 64, keys: 100_000, valueBytes: 256 };
 const small = { ...base, keys: 1_000 };
 /** An open loop drops and counts the arrivals beyond this many puts in flight. */
 const inFlightMax = 4_000;
+/** Long enough for the 200,000 puts between two checkpoints. A round without one would flatter Coterie. */
+const checkpointSeconds = 12;
+/** For cases with only a few operations per second. */
+const slowSeconds = 3;
 
 /**
  * In the order of measurement. Consecutive cells with the same `members` and `keys` share a cluster, so the cells that
  * leave a backlog come last in their group.
  */
 export const cells: readonly ClusterCell[] = [
-  { ...base, case: 'put', long: true, main: true },
-  { ...base, case: 'put', clients: 1_000, long: true, main: true },
+  { ...base, case: 'put', seconds: checkpointSeconds, main: true },
+  { ...base, case: 'put', clients: 1_000, seconds: checkpointSeconds, main: true },
   { ...base, case: 'mixed', workload: 'mixed', main: true },
   { ...base, case: 'get', workload: 'get', main: true },
   { ...base, case: 'get', workload: 'get', clients: 1 },
@@ -30,7 +34,7 @@ export const cells: readonly ClusterCell[] = [
   { ...base, case: 'range', workload: 'range' },
   { ...base, case: 'put', clients: 1, main: true },
   { ...base, case: 'cas', workload: 'cas' },
-  { ...base, case: 'cas-hot', workload: 'cas-hot' },
+  { ...base, case: 'cas-hot', workload: 'cas-hot', seconds: slowSeconds },
   { ...base, case: 'keep-alive', workload: 'keep-alive' },
   ...[2_000, 6_000, 12_000, 20_000].map((perSecond) => ({ ...base, case: 'open', clients: inFlightMax, perSecond })),
   ...[1, 100, 10_000].map(

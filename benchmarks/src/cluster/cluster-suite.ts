@@ -11,7 +11,7 @@ import { withRunningCluster } from '../systems/running-cluster.js';
 import type { RunningSystem, System } from '../systems/system.js';
 import { cells, groupsOf, supports, type ClusterCell } from './cases.js';
 
-const seconds = { short: 1.5, long: 5, overview: 3, quick: 0.5 };
+const seconds = { short: 1.5, overview: 3, quick: 0.5 };
 const warmUpMs = 500;
 /** The first row on a new cluster waits longer, while the store absorbs the initial keys and V8 compiles hot paths. */
 const firstWarmUpMs = 4_000;
@@ -20,7 +20,7 @@ const targetKeysMax = 10_000;
 
 /** Every case, beside etcd with its Go client. */
 export const clusterSuite = suiteOf(
-  'every operation beside etcd with its Go client; about 15 minutes',
+  'every operation beside etcd with its Go client; about 20 minutes',
   [coterie, etcdGo, coterieRemote, coterieGo, floor],
   cells,
 );
@@ -160,9 +160,9 @@ class ClusterRun {
     }
   }
 
-  #paceOf(system: System, { long = false }: ClusterCell, first: boolean): Pace {
+  #paceOf(system: System, cell: ClusterCell, first: boolean): Pace {
     const { quick, seconds: asked } = this.#options;
-    const usual = long && system !== floor ? seconds.long : this.#shortSeconds;
+    const usual = (system === floor ? undefined : cell.seconds) ?? this.#shortSeconds;
     const ms = 1000 * (asked ?? (quick ? seconds.quick : usual));
     const cold = first && system !== floor;
     // Very short rows only show that a case works.
