@@ -90,7 +90,7 @@ test('compaction counts and deletes files that were written early', async () => 
 
 test('history waits in memory while disk space is short, and is written early again after a checkpoint', async () => {
   const { world, writer, changes, write, read, files } = await begin();
-  const background = Object.assign(world.disk.background, { freeBytes: undefined as unknown });
+  const background: { freeBytes?: unknown } = world.disk.background;
   background.freeBytes = (_path: string, done: (error: undefined, bytes: number) => void) => done(undefined, 100_000);
   await write(40);
   expect([files(), writer.store.recentFrom]).toEqual([[], first]);
@@ -144,4 +144,33 @@ test('a full disk does not make a checkpoint delete compacted files a second tim
   await write(1);
   await world.schedule.until(writer.store.checkpointNow());
   expect([writer.store.noSpace?.code, writer.failures]).toEqual(['ERR_NO_SPACE', []]);
+});
+
+/** Stores values of 6,000 bytes and checkpoints them. Deleting one is a small entry with much history. */
+async function withLargeValues(count: number) {
+  const world = new World(1);
+  const writer = new Writer(await world.open({ ...limits, checkpointOperations: 200_000 }));
+  const apply = async (at: number, value?: Uint8Array): Promise<void> => {
+    writer.apply([[`key-${at}`, value]]);
+    writer.store.logDurable(writer.index);
+    await world.schedule.drain();
+  };
+  for (let at = 0; at < count; at++) await apply(at, new Uint8Array(6_000));
+  await world.schedule.until(writer.store.checkpointNow());
+  writer.checkpoints.length = 0;
+  return { world, writer, remove: (at: number) => apply(at) };
+}
+
+test('history that was written early still bounds what a restart replays', async () => {
+  const { writer, remove } = await withLargeValues(30);
+  for (let at = 0; at < 30; at++) await remove(at);
+  expect(writer.checkpoints.length).toBe(1);
+});
+
+test('an idle store checkpoints the deletion of large values', async () => {
+  const { world, writer, remove } = await withLargeValues(2);
+  await remove(0);
+  for (let tick = 0; tick < 4; tick++) writer.store.look?.();
+  await world.schedule.drain();
+  expect(writer.checkpoints.length).toBe(1);
 });

@@ -25,6 +25,11 @@ const slowAfter = 5;
 const changesPerStoredKey = 1.5;
 /** A store with leases is never idle. Its burst has ended when `slowAfter` ticks add less than this share. */
 const trickleShare = 1 / 100;
+/**
+ * How much of the history counts, even after it has left memory. Deleting a large value takes a small entry, but replay
+ * reads the value and writes its history again. Puts reach another threshold first.
+ */
+const historyShare = 1 / 4;
 
 /** The result of a tick. 'due' means that a checkpoint should start. */
 export type Activity = 'busy' | 'due' | 'idle';
@@ -78,7 +83,7 @@ export class Backlog {
   reaches(active: Memtable, part = 1, partOfBytes = part): boolean {
     const { checkpointBytes, checkpointOperations } = this.#limits;
     return (
-      Math.max(active.bytes, this.#bytes) >= checkpointBytes * partOfBytes ||
+      this.#size(active) >= checkpointBytes * partOfBytes ||
       active.operations + this.#entries >= checkpointOperations * part
     );
   }
@@ -99,12 +104,16 @@ export class Backlog {
     const outgrown = ++this.#age >= slowAfter && active.operations >= changesPerStoredKey * storedKeys;
     const calm = this.#age % slowAfter === 0 && this.#trickles(active.operations + this.#entries);
     const repeated = active.operations >= changesPerKey * active.keys;
-    if (Math.max(active.bytes, this.#bytes) >= changesPerKey * stateBytes) {
+    if (this.#size(active) >= changesPerKey * stateBytes) {
       if (repeated && this.reaches(active, repeatedShare, repeatedBytesShare)) return 'due';
       if ((outgrown || calm) && this.isWorth(active)) return 'due';
     }
     if (!idle) return 'busy';
     return this.isWorth(active) ? 'due' : 'idle';
+  }
+
+  #size(active: Memtable): number {
+    return Math.max(active.bytes, this.#bytes, active.historyBytes * historyShare);
   }
 
   #trickles(waiting: number): boolean {
