@@ -24,7 +24,7 @@ describe('the stage of a sample', () => {
     expect(stages('node:fs')).toEqual(['Node and the system']);
   });
 
-  it.each(['images/disk-image.js', 'level/classic-ordered-store.js', 'memory/record-codec.js'])(
+  it.each(['images/disk-image.js', 'level/classic-ordered-store.js', 'memory/record-checksum.js'])(
     'is reading ahead for %s below what reads ahead, however far',
     (file) => {
       for (const reader of ['prefetch', 'point-reads']) {
