@@ -84,8 +84,9 @@ const kib = 1024;
  */
 const damageShare = 0.2;
 const damageWorld = { families: ['garbage', 'damage', 'setBacks', 'clients'], damageEveryMs: 2000 } as const;
-/** Such a cluster completes far more operations per simulated second, so its run is cut short. */
+/** Such a cluster completes far more operations per simulated second, so its run is short and its clients pause. */
 const damageWorldMaxMs = 120_000;
+const damageWorldPaceMs = 500;
 
 /**
  * Draws a run. Limits are mostly tiny, so that a short run turns segments over, makes checkpoints, releases the log,
@@ -133,7 +134,11 @@ export function drawParameters(seed: number, choice: SimOptions = {}): SimParame
     drillEveryMs: defaultDrillEveryMs,
   };
   const damage = concentratesOnDamage(seed, choice.members ?? members, choice)
-    ? { ...damageWorld, simulatedMs: Math.min(simulatedMs, damageWorldMaxMs) }
+    ? {
+        ...damageWorld,
+        simulatedMs: Math.min(simulatedMs, damageWorldMaxMs),
+        paceMs: Math.max(paceMs, damageWorldPaceMs),
+      }
     : {};
   const { options, core, meanMs: _, recipes: _recipes, config: _config, membership: _membership, ...given } = choice;
   const chosen = Object.fromEntries(Object.entries(given).filter(([, value]) => value !== undefined));
