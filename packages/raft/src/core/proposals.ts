@@ -42,13 +42,13 @@ export function proposeConfChange(s: CoreState, data: Uint8Array): ProposeResult
 
 /** Why normal entries of so many bytes would not be taken now. */
 export function whyNotPropose(s: CoreState, bytes: number): RefusalReason | undefined {
-  return whyNotNow(s) ?? overQuota(s, bytes);
+  return whyNotNow(s) ?? whileLeaving(s) ?? overQuota(s, bytes);
 }
 
 /** A proposal that another member sent on. Nobody waits for a result here: it looks for its entry in the log. */
 export function onPropose(s: CoreState, message: Message & { readonly type: 'propose' }): void {
   const data = message.entries.map((entry) => entry.data);
-  if (whyNotNow(s) !== undefined || overQuota(s, dataLength(data)) !== undefined) return;
+  if (whyNotPropose(s, dataLength(data)) !== undefined) return;
   for (const entry of message.entries) {
     if (entry.kind === 'conf' && mayChange(s, entry)) acceptConfChange(s, entry.data);
     // Only a leader opens terms, so what is not a change is a normal entry; a refused change leaves its place empty, as
@@ -87,6 +87,17 @@ function whyNotNow(s: CoreState): RefusalReason | undefined {
   // Removed, and not stepped down: what it appends would never count for itself.
   if (s.members.get(s.id) === undefined) return 'removed';
   return s.transferee === 0 ? undefined : 'transferring';
+}
+
+/**
+ * A leader that only votes in the outgoing half appends nothing after the change that ends the joint configuration. It
+ * steps down when that change commits. If the others miss the commit they still need its vote, which it would refuse
+ * with a longer log, while it may no longer campaign itself.
+ */
+function whileLeaving(s: CoreState): RefusalReason | undefined {
+  const { members } = s;
+  const leaving = members.joint && s.pendingConfIndex > s.log.applied && !members.conf.voters.includes(s.id);
+  return leaving ? 'transferring' : undefined;
 }
 
 /** The first proposal and empty ones always pass, so that nothing is ever too large to be proposed at all. */

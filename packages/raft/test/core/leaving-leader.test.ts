@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { encodeConfChange } from '../../src/core/conf-change.js';
 import { confOf, initOf, ScriptedCluster } from './scripted-cluster.js';
 
 /** Members 1 and 2 on their way to 2 alone, in the joint configuration of both. */
@@ -38,4 +39,31 @@ test('a leader that stays leaves the joint configuration at once', () => {
   cluster.pump();
   expect(cluster.sentOf('timeoutNow')).toEqual([]);
   expect(cluster.core(2).conf).toMatchObject({ voters: [2], votersOutgoing: [] });
+});
+
+test('an outgoing leader appends nothing after leaving, so it can vote for a member that missed the commit', () => {
+  const cluster = joint(false);
+  const leader = cluster.core(1);
+  leader.campaign();
+  cluster.pump();
+  const leave = leader.lastIndex + 1;
+  leader.proposeConfChange(encodeConfChange({ transition: 'auto', steps: [] }, new Uint8Array(0)));
+  const result = leader.propose([Uint8Array.of(1)]);
+  // Member 2 receives the change, but neither a later entry nor the commit index.
+  cluster.only(
+    (message) =>
+      message.from !== 1 ||
+      (message.type === 'append'
+        ? message.commit < leave && message.entries.every(({ index }) => index <= leave)
+        : message.type !== 'heartbeat'),
+  );
+  cluster.pump();
+  expect([leader.isLeader, leader.conf.votersOutgoing, cluster.core(2).conf.votersOutgoing]).toEqual([
+    false,
+    [],
+    [1, 2],
+  ]);
+  for (let i = 0; i < 100; i++) cluster.tickAll(1);
+  expect(cluster.core(2).isLeader).toBe(true);
+  expect(result).toMatchObject({ ok: false, reason: 'transferring' });
 });
