@@ -32,6 +32,7 @@ export class Autopilot implements MembershipPolicy {
   next(states: readonly MemberState[], nowMs: number): Step | undefined {
     if (this.#isOutdated(nowMs)) {
       this.#upSinceMs.clear();
+      this.#forgetOldNotices(nowMs);
       this.#observingSinceMs = nowMs;
     }
     this.#observedMs = nowMs;
@@ -59,6 +60,12 @@ export class Autopilot implements MembershipPolicy {
     return member.voter && member.listed !== true && (isNew || canRetire(members, this.#settings));
   }
 
+  /** Records a notice while this peer does not lead. The member may stop just after this peer is elected. */
+  remember(id: NodeId, nowMs: number): void {
+    this.#forgetOldNotices(nowMs);
+    this.#noticeMs.set(id, nowMs);
+  }
+
   /** Whether no leader could pass on a vote in this configuration. */
   isAtMinimum({ voters, learners }: CoreStatus['conf']): boolean {
     return learners.length === 0 && voters.length <= this.#settings.minVoters;
@@ -67,6 +74,11 @@ export class Autopilot implements MembershipPolicy {
   /** Whether the last observation is from an earlier term of leadership, or from before a pause. */
   #isOutdated(nowMs: number): boolean {
     return nowMs - this.#observedMs > this.#electionTimeoutMs;
+  }
+
+  #forgetOldNotices(nowMs: number): void {
+    for (const [id, noticeMs] of this.#noticeMs)
+      if (nowMs - noticeMs > closingTimeouts * this.#electionTimeoutMs) this.#noticeMs.delete(id);
   }
 
   #observe(state: MemberState, nowMs: number): Observed {

@@ -34,7 +34,10 @@ export class Retirement {
     this.#host = host;
   }
 
-  /** Repeats this member's notice to the current leader. @returns whether it can stop now */
+  /**
+   * Repeats this member's notice to the leader, and to the voters that may succeed it.
+   * @returns whether it can stop now
+   */
   poll(): boolean {
     const host = this.#host;
     const { id, leader, conf } = host.status();
@@ -42,9 +45,11 @@ export class Retirement {
     this.#heardMs ??= nowMs;
     if (leader !== 0 && nowMs - this.#sentMs >= host.heartbeatMs / 2) {
       this.#sentMs = nowMs;
-      const link = host.directory.linkOfMember(leader);
       if (leader === id) this.#onAnswer(host.autopilot.closing(id, nowMs));
-      else if (link !== undefined) this.#send(link, {});
+      for (const member of new Set([leader, ...conf.voters])) {
+        const link = member === id ? undefined : host.directory.linkOfMember(member);
+        if (link !== undefined) this.#send(link, {});
+      }
     }
     if (nowMs - this.#heardMs > silentTimeouts * host.electionTimeoutMs) return true;
     // The outgoing voters of a joint change are needed until it is complete.
@@ -60,6 +65,7 @@ export class Retirement {
     if (message.wait !== undefined) this.#onAnswer(message.wait);
     else if (this.#host.status().role === 'leader')
       this.#send(link, { wait: autopilot.closing(sender.id, this.#host.now()) });
+    else autopilot.remember(sender.id, this.#host.now());
   }
 
   /** A late answer to an earlier process of this member is ignored. */

@@ -1,0 +1,29 @@
+import { expect, test } from 'vitest';
+import { Autopilot } from '../../src/autopilot/autopilot.js';
+import type { MemberState } from '../../src/membership/membership-policy.js';
+import type { AutopilotSettings } from '../../src/options/autopilot-options.js';
+
+const quiet = (): void => undefined;
+const logger = { debug: quiet, info: quiet, warn: quiet, error: quiet };
+const settings = { minVoters: 3, deadAfterMs: 60_000 } as AutopilotSettings;
+
+/** Voters 1 to 3, of which 1 leads, and learners 4 and 5. */
+function members(silent?: number): MemberState[] {
+  return [1, 2, 3, 4, 5].map((id) => {
+    const state = { voter: id < 4, leader: id === 1, healthy: id !== silent, caughtUp: id !== silent, silentMs: 0 };
+    return { id, name: `m${id}`, incarnation: 'x', rev: 1, ...state } as MemberState;
+  });
+}
+
+test('a new leader does not promote a member that announced its shutdown before the election', () => {
+  const autopilot = new Autopilot(settings, 1000, logger);
+  autopilot.remember(4, 100);
+  autopilot.closing(2, 200);
+  expect(autopilot.next(members(), 200)).toEqual({ reason: 'closing', demote: [2], promote: [5] });
+});
+
+test('a new leader ignores old notices, because their members may have restarted', () => {
+  const autopilot = new Autopilot(settings, 1000, logger);
+  autopilot.remember(2, 100);
+  expect(autopilot.next(members(2), 60_000)).toBeUndefined();
+});
