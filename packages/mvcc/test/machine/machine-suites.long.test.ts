@@ -13,7 +13,7 @@ import { MemoryDisk } from '@coterie/wal/testing';
 import { MvccStateMachine } from '../../src/machine.js';
 import { classicOrderedStores, openLevelStore, type OpenLevelStoreOptions } from '@coterie/store';
 import { ModelOrderedStores } from '@coterie/store/testing';
-import { tinyLimits } from '../../../store/test/fixture.js';
+import { settled, tinyLimits } from '../../../store/test/fixture.js';
 import { put } from './replica.js';
 import { VirtualClock } from './virtual-clock.js';
 import { temporaryPaths } from '../../../wal/test/files/temporary-paths.js';
@@ -73,6 +73,8 @@ const onSimulatedDisk: MachineMaker<MvccStateMachine> = {
     return {
       open: (logStart) => open(place, later, logStart),
       async crash() {
+        // A crashed process must not continue from a promise that was already resolved.
+        await settled();
         life++;
         disk.crash();
         ordered.crash(() => random.nextInt(2) === 0);
