@@ -38,7 +38,7 @@ test.each([
 
 test('keys with the same hash stay apart', () => {
   const seen = new Map<number, string>();
-  let second = '';
+  let second: string;
   for (let n = 0; !seen.has(hashOf((second = `${n * 7_919}/${n}`))); n++) seen.set(hashOf(second), second);
   const first = seen.get(hashOf(second))!;
   const log = new RecordLog();
