@@ -236,7 +236,10 @@ export class RemoteEngine implements KvEngine {
           return answer;
         } catch (error) {
           if (isTimeout(error) && timeoutMs > 0) throw timeoutError(what, timeoutMs, error);
-          if (clock.now() >= untilMs || control.signal?.aborted === true || !this.#passes(error)) throw error;
+          // A member's ERR_CLOSED must not reach the caller, who would take it to mean that this client is closed.
+          const lost = isGone(error) && !this.pool.closed;
+          if (clock.now() >= untilMs) throw lost ? timeoutError(what, timeoutMs, error) : error;
+          if (!lost && (control.signal?.aborted === true || !this.#passes(error))) throw error;
           if (isGone(error)) this.pool.distrust(link);
           await this.#pause(attempt, control.signal);
         } finally {
