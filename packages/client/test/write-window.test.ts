@@ -64,7 +64,7 @@ function world() {
     for (let at = 0; at < count; at++)
       void engine.write({ kind: 'put', key: 'k', value, lease: 0, prev: false } as never, {}).then(() => done.push(at));
   };
-  return { member, session, pass, put, done };
+  return { engine, member, session, pass, put, done };
 }
 
 it('resends a full window that was lost, and sends nothing beyond it', async () => {
@@ -75,6 +75,18 @@ it('resends a full window that was lost, and sends nothing beyond it', async () 
   member.losing = false;
   await pass(10_000);
   expect(done).toHaveLength(48);
+});
+
+it('does not resend a write after its timeout', async () => {
+  const { engine, member, pass } = world();
+  const failed = engine
+    .write({ kind: 'put', key: 'k', value, prev: false }, { timeoutMs: 200 })
+    .catch((e: unknown) => e);
+  await pass(300);
+  expect(await failed).toMatchObject({ code: 'ERR_TIMEOUT', outcome: 'unknown' });
+  member.received.length = 0;
+  await pass(5_000);
+  expect(member.received).toEqual([]);
 });
 
 it('has a whole window again after its session has ended with writes in flight', async () => {

@@ -2,7 +2,14 @@ import { MessageChannel } from 'node:worker_threads';
 import { connectEngine, serveEngine } from '@coterie/kv';
 import { openPeer, type Peer, type PeerOptions } from '@coterie/peer';
 import { gatewayHostOf, gatewaySurface, withGatewayHost, type GatewayEngine } from '@coterie/peer/gateway';
-import { Client, credentials, Metadata, type ChannelCredentials, type ClientDuplexStream } from '@grpc/grpc-js';
+import {
+  Client,
+  credentials,
+  Metadata,
+  type CallOptions,
+  type ChannelCredentials,
+  type ClientDuplexStream,
+} from '@grpc/grpc-js';
 import { onTestFinished } from 'vitest';
 import { serveEtcd, type EtcdGateway, type EtcdOptions } from '../src/index.js';
 import { schemaOf } from '../src/wire/schema.js';
@@ -66,9 +73,9 @@ export class EtcdClient {
   }
 
   /** @param method such as `KV/Put` */
-  call(method: string, request: Message = {}): Promise<Message> {
+  call(method: string, request: Message = {}, options: CallOptions = {}): Promise<Message> {
     return new Promise((resolve, reject) => {
-      this.grpc.makeUnaryRequest(...codecOf(method), request, this.metadata, (error, response) =>
+      this.grpc.makeUnaryRequest(...codecOf(method), request, this.metadata, options, (error, response) =>
         error ? reject(error) : resolve(response!),
       );
     });

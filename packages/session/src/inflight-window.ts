@@ -17,6 +17,8 @@ export interface InflightCommand {
   call: Call | undefined;
   /** Whether it was replaced by a no-op. */
   skipped: boolean;
+  /** Resent instead of `bytes`. Those still count toward the limits, because a copy may be waiting at the leader. */
+  substitute?: Uint8Array;
   readonly trace?: WriteTrace | undefined;
 }
 
@@ -105,7 +107,7 @@ export class InflightWindow {
     let bytes = 0;
     const end = this.sendLimit();
     for (let at = first; at < end && batch.length < submitCommands && bytes < submitBytes; at++) {
-      const command = this.at(at).bytes;
+      const command = this.at(at).substitute ?? this.at(at).bytes;
       batch.push(command);
       bytes += command.length;
     }

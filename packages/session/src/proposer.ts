@@ -33,7 +33,7 @@ const keepaliveMs = replicatedLimits.sessionTtlMs / 4;
  *
  * Writes are numbered in call order and apply in that order, once each, however often they are sent. After a loss or a
  * leader change, the proposer resends from the lowest pending sequence. A call settles when the local replica has
- * applied its command, so the caller's next local read sees it. A call that times out or is aborted keeps its sequence.
+ * applied its command, so the caller's next local read sees it. A call that times out or is aborted becomes a skip.
  *
  * A session expires if its process does not run for the TTL. If the log reports that, unsettled commands can never
  * apply, so they move to a new session. If a snapshot reports it, submitted writes fail with ERR_SESSION_EXPIRED and
@@ -270,16 +270,16 @@ export class Proposer implements SessionListener {
     }
   }
 
-  /** Ends a call before the outcome of its command is known. */
+  /** Ends a call early. A skip takes its sequence, unless a copy that was already sent reaches the log first. */
   #abandon(sequence: number, error: (outcome: 'unknown' | 'not-applied') => CoterieError): void {
     const command = this.#window.at(sequence);
     const sent = sequence < this.#window.unsent;
     const { call } = command;
     command.call = undefined;
-    if (!sent) {
-      command.skipped = true;
-      this.#window.replace(sequence, encodeSkip(this.#session, sequence, this.#window.lowest));
-    }
+    command.skipped = !sent;
+    const skip = encodeSkip(this.#session, sequence, this.#window.lowest);
+    if (sent) command.substitute = skip;
+    else this.#window.replace(sequence, skip);
     call?.reject(error(sent ? 'unknown' : 'not-applied'));
   }
 

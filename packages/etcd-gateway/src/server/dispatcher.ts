@@ -14,14 +14,14 @@ export interface CallHead {
   readonly origin: string | undefined;
   /** The client wants an error instead of waiting while this member has no leader. */
   readonly requiresLeader: boolean;
+  /** Registers a function to call when the client cancels or disconnects, or its deadline passes. */
+  onGone(listener: () => void): void;
 }
 
 /** A transport's side of a streaming call. */
 export interface StreamEnds {
   readonly requests: AsyncIterable<unknown>;
   readonly outbox: Outbox;
-  /** Registers a function to call when the client cancels or disconnects. */
-  onGone(listener: () => void): void;
 }
 
 interface OpenStream {
@@ -60,10 +60,16 @@ export class Dispatcher {
 
   /** @throws StatusError */
   async unary(run: Extract<Method, { unary: unknown }>['unary'], request: unknown, head: CallHead): Promise<object> {
+    // Transports also report the end of an answered call, and aborting is slow.
+    let pending: AbortController | undefined = new AbortController();
+    const { signal } = pending;
+    head.onGone(() => pending?.abort());
     try {
-      return await run(request as never, this.#admit(head));
+      return await run(request as never, this.#admit(head, signal));
     } catch (error) {
       throw this.statusOf(error);
+    } finally {
+      pending = undefined;
     }
   }
 
@@ -77,10 +83,10 @@ export class Dispatcher {
     let open: OpenStream | undefined;
     try {
       await new Promise<void>((resolve, reject) => {
-        const call = this.#admit(head);
+        const call = this.#admit(head, ended.signal);
         open = { requiresLeader: head.requiresLeader, end: reject };
         this.#streams.add(open);
-        ends.onGone(resolve);
+        head.onGone(resolve);
         const requests = ends.requests as AsyncIterable<never>;
         run({ requests, signal: ended.signal, send: (...responses) => ends.outbox.send(responses) }, call).then(
           resolve,
@@ -110,12 +116,13 @@ export class Dispatcher {
     for (const { end } of this.#streams) end(etcdError('stopped'));
   }
 
-  #admit({ connection, token, origin, requiresLeader }: CallHead): Call {
+  #admit({ connection, token, origin, requiresLeader }: CallHead, signal: AbortSignal): Call {
     if (this.#closing.signal.aborted) throw etcdError('stopped');
     this.checkOrigin(origin);
     if (requiresLeader && this.#peer.status().leader === undefined) throw etcdError('noLeader');
     let user: User | undefined;
-    return { connection, user: () => (user ??= this.#authenticator.identify(token, connection.certificate)) };
+    const identify = (): User => this.#authenticator.identify(token, connection.certificate).until(signal);
+    return { connection, user: () => (user ??= identify()) };
   }
 
   async #followLeader(): Promise<void> {

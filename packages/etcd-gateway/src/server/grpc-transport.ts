@@ -1,3 +1,4 @@
+import type { EventEmitter } from 'node:events';
 import type { Socket } from 'node:net';
 import type {
   ConnectionInjector,
@@ -89,7 +90,6 @@ export class GrpcTransport {
     const ends = {
       requests: call.iterator({ destroyOnReturn: false }),
       outbox: new Outbox(call, (response) => response),
-      onGone: (listener: () => void) => void call.once('cancelled', listener),
     };
     const error = await this.#dispatcher.stream(run, ends, this.#headOf(call));
     if (call.cancelled) return;
@@ -97,7 +97,7 @@ export class GrpcTransport {
     else call.emit('error', grpcStatus(error));
   }
 
-  #headOf(call: { readonly metadata: Metadata; getPeer(): string }): CallHead {
+  #headOf(call: EventEmitter & { readonly metadata: Metadata; getPeer(): string }): CallHead {
     const header = (name: string): string | undefined => call.metadata.get(name)[0] as string | undefined;
     return {
       // A call can outlive its connection.
@@ -105,6 +105,7 @@ export class GrpcTransport {
       token: header('token') ?? header('authorization'),
       origin: header('origin'),
       requiresLeader: header('hasleader') === 'true',
+      onGone: (listener) => void call.once('cancelled', listener),
     };
   }
 }

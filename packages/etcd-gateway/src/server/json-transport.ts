@@ -1,5 +1,6 @@
 import { createServer, STATUS_CODES, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
+import { clearTimeout, setTimeout } from '@coterie/system';
 import type { Connection } from '../call.js';
 import type { Settings } from '../options.js';
 import type { HealthService } from '../services/health-service.js';
@@ -22,6 +23,7 @@ const versions = { etcdserver: etcdVersion, etcdcluster: etcdVersion.replace(/\d
 /** A connection without a streaming call is closed after this long without traffic. */
 const idleMs = 300_000;
 const apiPath = /^\/v3(?:alpha|beta)?\/(.*)$/;
+const timeoutUnitsMs: Partial<Record<string, number>> = { H: 3_600_000, M: 60_000, S: 1_000, m: 1, u: 1e-3, n: 1e-6 };
 const contentType = { 'content-type': 'application/json' };
 
 /** Serves etcd's JSON API, `/version` and `/health` over HTTP/1.1, on connections that the listener has accepted. */
@@ -121,11 +123,17 @@ export class JsonTransport {
       'grpc-metadata-token': token,
       'grpc-metadata-hasleader': hasLeader,
     } = request.headers;
+    const timeoutMs = timeoutOf(request.headers['grpc-timeout']?.toString());
     const head: CallHead = {
       connection,
       origin,
       token: authorization ?? token?.toString(),
       requiresLeader: hasLeader === 'true',
+      onGone: (listener) => {
+        const timer = timeoutMs === undefined ? undefined : setTimeout(listener, timeoutMs);
+        response.once('close', listener).once('close', () => clearTimeout(timer));
+        if (request.socket.destroyed) listener();
+      },
     };
     const requests = this.#requestsOf(route, request);
     if ('stream' in route) {
@@ -161,8 +169,7 @@ export class JsonTransport {
       response,
       (message) => `${JSON.stringify({ result: toJson(route.response, message) })}\n`,
     );
-    const onGone = (listener: () => void): void => void response.once('close', listener);
-    const error = await this.#dispatcher.stream(route.stream, { requests, outbox, onGone }, head);
+    const error = await this.#dispatcher.stream(route.stream, { requests, outbox }, head);
     if (error === undefined) response.end();
     else if (!response.headersSent) throw error;
     else {
@@ -178,6 +185,14 @@ export class JsonTransport {
 export async function respondWithHealth(response: ServerResponse, health: HealthService, query: string): Promise<void> {
   const reason = await health.whyUnhealthy(new URLSearchParams(query));
   respond(response, reason === undefined ? 200 : 503, { health: String(reason === undefined), reason });
+}
+
+/** Parses gRPC's format for a timeout, such as `1500m`. */
+function timeoutOf(header: string | undefined): number | undefined {
+  if (header === undefined) return undefined;
+  const unitMs = /^\d{1,8}\D$/.test(header) ? timeoutUnitsMs[header.slice(-1)] : undefined;
+  if (unitMs !== undefined) return Number.parseInt(header, 10) * unitMs;
+  throw gatewayError('InvalidArgument', 'Grpc-Timeout must be up to 8 digits and a unit, such as 5S or 500m');
 }
 
 function respond(response: ServerResponse, status: number, json: object): void {

@@ -48,17 +48,17 @@ export class ClusterService {
     // The request has no name. The member takes its real name when it joins with this URL.
     const name = `unnamed-${createHash('sha256').update(url).digest('hex').slice(0, 8)}`;
     this.#refuseSelfAdmission({ name, url }, members, call);
-    await this.#peer.members.add(name, url, { learner: request.isLearner });
+    await this.#peer.members.add(name, url, { ...call.user().control, learner: request.isLearner });
     const list = await this.list(true);
     return { ...list, member: list.members.find(({ peerURLs }) => peerURLs[0] === asHttp(url)) };
   }
 
-  async remove({ ID }: ById, { rights }: User): Promise<MemberList> {
+  async remove({ ID }: ById, { rights, control }: User): Promise<MemberList> {
     rights?.checkManage('remove a member');
     const removed = find(await this.#members(), ID);
     // Read first, because a member that removes itself cannot answer afterwards.
     const { header, members } = await this.list(false);
-    await keepingQuorum(this.#peer.members.remove(removed.name));
+    await keepingQuorum(this.#peer.members.remove(removed.name, control));
     return { header, members: members.filter((member) => member.ID !== listedId(removed)) };
   }
 
@@ -69,16 +69,16 @@ export class ClusterService {
     const { id, name } = find(members, request.ID);
     if (members.some((other) => other.id !== id && isSameUrl(other.url, url))) throw etcdError('peerUrlExists');
     this.#refuseSelfAdmission({ name, url }, members, call);
-    await this.#peer.members.update(name, { url });
+    await this.#peer.members.update(name, { url }, call.user().control);
     return this.list(true);
   }
 
-  async promote({ ID }: ById, { rights }: User): Promise<MemberList> {
+  async promote({ ID }: ById, { rights, control }: User): Promise<MemberList> {
     rights?.checkManage('promote a member');
     const { name, voter } = find(await this.#members(), ID);
     if (voter) throw etcdError('notLearner');
     try {
-      await this.#peer.members.promote(name);
+      await this.#peer.members.promote(name, control);
     } catch (error) {
       // Tools repeat the call for as long as they receive this error.
       throw isConflict(error, /not caught up|does not respond/) ? etcdError('learnerNotReady') : error;

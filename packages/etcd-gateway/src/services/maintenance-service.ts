@@ -63,13 +63,13 @@ export class MaintenanceService {
     return { header, alarms };
   }
 
-  async moveLeader({ targetID }: { readonly targetID: Int64 }, { rights }: User): Promise<object> {
+  async moveLeader({ targetID }: { readonly targetID: Int64 }, { rights, control }: User): Promise<object> {
     rights?.checkManage('transfer leadership');
     const { result, position } = await this.#engine.roster({ consistency: 'any', poll: false }, defaultControl);
     if (result.leader !== position.memberId) throw etcdError('notLeader');
     const target = memberWithId(result.members, targetID);
     if (target?.voter !== true) throw etcdError('badTransferee');
-    await this.#peer.transferLeadership({ to: target.name });
+    await this.#peer.transferLeadership({ ...control, to: target.name });
     return {};
   }
 }

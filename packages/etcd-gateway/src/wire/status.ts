@@ -91,6 +91,7 @@ const equivalents: Partial<Record<ErrorCode, keyof typeof etcdErrors>> = {
   ERR_PERMISSION: 'permissionDenied',
   ERR_NO_LEADER: 'noLeader',
   ERR_TIMEOUT: 'timeout',
+  ERR_ABORTED: 'timeout',
   ERR_SESSION_EXPIRED: 'timeout',
   ERR_CLOSED: 'stopped',
   ERR_REMOVED: 'stopped',

@@ -1,6 +1,6 @@
 import { CoterieError } from '@coterie/errors';
 import { SeededRandom } from '@coterie/raft/testing';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { replicatedLimits, type WriteRequest, type WriteResult } from '@coterie/kv/commands';
 import { MemoryStore } from '../machine/memory-store.js';
 import { settle } from '../machine/virtual-clock.js';
@@ -219,7 +219,29 @@ describe('a call that gives up', () => {
     expect([await fate(first), await fate(second)]).toEqual(['ERR_OVERLOADED not-applied', 'revision 3']);
   });
 
-  test('after it was sent: unknown, and its command keeps its place in the order', async () => {
+  test.each([
+    ['is lost', 'revision 3', 2],
+    ['arrives before the resend', 'revision 4', 3],
+    ['arrives after the resend', 'revision 3', 2],
+  ])('after a timeout it is resent as a skip, and its first copy %s', async (what, revision, version) => {
+    const { cluster, own, proposer, deliver } = await opened();
+    const submit = vi.spyOn(cluster, 'submit');
+    const first = proposer.write(put('a', '1'), { timeoutMs: 20 });
+    const [copy] = submit.mock.calls[0]!;
+    const second = proposer.write(put('a', '2'));
+    cluster.clock.advance(60);
+    expect(await fate(first)).toBe('ERR_TIMEOUT unknown');
+    cluster.dropAll();
+    if (what.includes('before')) cluster.append(copy);
+    proposer.leaderChanged();
+    deliver();
+    if (what.includes('after')) cluster.append(copy);
+    deliver();
+    expect([await fate(second), proposer.open]).toEqual([revision, 0]);
+    expect((await own.machine.get('a')).entry).toMatchObject({ version, value: new TextEncoder().encode('2') });
+  });
+
+  test('after it was sent: unknown, and a skip takes its place in the order', async () => {
     const { cluster, own, proposer, deliver } = await opened();
     const aborting = new AbortController();
     const first = proposer.write(put('a', '1'), { signal: aborting.signal });
@@ -231,8 +253,8 @@ describe('a call that gives up', () => {
     const second = proposer.write(put('a', '2'));
     expect(proposer.open).toBe(2);
     deliver();
-    expect(await fate(second)).toBe('revision 4');
-    expect((await own.machine.get('a')).entry).toMatchObject({ version: 3 });
+    expect(await fate(second)).toBe('revision 3');
+    expect((await own.machine.get('a')).entry).toMatchObject({ version: 2 });
   });
 
   test('with an aborted signal nothing is begun', async () => {

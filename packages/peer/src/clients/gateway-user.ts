@@ -9,17 +9,25 @@ import { leasesOf, needsOf, type Rights } from './rights.js';
 export class GatewayUser {
   /** Undefined: full access. */
   readonly rights: Rights | undefined;
+  /** Aborts the writes of a call that its client has given up. */
+  readonly control: CallControl;
   readonly #engine: GatewayEngine;
   readonly #peer: Pick<Peer, 'status'>;
 
-  constructor(engine: GatewayEngine, peer: Pick<Peer, 'status'>, rights?: Rights) {
+  constructor(engine: GatewayEngine, peer: Pick<Peer, 'status'>, rights?: Rights, control: CallControl = {}) {
     this.#engine = engine;
     this.#peer = peer;
     this.rights = rights;
+    this.control = control;
+  }
+
+  /** The same user, for one call. */
+  until(signal: AbortSignal): GatewayUser {
+    return new GatewayUser(this.#engine, this.#peer, this.rights, { signal });
   }
 
   /** @throws CoterieError ERR_PERMISSION, and the errors of a write */
-  async write(request: WriteRequest, control: CallControl = {}): Promise<Positioned<WriteResult>> {
+  async write(request: WriteRequest, control: CallControl = this.control): Promise<Positioned<WriteResult>> {
     const { rights } = this;
     if (rights === undefined) return this.#engine.write(request, control);
     await this.authorize(request, control);
@@ -27,7 +35,7 @@ export class GatewayUser {
   }
 
   /** Checks every key and lease of a request, in both branches of a transaction. @throws CoterieError ERR_PERMISSION */
-  async authorize(request: WriteRequest, control: CallControl = {}): Promise<void> {
+  async authorize(request: WriteRequest, control: CallControl = this.control): Promise<void> {
     const { rights } = this;
     if (rights === undefined) return;
     rights.check(needsOf(request));
