@@ -10,7 +10,14 @@ import { platforms } from './platforms.mjs';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const programs = ['steps.mjs', 'windows-steps.mjs', 'processes.mjs'];
-const steps = ['kill and reopen', 'engine thread', 'load, backup and restore', 'wiped member', 'coterie lock'];
+const steps = [
+  'kill and reopen',
+  'engine thread',
+  'load, backup and restore',
+  'wiped member',
+  'lagging member',
+  'coterie lock',
+];
 /** Only ends a step that hangs. */
 const stepMsMax = 600_000;
 

@@ -82,6 +82,21 @@ const steps = {
     await Promise.all([a.close(), b.close(), wiped.close()]);
   },
 
+  async 'lagging member'() {
+    const optionsOf = await clusterOf('a', 'b', 'c');
+    const open = (/** @type {string} */ name) => openPeer(optionsOf(name));
+    const [a, b, c] = await Promise.all([open('a'), open('b'), open('c')]);
+    await Promise.all([a.ready(), b.ready(), c.ready()]);
+    await c.close();
+    // The leader keeps little in memory for an absent member, so it reads these entries back from its log.
+    await load(a, 500);
+    const lagging = await open('c');
+    await lagging.ready({ timeoutMs: 60_000 });
+    await assertLoaded(lagging, 500);
+    assert.equal(fs.readFileSync('data/c/store/CURRENT', 'utf8'), 'store-1\n', 'no snapshot was needed');
+    await Promise.all([a.close(), b.close(), lagging.close()]);
+  },
+
   async 'show arguments'(...args) {
     fs.writeFileSync('seen', JSON.stringify({ args, token: Number(process.env['COTERIE_LOCK_TOKEN']) }));
     process.exitCode = 7;

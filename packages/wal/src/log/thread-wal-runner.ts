@@ -1,5 +1,5 @@
 import { createRequire } from 'node:module';
-import { MessageChannel, Worker } from 'node:worker_threads';
+import { MessageChannel, Worker, type MessagePort } from 'node:worker_threads';
 import { CoterieError } from '@coterie/errors';
 import { flags, flagsAt, recordTypes, typeAt } from './format.js';
 import { LentBlocks } from './lent-blocks.js';
@@ -39,8 +39,10 @@ export class ThreadWalRunner implements WalRunner {
   #host: WalRunnerHost | undefined;
   #reserved: Reservation | undefined;
   #inFlight = 0;
-  /** Questions to the thread, in order. Nobody waits for them when it has ended: the log says so. */
+  /** The unanswered read requests, in order. */
   readonly #reads: PageRead[] = [];
+  #readPort: MessagePort | undefined;
+  #failure: CoterieError | undefined;
   #wakesLater = false;
   /** As the ring counts. */
   #completed = 0;
@@ -60,11 +62,12 @@ export class ThreadWalRunner implements WalRunner {
   start(init: WriterInit, host: WalRunnerHost): void {
     const ring = createRing();
     const { port1, port2 } = new MessageChannel();
-    const workerData: WalThreadData = { coterieWal: true, ring, blocks: port2, init };
+    const reads = new MessageChannel();
+    const workerData: WalThreadData = { coterieWal: true, ring, blocks: port2, reads: reads.port2, init };
     const worker = new Worker(threadProgram ?? createRequire(import.meta.url).resolve(threadModule), {
       eval: threadProgram !== undefined,
       workerData,
-      transferList: [port2],
+      transferList: [port2, reads.port2],
       name: 'coterie-wal',
       // Loaders and hooks of the application have no business on this thread.
       execArgv: [],
@@ -74,6 +77,7 @@ export class ThreadWalRunner implements WalRunner {
     this.#worker = worker;
     this.#blocks = new LentBlocks(port1);
     this.#ring = new RingProducer(ring, this.#blocks);
+    this.#readPort = reads.port1;
     this.#host = host;
     worker.on('message', (said: WalThreadFailure | ReadAnswer) => {
       if ('message' in said) this.#fail(said.message, errorOf(said));
@@ -84,11 +88,13 @@ export class ThreadWalRunner implements WalRunner {
       worker.on('exit', (code) => {
         this.#fail(`its thread ended with code ${code}`, undefined);
         port1.close();
+        reads.port1.close();
         resolve();
       });
     });
     worker.unref();
     port1.unref();
+    reads.port1.unref();
   }
 
   reserve(bytes: number): Reservation | undefined {
@@ -112,9 +118,13 @@ export class ThreadWalRunner implements WalRunner {
   }
 
   read(from: LogPosition, maxBytes: number, done: PageRead): void {
+    if (this.#failure !== undefined) {
+      queueMicrotask(() => done(this.#failure, undefined));
+      return;
+    }
     this.#reads.push(done);
     const request: ReadRequest = { from, maxBytes };
-    this.#worker?.postMessage(request);
+    this.#readPort?.postMessage(request);
     this.#ring?.asked();
   }
 
@@ -177,7 +187,10 @@ export class ThreadWalRunner implements WalRunner {
     this.#ended = true;
     this.#ring?.stopWaiting();
     if (this.#closing && cause === undefined) return;
-    this.#host?.failed(new CoterieError('ERR_STORAGE', { message: `the log cannot be written: ${reason}`, cause }));
+    this.#failure = new CoterieError('ERR_STORAGE', { message: `the log cannot be written: ${reason}`, cause });
+    this.#host?.failed(this.#failure);
+    // An idle leader has no append that could fail, and a lagging member would wait for these entries forever.
+    for (const done of this.#reads.splice(0)) done(this.#failure, undefined);
   }
 }
 

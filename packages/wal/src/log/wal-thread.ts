@@ -17,6 +17,8 @@ export interface WalThreadData {
   readonly coterieWal: true;
   readonly ring: SharedRing;
   readonly blocks: MessagePort;
+  /** Carries the read requests. The thread never yields, and Deno cannot poll `parentPort`. */
+  readonly reads: MessagePort;
   readonly init: WriterInit;
 }
 
@@ -56,8 +58,8 @@ function openWriter(init: WriterInit): SegmentWriter {
 }
 
 /** @returns whether there was a question */
-function answerRead(writer: SegmentWriter, port: MessagePort): boolean {
-  const asked = receiveMessageOnPort(port) as { message: ReadRequest } | undefined;
+function answerRead(writer: SegmentWriter, reads: MessagePort, port: MessagePort): boolean {
+  const asked = receiveMessageOnPort(reads) as { message: ReadRequest } | undefined;
   if (asked === undefined) return false;
   let answer: ReadAnswer;
   try {
@@ -69,12 +71,12 @@ function answerRead(writer: SegmentWriter, port: MessagePort): boolean {
   return true;
 }
 
-function run(ring: RingConsumer, init: WriterInit, port: MessagePort): void {
+function run(ring: RingConsumer, { init, reads }: WalThreadData, port: MessagePort): void {
   const writer = openWriter(init);
   let answered = 0;
   /** One question at a time: batches wait for it. @returns whether there was one */
   const answerOne = (): boolean => {
-    if (ring.questions === answered || !answerRead(writer, port)) return false;
+    if (ring.questions === answered || !answerRead(writer, reads, port)) return false;
     answered = (answered + 1) | 0;
     return true;
   };
@@ -115,7 +117,7 @@ function failureOf(error: unknown): WalThreadFailure {
 
 function main(data: WalThreadData, port: MessagePort): void {
   try {
-    run(new RingConsumer(data.ring, new BorrowedBlocks(data.blocks)), data.init, port);
+    run(new RingConsumer(data.ring, new BorrowedBlocks(data.blocks)), data, port);
   } catch (error) {
     port.postMessage(failureOf(error));
   }

@@ -172,6 +172,21 @@ describe('the thread of the log', () => {
     expect(found.length).toBeGreaterThanOrEqual(10 + (acknowledged === -1 ? 200 : acknowledged));
   });
 
+  it('when it dies fails the reads that are pending, and later ones', async () => {
+    let thread: Worker | undefined;
+    process.once('worker', (worker) => (thread = worker));
+    const wal = open();
+    wal.load();
+    await append(wal, { entries: entries(1, 10) });
+    const read = () => new Promise((resolve) => wal.read?.({ index: 1, term: 1 }, 1000, resolve));
+    expect(await read()).toBeUndefined();
+    const terminated = thread?.terminate();
+    const pending = Array.from({ length: 1000 }, read);
+    await terminated;
+    expect((await Promise.all(pending)).at(-1)).toMatchObject({ code: 'ERR_STORAGE' });
+    expect(await read()).toMatchObject({ code: 'ERR_STORAGE' });
+  });
+
   it('that cannot start is an error and not a hang', async () => {
     const wal = open();
     wal.load();
