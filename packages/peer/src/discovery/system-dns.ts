@@ -1,7 +1,7 @@
 import type { LookupAddress } from 'node:dns';
 import type { Resolver } from 'node:dns/promises';
 import type { LookupFunction } from 'node:net';
-import { clearInterval, setInterval } from '@coterie/system';
+import { clearInterval, setInterval, setTimeout } from '@coterie/system';
 import { isLoopback } from '@coterie/transport-ws';
 import type { DnsResolver } from './dns-source.js';
 
@@ -13,6 +13,8 @@ const queryOptions = { timeout: 1000, tries: 6 };
 /** A query without an answer is started again at this interval, so that a server that has returned is noticed soon. */
 const askAgainMs = 4000;
 const resolversMax = 15;
+/** Some name servers drop AAAA queries. Once one address family has addresses, a dial waits this long for the other. */
+const otherFamilyMs = 500;
 /** getaddrinfo cannot be cancelled, so repeated lookups of a slow host would queue up in libuv's thread pool. */
 const lookupsPerHostMax = 2;
 
@@ -74,7 +76,13 @@ export class SystemDns implements DnsResolver {
   async #bothFamilies(host: string): Promise<{ address: string; family: number }[]> {
     // DNS servers are never asked for localhost (RFC 6761 §6.3).
     if (isLoopback(host)) return [4, 6].map((family) => ({ address: family === 4 ? '127.0.0.1' : '::1', family }));
-    const answers = await Promise.allSettled([this.addresses(host, 4), this.addresses(host, 6)]);
+    const enough = new AbortController();
+    const ask = async (family: 4 | 6): Promise<readonly string[]> => {
+      const addresses = await this.addresses(host, family, enough.signal);
+      if (addresses.length > 0) setTimeout(() => enough.abort(), otherFamilyMs).unref();
+      return addresses;
+    };
+    const answers = await Promise.allSettled([ask(4), ask(6)]);
     const found = answers.flatMap((answer, i) =>
       answer.status === 'fulfilled' ? answer.value.map((address) => ({ address, family: i === 0 ? 4 : 6 })) : [],
     );

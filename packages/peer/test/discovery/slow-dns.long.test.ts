@@ -16,7 +16,10 @@ function words(...values: number[]): Buffer {
  * @param delayMs called for each query; Infinity drops it
  * @returns its address
  */
-async function nameServer(delayMs: () => number, ports: Readonly<Record<string, number>> = {}): Promise<string> {
+async function nameServer(
+  delayMs: (type: number) => number,
+  ports: Readonly<Record<string, number>> = {},
+): Promise<string> {
   const socket = createSocket('udp4');
   const timers: NodeJS.Timeout[] = [];
   const services = Object.entries(ports).map(([name, port]) =>
@@ -31,7 +34,7 @@ async function nameServer(delayMs: () => number, ports: Readonly<Record<string, 
       query.subarray(12, nameEnd + 4),
       ...records.flatMap((data) => [words(0xc00c, type, 1, 0, 0, data.length), data]),
     ]);
-    const ms = delayMs();
+    const ms = delayMs(type);
     if (ms < Infinity) timers.push(setTimeout(() => socket.send(answer, port, address), ms));
   });
   onTestFinished(() => {
@@ -67,3 +70,11 @@ test('a name server that returns after a silence answers the pending lookup', as
   const dns = new SystemDns([await nameServer(() => (performance.now() < backAtMs ? Infinity : 0))]);
   expect(await dns.addresses('a.test', 4)).toEqual(['127.0.0.1']);
 }, 60_000);
+
+test('a dial does not wait for an address family whose queries are dropped', async () => {
+  const dns = new SystemDns([await nameServer((type) => (type === typeA ? 0 : Infinity))]);
+  const found = await new Promise((resolve) =>
+    dns.lookup('a.test', { all: true }, (error, all) => resolve(error ?? all)),
+  );
+  expect(found).toEqual([{ address: '127.0.0.1', family: 4 }]);
+}, 10_000);
