@@ -74,7 +74,8 @@ export class ClusterView {
     this.directory.tick();
     this.problems.tick();
     if (core !== undefined) this.update(core);
-    const seen = `${this.problems.version} ${this.health.all(this.#now()).join()} ${this.report?.states.join()}`;
+    const matches = core?.progress.map(({ match }) => match);
+    const seen = [this.problems.version, this.health.all(this.#now()), this.report?.states, matches].join(' ');
     if (seen === this.#seen) return false;
     this.#seen = seen;
     return true;
