@@ -104,6 +104,7 @@ export class Joining {
       ...{ supportedLevel: featureLevel, joinOnly: !mayBootstrap(identity, join !== undefined) },
       joined: (next) => {
         this.leave();
+        view.problems.joined();
         outcomes.joined(next);
       },
       renew: (reason) => outcomes.renew(reason),

@@ -201,6 +201,8 @@ export class Joiner {
     if (voters.some(({ name }) => !this.#host.directory.names.includes(name))) return;
     // A leader implies a quorum, even if the member that was asked does not know it yet.
     if (answers.some((answer) => answer?.leader !== undefined)) return;
+    // A member of another cluster was restored or recovered, and admits this peer once it leads.
+    if (answers.some((answer) => answer?.state === 'member' && answer.uid !== member.uid)) return;
     const intact = (name: string, incarnation: string): boolean =>
       answers.some((a) => a?.name === name && a.incarnation === incarnation && a.state === 'member');
     const lost = voters.filter((v) => !intact(v.name, v.incarnation)).map((v) => v.name);

@@ -193,6 +193,13 @@ export class PeerProblems {
     this.#change(key, (record) => (record.report = { reason, detail: message, message: () => message, untilMs }));
   }
 
+  /** Withdraws this peer's advice to force a recovery, which would now create a second cluster. */
+  joined(): void {
+    this.#change(this.#context.directory.self.id, (record) => {
+      if (record.report?.reason === 'wiped') record.report = undefined;
+    });
+  }
+
   /** Expires reports and grace periods. */
   tick(): void {
     const now = this.#now();

@@ -153,6 +153,10 @@ describe('joining', () => {
     );
   });
 
+  test('does not advise a recovery when a peer was restored, even before that leads', () => {
+    expect(problemsWith({ members: now, appliedIndex: 1, uid: 8 }, { members: before, appliedIndex: 5 })).toEqual([]);
+  });
+
   test('does not take a quorum for lost that has a leader', () => {
     const behind = { members: before, appliedIndex: 5 };
     expect(problemsWith(behind, behind).join()).toContain('lost its quorum');

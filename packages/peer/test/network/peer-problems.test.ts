@@ -139,3 +139,10 @@ test('traffic from a moved peer does not hide that its old address fails, if the
   world.nowMs += 3000;
   expect(problems.dialFaultOf(2)).toBeUndefined();
 });
+
+test('a peer that has joined stops advising a recovery at once', () => {
+  const { problems } = desk();
+  problems.report({ name: 'a', reason: 'wiped' }, new CoterieError('ERR_NO_LEADER', { message: 'lost its quorum' }));
+  problems.joined();
+  expect(problems.list()).toEqual([]);
+});
