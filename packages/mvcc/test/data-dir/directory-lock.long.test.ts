@@ -103,7 +103,7 @@ it.each([
   await takenAndReleased(dir);
 });
 
-it.skipIf(lacks(posixLocks))('a start that fails gives back what it has taken', async () => {
+it.skipIf(lacks(posixLocks))('a failed start releases its locks', async () => {
   const dir = fresh();
   // Cannot be written, as on a full disk.
   fs.mkdirSync(path.join(dir, 'HOLDER'));

@@ -73,7 +73,7 @@ export class LogRelease {
     const window = this.#core.windowBefore(this.#previous.index, trailingEntries, trailingBytes);
     const held = this.#holds.limit(window);
     const before = this.#core.firstIndex - 1;
-    // Whoever lags so far costs less as a snapshot.
+    // For a member that lags by more than `heldLogBytes`, a snapshot is cheaper than the log.
     for (const reached of [...this.#lagging(this.#previous.index, window), window]) {
       this.#cut(Math.min(held, reached));
       if (this.#core.entriesBytes <= heldLogBytes) break;
