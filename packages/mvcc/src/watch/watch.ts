@@ -24,6 +24,7 @@ export interface WatchSource {
   readonly offering: number;
   /** Whether live watches have been offered every applied revision. */
   readonly idle: boolean;
+  readonly compactRevision: number;
   /** Bytes that a watch holds for a slow reader. */
   readonly watchBytes: number;
   /** Revisions without an event after which a watch with `progress` is told where it stands. */
@@ -141,7 +142,9 @@ export class Watch implements ProgressWatch, LateWatch {
 
   /** Everything up to this revision has been offered: a bookmark for a consumer that has heard nothing for long. */
   progress(revision: number): void {
-    if (!this.#live || this.#queue !== undefined || revision <= this.#told) return;
+    if (!this.#live || revision <= this.#told || (this.#queue !== undefined && !this.#bookmarkCompacted)) return;
+    // One is enough, however long the consumer stays away.
+    if (this.#queue?.at(-1)?.kind === 'progress') this.#bytes -= batchBytes(this.#queue.pop()!);
     this.#next = Math.max(this.#next, revision + 1);
     this.#bookmark(revision);
     this.flush();
@@ -177,9 +180,8 @@ export class Watch implements ProgressWatch, LateWatch {
     // Chunks without an event for it may be many: one that starts again goes on behind them.
     const { request } = this;
     const quiet = this.#next - 1 - this.#told;
-    if (request.progress && this.#queue === undefined && quiet >= this.#source.progressRevisions) {
-      this.#bookmark(this.#next - 1);
-    }
+    const due = this.#queue === undefined && quiet >= this.#source.progressRevisions;
+    if (request.progress && (due || (quiet > 0 && this.#bookmarkCompacted))) this.#bookmark(this.#next - 1);
     this.#caughtUp();
   }
 
@@ -235,6 +237,11 @@ export class Watch implements ProgressWatch, LateWatch {
     this.#next = Math.max(this.#next, next);
     this.#live = false;
     this.#source.goBehind(this);
+  }
+
+  /** Whether the consumer could not resume from the last revision that it was given. */
+  get #bookmarkCompacted(): boolean {
+    return this.#told + 1 < this.#source.compactRevision;
   }
 
   #bookmark(revision: number): void {

@@ -171,6 +171,24 @@ describe('progress', () => {
     expect(revisions(consumer.changes)).toEqual([27]);
     expect((await silent.drain()).batches).toHaveLength(2);
   });
+
+  test('follows a compaction, and only the latest one waits for an absent consumer', async () => {
+    const world = new WatchWorld();
+    const ranges = [keyAlone('rare')];
+    const watch = world.hub.watch({ ranges, prev: false, initial: false, progress: true, overflow: 'resume' });
+    await watch.next();
+    for (const key of ['rare', 'k', 'k', 'k', 'k', 'k']) {
+      world.put(key);
+      world.publish();
+      const effects = { changes: [], compactRevision: world.hub.offering, raised: false, sessionEvents: [] };
+      world.hub.applied(effects);
+      world.scheduler.run();
+    }
+    expect((await watch.next())?.map(({ kind, revision }) => [kind, revision])).toEqual([
+      ['change', 2],
+      ['progress', 6],
+    ]);
+  });
 });
 
 describe('bad requests', () => {

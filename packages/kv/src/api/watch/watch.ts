@@ -38,7 +38,10 @@ export interface WatchOptions extends EndlessOptions {
    * every later change.
    */
   initial?: boolean | undefined;
-  /** Periodically delivers an empty `'progress'` batch, so `revision` advances while no watched key changes. */
+  /**
+   * Delivers an empty `'progress'` batch periodically and after a compaction, so `revision` advances while no watched
+   * key changes.
+   */
   progress?: boolean | undefined;
   /**
    * What happens when a slow consumer overflows the buffer: catch up from the store (`'resume'`, the default), or fail

@@ -83,6 +83,10 @@ export class WatchHub implements WatchSource {
     return this.#stage === 'idle';
   }
 
+  get compactRevision(): number {
+    return this.#compactRevision;
+  }
+
   get watchBytes(): number {
     return this.#limits.watchBytes;
   }
@@ -119,6 +123,7 @@ export class WatchHub implements WatchSource {
       else this.compacted(compactRevision);
     }
     this.publish(changes);
+    if (compactRevision !== undefined && this.#stage === 'idle') this.#offerChanges([]);
   }
 
   /** The revisions of one applied entry, in order. */
@@ -132,12 +137,14 @@ export class WatchHub implements WatchSource {
 
   compacted(revision: number): void {
     this.#compactRevision = revision;
+    // A quiet watch could not be resumed from its last bookmark any more, so it gets a new one.
+    this.#progressAt = Math.min(this.#progressAt, revision);
   }
 
   /** A snapshot replaced the state, or revisions were raised: what was skipped is offered from history. */
   rebind(revision: number, compactRevision: number): void {
     this.#revision = revision;
-    this.#compactRevision = compactRevision;
+    this.compacted(compactRevision);
     this.#catchUp.reset();
     this.#views.reset();
     // What the store that was replaced still owes may never come; what comes of it all the same is not heard.
