@@ -20,6 +20,7 @@ export class ClusterHistory {
   #current: HistoryInfo | undefined;
   #former: number[] = [];
   #epoch = 0;
+  #revision = 0;
   #featureLevel = 0;
   #leaderlessSinceMs: number | undefined;
 
@@ -30,6 +31,16 @@ export class ClusterHistory {
   /** The number of replacements so far. */
   get epoch(): number {
     return this.#epoch;
+  }
+
+  /** The newest revision of the current history that a member has reported; 0 if none has. */
+  get revision(): number {
+    return this.#revision;
+  }
+
+  /** Notes the revision in a member's report, unless it belongs to another history. */
+  note({ history }: MemberNews): void {
+    if (history?.uid === this.#current?.uid) this.#revision = Math.max(this.#revision, history?.revision ?? 0);
   }
 
   /** Whether any member has reported its history yet. */
@@ -78,6 +89,7 @@ export class ClusterHistory {
     const same = before?.uid === history.uid;
     invariant(!this.#former.includes(history.uid), 'a client never returns to a history', { uid: history.uid });
     this.#current = history;
+    this.#revision = Math.max(history.revision, same ? this.#revision : 0);
     this.#featureLevel = Math.max(featureLevel, same ? this.#featureLevel : 0);
     if (before === undefined || same) return;
     this.#former = [...this.#former, before.uid].slice(-formerMax);

@@ -1,5 +1,5 @@
 import { onceAborted } from '@coterie/kv';
-import type { MemberNews } from '@coterie/session';
+import type { MemberEngine, MemberNews } from '@coterie/session';
 import type { MemberLink } from './ports.js';
 
 /** Reads a member's current status. If the member hangs, the connection's keep-alive ends the wait. */
@@ -15,6 +15,13 @@ export async function firstNews(link: MemberLink, signal: AbortSignal): Promise<
     unlisten();
     stream.close();
   }
+}
+
+/** The revision that a member has applied. Release 0.2.0 reports it only in its status, which may lag slightly. */
+export async function currentRevision(engine: MemberEngine): Promise<number> {
+  const stream = engine.news(null);
+  const history = (await stream.next().finally(() => stream.close()))?.at(-1)?.history;
+  return history?.revision ?? Number((await engine.status(null, {}))['revision'] ?? 0);
 }
 
 /** Whether the member has stopped serving for good. */

@@ -30,6 +30,8 @@ export type Purpose = 'use' | 'compare' | 'refresh';
 
 /** Dials members, and remembers for each address whether and why it failed. */
 export class MemberFinder {
+  /** How often a search had to start over because none of the preferred addresses answered. */
+  redials = 0;
   readonly #ports: ClientPorts;
   readonly #addresses: AddressBook;
   readonly #replacement: ReplacementCheck;
@@ -80,6 +82,7 @@ export class MemberFinder {
 
   /** Records the addresses in the report of a member of the current history, which answered at `via`. */
   learn(news: MemberNews, via: string): void {
+    this.#history.note(news);
     this.#addresses.learn(news, via);
     const known = new Set(this.#addresses.all);
     for (const byUrl of [this.#breakers, this.#faults, this.#refusals])
@@ -133,6 +136,7 @@ export class MemberFinder {
           }
           startOthers();
           await this.#scope.pause(this.#msUntilNextTry(urls));
+          if (group === 'preferred' && !end.signal.aborted) this.redials++;
         }
         finish(undefined);
       };

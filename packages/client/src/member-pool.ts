@@ -4,7 +4,7 @@ import { type Deadlines, type MemberNews } from '@coterie/session';
 import { inRootContext } from '@coterie/system';
 import { AwaitedAnswers } from './awaited-answers.js';
 import { ClusterHistory } from './cluster-history.js';
-import { hasStopped } from './first-news.js';
+import { firstNews, hasStopped } from './first-news.js';
 import { IdleRefresh } from './idle-refresh.js';
 import { MemberFinder } from './member-finder.js';
 import { ResponseTimeout } from './response-timeout.js';
@@ -29,6 +29,8 @@ const graceMs = 1_000;
 const switchCooldownMs = 1_000;
 /** The delay before switching to the leader. A short-lived process lets a follower forward its writes instead. */
 const leaderSwitchDelayMs = 200;
+/** How often the member is asked for its revision, from which a watch starts if its first request is lost. */
+const revisionRefreshMs = 1_000;
 
 /** What a connection is needed for: a pending call, or a watch that may stay silent. */
 export type Use = 'call' | 'watch';
@@ -63,6 +65,7 @@ export class MemberPool {
   #usedMs: number;
   #probe: LivenessProbe | undefined;
   #cooldownUntilMs = 0;
+  #refreshAtMs = 0;
   #timer: unknown;
 
   constructor(ports: ClientPorts, options: PoolOptions, deadlines: Deadlines) {
@@ -98,6 +101,11 @@ export class MemberPool {
   /** Why the client has no connection. Undefined if it has one. */
   get outage(): CoterieError | undefined {
     return this.#link === undefined ? this.#finder.whyNone() : undefined;
+  }
+
+  /** See {@link MemberFinder.redials}. */
+  get redials(): number {
+    return this.#finder.redials;
   }
 
   get closed(): boolean {
@@ -226,6 +234,7 @@ export class MemberPool {
     this.#link = link;
     this.#open.add(link);
     this.#leaderlessSinceMs = undefined;
+    this.#refreshAtMs = this.#ports.clock.now() + revisionRefreshMs;
     this.#probe = new LivenessProbe(this.#ports.clock, link, this.#responseTimeout);
     this.#ports.logger.debug({ member: link.member, url: link.url }, 'connected');
     this.#timer ??= this.#ports.clock.setInterval(() => this.#tick(), tickMs);
@@ -310,6 +319,7 @@ export class MemberPool {
         this.#leaderlessSinceMs =
           news.leader === undefined ? (this.#leaderlessSinceMs ?? this.#ports.clock.now()) : undefined;
         if (hasStopped(news)) this.distrust(link);
+        else if (news.state === 'rebuilding') void this.#switchFromLeaderless(link);
         else if (news.leader !== undefined && news.leader !== link.member) void this.#moveSoon(link, news.leader);
       }
     } catch {
@@ -350,6 +360,13 @@ export class MemberPool {
     const now = this.#ports.clock.now();
     const link = this.#link;
     if (link === undefined) return;
+    if (now >= this.#refreshAtMs) {
+      this.#refreshAtMs = now + revisionRefreshMs;
+      firstNews(link, this.#ending.signal).then(
+        (news) => this.history.note(news),
+        () => undefined,
+      );
+    }
     if (!this.#used && now - this.#usedMs >= this.#options.idleTimeoutMs) {
       link.close();
       this.#lost(link);
@@ -391,13 +408,14 @@ export class MemberPool {
 
   /**
    * Looks for a member that has a leader: this one may be partitioned from the others. Its own address is dialled too,
-   * because a load balancer may route a new connection to another member.
+   * because a load balancer may route a new connection to another member. Any member is better than one that is rebuilding.
    */
   async #switchFromLeaderless(from: MemberLink): Promise<void> {
     for (const url of this.#finder.candidates(from.url)) {
       const found = await this.#finder.dial(url, this.#ending.signal, 'compare');
       const stranded = this.#link === from && this.#leaderless.has(from);
-      if (stranded && found?.news?.leader !== undefined) {
+      const better = this.#news?.state === 'rebuilding' && found?.news?.state !== 'rebuilding';
+      if (stranded && found !== undefined && (better || found.news?.leader !== undefined)) {
         this.#use(found);
         return;
       }

@@ -16,17 +16,23 @@ import type {
 import { featureLevels, type RawEntry, type RawRange, type WriteRequest, type WriteResult } from '@coterie/kv/commands';
 import { Deadlines, Proposer, WriteQueue, type MemberEngine } from '@coterie/session';
 import { replacedText } from './cluster-history.js';
+import { currentRevision } from './first-news.js';
 import { isHistoryBound } from './history-bound.js';
 import { closedError, MemberPool, type PoolOptions, type Use } from './member-pool.js';
 import type { ClientPorts } from './ports.js';
 import { RemoteManagement } from './remote-management.js';
 import { RemoteSession, sentBytesMax } from './remote-session.js';
-import { InitialWatch, ResumingIterate, ResumingWatch, type StreamHost } from './resuming-streams.js';
+import { InitialWatch, readAhead, ResumingIterate, ResumingWatch, type StreamHost } from './resuming-streams.js';
 import { RetryBudget } from './retry-budget.js';
 
 /** The wait before a call is sent again: at random up to a bound that doubles from the first to the longest. */
 const firstPauseMs = 10;
 const longestPauseMs = 500;
+/** How often a new stream is sent to members that have no capacity for it. */
+const overloadedTries = 10;
+/** Errors about the member that served a stream, and errors about the cluster that only a watch waits out. */
+const unfitCodes = ['ERR_CORRUPT', 'ERR_STORAGE', 'ERR_NO_SPACE', 'ERR_FEATURE_LEVEL'];
+const outageCodes = ['ERR_NO_LEADER', 'ERR_TIMEOUT'];
 
 /** The engine of a `Kv` without a replica: reads ask a member, writes go through a session of their own. */
 export class RemoteEngine implements KvEngine {
@@ -46,6 +52,7 @@ export class RemoteEngine implements KvEngine {
   #leases: HeldLeases | undefined;
   /** Under way. */
   #writes = 0;
+  #writesIssued = 0;
   /** To be called when none is under way any more. */
   #written: (() => void) | undefined;
 
@@ -84,6 +91,7 @@ export class RemoteEngine implements KvEngine {
   async write(request: WriteRequest, control: CallControl): Promise<WriteResult> {
     this.pool.enter('call');
     this.#writes++;
+    this.#writesIssued++;
     if (isHistoryBound(request)) this.#issuedIn.set(request, this.pool.history.epoch);
     try {
       const result = await this.#queue.write(request, control);
@@ -113,15 +121,14 @@ export class RemoteEngine implements KvEngine {
   watch(request: WatchRequest): EngineStream<RawBatch> {
     // A watch outlives any outage.
     const host = this.#hostOf(0);
-    const watch = new ResumingWatch(host, request, this.#revision).begin();
-    if (!request.initial) return this.#used(watch, 'watch');
+    const watch = new ResumingWatch(host, request).begin();
     const iterate = (range: IterateRequest['range'], revision: number): EngineStream<RawEntry> =>
       new ResumingIterate(host, { range, reverse: false, revision });
-    return this.#used(new InitialWatch(watch, request, iterate), 'watch');
+    return readAhead(this.#used(request.initial ? new InitialWatch(watch, request, iterate) : watch, 'watch'));
   }
 
   lease(request: { readonly id: number }, control: CallControl): ReturnType<KvEngine['lease']> {
-    return this.#read('a lease', control, (engine, left) => engine.lease(request, left));
+    return this.#read('a lease', control, (engine, left) => this.#noted(engine, engine.lease(request, left)));
   }
 
   leases(request: LeasesRequest | null): EngineStream<RawLease> {
@@ -131,7 +138,7 @@ export class RemoteEngine implements KvEngine {
         if (asked) return undefined;
         asked = true;
         // All at once: a list of two members would have leases twice, or not at all.
-        return this.#read('leases', {}, async (engine) => all(engine.leases(request)));
+        return this.#read('leases', {}, async (engine) => this.#noted(engine, all(engine.leases(request))));
       },
       close: () => (asked = true),
     };
@@ -255,9 +262,9 @@ export class RemoteEngine implements KvEngine {
   /** Whether another try may do better. */
   #passes(error: unknown): boolean {
     if (this.pool.closed || !(error instanceof CoterieError)) return false;
-    // Each connection is lost once, so what was on it may all go on. What a member had no room for is another matter.
-    if (isGone(error)) return true;
-    return error.retryable && ['ERR_OVERLOADED', 'ERR_CORRUPT'].includes(error.code) && this.#budget.retry();
+    // The pool leaves a member that is lost, has failed or is rebuilding, so these retries need no budget.
+    if (isGone(error) || error.code === 'ERR_STORAGE' || (error.retryable && error.code === 'ERR_CORRUPT')) return true;
+    return error.retryable && error.code === 'ERR_OVERLOADED' && this.#budget.retry();
   }
 
   async #pause(attempt: number, signal: AbortSignal | undefined): Promise<void> {
@@ -269,8 +276,16 @@ export class RemoteEngine implements KvEngine {
 
   /** A member that is behind waits until it has applied what this client has seen. */
   #after<R extends ReadRequest>(request: R): R {
-    if (request.consistency === 'linearizable' || request.revision !== undefined) return request;
-    return { ...request, minRevision: Math.max(request.minRevision ?? 0, this.#revision) };
+    if (request.consistency === 'linearizable') return request;
+    const seen = Math.min(this.#revision, request.revision ?? Infinity);
+    return { ...request, minRevision: Math.max(request.minRevision ?? 0, seen) };
+  }
+
+  /** For an answer that reveals state but names no revision: the member's current revision covers it. */
+  async #noted<T>(engine: MemberEngine, answer: Promise<T>): Promise<T> {
+    const value = await answer;
+    this.#shown(await currentRevision(engine));
+    return value;
   }
 
   #shown(revision: number): void {
@@ -282,10 +297,15 @@ export class RemoteEngine implements KvEngine {
   /** The host of one stream. @param timeoutMs how long it waits for a member that answers; 0: without limit */
   #hostOf(timeoutMs: number): StreamHost {
     const { history } = this.pool;
+    const { clock } = this.#ports;
     let { epoch } = history;
+    /** Members that refused the stream since it last delivered, and when the first one did. */
+    let refusals = 0;
+    let refusedSinceMs = 0;
     return {
       open: async (what, open, signal) => {
-        const link = await this.pool.link(what, { timeoutMs, signal });
+        // Without an await if possible, so that a watch is sent before the caller's next write.
+        const link = this.pool.current ?? (await this.pool.link(what, { timeoutMs, signal }));
         return open(link.engine);
       },
       rebase: (reached) => {
@@ -295,12 +315,27 @@ export class RemoteEngine implements KvEngine {
         epoch = history.epoch;
         return true;
       },
-      again: async (error, signal) => {
+      again: async (error, signal, established) => {
+        if (this.pool.closed || !(error instanceof CoterieError)) throw error;
         // How a member of a release up to 0.2.0 shows that the cluster was bootstrapped again.
-        if (!history.known && error instanceof CoterieError && error.code === 'ERR_FUTURE_REVISION') this.#revision = 0;
-        if (!this.#passes(error)) throw error;
-        await this.#pause(0, signal);
+        if (!history.known && error.code === 'ERR_FUTURE_REVISION') this.#revision = 0;
+        if (isGone(error)) return this.#pause(0, signal);
+        if (refusals++ === 0) refusedSinceMs = clock.now();
+        const refusedMs = clock.now() - refusedSinceMs;
+        // A member without capacity may refuse a new watch, as a peer does, but must not end one that moves to it.
+        const full = error.code === 'ERR_OVERLOADED' && (established || refusals < overloadedTries);
+        const passes = full || unfitCodes.includes(error.code) || (timeoutMs === 0 && outageCodes.includes(error.code));
+        if (!passes || (timeoutMs > 0 && refusedMs >= timeoutMs)) throw error;
+        return this.#pause(refusals, signal);
       },
+      shown: (revision) => {
+        refusals = 0;
+        if (epoch === history.epoch) this.#shown(revision);
+      },
+      now: () => ({
+        ...{ revision: Math.max(this.#revision, history.revision), knowsHistory: history.known },
+        ...{ writes: this.#writesIssued, redials: this.pool.redials, engine: this.pool.current?.engine },
+      }),
     };
   }
 

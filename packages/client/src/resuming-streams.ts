@@ -1,7 +1,27 @@
-import { CoterieError, invariant } from '@coterie/errors';
+import { CoterieError } from '@coterie/errors';
 import type { EngineStream, IterateRequest, RawBatch, RawEvent, WatchRequest } from '@coterie/kv';
 import { disjointRanges, keyAlone, type KeyRange, type RawEntry } from '@coterie/kv/commands';
 import type { IteratePage, MemberEngine } from '@coterie/session';
+import { currentRevision } from './first-news.js';
+
+/** A watch stops reading ahead of its consumer when about this many bytes wait. */
+const readAheadBytes = 64 * 1024;
+/** What a batch and an event count for, besides keys and values. */
+const overheadBytes = 64;
+
+/** The client's state at one time. A watch compares two of them to learn what happened since it was called. */
+export interface Moment {
+  /** The newest revision that the cluster is known to have reached; 0 if none is known. */
+  readonly revision: number;
+  /** The writes issued so far. */
+  readonly writes: number;
+  /** How often no member has answered, so that all had to be dialled again. */
+  readonly redials: number;
+  /** The member in use. */
+  readonly engine: MemberEngine | undefined;
+  /** False for members of release 0.2.0, which show a restart without data only by a lower revision. */
+  readonly knowsHistory: boolean;
+}
 
 /** How a stream finds its next member. */
 export interface StreamHost {
@@ -16,12 +36,17 @@ export interface StreamHost {
    */
   rebase(reached: number | undefined): boolean;
   /** Whether a stream that broke for this reason goes on elsewhere; after a while. @throws the error, if not */
-  again(error: unknown, signal: AbortSignal): Promise<void>;
+  again(error: unknown, signal: AbortSignal, established: boolean): Promise<void>;
+  /** Reports a revision that the consumer will see, so that no later read returns an older state. */
+  shown(revision: number): void;
+  now(): Moment;
 }
 
 /** A stream that goes on at another member where the one before was lost. */
 abstract class Resuming<Item, Piece> implements EngineStream<Item> {
   protected readonly host: StreamHost;
+  /** Whether any member has answered. */
+  protected established = false;
   readonly #abort = new AbortController();
   #stream: Promise<EngineStream<Piece>> | undefined;
   #done = false;
@@ -55,11 +80,12 @@ abstract class Resuming<Item, Piece> implements EngineStream<Item> {
           return undefined;
         }
         const items = this.take(pieces);
+        this.established = true;
         if (items.length > 0) return items;
       } catch (error) {
         if (signal.aborted) return undefined;
-        this.#stream = undefined;
-        await this.host.again(error, signal);
+        this.#closeStream();
+        await this.host.again(error, signal, this.established);
       }
     }
     return undefined;
@@ -68,10 +94,15 @@ abstract class Resuming<Item, Piece> implements EngineStream<Item> {
   close(): void {
     if (this.#abort.signal.aborted) return;
     this.#abort.abort();
+    this.#closeStream();
+  }
+
+  #closeStream(): void {
     this.#stream?.then(
       (stream) => stream.close(),
       () => undefined,
     );
+    this.#stream = undefined;
   }
 
   #open(): Promise<EngineStream<Piece>> {
@@ -94,7 +125,17 @@ export class ResumingIterate extends Resuming<RawEntry, IteratePage> {
 
   protected open(engine: MemberEngine): EngineStream<IteratePage> {
     this.host.rebase(this.#request.revision);
-    return engine.iterate(this.#request);
+    const stream = engine.iterate(this.#request);
+    if (this.#request.revision !== undefined) return stream;
+    return {
+      // An empty range has no page, and so no revision, but it may show that keys were deleted.
+      next: async () => {
+        const pages = await stream.next();
+        if (pages === undefined && !this.established) this.host.shown(await currentRevision(engine));
+        return pages;
+      },
+      close: () => stream.close(),
+    };
   }
 
   protected take(pages: readonly IteratePage[]): readonly RawEntry[] {
@@ -108,68 +149,113 @@ export class ResumingIterate extends Resuming<RawEntry, IteratePage> {
           ? { start: range.start, end: last.key }
           : { ...range, start: keyAlone(last.key).end! };
     this.#request = { range: left, reverse, revision: pages[0]?.revision ?? this.#request.revision! };
+    this.host.shown(this.#request.revision!);
     return entries;
   }
 }
 
-/** Every change once and in order, through however many members. */
+/**
+ * Every change once and in order, through however many members.
+ *
+ * A watch without `fromRevision` starts at the member's current revision only if its request went out at once, ahead of
+ * the client's later writes on the same connection. Otherwise it starts at the newest revision that was known when
+ * `watch` was called. That may add changes from just before the call, as on a lagging peer, but it misses none.
+ */
 export class ResumingWatch extends Resuming<RawBatch, RawBatch> {
+  /** Set if `synced` came without the whole initial state before it. */
+  stateIncomplete = false;
   protected readonly ends = false;
   readonly #request: WatchRequest;
-  /** The newest revision that this client has seen anywhere. */
+  #called: Moment;
+  /** The newest revision that this watch knows of. */
   #seen: number;
-  /** The first revision that was not told yet; undefined before the watch is open. */
+  /** The first revision that was not delivered yet; undefined before the watch is open. */
   #from: number | undefined;
-  #opened = false;
+  /** The latest request: where it went, and whether it left the start to the member. */
+  #sent: { readonly engine: MemberEngine; readonly atPresent: boolean } | undefined;
+  /** Set when a member's current revision has proved unfit as the start. */
+  #startsAtCall = false;
+  #synced: boolean;
 
-  /** @param minRevision what this client has seen already */
-  constructor(host: StreamHost, request: WatchRequest, minRevision: number) {
+  constructor(host: StreamHost, request: WatchRequest) {
     super(host);
     this.#request = request;
-    this.#seen = minRevision;
+    this.#called = host.now();
+    this.#seen = this.#called.revision;
     this.#from = request.fromRevision;
+    this.#synced = !request.initial;
   }
 
   protected open(engine: MemberEngine): EngineStream<RawBatch> {
-    if (this.host.rebase(this.#from === undefined ? undefined : this.#from - 1)) this.#seen = 0;
-    // Progress is asked for always: where nothing happens for long, the place to go on from must not be compacted.
-    const request = { ...this.#request, initial: false, progress: true };
-    const from = this.#from === undefined ? {} : { fromRevision: this.#from };
-    const asked: WatchRequest & { readonly minRevision: number } = { ...request, ...from, minRevision: this.#seen };
-    return engine.watch(asked);
+    const replaced = this.host.rebase(this.#from === undefined ? undefined : this.#from - 1);
+    const now = this.host.now();
+    if (replaced) this.#seen = 0;
+    if (replaced || this.#called.revision === 0) {
+      [this.#called, this.#startsAtCall] = [now, false];
+    } else if (this.#sent !== undefined || now.redials !== this.#called.redials) {
+      // A later initial state includes the changes since the call. Only the client's own writes must come as changes.
+      this.#startsAtCall ||= !this.#request.initial || now.writes !== this.#called.writes;
+    }
+    const fromRevision = this.#from ?? (this.#startsAtCall ? this.#called.revision + 1 : undefined);
+    this.#sent = { engine, atPresent: fromRevision === undefined };
+    // A member that is behind `minRevision` needs a leader before it opens the watch.
+    const minRevision = now.knowsHistory ? 0 : this.#seen;
+    const resumed = fromRevision === undefined ? {} : { fromRevision, minRevision, initial: false };
+    // Progress keeps the resume point of a quiet watch ahead of compaction.
+    return engine.watch({ ...this.#request, progress: true, ...resumed });
   }
 
   protected take(batches: readonly RawBatch[]): readonly RawBatch[] {
-    return batches.filter((batch) => {
-      // A watch that names its revision opens with that, which may be still to come.
-      if (batch.kind !== 'opened' || this.#from === undefined) this.#seen = Math.max(this.#seen, batch.revision);
+    const taken: RawBatch[] = [];
+    for (const batch of batches) {
       if (batch.kind === 'opened') {
-        const again = this.#opened;
-        this.#opened = true;
-        this.#from ??= batch.revision + 1;
-        return !again;
+        taken.push(...this.#opened(batch));
+        continue;
       }
-      if (batch.revision < (this.#from ?? 0) && batch.kind === 'change') return false;
-      this.#from = Math.max(this.#from ?? 0, batch.revision + 1);
-      return batch.kind !== 'progress' || this.#request.progress;
-    });
+      this.#seen = Math.max(this.#seen, batch.revision);
+      if (batch.kind === 'change' && batch.revision < this.#from!) continue;
+      this.#from = Math.max(this.#from!, batch.revision + 1);
+      this.#synced ||= batch.kind === 'synced';
+      if (batch.kind === 'progress' && !this.#request.progress) continue;
+      this.host.shown(batch.revision);
+      taken.push(batch);
+    }
+    return taken;
+  }
+
+  /** @throws CoterieError ERR_CLOSED if the watch must be opened again */
+  #opened(batch: RawBatch): readonly RawBatch[] {
+    const { revision } = batch;
+    const { engine, atPresent } = this.#sent!;
+    const now = this.host.now();
+    // The member is behind, or a later write may have overtaken the request through another member.
+    const overtaken = now.engine !== engine && now.writes !== this.#called.writes;
+    if (atPresent && (revision < this.#called.revision || overtaken)) {
+      this.#startsAtCall = true;
+      throw new CoterieError('ERR_CLOSED', { message: 'the watch did not start where it was called' });
+    }
+    // A watch that names its revision opens with that, which may be still to come.
+    if (this.#from === undefined) {
+      this.#from = revision + 1;
+      this.#seen = Math.max(this.#seen, revision);
+      this.host.shown(revision);
+    }
+    const first = this.established ? [] : [batch];
+    if (atPresent || this.#synced) return first;
+    this.#synced = this.stateIncomplete = true;
+    return [...first, { kind: 'synced', revision, events: [] }];
   }
 }
 
-/**
- * A watch that begins with the state: it is opened first, and the state of the revision before it is read page by page,
- * so that a member which is lost in between costs nothing but time.
- */
+/** Completes the initial state of a watch whose member did not deliver all of it, by iterating at the same revision. */
 export class InitialWatch implements EngineStream<RawBatch> {
   readonly #watch: ResumingWatch;
   readonly #iterate: (range: KeyRange, revision: number) => EngineStream<RawEntry>;
-  readonly #ranges: KeyRange[];
-  readonly #only: WatchRequest['only'];
-  #revision: number | undefined;
+  /** What is still to be delivered of the state, in key order. */
+  #ranges: KeyRange[];
   #pages: EngineStream<RawEntry> | undefined;
-  #synced = false;
-  /** They came while the state was being read. */
-  #changes: readonly RawBatch[] = [];
+  /** `synced` and the changes after it, while the rest of the state is read. */
+  #held: readonly RawBatch[] = [];
 
   constructor(
     watch: ResumingWatch,
@@ -178,31 +264,35 @@ export class InitialWatch implements EngineStream<RawBatch> {
   ) {
     this.#watch = watch;
     this.#iterate = iterate;
-    this.#ranges = [...disjointRanges(ranges)];
-    this.#only = only;
+    this.#ranges = only === 'delete' ? [] : [...disjointRanges(ranges)];
   }
 
   async next(): Promise<readonly RawBatch[] | undefined> {
-    if (this.#revision === undefined) {
-      const [opened, ...changes] = (await this.#watch.next()) ?? [];
-      if (opened === undefined) return undefined;
-      this.#revision = opened.revision;
-      this.#changes = changes;
-      return [opened];
-    }
-    while (!this.#synced) {
-      const entries = await this.#page(this.#revision);
-      const revision = this.#revision;
-      if (entries === undefined) {
-        const follows = this.#changes.every((batch) => batch.kind !== 'change' || batch.revision > revision);
-        invariant(follows, 'the changes of a watch come after its initial state', { revision });
-        this.#synced = true;
-        return [{ kind: 'synced', revision, events: [] }, ...this.#changes];
+    if (this.#held.length === 0) {
+      const batches = await this.#watch.next();
+      if (batches === undefined) return undefined;
+      for (const { kind, events } of batches) {
+        const last = events.at(-1);
+        if (kind === 'initial' && last?.type === 'put') this.#passed(keyAlone(last.entry.key).end!);
       }
-      const events = entries.map((entry): RawEvent => ({ type: 'put', entry }));
-      if (events.length > 0) return [{ kind: 'initial', revision, events }];
+      const at = this.#watch.stateIncomplete ? batches.findIndex(({ kind }) => kind === 'synced') : -1;
+      if (at === -1) return batches;
+      this.#held = batches.slice(at);
+      if (at > 0) return batches.slice(0, at);
     }
-    return this.#watch.next();
+    const held = this.#held;
+    const { revision } = held[0]!;
+    const entries = await this.#page(revision);
+    if (entries !== undefined)
+      return [{ kind: 'initial', revision, events: entries.map((entry): RawEvent => ({ type: 'put', entry })) }];
+    this.#held = [];
+    return held;
+  }
+
+  #passed(next: KeyRange['start']): void {
+    this.#ranges = this.#ranges
+      .filter(({ end }) => end === undefined || end > next)
+      .map((range) => (range.start < next ? { ...range, start: next } : range));
   }
 
   close(): void {
@@ -212,7 +302,6 @@ export class InitialWatch implements EngineStream<RawBatch> {
   }
 
   async #page(revision: number): Promise<readonly RawEntry[] | undefined> {
-    if (this.#only === 'delete') return undefined;
     for (;;) {
       const range = this.#pages === undefined ? this.#ranges.shift() : undefined;
       if (range !== undefined) this.#pages = this.#iterate(range, revision);
@@ -222,4 +311,40 @@ export class InitialWatch implements EngineStream<RawBatch> {
       this.#pages = undefined;
     }
   }
+}
+
+/** Pulls a watch while its consumer is busy. Its progress would otherwise wait at the member, and be lost with it. */
+export function readAhead(watch: EngineStream<RawBatch>): EngineStream<RawBatch> {
+  let pages: (readonly RawBatch[])[] = [];
+  let bytes = 0;
+  /** Stays set once the watch has ended or failed. */
+  let pull: Promise<void> | undefined;
+  const fill = (): void => {
+    if (pull !== undefined || bytes >= readAheadBytes) return;
+    pull = watch.next().then((batches) => {
+      if (batches === undefined) return;
+      pages.push(batches);
+      for (const { events } of batches) bytes += events.reduce((sum, event) => sum + bytesOf(event), overheadBytes);
+      pull = undefined;
+      fill();
+    });
+    // The consumer gets the error after the batches before it.
+    pull.catch(() => undefined);
+  };
+  fill();
+  return {
+    next: async () => {
+      if (pages.length === 0) await pull;
+      const batches = pages.flat();
+      [pages, bytes] = [[], 0];
+      fill();
+      return batches.length === 0 ? undefined : batches;
+    },
+    close: () => watch.close(),
+  };
+}
+
+function bytesOf(event: RawEvent): number {
+  const own = event.type === 'put' ? event.entry.key.length + event.entry.value.length : event.key.length;
+  return overheadBytes + own + (event.prev?.value.length ?? 0);
 }

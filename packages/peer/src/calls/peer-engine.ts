@@ -173,12 +173,17 @@ export class PeerEngine implements Engine {
   }
 
   iterate(request: IterateRequest): EngineStream<RawEntry> {
-    if (this.calls !== undefined) this.calls.iterations++;
     return deferredStream(async (signal) => {
       // Linearizable at its start, then pinned to that revision.
       const replica = await this.fresh('an iterate', { consistency: 'linearizable' }, { signal });
-      return this.#failOnRebuild(replica, replica.machine.iterate(request));
+      return this.iterateOn(replica, request);
     });
+  }
+
+  /** Iterates on a replica that {@link fresh} has returned. */
+  iterateOn(replica: Replica, request: IterateRequest): EngineStream<RawEntry> {
+    if (this.calls !== undefined) this.calls.iterations++;
+    return this.#failOnRebuild(replica, replica.machine.iterate(request));
   }
 
   watch(request: WatchRequest): EngineStream<RawBatch> {

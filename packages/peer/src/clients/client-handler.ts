@@ -55,6 +55,8 @@ export class ClientHandler extends ClientManagement implements MemberEngine {
   #early = false;
   /** Set while commands wait for a read of lease keys. Later commands queue behind them. */
   #before: Promise<unknown> | undefined;
+  /** Commands wait for earlier watches, which must see them. After a restart, a watch opens with a delay. */
+  #watchesOpen: Promise<void> | undefined;
   #backup: EngineStream<Uint8Array> | undefined;
 
   /** @param rights default: full client access */
@@ -85,10 +87,16 @@ export class ClientHandler extends ClientManagement implements MemberEngine {
     checkRead('iterate', request);
     this.#authorizeRead([request.range]);
     return deferredStream(async (signal) => {
-      const replica = await this.#engine.fresh('an iterate', { consistency: 'linearizable' }, { signal });
+      // A revision that this member has applied needs no quorum, so an iteration can resume during an outage.
+      const applied = (request.revision ?? Infinity) <= (this.#engine.replica?.machine.revision ?? 0);
+      const replica = await this.#engine.fresh(
+        'an iterate',
+        { consistency: applied ? 'serializable' : 'linearizable' },
+        { signal },
+      );
       // Each page carries the revision, so that the client can resume on another member.
       const revision = request.revision ?? replica.machine.revision;
-      const stream = this.#engine.iterate({ ...request, revision });
+      const stream = this.#engine.iterateOn(replica, { ...request, revision });
       return {
         next: async () => {
           const entries = await stream.next();
@@ -106,7 +114,9 @@ export class ClientHandler extends ClientManagement implements MemberEngine {
     return deferredStream(async (signal) => {
       // A watch outlasts a join or an outage of its member.
       const control = { signal, timeoutMs: 0 };
-      const { machine } = await this.#engine.fresh('a watch', { consistency: 'serializable' }, control);
+      const readable = this.#engine.fresh('a watch', { consistency: 'serializable' }, control);
+      this.#watchesOpen = Promise.allSettled([this.#watchesOpen, readable]).then(() => undefined);
+      const { machine } = await readable;
       if (machine.revision < minRevision) {
         // The client has seen a later revision on another member. A linearizable read catches up with it.
         await this.#engine.fresh('a watch', { consistency: 'linearizable' }, control);
@@ -172,6 +182,7 @@ export class ClientHandler extends ClientManagement implements MemberEngine {
       this.#early = true;
       await this.#subscribing;
     }
+    if (this.#watchesOpen !== undefined) await this.#watchesOpen;
     if (this.#before !== undefined) await this.#before;
     const replica = this.#engine.replica;
     const subscriber = this.#subscriber;

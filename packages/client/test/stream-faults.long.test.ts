@@ -1,0 +1,203 @@
+import fs from 'node:fs';
+import path from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { describe, expect, it } from 'vitest';
+import type { Client } from '../src/index.js';
+import { clientOf, collect, eventually, gatedMember, type GatedMember } from './proxied-cluster.js';
+
+/** A voter and a learner that has `k` = `old` and then hears nothing more. The client is connected to the voter. */
+async function withLaggingLearner(): Promise<{ a: GatedMember; b: GatedMember; client: Client }> {
+  const a = await gatedMember();
+  const b = await gatedMember(a);
+  await a.peer.put('k', 'old');
+  await b.peer.get('k');
+  for (const gate of [a.advertised, b.advertised, b.front]) gate.cut();
+  const client = await clientOf([a, b]);
+  return { a, b, client };
+}
+
+function moveClient(from: GatedMember, to: GatedMember): void {
+  from.front.cut();
+  to.front.heal();
+}
+
+describe('a watch starts when it is called', () => {
+  it.each([false, true])('although its answer is lost (initial: %s)', async (initial) => {
+    const a = await gatedMember();
+    const client = await clientOf([a]);
+    await client.put('k', 'before');
+    a.front.answers = false;
+    const seen = collect(client.watch('k', { initial }));
+    const put = client.put('k', 'own');
+    await eventually(async () => expect((await a.peer.get('k'))?.value).toBe('own'));
+    a.front.cut();
+    a.front.heal();
+    await put;
+    await client.put('k', 'last');
+    await eventually(() => expect(seen).toContain('last'));
+    expect(seen).toEqual([...(initial ? ['before', 'synced'] : []), 'own', 'last']);
+  });
+
+  it('during an outage, without the changes from long before', async () => {
+    const a = await gatedMember();
+    const client = await clientOf([a]);
+    await client.get('k');
+    await a.peer.put('k', 'long before');
+    await sleep(3_000);
+    a.advertised.cut();
+    a.front.cut();
+    await sleep(50);
+    const seen = collect(client.watch('k'));
+    await eventually(() => expect(a.front.refused).toBeGreaterThan(0));
+    await a.peer.put('k', 'meanwhile');
+    a.front.heal();
+    await client.put('k', 'last');
+    await eventually(() => expect(seen).toContain('last'));
+    expect(seen).toEqual(['meanwhile', 'last']);
+  });
+
+  it('on a member that is behind the client and has no leader', async () => {
+    const { a, b, client } = await withLaggingLearner();
+    const { revision } = await client.put('k', 'seen');
+    moveClient(a, b);
+    await eventually(async () => expect((await client.status()).name).toBe('b'));
+    const watch = client.watch('k');
+    const seen = collect(watch);
+    await a.peer.put('k', 'new');
+    expect(await Promise.race([watch.ready, sleep(4_000)])).toEqual({ revision });
+    for (const gate of [a.advertised, b.advertised]) gate.heal();
+    await eventually(() => expect(seen).toEqual(['new']));
+  });
+});
+
+describe('without a quorum', () => {
+  it('watches outlive every timeout on a member that is behind', async () => {
+    const { a, b, client } = await withLaggingLearner();
+    const seen = collect(client.watch('k'));
+    await client.put('k', '1');
+    await eventually(() => expect(seen).toEqual(['1']));
+    moveClient(a, b);
+    const initial = collect(client.watch('k', { initial: true }));
+    await sleep(12_000);
+    for (const gate of [a.advertised, b.advertised]) gate.heal();
+    await a.peer.put('k', '2');
+    await eventually(() => expect(seen).toEqual(['1', '2']));
+    await eventually(() => expect(initial).toEqual(['1', 'synced', '2']));
+  });
+
+  it('a watch delivers its initial state, as on a peer', async () => {
+    const { a, b, client } = await withLaggingLearner();
+    moveClient(a, b);
+    const seen = collect(client.watch('k', { initial: true }));
+    await eventually(() => expect(seen).toEqual(['old', 'synced']));
+  });
+
+  it('an initial state and an iteration continue on another member', async () => {
+    const a = await gatedMember();
+    const b = await gatedMember(a);
+    const keys = Array.from({ length: 400 }, (_, n) => `${'xyz'[n % 3]!}/${1000 + n}`).sort();
+    await Promise.all(keys.map((key) => a.peer.put(key, key.padEnd(10_000))));
+    await b.peer.get('k');
+    for (const gate of [a.advertised, b.advertised, b.front]) gate.cut();
+    const client = await clientOf([a, b]);
+    const watch = client.watch({ anyOf: [{ prefix: 'z/' }, { prefix: 'x/' }, { prefix: 'y/' }] }, { initial: true });
+    await watch.ready;
+    const iterated: string[] = [];
+    for await (const { key } of client.iterate({ all: true })) if (iterated.push(key) === 1) moveClient(a, b);
+    expect(iterated).toEqual(keys);
+    const seen = collect(watch);
+    await eventually(() => expect(seen).toContain('synced'));
+    expect(seen.map((value) => value.trim())).toEqual([...keys, 'synced']);
+  });
+});
+
+it('an iteration continues elsewhere when its member closes', async () => {
+  const { a, b, client } = await withLaggingLearner();
+  for (const gate of [a.advertised, b.advertised]) gate.heal();
+  await Promise.all(Array.from({ length: 300 }, (_, n) => a.peer.put(`many/${n}`, 'v'.repeat(10_000))));
+  await b.peer.get('k');
+  b.front.heal();
+  let count = 0;
+  let closed: Promise<void> | undefined;
+  for await (const { key } of client.iterate({ prefix: 'many/' })) {
+    closed ??= a.peer.close();
+    if (key.startsWith('many/')) count++;
+  }
+  await closed;
+  expect(count).toBe(300);
+});
+
+it('hundreds of watches and reads wait out a rebuilding member, and leave it for any other', async () => {
+  const { a, b, client } = await withLaggingLearner();
+  await b.peer.close();
+  fs.writeFileSync(path.join(b.dataDir, 'REBUILD'), JSON.stringify({ reason: 'a test', checkpoint: 0, differs: true }));
+  await b.reopen();
+  expect(b.peer.status().state).toBe('rebuilding');
+  const watches = Array.from({ length: 300 }, () => client.watch('k'));
+  await Promise.all(watches.map(({ ready }) => ready));
+  const seen = watches.map(collect);
+  moveClient(a, b);
+  await eventually(async () => expect((await client.status()).state).toBe('rebuilding'));
+  const reads = Promise.allSettled(watches.map(() => client.get('other')));
+  await sleep(1_500);
+  await a.peer.put('k', 'new');
+  a.front.heal();
+  await eventually(() => expect(seen.flat()).toHaveLength(300));
+  expect(new Set(seen.flat())).toEqual(new Set(['new']));
+  expect((await reads).filter(({ status }) => status === 'rejected')).toEqual([]);
+});
+
+describe('a compaction and a lost connection do not end an up-to-date watch', () => {
+  it.each(['waits', 'is busy'])('whose consumer %s', async (consumer) => {
+    const a = await gatedMember();
+    const client = await clientOf([a]);
+    const watch = client.watch('k');
+    await watch.ready;
+    const early = consumer === 'waits' ? collect(watch) : undefined;
+    await client.put('k', '1');
+    for (let n = 0; n < 5; n++) await a.peer.put('other', 'v');
+    await a.peer.compact((await a.peer.put('other', 'v')).revision);
+    // Two round trips, so that the progress has arrived.
+    await client.get('k');
+    await client.get('k');
+    a.front.cut();
+    a.front.heal();
+    await client.put('k', '2');
+    const seen = early ?? collect(watch);
+    await eventually(() => expect(seen).toHaveLength(2));
+    expect(seen).toEqual(['1', '2']);
+  });
+});
+
+describe('a weak read on a lagging member does not go back behind', () => {
+  const ways: Record<string, (client: Client, a: GatedMember) => Promise<unknown>> = {
+    'a change': async (client, a) => {
+      const watch = client.watch('k');
+      await watch.ready;
+      await a.peer.put('k', 'new');
+      return watch.next();
+    },
+    'an initial state': async (client, a) => {
+      await a.peer.put('k', 'new');
+      return client.watch('k', { initial: true }).next();
+    },
+    'an iteration': async (client, a) => {
+      await a.peer.put('k', 'new');
+      for await (const entry of client.iterate({ prefix: 'k' })) expect(entry.value).toBe('new');
+    },
+    'an empty iteration': async (client, a) => {
+      await a.peer.delete('k');
+      for await (const entry of client.iterate({ prefix: 'k' })) expect.unreachable(entry.key);
+    },
+  };
+  it.each(Object.keys(ways))('%s', async (way) => {
+    const { a, b, client } = await withLaggingLearner();
+    await ways[way]!(client, a);
+    moveClient(a, b);
+    await eventually(async () => expect((await client.status()).name).toBe('b'));
+    const read = client.get('k', { consistency: 'serializable' });
+    await Promise.race([read, sleep(200)]);
+    for (const gate of [a.advertised, b.advertised]) gate.heal();
+    expect(await read).toEqual(await a.peer.get('k'));
+  });
+});
