@@ -28,7 +28,7 @@ function feed<T>(first: T) {
 function world() {
   const time = new VirtualTime();
   const { clock, turns } = new ProcessTime(time, () => false);
-  const member = { losing: true, backlogBytes: 0, last: 0, received: [] as number[] };
+  const member = { losing: true, refusing: false, backlogBytes: 0, last: 0, received: [] as number[] };
   const news = feed({ name: 'a', state: 'ready', leader: 'a', members: [], featureLevel: 6 });
   const session = feed<SessionNews>({ kind: 'state', last: 0, outcomes: [] });
   const submit = ({ commands }: { commands: Uint8Array[] }) => {
@@ -37,6 +37,7 @@ function world() {
         session.push({ kind: 'opened', nonce: command.nonce, session: 7, last: 0, full: false });
       if (command.kind !== 'write') continue;
       member.received.push(command.sequence);
+      if (member.refusing) session.push({ kind: 'refused', sequence: command.sequence, reason: 'overloaded' });
       if (member.losing || command.sequence !== member.last + 1) continue;
       const outcome = { kind: 'put', revision: ++member.last + 1 } as never;
       session.push({ kind: 'settled', session: 7, sequence: member.last, outcome });
@@ -87,6 +88,16 @@ it('does not resend a write after its timeout', async () => {
   member.received.length = 0;
   await pass(5_000);
   expect(member.received).toEqual([]);
+});
+
+it('retries without a growing backoff while its member refuses writes', async () => {
+  const { member, pass, put, done } = world();
+  member.refusing = true;
+  put(1);
+  await pass(4_000);
+  Object.assign(member, { refusing: false, losing: false });
+  await pass(200);
+  expect(done).toHaveLength(1);
 });
 
 it('has a whole window again after its session has ended with writes in flight', async () => {

@@ -45,6 +45,7 @@ export {
   prefixRange,
   rangesOverlap,
 } from './command/key-range.js';
+export { isUrgent } from './command/operation.js';
 export { mayChangeKeys } from './command/may-change-keys.js';
 export type {
   AddOperation,

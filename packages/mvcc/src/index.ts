@@ -115,7 +115,14 @@ export { closeSession, type ClosingHost } from './session/close-session.js';
 export { awaitPhysicalCompaction } from './session/physical-compaction.js';
 export { failIfCutShort } from './read/cut-short.js';
 export { DuplicateFilter } from './session/duplicate-filter.js';
-export { isBehind, whyBehind, whyNoSpace, whyRefuseWrite, type WriteTaker } from './session/write-admission.js';
+export {
+  isBehind,
+  isHalfFull,
+  whyBehind,
+  whyNoSpace,
+  whyRefuseWrite,
+  type WriteTaker,
+} from './session/write-admission.js';
 export { classicOrderedStores } from '@coterie/store';
 export type { OrderedStores } from '@coterie/store';
 export { openLevelStore, type OpenLevelStoreOptions } from '@coterie/store';

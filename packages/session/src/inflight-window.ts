@@ -1,6 +1,6 @@
 import { invariant } from '@coterie/errors';
 import type { WriteTrace } from '@coterie/kv';
-import { commandTag, getU48, replicatedLimits, type WriteRequest } from '@coterie/kv/commands';
+import { commandTag, getU48, isUrgent, replicatedLimits, type WriteRequest } from '@coterie/kv/commands';
 import type { Call } from './call.js';
 import { WindowPacer } from './window-pacer.js';
 
@@ -72,9 +72,9 @@ export class InflightWindow {
     this.#pacer.observe(this, nowMs);
   }
 
-  /** Whether a request should wait because the commands in flight settle slowly. Renewals never do. */
+  /** Whether a request should wait because the commands in flight settle slowly. Urgent ones never do. */
   holdsBack(request: WriteRequest | undefined): boolean {
-    return request !== undefined && request.kind !== 'renewLeases' && this.#bytes >= this.#pacer.limitBytes;
+    return request !== undefined && !isUrgent(request) && this.#bytes >= this.#pacer.limitBytes;
   }
 
   at(sequence: number): InflightCommand {

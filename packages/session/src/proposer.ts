@@ -213,11 +213,12 @@ export class Proposer implements SessionListener {
     this.#resends.settled(sequence);
   }
 
-  gap(session: number, expected: number): void {
+  gap(session: number, expected: number, rejected?: number): void {
     if (session !== this.#session || this.#closed !== undefined) return;
     const now = this.#options.clock.now();
-    if (!this.#resends.gap(expected, now)) return;
-    this.#resendSoon();
+    if (this.#resends.gap(expected, now)) this.#resendSoon();
+    // If the expected command itself was refused, no resend is in transit, and a backoff could outlast a lease.
+    else if (rejected !== expected) return;
     this.#resends.retryGap(now);
   }
 

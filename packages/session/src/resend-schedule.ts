@@ -93,7 +93,7 @@ export class ResendSchedule {
 
   /** A leader that has not applied the entry with the gap yet drops the resend as a duplicate, so it is repeated. */
   retryGap(now: number): void {
-    this.#gapRetryAt = now + this.#times.resendMs / 8;
+    this.#gapRetryAt = Math.min(this.#gapRetryAt, now + this.#times.resendMs / 8);
   }
 
   settled(sequence: number): void {

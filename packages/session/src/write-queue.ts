@@ -1,6 +1,7 @@
 import { CoterieError } from '@coterie/errors';
 import type { Clock, TurnScheduler } from '@coterie/raft';
 import {
+  isUrgent,
   type MvccLimits,
   type Operation,
   resolveLimits,
@@ -61,8 +62,8 @@ interface Waiting {
  * Queues the writes of one process in call order until there is capacity. A caller that outpaces the disk is slowed
  * down instead of refused.
  *
- * Once a write waits, all later ones wait too, which preserves their order. Lease renewals go first: they have no order
- * relative to other writes, and a lease must not expire because its holder writes a lot.
+ * Once a write waits, all later ones wait too, which preserves their order. Only urgent requests, such as lease
+ * renewals, go first.
  *
  * The queue and the `Proposer` check their own deadlines instead of using `Deadlines`. Their timeouts can restart,
  * their timers also drive admission and resends, and a closure per write would slow the write path.
@@ -70,7 +71,7 @@ interface Waiting {
 export class WriteQueue {
   readonly #options: WriteQueueOptions;
   readonly #limits: MvccLimits;
-  readonly #renewals = new Set<Waiting>();
+  readonly #urgent = new Set<Waiting>();
   readonly #writes = new Set<Waiting>();
   #bytes = 0;
   #why: CoterieError | undefined;
@@ -89,7 +90,7 @@ export class WriteQueue {
 
   /** The number of waiting writes. */
   get size(): number {
-    return this.#renewals.size + this.#writes.size;
+    return this.#urgent.size + this.#writes.size;
   }
 
   /**
@@ -109,7 +110,7 @@ export class WriteQueue {
     }
     const { signal } = control;
     if (signal?.aborted === true) return Promise.reject(abortError(signal, 'not-applied'));
-    const full = this.#whyFull();
+    const full = this.#whyFull(request);
     return full === undefined ? this.#wait(request, control) : refuseLater(turns, full);
   }
 
@@ -132,7 +133,7 @@ export class WriteQueue {
   /** A long queue is rejected over several event-loop iterations. */
   #endClosed(): void {
     const spent = this.#slice();
-    for (const queue of [this.#renewals, this.#writes]) {
+    for (const queue of [this.#urgent, this.#writes]) {
       for (const waiting of queue) {
         if (spent()) {
           this.#options.turns.defer(() => this.#endClosed());
@@ -151,8 +152,9 @@ export class WriteQueue {
     return () => ++steps % stride === 0 && clock.now() >= until;
   }
 
-  #whyFull(): CoterieError | undefined {
+  #whyFull(request: WriteRequest): CoterieError | undefined {
     const { waitingWrites, waitingBytes } = this.#limits;
+    if (isUrgent(request) && this.#urgent.size < waitingWrites) return undefined;
     if (this.size < waitingWrites && this.#bytes < waitingBytes) return undefined;
     const limit = this.size < waitingWrites ? 'waitingBytes' : 'waitingWrites';
     return new CoterieError('ERR_OVERLOADED', {
@@ -172,7 +174,7 @@ export class WriteQueue {
       const waiting: Waiting = { request, bytes, ...times, signal, resolve, reject, unlisten: undefined };
       if (signal !== undefined)
         waiting.unlisten = onceAborted(signal, () => this.#end(waiting, abortError(signal, 'not-applied')));
-      (request.kind === 'renewLeases' ? this.#renewals : this.#writes).add(waiting);
+      (isUrgent(request) ? this.#urgent : this.#writes).add(waiting);
       this.#bytes += bytes;
       this.#nextDeadline = Math.min(this.#nextDeadline, this.#deadlineOf(waiting));
       this.#timer ??= clock.setInterval(() => this.#tick(), tickMs);
@@ -190,7 +192,7 @@ export class WriteQueue {
 
   /** @returns whether the write was still queued */
   #remove(waiting: Waiting): boolean {
-    if (!this.#writes.delete(waiting) && !this.#renewals.delete(waiting)) return false;
+    if (!this.#writes.delete(waiting) && !this.#urgent.delete(waiting)) return false;
     this.#bytes -= waiting.bytes;
     waiting.unlisten?.();
     if (this.size > 0) return true;
@@ -207,7 +209,7 @@ export class WriteQueue {
     if (now < this.#nextDeadline || this.#closed !== undefined) return;
     const spent = this.#slice();
     let next = Infinity;
-    for (const queue of [this.#renewals, this.#writes]) {
+    for (const queue of [this.#urgent, this.#writes]) {
       for (const waiting of queue) {
         const deadline = this.#deadlineOf(waiting);
         if (deadline > now) {
@@ -247,7 +249,7 @@ export class WriteQueue {
     const { clock, whyRefuse, take } = this.#options;
     const now = clock.now();
     const spent = this.#slice();
-    for (const queue of [this.#renewals, this.#writes]) {
+    for (const queue of [this.#urgent, this.#writes]) {
       for (const waiting of queue) {
         if (spent()) {
           this.#onSettled();

@@ -5,6 +5,7 @@ import http from 'node:http';
 import type { AddressInfo } from 'node:net';
 import path from 'node:path';
 import { freePorts } from '@coterie/examples/free-ports';
+import { gatewayHostOf } from '@coterie/peer/gateway';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { createConsole } from '../../src/console.js';
 import { serveEtcd } from '../../src/etcd.js';
@@ -136,6 +137,20 @@ it('the etcd gateway writes, reads and watches', async () => {
   for await (const chunk of (await post('watch', { create_request: { key, start_revision: 1 } })).body!)
     if ((events += Buffer.from(chunk).toString()).includes(value)) break;
   expect(events).toContain('"events"');
+});
+
+it("lease operations of the application and the gateway pass writes that wait for the engine's thread", async () => {
+  const peer = await openThreaded();
+  const { id } = await peer.lease({ ttlMs: 60_000 });
+  const { engine } = gatewayHostOf(peer);
+  const puts = Promise.all(Array.from({ length: 4_000 }, (_, at) => peer.put(`bulk/${at}`, 'x')));
+  const attached = peer.attachLease(id, { keepAlive: true });
+  const renewed = engine.write({ kind: 'attachLease', id, renew: true }, {});
+  const revoked = engine.write({ kind: 'revokeLease', id, generation: 0, urgent: true }, {});
+  // Behind the puts, it would also be behind the revocation, and fail.
+  await attached;
+  for (const { result } of await Promise.all([renewed, revoked])) expect(result.revision).toBeLessThan(2_000);
+  await puts;
 });
 
 it('the console lists members, keys and locks, edits a key and downloads a backup', async () => {

@@ -18,7 +18,10 @@ const renewalsMax = 256;
 /** How often a new id is drawn if it happens to be in use. */
 const drawsMax = 5;
 
-/** The Lease service. The gateway keeps no state for a lease, so a client can use it through any member. */
+/**
+ * The Lease service. The gateway keeps no state for a lease, so a client can use it through any member. Concurrent etcd
+ * calls have no order, so all lease operations pass the member's waiting writes.
+ */
 export class LeaseService {
   readonly #engine: GatewayEngine;
 
@@ -36,7 +39,7 @@ export class LeaseService {
     }
     for (let draws = 1; ; draws++) {
       try {
-        const { result, position } = await user.write({ kind: 'grantLease', id, ttlMs: TTL * 1000 });
+        const { result, position } = await user.write({ kind: 'grantLease', id, ttlMs: TTL * 1000, urgent: true });
         const granted = result as Extract<WriteResult, { kind: 'grantLease' }>;
         return { header: headerOf(position, granted.revision), ID: granted.id, TTL };
       } catch (error) {
@@ -47,7 +50,7 @@ export class LeaseService {
 
   async revoke({ ID }: ById, user: User): Promise<object> {
     const id = leaseIdOf(ID) ?? noSuchLease;
-    const { result, position } = await user.write({ kind: 'revokeLease', id, generation: 0 });
+    const { result, position } = await user.write({ kind: 'revokeLease', id, generation: 0, urgent: true });
     return { header: headerOf(position, result.revision) };
   }
 

@@ -69,18 +69,28 @@ export interface LeaseHandle {
 
 /** What is done to leases. All of it goes through the log, so that deadlines are state (see `LeaseTable`). */
 export type LeaseRequest =
-  /** `id` 0: one is picked. */
-  | { readonly kind: 'grantLease'; readonly id: number; readonly ttlMs: number }
+  /** `id` 0: one is picked. `urgent`, here and below, is not stored: see {@link isUrgent}. */
+  | { readonly kind: 'grantLease'; readonly id: number; readonly ttlMs: number; readonly urgent?: boolean }
   /** `generation` 0: whichever lease has the id. `within`: refused if it has a key outside these ranges. */
   | {
       readonly kind: 'revokeLease';
       readonly id: number;
       readonly generation: number;
       readonly within?: readonly KeyRange[];
+      readonly urgent?: boolean;
     }
   | { readonly kind: 'renewLeases'; readonly leases: readonly LeaseHandle[] }
   /** What there is of a lease, as of this place in the log; `renew` renews it too. */
   | { readonly kind: 'attachLease'; readonly id: number; readonly renew: boolean };
+
+/**
+ * Whether a request passes the waiting writes of its process. Renewals do, so that a lease does not expire because its
+ * process writes a lot. A holder's revocation must follow its writes, so only a gateway marks one as `urgent`.
+ */
+export function isUrgent(request: WriteRequest): boolean {
+  if (request.kind === 'grantLease' || request.kind === 'revokeLease') return request.urgent === true;
+  return request.kind === 'renewLeases' || (request.kind === 'attachLease' && request.renew);
+}
 
 /** What a command does to keys, their history and leases. */
 export type KeyRequest =

@@ -48,6 +48,14 @@ export function isBehind({ machine, log }: WritePath): boolean {
 }
 
 /**
+ * Whether the command queue or the log's backlog is half full. A member's own writes wait from then on. They would
+ * otherwise take all capacity as it becomes free, and the renewals of clients and other members would be refused.
+ */
+export function isHalfFull({ log }: WritePath, queuedBytes: number, queueBytes: number): boolean {
+  return queuedBytes >= queueBytes / 2 || (log.backlogBytes ?? 0) > logBacklogBytesMax / 2;
+}
+
+/**
  * Returns the error for a write while the disk or the store is behind: ERR_NO_SPACE if the cause is a full disk,
  * otherwise ERR_OVERLOADED. A failed checkpoint counts only once the store's memory is full.
  *

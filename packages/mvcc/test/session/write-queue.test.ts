@@ -91,6 +91,29 @@ describe('writes for which there is no room', () => {
     expect(names()).toEqual(['a', 'renewLeases', 'b']);
   });
 
+  test.each<WriteRequest>([
+    renewal,
+    { kind: 'attachLease', id: 1, renew: true },
+    { kind: 'revokeLease', id: 1, generation: 0, urgent: true },
+  ])('let an urgent $kind go first, even when the queue is full', async (request) => {
+    const { taken, said, write, pass, names } = setUp({ limits: { waitingWrites: 2 } });
+    for (const key of ['a', 'b', 'c']) write(put(key));
+    for (let at = 0; at < 3; at++) write(request);
+    taken[0]!.answer();
+    await pass(10);
+    expect(names()).toEqual(['a', request.kind]);
+    expect(said.filter((each) => each.includes('ERR_OVERLOADED'))).toHaveLength(1);
+  });
+
+  test("keep a holder's revocation behind its earlier writes", async () => {
+    const { taken, write, pass, names } = setUp();
+    for (const key of ['a', 'b']) write(put(key));
+    write({ kind: 'revokeLease', id: 1, generation: 1 });
+    taken[0]!.answer();
+    await pass(10);
+    expect(names()).toEqual(['a', 'b']);
+  });
+
   test('are ERR_OVERLOADED when their own time is over, and what was taken has what is left of it', async () => {
     const { taken, said, write, pass } = setUp({ requestTimeoutMs: 100 });
     write(put('a'));

@@ -1,8 +1,9 @@
 import { CoterieError } from '@coterie/errors';
 import type { EngineStream } from '@coterie/kv';
-import type { MvccLimits } from '@coterie/kv/commands';
+import { isUrgent, type MvccLimits } from '@coterie/kv/commands';
 import {
   isBehind,
+  isHalfFull,
   isNoteDue,
   MvccStateMachine,
   DuplicateFilter,
@@ -155,7 +156,9 @@ export class Replica implements MaintenanceHost {
       whyRefuse: (request) => {
         const paused = parts.whyPaused();
         if (paused !== undefined) return errorForCall(paused, 'not-applied');
-        return whyBehind(this, this.node.overloaded) ?? whyRefuseWrite(this, request);
+        const { overloaded, queuedBytes } = this.node;
+        const full = isUrgent(request) ? overloaded : isHalfFull(this, queuedBytes, parts.options.queueBytes);
+        return whyBehind(this, full) ?? whyRefuseWrite(this, request);
       },
       take: (request, control) => this.proposer.write(request, control),
     });

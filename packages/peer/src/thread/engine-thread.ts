@@ -87,7 +87,7 @@ export class EngineThread {
   }
 
   connect<E extends object>(id: number, surface: Surface<E>): { readonly engine: E; readonly port: Channel } {
-    const port = this.#link.channel(id, id === channels.renewals);
+    const port = this.#link.channel(id, id === channels.renewals || id === channels.gatewayLeases);
     const options = { surface, limits: threadPortLimits, whyClosed: () => this.#refusal, now: monotonicNow };
     const connection = connectEngine<E>(port, options);
     // Opening has no timeout, and closing has its own.

@@ -23,6 +23,8 @@ export const channels = {
   log: 6,
   /** {@link WorkerProbe}. */
   probe: 7,
+  /** A gateway's lease operations, and the reads that they need. They overtake other calls too. */
+  gatewayLeases: 8,
 } as const;
 
 /** Far above the engine's own limits, which therefore refuse first, with the same errors as without a thread. */

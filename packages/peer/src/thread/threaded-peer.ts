@@ -1,6 +1,7 @@
 import type { Worker } from 'node:worker_threads';
 import { CoterieError, fromPlainError, toPlainErrorWithCause } from '@coterie/errors';
 import { resolveKvLimits, type CallControl, type EngineStream, type KvLimits } from '@coterie/kv';
+import { isUrgent } from '@coterie/kv/commands';
 import { refuseLater } from '@coterie/session';
 import { clearTimeout, setTimeout, systemTurns, timeoutSignal } from '@coterie/system';
 import { engineSurface, type Engine, type PeerStatus, type StopReason } from '../api/engine.js';
@@ -82,7 +83,13 @@ export class ThreadedPeer {
     this.#lastMetrics = { clusterId: options.cluster.id, peer: options.name, metrics: {} };
     this.#control = thread.connect<WorkerControl>(channels.control, controlSurface).engine;
     this.#remote = thread.connect<Engine>(channels.engine, engineSurface).engine;
-    this.gateway = thread.connect<GatewayEngine>(channels.gateway, gatewaySurface).engine;
+    const gateway = thread.connect<GatewayEngine>(channels.gateway, gatewaySurface).engine;
+    const urgent = thread.connect<GatewayEngine>(channels.gatewayLeases, gatewaySurface).engine;
+    this.gateway = {
+      ...gateway,
+      write: (request, control) => (isUrgent(request) ? urgent : gateway).write(request, control),
+      lease: (request, control) => urgent.lease(request, control),
+    };
     this.engine = {
       ...this.#remote,
       write: boundedWriter(thread, resolveKvLimits(limits.kv)),
@@ -206,7 +213,7 @@ function boundedWriter(thread: EngineThread, limits: KvLimits): Writer['write'] 
   const countMax = limits.waitingWrites + limits.openOperations;
   const bytesMax = limits.waitingBytes + limits.openBytes;
   return (request, control) => {
-    if (request.kind === 'renewLeases') return renewals.write(request, control);
+    if (isUrgent(request)) return renewals.write(request, control);
     const { unsent, unsentBytes } = port;
     if ((unsent < countMax && unsentBytes < bytesMax) || thread.refusal !== undefined)
       return engine.write(request, control);

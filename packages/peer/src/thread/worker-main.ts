@@ -52,7 +52,9 @@ class EngineWorker implements WorkerControl {
     started.keepAlive(false);
     this.#serve<Engine>(engine, channels.engine, engineSurface);
     this.#serve<Writer>(engine, channels.renewals, writerSurface, true);
-    this.#serve<GatewayEngine>(new PeerGatewayEngine(engine), channels.gateway, gatewaySurface);
+    const gateway = new PeerGatewayEngine(engine);
+    this.#serve<GatewayEngine>(gateway, channels.gateway, gatewaySurface);
+    this.#serve<GatewayEngine>(gateway, channels.gatewayLeases, gatewaySurface, true);
     this.#open = { engine, writes: this.#serve<Writer>(engine, channels.writes, writerSurface) };
     void this.#pushStatuses(engine);
     return engine.status;

@@ -70,6 +70,10 @@ export class CommandIntake {
     this.#queue = new ProposalQueue(host.options, host.options.queueBytes);
   }
 
+  get queuedBytes(): number {
+    return this.#queue.bytes;
+  }
+
   get full(): boolean {
     return this.#queue.full;
   }

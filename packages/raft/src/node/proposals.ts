@@ -40,6 +40,10 @@ export class ProposalQueue {
     return this.#commands.length - this.#head;
   }
 
+  get bytes(): number {
+    return this.#bytes;
+  }
+
   get full(): boolean {
     return this.#bytes >= this.#bytesMax;
   }

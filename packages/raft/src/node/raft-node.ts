@@ -282,6 +282,11 @@ export class RaftNode {
     return this.#loop.intake.full;
   }
 
+  /** The size of the commands that wait to be proposed or forwarded, in bytes. The option `queueBytes` limits it. */
+  get queuedBytes(): number {
+    return this.#loop.intake.queuedBytes;
+  }
+
   /** Whether it has stopped, by `stop` or by a fault: then it takes and answers nothing any more. */
   get stopped(): boolean {
     return this.#loop.stopped;
