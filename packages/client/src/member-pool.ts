@@ -408,7 +408,8 @@ export class MemberPool {
 
   /**
    * Looks for a member that has a leader: this one may be partitioned from the others. Its own address is dialled too,
-   * because a load balancer may route a new connection to another member. Any member is better than one that is rebuilding.
+   * because a load balancer may route a new connection to another member. Any member is better than one that is
+   * rebuilding.
    */
   async #switchFromLeaderless(from: MemberLink): Promise<void> {
     for (const url of this.#finder.candidates(from.url)) {

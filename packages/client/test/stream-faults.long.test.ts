@@ -189,7 +189,24 @@ describe('a weak read on a lagging member does not go back behind', () => {
       await a.peer.delete('k');
       for await (const entry of client.iterate({ prefix: 'k' })) expect.unreachable(entry.key);
     },
+    'a list of leases': async (client, a) => {
+      const lease = await a.peer.lease({ ttlMs: 60_000 });
+      await a.peer.put('k', 'new', { lease });
+      expect(await client.leases()).toHaveLength(1);
+    },
   };
+
+  it('the revision that it names, if the client has seen that', async () => {
+    const { a, b, client } = await withLaggingLearner();
+    const { revision } = await client.put('k', 'new');
+    moveClient(a, b);
+    await eventually(async () => expect((await client.status()).name).toBe('b'));
+    const read = client.get('k', { consistency: 'serializable', revision });
+    await Promise.race([read, sleep(200)]);
+    for (const gate of [a.advertised, b.advertised]) gate.heal();
+    expect(await read).toMatchObject({ value: 'new' });
+  });
+
   it.each(Object.keys(ways))('%s', async (way) => {
     const { a, b, client } = await withLaggingLearner();
     await ways[way]!(client, a);
