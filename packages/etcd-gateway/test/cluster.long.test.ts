@@ -58,6 +58,26 @@ describe('a cluster with a gateway on every member', () => {
     }
   });
 
+  it.each(['/health', 'Check', 'Watch'])('passes %s after a failed leave() only with its vote', async (probe) => {
+    await using cluster = new GrowingCluster({ electionTimeoutMs: 2_000, heartbeatMs: 400 });
+    const [a, b, c] = await cluster.found(['a', 'b', 'c']);
+    await a!.transferLeadership({ to: 'a' });
+    // It is demoted, but its removal finds no quorum.
+    c!.onClose(() => Promise.all([a!.close(), b!.close()]).then(() => undefined));
+    await expect(c!.leave({ timeoutMs: 3_000 })).rejects.toThrow();
+    await cluster.found(['a', 'b', 'c'], ['a', 'b']);
+    const peer = await cluster.open('c', { cluster: { peers: await cluster.list(['a', 'b', 'c']) } });
+    const { url, port } = await serveEtcd(peer, { port: 0, open: true });
+    const client = new EtcdClient(port);
+    const passes = async (): Promise<boolean> => {
+      if (probe === '/health') return (await fetch(`${url}/health`)).ok;
+      const method = `grpc.health.v1.Health/${probe}`;
+      return (await (probe === 'Check' ? client.call(method) : client.stream(method).ask({})))['status'] === 1;
+    };
+    await expect.poll(passes, { ...patiently, interval: 20 }).toBe(true);
+    expect(peer.status().role).not.toBe('learner');
+  });
+
   it('answers probes and serializable reads on a member that was restarted without a quorum', async () => {
     await using cluster = new GrowingCluster({ electionTimeoutMs: 1_000, requestTimeoutMs: 4_000 });
     const peers = await cluster.found(['a', 'b', 'c']);

@@ -1,3 +1,4 @@
+import type { CallOptions } from '@coterie/kv';
 import type { Peer, PeerStatus } from '@coterie/peer';
 import type { GatewayEngine } from '@coterie/peer/gateway';
 import type { MessageStream } from '../call.js';
@@ -12,14 +13,13 @@ const [serving, notServing, serviceUnknown] = [1, 2, 3];
 /** How long `/health` waits for its read. */
 const probeTimeoutMs = 3_000;
 
-/** Tools take the next member down once this one is healthy, so a member with a new disk must have its vote first. */
 function isJoining({ name, members }: PeerStatus): boolean {
   const own = members.filter((member) => member.name === name);
   return own.length !== 1 || own[0]?.joining === true;
 }
 
-const servingStatusOf = (status: PeerStatus): number =>
-  status.state === 'ready' && !isJoining(status) && whySecondCluster(status) === undefined ? serving : notServing;
+const mayServe = (status: PeerStatus): boolean =>
+  status.state === 'ready' && !isJoining(status) && whySecondCluster(status) === undefined;
 
 /** The gRPC health service and `/health`. Both work without credentials, for load balancers. */
 export class HealthService {
@@ -33,18 +33,32 @@ export class HealthService {
 
   async check({ service }: HealthRequest): Promise<object> {
     if (service !== '') throw gatewayError('NotFound', 'unknown service: use the empty name');
-    return { status: servingStatusOf(this.#peer.status()) };
+    return { status: await this.#servingStatus({ timeoutMs: probeTimeoutMs }) };
   }
 
   async watch(stream: MessageStream<HealthRequest>): Promise<void> {
     for await (const { service } of stream.requests) {
       let sent: number | undefined;
-      for await (const current of this.#peer.statusChanges({ signal: stream.signal })) {
-        const status = service === '' ? servingStatusOf(current) : serviceUnknown;
-        if (status !== sent) await stream.send({ status });
-        sent = status;
+      const { signal } = stream;
+      for await (const current of this.#peer.statusChanges({ signal })) {
+        // The status may not change when the member becomes ready, so the second attempt has no timeout.
+        for (const timeoutMs of [probeTimeoutMs, 0]) {
+          if (sent === serving && mayServe(current)) break;
+          const status = service === '' ? await this.#servingStatus({ timeoutMs, signal }) : serviceUnknown;
+          if (status !== sent) await stream.send({ status });
+          sent = status;
+        }
       }
     }
+  }
+
+  /** Tools take the next member down once this one is healthy. The status alone can be from before a restart. */
+  async #servingStatus(control: CallOptions): Promise<number> {
+    if (!mayServe(this.#peer.status())) return notServing;
+    return this.#peer.ready(control).then(
+      () => (mayServe(this.#peer.status()) ? serving : notServing),
+      () => notServing,
+    );
   }
 
   /** Returns why `/health` fails, or undefined. The query takes etcd's `serializable` and `exclude`. */

@@ -1,6 +1,6 @@
 import type { Logger } from '@coterie/kv';
 import type { CoreStatus, NodeId } from '@coterie/raft';
-import type { MembershipPolicy, MemberState } from '../membership/membership-policy.js';
+import { mayVote, type MembershipPolicy, type MemberState } from '../membership/membership-policy.js';
 import { isListed } from '../network/member-record.js';
 import type { AutopilotSettings } from '../options/autopilot-options.js';
 import type { Condition, Observed, Step } from './observed.js';
@@ -10,6 +10,12 @@ import { canRetire, plan } from './plan.js';
 const stableTimeouts = 3;
 /** A member that still responds this many election timeouts after its last notice has restarted. */
 const closingTimeouts = 3;
+/** A joining member takes the vote of a voter that has been silent for this many election timeouts. */
+const absentTimeouts = 3;
+/** A join waits for at most this many election timeouts to learn whether a voter is absent. */
+const standbyTimeouts = 2 * absentTimeouts;
+
+const isReplaceable = (member: MemberState): boolean => member.voter && !isListed(member);
 
 /** Maintains the set of voters. It runs on the leader, and observes members only while this peer leads. */
 export class Autopilot implements MembershipPolicy {
@@ -40,10 +46,16 @@ export class Autopilot implements MembershipPolicy {
     for (const times of [this.#upSinceMs, this.#noticeMs])
       for (const id of times.keys()) if (!states.some((state) => state.id === id)) times.delete(id);
     // A member that was added but has not started yet has a deadline of its own.
-    this.#members = states.filter(({ incarnation }) => incarnation !== '').map((state) => this.#observe(state, nowMs));
+    this.#members = states
+      .filter(({ incarnation }) => incarnation !== '')
+      .map((state) => this.#observe(state, states, nowMs));
     const step = plan(this.#members, this.#settings);
     this.#log(step, states);
     return step;
+  }
+
+  defers(id: NodeId): boolean {
+    return this.#members.some((member) => member.id === id && (member.closing || member.standby === true));
   }
 
   /**
@@ -82,14 +94,33 @@ export class Autopilot implements MembershipPolicy {
       if (nowMs - noticeMs > closingTimeouts * this.#electionTimeoutMs) this.#noticeMs.delete(id);
   }
 
-  #observe(state: MemberState, nowMs: number): Observed {
+  #observe(state: MemberState, states: readonly MemberState[], nowMs: number): Observed {
     const { id, healthy } = state;
     if (!healthy) this.#upSinceMs.delete(id);
     else if (!this.#upSinceMs.has(id)) this.#upSinceMs.set(id, nowMs);
     if (healthy && nowMs - (this.#noticeMs.get(id) ?? nowMs) > closingTimeouts * this.#electionTimeoutMs)
       this.#noticeMs.delete(id);
-    const listed = isListed(state);
-    return { ...state, listed, condition: this.#conditionOf(state, nowMs), closing: this.#noticeMs.has(id) };
+    return {
+      ...{ ...state, listed: isListed(state), condition: this.#conditionOf(state, nowMs) },
+      ...{
+        closing: this.#noticeMs.has(id),
+        absent: this.#isAbsent(state),
+        standby: this.#isStandby(state, states, nowMs),
+      },
+    };
+  }
+
+  #isAbsent(state: MemberState): boolean {
+    return isReplaceable(state) && state.silentMs >= absentTimeouts * this.#electionTimeoutMs;
+  }
+
+  /** A voter that was killed just before the join still looks healthy, but lacks the entry that admitted the member. */
+  #isStandby(member: MemberState, states: readonly MemberState[], nowMs: number): boolean {
+    if (member.joining !== true || !mayVote(member)) return false;
+    const patient = nowMs - (this.#upSinceMs.get(member.id) ?? nowMs) < standbyTimeouts * this.#electionTimeoutMs;
+    const isDoubtful = ({ leader, healthy, match = 0 }: MemberState): boolean =>
+      !leader && (!healthy || match < member.id);
+    return states.some((each) => this.#isAbsent(each) || (patient && isReplaceable(each) && isDoubtful(each)));
   }
 
   #conditionOf({ id, silentMs }: MemberState, nowMs: number): Condition {

@@ -24,7 +24,11 @@ export interface Observed {
   readonly leaving?: boolean | undefined;
   /** It has not caught up since it was admitted. */
   readonly joining?: boolean | undefined;
+  /** It is joining, and may have been started in place of a voter that does not respond. */
+  readonly standby?: boolean | undefined;
   readonly condition: Condition;
+  /** It is a voter that has been silent for so long that a joining member takes its vote. */
+  readonly absent?: boolean | undefined;
   /** It has announced that it is shutting down, and has not restarted since. */
   readonly closing: boolean;
   readonly caughtUp: boolean;
@@ -32,7 +36,7 @@ export interface Observed {
 
 /** One configuration change. All its parts take effect together. */
 export interface Step {
-  readonly reason: 'dead' | 'closing' | 'too few voters' | 'too many voters' | 'listed' | 'zones';
+  readonly reason: 'dead' | 'silent' | 'closing' | 'too few voters' | 'too many voters' | 'listed' | 'zones';
   readonly promote?: NodeId[];
   readonly demote?: NodeId[];
   readonly remove?: NodeId[];

@@ -38,9 +38,22 @@ function* steps(members: readonly Observed[], settings: AutopilotSettings): Gene
     if (next !== undefined && voters.length <= most) yield { ...retire, promote: [next.id] };
     else if (voters.length > settings.minVoters) yield retire;
   }
+  // An operator who replaces machines takes the next one down once the new member is ready, long before `deadAfterMs`.
+  const standby = candidates.some((member) => member.standby);
+  const absent = voters.find((member) => member.absent);
+  const successor = bestCandidate(
+    candidates,
+    voters.filter((member) => member !== absent),
+  );
+  if (standby && absent !== undefined && successor !== undefined)
+    yield { reason: 'silent', promote: [successor.id], demote: [absent.id] };
   const listed = candidates.find((member) => member.listed);
   if (listed !== undefined) yield { reason: 'listed', promote: [listed.id] };
-  if (next !== undefined && voters.length < least) yield { reason: 'too few voters', promote: [next.id] };
+  const free = bestCandidate(
+    candidates.filter((member) => member.standby !== true),
+    voters,
+  );
+  if (free !== undefined && voters.length < least) yield { reason: 'too few voters', promote: [free.id] };
 
   const dead = members.filter(isDeadLearner);
   if (dead.length > 0) yield { reason: 'dead', remove: dead.map(({ id }) => id) };

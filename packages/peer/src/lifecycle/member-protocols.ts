@@ -1,6 +1,7 @@
 import type { CoterieError } from '@coterie/errors';
 import type { Maintenance } from '@coterie/mvcc';
 import type { NodeId } from '@coterie/raft';
+import { isRestoredUid } from '@coterie/session';
 import { Autopilot } from '../autopilot/autopilot.js';
 import { Retirement } from '../autopilot/retirement.js';
 import { mayBootstrap } from '../membership/identity-check.js';
@@ -52,9 +53,12 @@ export function memberProtocols(
     problem: (error: CoterieError, report: ProblemReport) => problems.report(report, error),
     diverged: (error: CoterieError) => host.failed(stage, error),
   };
+  const alone = Object.keys(parts.peers).length === 1;
   const changes: MemberChanges = new MemberChanges({
     ...{ ...common, heartbeatMs, zone, policy, joinTimeoutMs, clientNames },
-    bootstrapsAlone: mayBootstrap({}, join !== undefined) && Object.keys(parts.peers).length === 1,
+    bootstrapsAlone: mayBootstrap({}, join !== undefined) && alone,
+    // A restored member lists only itself in order to start, and `coterie serve` does that by default.
+    hasList: directory.hasList && !(alone && isRestoredUid(identity.uid!)),
     tracker: new MemberTracker(health, transport.snapshotBytes, electionTimeoutMs),
     termAt: (index) => node.termAt(index),
     change: (change, records) => node.changeMembership(change, records),

@@ -18,6 +18,8 @@ export interface ChangeLeaderHost {
   readonly directory: LinkDirectory;
   readonly identity: Identity;
   readonly tracker: MemberTracker;
+  /** Whether this member runs with a static list, which exempts it from autopilot. */
+  readonly hasList: boolean;
   readonly electionTimeoutMs: number;
   readonly joinTimeoutMs?: number | undefined;
   readonly policy?: MembershipPolicy | undefined;
@@ -196,7 +198,7 @@ export class ChangeLeader {
     const { change, records } = encodeEdit(edit, {
       ...context,
       movedTo: host.movedTo(),
-      hasList: host.directory.hasList,
+      hasList: host.hasList,
     });
     const result = host.change(change, records);
     if (result.ok) this.#proposed = result;

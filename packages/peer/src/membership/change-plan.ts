@@ -3,7 +3,7 @@ import { linkIdOf } from '../network/link-id.js';
 import { membersMax, votersMax, type Member } from '../network/member-record.js';
 import type { ConfEdit } from './conf-edit.js';
 import type { ChangeRequest } from './member-change.js';
-import { isJoining, type TrackedMember } from './member-states.js';
+import { arrived, isJoining, type TrackedMember } from './member-states.js';
 import { isSameUrl } from './member-url.js';
 import { mayVote } from './membership-policy.js';
 import { whyNoQuorum } from './quorum-check.js';
@@ -39,7 +39,7 @@ export function planChange(
       const voters = members.filter(({ id, voter }) => voter && !older.includes(id));
       if (voters.length >= votersMax) return refused(change, `the cluster has ${votersMax} voters, which is the limit`);
       if (!member.caughtUp) return refused(change, whyBehind(member), true);
-      const write = [{ ...member, voter: true, wanted: 'voter' as const, leaving: undefined, joining: undefined }];
+      const write = [{ ...member, ...arrived, voter: true, wanted: 'voter' as const, leaving: undefined }];
       return keepingQuorum(change, { write, remove: older }, members);
     }
     case 'demote': {
@@ -53,8 +53,9 @@ export function planChange(
     }
     case 'describe': {
       const { url, zone, listed = member.listed, staying } = change;
-      const returned = staying === true && member.leaving === true ? { wanted: undefined, leaving: undefined } : {};
-      return { edit: { write: [{ ...member, joining, url, zone, listed, ...returned }] } };
+      const returned = staying === true && member.leaving === true;
+      const marks = returned ? { wanted: undefined, leaving: undefined, returning: true as const } : {};
+      return { edit: { write: [{ ...member, joining, url, zone, listed, ...marks }] } };
     }
   }
 }

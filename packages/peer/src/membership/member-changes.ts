@@ -175,7 +175,7 @@ export class MemberChanges {
     const { directory, zone } = this.#host;
     const place = { kind: 'describe', name: own.name, url: movedTo ?? own.url, zone } as const;
     if (movedTo !== undefined || own.zone !== zone || directory.version === 0) return place;
-    return { ...place, listed: directory.hasList, staying: !this.#leaving };
+    return { ...place, listed: this.#host.hasList, staying: !this.#leaving };
   }
 
   #stopDescribing(): void {

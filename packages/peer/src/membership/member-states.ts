@@ -51,7 +51,7 @@ export class MemberTracker {
       const recent = match >= Math.max(id, this.#commits.older, commit - caughtUpEntries);
       const receiving = progress.some((each) => each.id === id && each.state === 'snapshot');
       return {
-        ...{ ...member, leader, healthy, voter: conf.voters.includes(id) || conf.votersOutgoing.includes(id) },
+        ...{ ...member, leader, healthy, match, voter: conf.voters.includes(id) || conf.votersOutgoing.includes(id) },
         caughtUp: leader || (healthy && recent && !receiving),
         silentMs: leader ? 0 : Math.min(this.#health.silentMs(id, nowMs), nowMs - snapshotAtMs),
         lag: leader ? 0 : Math.max(0, commit - match),
@@ -80,6 +80,9 @@ export class MemberTracker {
     this.#advances = new Map(advances);
   }
 }
+
+/** The fields of a record once the leader has decided the member's role. */
+export const arrived = { joining: undefined, returning: undefined } as const;
 
 /** Whether a member has not caught up since it was added. In the format of levels 1 to 4, every learner is joining. */
 export function isJoining({ voter, joining, rev }: Member & { readonly voter: boolean }): boolean {

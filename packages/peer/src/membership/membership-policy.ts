@@ -9,6 +9,8 @@ export interface MemberState extends Member {
   readonly healthy: boolean;
   /** It is healthy, and has the entries that were committed an election timeout ago. */
   readonly caughtUp: boolean;
+  /** The highest log index that it has acknowledged to this leader. */
+  readonly match?: number;
   /** The time since its last response or snapshot progress. It counts only while this leader leads. */
   readonly silentMs: number;
 }
@@ -27,6 +29,8 @@ export interface MembershipPolicy {
    * promote a member that lags.
    */
   next(members: readonly MemberState[], nowMs: number): MembershipStep | undefined;
+  /** Whether a member may get a vote soon, as of the last `next`. It is then not ready as a learner. */
+  defers?(id: NodeId): boolean;
 }
 
 /** The default policy: every learner that may vote is promoted once it has caught up, up to the limit of voters. */

@@ -1,7 +1,7 @@
 import { votersMax } from '../network/member-record.js';
 import { holdsName } from './admission.js';
 import type { ConfEdit } from './conf-edit.js';
-import { isJoinExpired, type TrackedMember } from './member-states.js';
+import { arrived, isJoinExpired, type TrackedMember } from './member-states.js';
 import { mayVote, type MembershipPolicy, type MembershipStep } from './membership-policy.js';
 import { whyNoQuorum } from './quorum-check.js';
 
@@ -22,11 +22,14 @@ export function nextEdit(members: readonly TrackedMember[], rules: UpkeepRules, 
     if (edit !== undefined && whyNoQuorum(edit, members) === undefined) return edit;
   }
   const settled = members.filter((member) => member.voter || older(member).length === 0);
-  const step = rules.policy.next(settled, nowMs);
-  const planned = step === undefined ? undefined : editOf(step, settled);
+  const { policy } = rules;
+  const step = policy.next(settled, nowMs);
+  const planned = step === undefined ? undefined : editOf(step, settled, policy);
   if (planned !== undefined && whyNoQuorum(planned, members) === undefined) return planned;
-  const arrived = settled.filter(({ joining, caughtUp }) => joining === true && caughtUp);
-  if (arrived.length > 0) return { write: arrived.map((member) => ({ ...member, joining: undefined })) };
+  const decided = settled.filter(
+    (m) => (m.joining ?? m.returning) === true && m.caughtUp && policy.defers?.(m.id) !== true,
+  );
+  if (decided.length > 0) return { write: decided.map((member) => ({ ...member, ...arrived })) };
   const expired = members.filter((member) => isJoinExpired(member, rules.joinTimeoutMs));
   return expired.length > 0 ? { remove: expired.map(({ id }) => id) } : undefined;
 }
@@ -49,7 +52,11 @@ function replacement(
 }
 
 /** Undefined for a step that is empty, names an unknown member, promotes one that lags, or exceeds the voter limit. */
-function editOf(step: MembershipStep, members: readonly TrackedMember[]): ConfEdit | undefined {
+function editOf(
+  step: MembershipStep,
+  members: readonly TrackedMember[],
+  policy: MembershipPolicy,
+): ConfEdit | undefined {
   const { promote = [], demote = [], remove = [] } = step;
   const promoted = members.filter(({ id, caughtUp }) => promote.includes(id) && caughtUp);
   const demoted = members.filter(({ id }) => demote.includes(id));
@@ -58,9 +65,11 @@ function editOf(step: MembershipStep, members: readonly TrackedMember[]): ConfEd
   if (count === 0 || promoted.length + demoted.length + removed.length !== count) return undefined;
   const voters = members.filter((m) => promoted.includes(m) || (m.voter && ![...demote, ...remove].includes(m.id)));
   if (voters.length > votersMax) return undefined;
+  // A vote that is passed on is not missing when its member returns.
+  const returning = (promote.length === 0 && demote.some((id) => policy.defers?.(id) === true)) || undefined;
   const write = [
-    ...promoted.map((member) => ({ ...member, voter: true, joining: undefined })),
-    ...demoted.map((member) => ({ ...member, voter: false })),
+    ...promoted.map((member) => ({ ...member, ...arrived, voter: true })),
+    ...demoted.map((member) => ({ ...member, voter: false, returning })),
   ];
   return { basic: count === promote.length, write, remove };
 }

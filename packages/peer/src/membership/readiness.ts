@@ -2,8 +2,11 @@ import type { ConfState, NodeId } from '@coterie/raft';
 import type { Member } from '../network/member-record.js';
 import { isJoining } from './member-states.js';
 
+/** With this many voters, one can go down. */
+const tolerantVoters = 3;
+
 /**
- * Whether a member has finished joining, so that an operator may take the next member down.
+ * Whether a member has finished joining or returning, so that an operator may take the next member down.
  *
  * While a previous id of its name is in the configuration, the quorum counts a vote that is lost. Only the
  * configuration is used here, so the answer is the same under a leader of any release.
@@ -14,5 +17,8 @@ export function hasFinishedJoining(id: NodeId, members: readonly Member[], conf:
   const own = members.find((member) => member.id === id);
   if (own === undefined || conf.votersOutgoing.length > 0) return false;
   if (members.some((member) => member.name === own.name && member.id < id)) return false;
-  return !isJoining({ ...own, voter: conf.voters.includes(id) });
+  const voter = conf.voters.includes(id);
+  // A leader of release 0.3.0 may never clear these marks, so they count only while the vote is missing for safety.
+  if (!voter && (own.leaving ?? own.returning) === true && conf.voters.length < tolerantVoters) return false;
+  return !isJoining({ ...own, voter });
 }

@@ -23,6 +23,8 @@ export interface Member {
   readonly wanted?: 'voter' | 'learner' | 'demoted' | undefined;
   /** It was demoted by its own `leave()`, and not by an operator. The demotion ends with that process. */
   readonly leaving?: true | undefined;
+  /** It gave up its vote in order to stop, and the leader has not decided its role since it is back. */
+  readonly returning?: true | undefined;
   readonly zone?: string | undefined;
   /** It has not caught up yet since it was added. */
   readonly joining?: true | undefined;
@@ -37,8 +39,9 @@ export function isListed({ listed, rev }: Pick<Member, 'listed' | 'rev'>): boole
 
 /** A record without `rev` is encoded in the format of feature levels 1 to 4. */
 export function encodeMember(member: Omit<Member, 'id'>): Uint8Array {
-  const { name, url, incarnation, link, rev, listed, wanted, leaving, zone, joining, removals } = member;
-  const extension = rev === undefined ? [] : [{ link, rev, listed, wanted, leaving, zone, joining, removals }];
+  const { name, url, incarnation, link, rev, listed, wanted, leaving, returning, zone, joining, removals } = member;
+  const extension =
+    rev === undefined ? [] : [{ link, rev, listed, wanted, leaving, returning, zone, joining, removals }];
   return Buffer.from(JSON.stringify([1, name, url, incarnation, ...extension]), 'utf8');
 }
 

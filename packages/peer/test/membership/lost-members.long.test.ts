@@ -89,6 +89,21 @@ describe('autopilot replaces a member without a static list', () => {
     await untilRoster(b!, 'b c d');
   });
 
+  test('that was restored, and runs with a list of only itself', async () => {
+    await using peers = new Peers({ autopilot: { deadAfterMs } });
+    await using source = await openPeer({ name: 'old', cluster: { id: 'x', solo: true } });
+    await source.backup(createWriteStream(peers.dir('backup')));
+    await restoreBackup(createReadStream(peers.dir('backup')), {
+      name: 'a',
+      dataDir: peers.dir('a'),
+      cluster: { id: 'x' },
+    });
+    const [a] = await peers.ready('a', listOf('a'));
+    const [b] = await peers.ready('bcd', through('a'));
+    await peers.kill(a!);
+    await untilRoster(b!, 'b c d');
+  });
+
   test('that has dropped its list, and not one that has it again', async () => {
     // Long enough that a restart on a busy machine does not count as a death.
     const deadAfterMs = 5000;
@@ -118,8 +133,8 @@ describe('a member that is killed during leave()', () => {
     await peers.killWhileLeaving(c!);
     await untilRoster(a!, 'a b c?');
     if (disk === 'an empty disk') rmSync(peers.dir('c'), { recursive: true });
-    await peers.ready('c', listOf('abc'));
-    await untilRoster(a!, 'a b c');
+    const [again] = await peers.ready('c', listOf('abc'));
+    expect(roster(again!)).toBe('a b c');
   });
 
   test('is removed by autopilot', async () => {
@@ -140,6 +155,44 @@ describe('a member that is killed during leave()', () => {
     await sleep(1500);
     expect(roster(a!)).toBe('a b c?');
   });
+});
+
+describe('with autopilot, a member that is needed as a voter is ready only when it votes', () => {
+  const votersOf = (peer: Peer): string =>
+    roster(peer)
+      .replace(/\w\? ?/g, '')
+      .trim();
+
+  test.each([3, 5])('if it replaces a killed one under a new name (%i voters wanted)', async (voters) => {
+    await using peers = new Peers({ autopilot: { voters, minVoters: 3, deadAfterMs: 600_000 } });
+    await peers.ready('a', listOf('a'));
+    const [b, c] = await peers.ready('bc', through('a'));
+    await peers.disconnect(b!);
+    const [d] = await peers.ready('d', through('a'));
+    expect(votersOf(d!)).toBe('a c d');
+    await peers.disconnect(c!);
+    const [e] = await peers.ready('e', through('a'));
+    expect(votersOf(e!)).toBe('a d e');
+  });
+
+  test('if it has given up its vote in close()', async () => {
+    await using peers = new Peers({ autopilot: { voters: 3, minVoters: 1 }, closeTimeoutMs: 20_000 });
+    const [a] = await peers.ready('a', listOf('a'));
+    const [, c] = await peers.ready('bc', through('a'));
+    await c!.close();
+    await untilRoster(a!, 'a b c?');
+    const [again] = await peers.ready('c', through('a'));
+    expect(roster(again!)).toBe('a b c');
+  });
+});
+
+test('a join ends as a learner while a voter is down that cannot be replaced by it', async () => {
+  await using peers = new Peers({ autopilot: { deadAfterMs: 600_000 } });
+  await peers.ready('a', listOf('a'));
+  const [b] = await peers.ready('bc', through('a'));
+  await peers.disconnect(b!);
+  const [d] = await peers.ready('d', { ...through('a'), learner: true });
+  expect(roster(d!)).toBe('a b c d?');
 });
 
 test('after 129 removals, dropped members rejoin and a removed one does not', async () => {
