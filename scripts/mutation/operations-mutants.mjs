@@ -56,6 +56,27 @@ export const operationsMutants = [
     world: operating({ runbooks: ['replaceDisks'] }),
   },
   {
+    name: 'returning-member-ready-early',
+    place: ['peer/membership/readiness', 'hasFinishedJoining'],
+    broken: (hasFinishedJoining) => (id, /** @type {any[]} */ members, conf) =>
+      hasFinishedJoining(
+        id,
+        members.map((member) => ({ ...member, returning: undefined })),
+        conf,
+      ),
+    why: 'a member that returns after an interrupted leave() is ready before it votes again',
+    seed: 1,
+    world: operating({ runbooks: ['interruptLeave'] }),
+  },
+  {
+    name: 'replacement-ready-as-spare',
+    place: ['peer/autopilot/autopilot', 'Autopilot.defers'],
+    broken: () => () => false,
+    why: 'a new member is ready as a spare while the killed one still votes, so the operator kills the next',
+    seed: 1,
+    world: operating({ runbooks: ['replaceDead'], founders: 1, autopilot: true }),
+  },
+  {
     name: 'redo-expects-jumped-revisions',
     place: ['store/history/history', 'History.read'],
     broken: (read) =>

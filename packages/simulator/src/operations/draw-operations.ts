@@ -7,7 +7,7 @@ export type OperationsRun = SimParameters & { readonly operations: OperationsPar
 
 const runbooks: readonly RunbookName[] = [
   ...(['restore', 'restoreTwice', 'restoreDuringRejoin', 'recover'] as const),
-  ...(['rollingRestart', 'replaceDisks', 'replaceLive', 'replaceDead'] as const),
+  ...(['rollingRestart', 'replaceDisks', 'interruptLeave', 'replaceLive', 'replaceDead'] as const),
 ];
 const defaultMs = 20_000;
 const kib = 1024;

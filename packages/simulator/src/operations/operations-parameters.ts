@@ -7,6 +7,7 @@ export type RunbookName =
   | 'recover'
   | 'rollingRestart'
   | 'replaceDisks'
+  | 'interruptLeave'
   | 'replaceLive'
   | 'replaceDead';
 

@@ -1,3 +1,4 @@
+import type { Consistency } from '@coterie/kv';
 import { newestFeatureLevel } from '@coterie/kv/commands';
 import type { DataDirReport } from '@coterie/peer';
 import type { SeededRandom } from '@coterie/raft/testing';
@@ -31,7 +32,7 @@ export class Runbooks implements Record<RunbookName, () => Promise<void>> {
     world.counts.declare([
       ...['backup taken', 'backup restored', 'backup restored again', 'cluster recovered', 'cluster upgraded'],
       ...['old member returned', 'directory of the old cluster joined', 'member restarted', 'disk replaced'],
-      ...['member left', 'leave() failed', 'dead member replaced'],
+      ...['member left', 'leave() failed', 'dead member replaced', 'leaving member returned'],
     ]);
   }
 
@@ -104,6 +105,7 @@ export class Runbooks implements Record<RunbookName, () => Promise<void>> {
     const survivors = shuffled(this.#random, steps.members);
     for (const name of survivors.splice(0, Math.floor(survivors.length / 2) + 1)) steps.kill(name);
     await world.sleep(this.#random.nextInt(2000));
+    await steps.call('a backup without a quorum', survivors, (member) => readBackup(member, 'serializable'));
     for (const name of survivors) await steps.stop(name);
     const reports: DataDirReport[] = [];
     for (const name of survivors) reports.push(await this.#tools.inspect(name));
@@ -141,11 +143,23 @@ export class Runbooks implements Record<RunbookName, () => Promise<void>> {
     const steps = this.#steps;
     for (const name of shuffled(this.#random, steps.members)) {
       await steps.stop(name);
-      this.#world.empty(name);
-      steps.start(name);
-      await steps.ready(name);
-      this.#world.counts.add('disk replaced');
+      await steps.replaceDisk(name);
     }
+  }
+
+  /** A member is killed after the first step of `leave()`, and restarts. Another member then gets a new disk. */
+  async interruptLeave(): Promise<void> {
+    const steps = this.#steps;
+    const [name, next] = shuffled(this.#random, steps.members) as [string, string];
+    await steps.call('leave()', [name], ({ engine }) =>
+      engine.changeMembers({ kind: 'demote', name, leaving: true }, {}),
+    );
+    steps.kill(name);
+    steps.start(name);
+    await steps.ready(name);
+    this.#world.counts.add('leaving member returned');
+    steps.kill(next);
+    await steps.replaceDisk(next);
   }
 
   async replaceLive(): Promise<void> {
@@ -154,15 +168,21 @@ export class Runbooks implements Record<RunbookName, () => Promise<void>> {
     await this.#steps.leave(old);
   }
 
+  /** Members that autopilot may replace are killed one after the other, and the operator does not remove them. */
   async replaceDead(): Promise<void> {
+    const world = this.#world;
     const steps = this.#steps;
-    const { spare } = steps;
-    const dead = this.#random.pick(steps.members);
-    steps.kill(dead);
-    this.#world.empty(dead);
-    await steps.remove(dead);
-    await steps.add(spare);
-    this.#world.counts.add('dead member replaced');
+    const unlisted = steps.members.filter((name) => !world.settings.get(name)!.listed.includes(name));
+    const automatic = world.operations.autopilot && unlisted.length > 0;
+    for (const dead of automatic ? unlisted : [this.#random.pick(steps.members)]) {
+      const { spare } = steps;
+      steps.kill(dead);
+      world.empty(dead);
+      if (automatic) steps.setMembers(steps.members.filter((name) => name !== dead));
+      else await steps.remove(dead);
+      await steps.add(spare);
+      world.counts.add('dead member replaced');
+    }
   }
 
   async #restartEach(changes: Partial<Settings>): Promise<void> {
@@ -171,7 +191,7 @@ export class Runbooks implements Record<RunbookName, () => Promise<void>> {
     for (const name of steps.members.toSorted((a, b) => leads(a) - leads(b))) {
       await steps.stop(name);
       steps.start(name, changes);
-      await steps.caughtUp(name);
+      await steps.ready(name);
       this.#world.counts.add('member restarted');
     }
   }
@@ -213,8 +233,11 @@ export class Runbooks implements Record<RunbookName, () => Promise<void>> {
   }
 }
 
-async function readBackup({ engine }: SimMember): Promise<readonly Uint8Array[]> {
-  const stream = engine.backup({ consistency: 'linearizable' });
+async function readBackup(
+  { engine }: SimMember,
+  consistency: Consistency = 'linearizable',
+): Promise<readonly Uint8Array[]> {
+  const stream = engine.backup({ consistency });
   const bytes: Uint8Array[] = [];
   for (let chunks = await stream.next(); chunks !== undefined; chunks = await stream.next())
     bytes.push(...chunks.map((chunk) => chunk.bytes));

@@ -75,22 +75,20 @@ export class Steps {
     await this.call('ready()', [name], ({ engine }) => engine.ready(null, { timeoutMs: callTimeoutMs }));
   }
 
-  /** The check between two restarts in `docs/upgrading.md`. */
-  async caughtUp(name: string): Promise<void> {
-    for (;;) {
-      const status = await this.call('catching up', [name], ({ engine }) => engine.ready(null, {}));
-      const { state, members, doubt, noSpace, catchingUp } = status;
-      if (state === 'ready' && !doubt && !noSpace && !catchingUp && members.every(({ healthy }) => healthy)) return;
-      await this.#world.sleep(retryMs);
-    }
-  }
-
   /** Starts a new member with an empty directory and `cluster.join`. */
   async add(name = this.spare): Promise<void> {
     this.#world.empty(name);
     this.start(name, { listed: [], join: this.members });
     await this.ready(name);
     this.setMembers([...this.members, name]);
+  }
+
+  /** Starts a stopped member with an empty directory. */
+  async replaceDisk(name: string): Promise<void> {
+    this.#world.empty(name);
+    this.start(name);
+    await this.ready(name);
+    this.#world.counts.add('disk replaced');
   }
 
   async remove(name: string): Promise<void> {
