@@ -322,8 +322,9 @@ export class MemberPool {
         else if (news.state === 'rebuilding') void this.#switchFromLeaderless(link);
         else if (news.leader !== undefined && news.leader !== link.member) void this.#moveSoon(link, news.leader);
       }
-    } catch {
-      // The connection is lost, which `link.closed` reports.
+    } catch (error) {
+      // Normally the connection is lost, which `link.closed` reports.
+      this.#ports.logger.debug({ error: String(error) }, "the member's status stream has failed");
     } finally {
       stream?.close();
     }
