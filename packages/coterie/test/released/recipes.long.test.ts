@@ -7,7 +7,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import * as current from '../../src/index.js';
 import { unpack } from './archive.mjs';
 import { holdRecipes, seeRecipes } from './recipe-state.mjs';
-import { fixture, installRelease, releasesWithClients } from './released-build.mjs';
+import { fixture, installRelease, releasesWithClients, releasesWithJoins } from './released-build.mjs';
 
 const held = {
   ...{ mutex: false, read: true, write: false, permit: false },
@@ -63,4 +63,24 @@ describe.each(releasesWithClients)('recipes and remote clients of %s', (release)
     expect(await seeRecipes(builds[other], second)).toEqual({ ...held, runId });
     expect(await builds[member].createCounters(peer).counter('users').get()).toBe(held.users);
   });
+
+  test.runIf(releasesWithJoins.includes(release)).each(['current', 'released'] as const)(
+    "with a full quota on a %s member, a released client notices an invalidation and its lock's release",
+    async (member) => {
+      const served = await serve(builds[member]);
+      await using peer = served.peer;
+      await using old = await builds.released.connect(served.client);
+      await using client = await current.connect(served.client);
+      let value = 'old';
+      const options = { name: 'users', load: () => value };
+      const [here, there] = [current.createCache(client, options), builds.released.createCache(old, options)];
+      for (const cache of [here, there]) await cache.get('k');
+      const lock = await builds.released.createLocks(old).mutex('m').acquire();
+      await peer.quotas.set({ bytes: 1 });
+      value = 'new';
+      await here.invalidate('k');
+      await current.createLocks(client).release({ name: 'm', token: lock.token });
+      await expect.poll(async () => [await there.get('k'), lock.held], { timeout: 10_000 }).toEqual(['new', false]);
+    },
+  );
 });

@@ -1,11 +1,11 @@
 import type { Kv } from '@coterie/kv';
 import { startIdleTimer } from '../kernel/background.js';
 import { Backoff } from '../kernel/backoff.js';
-import { isForbidden, storeIsClosed } from '../kernel/lasting-faults.js';
+import { isForbidden, storeIsClosed, storeIsFull } from '../kernel/lasting-faults.js';
 import { warn } from '../kernel/report.js';
 import { sleep } from '../kernel/waiting.js';
 import type { CacheSettings } from './cache-options.js';
-import { allKeys, logTtlMs } from './invalidation-log.js';
+import { allKeys, logTtlMs, noKey } from './invalidation-log.js';
 
 /** What a feed reports to its cache. */
 export interface FeedListener {
@@ -18,6 +18,7 @@ export interface FeedListener {
 
 const heartbeatMsMax = 1_000;
 const readTimeoutMs = 5_000;
+const keepTimeoutMs = 1_000;
 
 /**
  * Follows the invalidations of a cache, and measures how far behind it may be.
@@ -40,6 +41,8 @@ export class InvalidationFeed {
   #watching: AbortController | undefined;
   #awaited: { readonly revision: number; readonly sentMs: number } | undefined;
   #reading = false;
+  /** When the log key was last seen to change, or this process last tried to write it. */
+  #keptAtMs = -Infinity;
 
   constructor(kv: Kv, key: string, settings: CacheSettings, listener: FeedListener) {
     this.#kv = kv;
@@ -79,7 +82,8 @@ export class InvalidationFeed {
   /** Starts at the present revision. The watch itself resumes after a reconnect. */
   async #follow(signal: AbortSignal, backoff: Backoff): Promise<void> {
     const sentMs = this.#settings.clock.now();
-    const { revision } = await this.#read(signal);
+    const { revision, entries } = await this.#read(signal);
+    if (entries.length === 0) await this.#keepKey(0, signal);
     if (signal.aborted) return;
     this.#watching = new AbortController();
     // Loads that began without a watch may have missed invalidations.
@@ -91,8 +95,11 @@ export class InvalidationFeed {
     backoff.reset();
     const opts = { fromRevision: revision + 1, signal: this.#watching.signal };
     for await (const batch of this.#kv.watch(this.#key, opts)) {
-      for (const event of batch.events)
-        if (event.type === 'put') this.#listener.invalidated(event.entry.value, batch.revision);
+      for (const event of batch.events) {
+        if (event.type !== 'put') continue;
+        this.#keptAtMs = this.#settings.clock.now();
+        this.#listener.invalidated(event.entry.value, batch.revision);
+      }
       this.revision = batch.revision;
       this.#confirm();
     }
@@ -100,6 +107,16 @@ export class InvalidationFeed {
 
   #read(signal: AbortSignal) {
     return this.#kv.range({ gte: this.#key, lte: this.#key }, { signal, timeoutMs: readTimeoutMs, keysOnly: true });
+  }
+
+  /** Restarts the log key's TTL, unless another process is first. Best effort: a client may have only read access. */
+  async #keepKey(ifRevision: number, signal: AbortSignal): Promise<void> {
+    this.#keptAtMs = this.#settings.clock.now();
+    const opts = { ifRevision, ttlMs: logTtlMs, signal, timeoutMs: keepTimeoutMs };
+    await this.#kv
+      .put(this.#key, noKey, opts)
+      .catch((error: unknown) => (storeIsFull(error) ? this.#kv.put(this.#key, allKeys, opts) : undefined))
+      .catch(() => undefined);
   }
 
   async #heartbeat(): Promise<void> {
@@ -118,7 +135,9 @@ export class InvalidationFeed {
       watching.abort();
       return;
     }
-    this.#awaited ??= { revision: read.entries[0]?.modRevision ?? 0, sentMs };
+    const revision = read.entries[0]?.modRevision ?? 0;
+    if (sentMs - this.#keptAtMs >= logTtlMs / 3) void this.#keepKey(revision, watching.signal);
+    this.#awaited ??= { revision, sentMs };
     this.#confirm();
   }
 

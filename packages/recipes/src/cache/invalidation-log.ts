@@ -1,12 +1,15 @@
 import { CoterieError } from '@coterie/errors';
 import type { Kv } from '@coterie/kv';
 import type { Call } from '../kernel/call.js';
+import { storeIsFull } from '../kernel/lasting-faults.js';
 import { sortable } from '../kernel/numbers.js';
 
-/** How long the log key outlives the last invalidation. */
+/** How long the log key outlives its last write. */
 export const logTtlMs = 30_000;
 /** The value of the log key that invalidates all keys. No key has an empty id. */
 export const allKeys = '';
+/** The value of the log key that invalidates nothing. An id that starts with `#` is a hash, and longer. */
+export const noKey = '#';
 
 /** A tombstone outlives the epochs before it by at least this much. */
 const marginMs = 1_000;
@@ -26,7 +29,8 @@ export interface Stamp {
 /**
  * The keys of a cache in the store. All of them expire.
  *
- * - `log` is rewritten by every invalidation. Its history is what running processes watch.
+ * - `log` is rewritten by every invalidation. Its history is what running processes watch. They also keep it
+ *   from expiring, so that a full quota has space for `allKeys`, its shortest value.
  * - `tombstones/<id>` has the revision of a key's last invalidation, for entries of level 2, which outlive processes.
  * - `epochs/<TTL>/<unique>` makes it safe for tombstones to expire. An entry is valid only while its epoch exists, and
  *   a tombstone lives longer than every epoch that existed when it was written. Without epochs, none is written.
@@ -46,8 +50,15 @@ export class InvalidationLog {
     this.#tombstones = `${prefix}tombstones/`;
   }
 
-  /** @returns the revision of the invalidation */
-  async invalidate(id: string, call: Call): Promise<number> {
+  /** Invalidates one key, or all keys if the quota has no space for that. @returns the revision */
+  invalidate(id: string, call: Call): Promise<number> {
+    return this.#invalidateOne(id, call).catch((error: unknown) => {
+      if (storeIsFull(error)) return this.clear(call);
+      throw error;
+    });
+  }
+
+  async #invalidateOne(id: string, call: Call): Promise<number> {
     const { op, cmp } = this.#kv;
     for (let attempt = 0; attempt < attemptsMax; attempt++) {
       const ttlMs = this.#epochTtlMs;

@@ -1,9 +1,9 @@
-import { CoterieError } from '@coterie/errors';
 import type { AnyKv, CallOptions } from '@coterie/kv';
 import { Call } from '../kernel/call.js';
+import { storeIsFull } from '../kernel/lasting-faults.js';
 import { readQueue, ticketsOf } from '../kernel/queue.js';
 import type { Sessions } from '../kernel/sessions.js';
-import { takeAway } from '../locks/release.js';
+import { evict } from '../locks/release.js';
 import { placeOfJob } from './job-place.js';
 import { removedState, type JobState } from './job-state.js';
 import { RunHistory } from './run-history.js';
@@ -32,8 +32,7 @@ export async function removeJob(
     if (some.length === 0) break;
     found = true;
     // One that ends meanwhile is found out by the next look.
-    const compare = some.map(({ key, revision }) => tickets.cmp.createRevision(key, '==', revision));
-    await tickets.txn({ compare, success: some.flatMap((run) => takeAway(kv, runs, run, why)) }, call.rest());
+    await evict(kv, runs, some, why, call);
   }
   await new RunHistory(kv, name).clear(call.rest());
   return found;
@@ -51,7 +50,7 @@ async function removeState(kv: AnyKv, key: string, call: Call): Promise<boolean>
     marked = await states.put(key, removedState, { ...call.rest(), prev: true });
   } catch (error) {
     // A full store accepts only deletions. Participants then recognize the removal by the cleared history.
-    if (!(error instanceof CoterieError && error.code === 'ERR_NO_SPACE')) throw error;
+    if (!storeIsFull(error)) throw error;
     return (await states.delete(key, call.rest())).deleted > 0;
   }
   // A `schedule()` in between has created the job again, and that one stays.

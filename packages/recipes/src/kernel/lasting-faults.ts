@@ -5,6 +5,11 @@ export function isForbidden(error: unknown): error is CoterieError {
   return error instanceof CoterieError && error.code === 'ERR_PERMISSION';
 }
 
+/** Whether a write was refused for lack of space. A full quota still accepts writes that add no bytes. */
+export function storeIsFull(error: unknown): boolean {
+  return error instanceof CoterieError && error.code === 'ERR_NO_SPACE';
+}
+
 /** Whether there is nothing left to try: the store does not open again. */
 export function storeIsClosed(error: unknown): boolean {
   return error instanceof CoterieError && error.code === 'ERR_CLOSED';

@@ -1,6 +1,7 @@
 import { invalidWrite } from '@coterie/errors';
 import type { AnyKv, AnyOp, CallOptions } from '@coterie/kv';
 import { Call } from '../kernel/call.js';
+import { storeIsFull } from '../kernel/lasting-faults.js';
 import { readQueue, ticketsOf, type Queue, type QueueEntry } from '../kernel/queue.js';
 import { noticeKey } from '../kernel/session.js';
 import type { Sessions } from '../kernel/sessions.js';
@@ -35,34 +36,44 @@ export async function releaseOther(
   const tickets = ticketsOf(kv);
   for (const queue of queues) {
     const { entries } = await readQueue(tickets, queue, call.rest());
-    for (const { key, revision, ticket } of entries) {
-      if (revision !== token) continue;
-      const why = `'${name}' was force-released by ${sessions.member}`;
-      const done = await tickets.txn(
-        {
-          compare: [tickets.cmp.createRevision(key, '==', token)],
-          success: takeAway(kv, queue, { key, ticket }, why),
-        },
-        call.rest(),
-      );
-      return done.succeeded;
+    for (const entry of entries) {
+      if (entry.revision === token)
+        return evict(kv, queue, [entry], `'${name}' was force-released by ${sessions.member}`, call);
     }
   }
   return false;
 }
 
-/** What takes an entry away and tells its session. */
+/**
+ * Removes entries, also when the quota has no space for the notices. Their sessions then see only the deletions.
+ *
+ * @returns false if one of them was already gone; nothing is removed then
+ */
+export async function evict(kv: AnyKv, queue: Queue, entries: QueueEntry[], why: string, call: Call): Promise<boolean> {
+  const tickets = ticketsOf(kv);
+  const compare = entries.map(({ key, revision }) => tickets.cmp.createRevision(key, '==', revision));
+  const send = async (notice: string | undefined): Promise<boolean> => {
+    const success = entries.flatMap((entry) => takeAway(kv, queue, entry, notice));
+    return (await tickets.txn({ compare, success }, call.rest())).succeeded;
+  };
+  return send(why).catch((error: unknown) => {
+    if (storeIsFull(error)) return send(undefined);
+    throw error;
+  });
+}
+
+/** The operations that remove an entry. With `why`, they also leave a notice for its session. */
 export function takeAway(
   kv: AnyKv,
   { prefix }: Queue,
   { key, ticket }: Pick<QueueEntry, 'key' | 'ticket'>,
-  why: string,
+  why: string | undefined,
 ): AnyOp[] {
   const texts = kv.withEncoding({ key: 'utf8', value: 'utf8' });
   const id = key.slice(prefix.length);
   const lease = Number(id.split('.')[0]);
   return [
     ...(ticket.also ?? [prefix]).map((each) => texts.op.delete(each + id)),
-    texts.op.put(noticeKey(lease, id), why, { lease }),
+    ...(why === undefined ? [] : [texts.op.put(noticeKey(lease, id), why, { lease })]),
   ];
 }

@@ -12,6 +12,7 @@ import {
 import { inRootContext } from '@coterie/system';
 import { callOptions, checkFlag, isDuration } from '../kernel/arguments.js';
 import { Call } from '../kernel/call.js';
+import { storeIsFull } from '../kernel/lasting-faults.js';
 import { leaseIsGone } from '../kernel/lock-lost.js';
 import { Backoff } from '../kernel/backoff.js';
 import { report } from '../kernel/report.js';
@@ -124,7 +125,7 @@ export class StoredRegistration implements Registration, SessionDependent {
   /** The leases of its sessions. An entry with any other lease belongs to a successor. */
   readonly #leases = new Set<number>();
   #replaced = false;
-  /** A successor took over the id during `drain()`. The drain runs to its end, but writes nothing more. */
+  /** A successor or a full quota has interrupted `drain()`. The drain runs to its end, but writes nothing more. */
   #superseded = false;
   /** The error that ended it. */
   #failure: Error | undefined;
@@ -173,8 +174,9 @@ export class StoredRegistration implements Registration, SessionDependent {
     if (this.#replaced) throw this.#why();
     this.#said = 'draining';
     await call.wait(this.settled());
-    const { revision } = this.#written!;
-    if (awaitPeers) await until(this.#kv, { prefix: readersArea }, allHaveSeen(revision), call, clock);
+    const { revision, status } = this.#written!;
+    if (awaitPeers && status === 'draining')
+      await until(this.#kv, { prefix: readersArea }, allHaveSeen(revision), call, clock);
     const grace = new AbortController();
     const unlisten = onceAborted(this.#over.signal, () => grace.abort());
     try {
@@ -255,15 +257,20 @@ export class StoredRegistration implements Registration, SessionDependent {
       op.put(instance, record, { lease }),
       ...(status === 'draining' ? [op.put(leaving, { service: this.#what.name }, { lease })] : []),
     ];
+    const own = { last: written?.session.lease.id, all: this.#leases };
     let revision: number | undefined;
     try {
-      revision = await putIfOwn(this.#kv, instance, { last: written?.session.lease.id, all: this.#leases }, puts);
+      revision = await putIfOwn(this.#kv, instance, own, puts);
       this.#uncertain = false;
     } catch (error) {
       this.#uncertain = true;
       // The store noticed the expiry before this process did.
       if (leaseIsGone(error)) session.expire();
-      throw error;
+      if (status !== 'draining' || !storeIsFull(error)) throw error;
+      // Deleting the instance stops new picks too, but callers do not acknowledge it.
+      await putIfOwn(this.#kv, instance, own, [op.delete(instance)]);
+      this.#superseded = true;
+      return;
     }
     if (revision === undefined) {
       if (written?.status !== 'draining') throw this.#conflict(taken);

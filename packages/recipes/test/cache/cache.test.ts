@@ -104,6 +104,19 @@ describe('invalidation', () => {
     expect([await here.get('k'), await there.get('k'), state.loads]).toEqual(['set', 'set', 1]);
   });
 
+  it('keeps its log key for as long as it runs, without evicting anything', async () => {
+    const { world, a, b, state, cacheIn } = scene({ ttlMs: 600_000 });
+    const caches = [cacheIn(a), cacheIn(b)];
+    for (const cache of caches) await cache.get('k');
+    for (let seconds = 0; seconds < 65; seconds++) {
+      await world.pass(1_000);
+      expect(await world.keys()).toHaveLength(1);
+    }
+    for (const cache of caches) await cache.get('k');
+    expect(state.loads).toBe(2);
+    expect(a.writes).toBeLessThan(10);
+  });
+
   it('leaves no keys or timers, and an entry does not outlive its tombstone', async () => {
     const { world, a, b, source, cacheIn } = scene({ l2: forgetfulStore(), ttlMs: 1_000 });
     const cache = cacheIn(a);
@@ -266,5 +279,7 @@ it('refuses bad input and writes nothing', async () => {
   const calls = [cache.get(''), cache.get('k'), cache.invalidate(1 as never), cache.set('k', undefined)];
   for (const error of await Promise.all([...calls, cache.set('k', 1n)].map(failure)))
     expect(error.code).toBe('ERR_INVALID_ARGUMENT');
-  expect(await world.keys()).toEqual([]);
+  // The valid `get` has started the cache, which keeps its log key. No key is invalidated.
+  const { entries } = await a.kv.range({ prefix: '~recipes/' });
+  expect(entries).toMatchObject([{ key: '~recipes/cache/users/log', value: '#', version: 1 }]);
 });

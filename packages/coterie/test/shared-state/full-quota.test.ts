@@ -1,0 +1,70 @@
+import { expect, it, onTestFinished } from 'vitest';
+import { createCache, createCron, createLocks, createRegistry, openPeer } from '../../src/index.js';
+
+const patient = { timeout: 4_000, interval: 10 };
+
+/** `fill` lowers the quota so far that no deletion frees any space. */
+async function open() {
+  const peer = await openPeer({ name: 'a', cluster: { id: 'full', solo: true } });
+  onTestFinished(() => peer.close());
+  return { peer, fill: () => peer.quotas.set({ bytes: 1 }) };
+}
+
+it.each([false, true])('a cache invalidates, sets and clears in other processes; level 2: %s', async (shared) => {
+  const { peer, fill } = await open();
+  const map = new Map<string, string>();
+  const l2 = shared
+    ? { get: (key: string) => map.get(key), set: map.set.bind(map), delete: () => undefined }
+    : undefined;
+  let version = 0;
+  const cache = () => createCache<number>(peer, { name: 'users', l2, load: () => version });
+  const [here, there] = [cache(), cache()];
+  await there.get('key');
+  await fill();
+  for (const change of [() => here.invalidate('key'), () => here.clear(), () => here.set('key', version)]) {
+    version++;
+    await change();
+    await expect.poll(() => there.get('key'), patient).toBe(version);
+  }
+});
+
+it('a lock is released by force, and its holder notices', async () => {
+  const { peer, fill } = await open();
+  const locks = createLocks(peer);
+  const lock = await locks.mutex('m').acquire();
+  await fill();
+  expect(await locks.release({ name: 'm', token: lock.token })).toBe(true);
+  await expect.poll(() => lock.held, patient).toBe(false);
+});
+
+it('a write lock is downgraded', async () => {
+  const { peer, fill } = await open();
+  const lock = await createLocks(peer).rw('m').write();
+  await fill();
+  expect(await (await lock.downgrade()).release()).toBe(true);
+});
+
+it('a running job is removed, and its run aborted', async () => {
+  const { peer, fill } = await open();
+  const cron = createCron(peer);
+  let signal: AbortSignal | undefined;
+  await cron.schedule('j', '* * * * * *', (run) => {
+    signal = run.signal;
+    return new Promise<void>((resolve) => run.signal.addEventListener('abort', () => resolve()));
+  });
+  await expect.poll(() => signal, patient).toBeDefined();
+  await fill();
+  expect(await cron.remove('j')).toBe(true);
+  await expect.poll(() => signal?.aborted, patient).toBe(true);
+});
+
+it('an instance is drained', async () => {
+  const { peer, fill } = await open();
+  const registry = createRegistry(peer);
+  const registration = await registry.register({ name: 'pay', address: '127.0.0.1', port: 8080 });
+  const service = registry.service('pay');
+  await service.ready();
+  await fill();
+  await registration.drain({ timeoutMs: 3_000 });
+  await expect.poll(() => service.instances, patient).toEqual([]);
+});
