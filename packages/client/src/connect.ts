@@ -108,7 +108,8 @@ export async function connect(options: ClientOptions): Promise<ClusterClient> {
   urls.forEach((url, at) => dialler.check(url, `urls[${at}]`));
   const clock = new SystemClock();
   const ports = portsOf(dialler, clock, options, logger);
-  const engine = new RemoteEngine(ports, { urls: [...new Set(urls)], ...times });
+  const patient = options.requestTimeoutMs === undefined;
+  const engine = new RemoteEngine(ports, { urls: [...new Set(urls)], ...times, patient });
   const holder = setInterval(() => undefined, longestMs);
   const end = async (): Promise<void> => {
     await engine.close(closeTimeoutMs / 2);

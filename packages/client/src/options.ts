@@ -25,7 +25,7 @@ export interface ClientOptions {
   tls?: (SecureContextOptions & CertificateFiles & { servername?: string | undefined }) | undefined;
   /** The connection timeout per member, in ms. Default 2,000. */
   dialTimeoutMs?: number | undefined;
-  /** The default `timeoutMs` of reads and writes. Default 10,000. */
+  /** The default `timeoutMs` of reads and writes. Default 10,000, which restarts while earlier writes finish. */
   requestTimeoutMs?: number | undefined;
   /** The client leaves a member that is silent for this long, in ms. Default 1,000. */
   keepAliveMs?: number | undefined;

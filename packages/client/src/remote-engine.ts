@@ -14,7 +14,7 @@ import type {
   WatchRequest,
 } from '@coterie/kv';
 import { featureLevels, type RawEntry, type RawRange, type WriteRequest, type WriteResult } from '@coterie/kv/commands';
-import { Deadlines, Proposer, WriteQueue, type MemberEngine } from '@coterie/session';
+import { Deadlines, Proposer, WriteQueue, type MemberEngine, type WriteQueueOptions } from '@coterie/session';
 import { replacedText } from './cluster-history.js';
 import { currentRevision } from './first-news.js';
 import { isHistoryBound } from './history-bound.js';
@@ -56,7 +56,7 @@ export class RemoteEngine implements KvEngine {
   /** To be called when none is under way any more. */
   #written: (() => void) | undefined;
 
-  constructor(ports: ClientPorts, options: PoolOptions) {
+  constructor(ports: ClientPorts, options: PoolOptions & Pick<WriteQueueOptions, 'patient'>) {
     const { clock, scheduler, random } = ports;
     this.#ports = ports;
     this.#requestTimeoutMs = options.requestTimeoutMs;
@@ -65,9 +65,9 @@ export class RemoteEngine implements KvEngine {
     this.management = new RemoteManagement((...call) => this.#read(...call), this.pool.history);
     const session = (this.#session = new RemoteSession(this.pool, ports, (ask) => this.#recall(ask)));
     const leaderKnown = (): boolean => this.pool.news?.leader !== undefined;
-    const { requestTimeoutMs } = options;
+    const { requestTimeoutMs, patient } = options;
     this.#proposer = new Proposer({
-      ...{ replica: session, clock, requestTimeoutMs, leaderKnown, sentBytesMax },
+      ...{ replica: session, clock, requestTimeoutMs, patient, leaderKnown, sentBytesMax },
       random: { nextInt: (n) => Math.floor(random() * n) },
       submit: (commands, traces) => session.submit(commands, traces),
       whyPaused: () => this.pool.refusal,
@@ -75,7 +75,7 @@ export class RemoteEngine implements KvEngine {
     });
     session.follow(this.#proposer);
     this.#queue = new WriteQueue({
-      ...{ clock, turns: scheduler, requestTimeoutMs, leaderKnown },
+      ...{ clock, turns: scheduler, requestTimeoutMs, patient, leaderKnown },
       whyRefuse: (request) => this.#whyOutdated(request) ?? this.pool.refusal ?? this.#proposer.whyFull(request),
       take: (request, control) => this.#proposer.write(request, control),
     });

@@ -25,7 +25,7 @@ function feed<T>(first: T) {
 }
 
 /** A client in virtual time. Its only member loses every write while `losing` is set. */
-function world() {
+function world(options: { requestTimeoutMs?: number; patient?: boolean } = {}) {
   const time = new VirtualTime();
   const { clock, turns } = new ProcessTime(time, () => false);
   const member = { losing: true, refusing: false, backlogBytes: 0, last: 0, received: [] as number[] };
@@ -53,7 +53,7 @@ function world() {
   const logger = { debug: nothing, info: nothing, warn: nothing, error: nothing };
   const engine = new RemoteEngine(
     { clock, scheduler: turns, random: () => 0.4, logger, lasting: nothing, dial: () => Promise.resolve(link) },
-    { urls: ['a'], requestTimeoutMs: 60_000, idleTimeoutMs: 300_000 },
+    { urls: ['a'], requestTimeoutMs: 60_000, idleTimeoutMs: 300_000, ...options },
   );
   const pass = async (ms: number) => {
     const until = time.now + ms;
@@ -98,6 +98,21 @@ it('retries without a growing backoff while its member refuses writes', async ()
   Object.assign(member, { refusing: false, losing: false });
   await pass(200);
   expect(done).toHaveLength(1);
+});
+
+it.each([
+  [true, 'fulfilled'],
+  [false, 'rejected'],
+])('restarts the default timeout when an earlier write finishes; patient: %s', async (patient, status) => {
+  const { engine, session, pass } = world({ requestTimeoutMs: 6_000, patient });
+  // Those beyond the window wait in the queue.
+  const writes = Array.from({ length: 200 }, () => engine.write({ kind: 'put', key: 'k', value, prev: false }, {}));
+  const results = Promise.allSettled(writes);
+  for (let sequence = 1; sequence <= 200; sequence++) {
+    await pass(35);
+    session.push({ kind: 'settled', session: 7, sequence, outcome: { kind: 'put', ok: true, revision: sequence } });
+  }
+  expect((await results).at(-1)?.status).toBe(status);
 });
 
 it('has a whole window again after its session has ended with writes in flight', async () => {
