@@ -52,8 +52,8 @@ export async function runSeed(seed: number, options: SimOptions = {}): Promise<S
   startClients(world, history, seed);
   startQuotas(world, seed);
   new SimLeases(world, seed);
-  const watchers = new SimWatchers(world, seed);
-  const iterations = new SimIterations(world, seed);
+  const watchers = new SimWatchers(world, history, seed);
+  const iterations = new SimIterations(world, history, seed);
   const recipes = parameters.recipeClients > 0 ? new SimRecipes(world, seed) : undefined;
   const config = parameters.configEditors > 0 ? new SimConfig(world, seed) : undefined;
   nemesis.start();
@@ -63,10 +63,10 @@ export async function runSeed(seed: number, options: SimOptions = {}): Promise<S
     await checkLiveness(world, random, nemesis, (condition, ms) => runUntil(world, condition, ms));
   }
   nemesis.stop();
-  await converge(world, history, [config, recipes], new SeededRandom(seed ^ 0x9e7));
+  await converge(world, history, [watchers, config, recipes], new SeededRandom(seed ^ 0x9e7));
   if (world.problems.length === 0) {
     checkHistory(history, world.recorder.log, report);
-    checkWatches(watchers.sessions, world.recorder.log, report);
+    checkWatches(watchers.sessions, history, world.recorder.log, report);
     iterations.check(world.recorder.log, report);
   }
   for (const machine of world.machines.values()) {
@@ -98,7 +98,7 @@ function bootAll(world: SimWorld): void {
 async function converge(
   world: SimWorld,
   history: ClientHistory,
-  workloads: readonly (SimConfig | SimRecipes | undefined)[],
+  workloads: readonly (SimWatchers | SimConfig | SimRecipes | undefined)[],
   random: SeededRandom,
 ): Promise<void> {
   const quiet = new IdleChecks(world, random, (condition, ms) => runUntil(world, condition, ms));

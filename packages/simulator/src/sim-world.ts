@@ -53,6 +53,7 @@ export class SimWorld {
   readonly remotes: RemoteHosts;
   readonly #onDeath: ((member: SimMember, how: Death) => void)[] = [];
   readonly #onBoot: ((member: SimMember) => void)[] = [];
+  readonly #onRebuild: ((member: SimMember) => void)[] = [];
   readonly #onRevision: ((revision: number, events: readonly RawEvent[]) => void)[] = [];
   readonly #onRaftEvent: ((member: SimMember, event: RaftEvent) => void)[] = [];
   readonly #onMessage: ((member: SimMember, message: Message) => void)[] = [];
@@ -132,6 +133,11 @@ export class SimWorld {
   /** Told of every process that starts. */
   onBoot(fn: (member: SimMember) => void): void {
     this.#onBoot.push(fn);
+  }
+
+  /** Calls `fn` right after a member has begun to rebuild its store. */
+  onRebuild(fn: (member: SimMember) => void): void {
+    this.#onRebuild.push(fn);
   }
 
   /** Told of every member's process that ends from one moment to the next. */
@@ -246,6 +252,7 @@ export class SimWorld {
     if (member.dead) return;
     this.note(`${member.name} condemns its store`);
     this.counts.add('rebuild begun');
+    for (const fn of this.#onRebuild) this.time.schedule(0, () => fn(member));
     if (!member.machine.damaged && !member.machine.excuses.corrupt)
       this.report(`rebuild: ${member.name} condemns its store without a fault of its disk: ${reason}`);
   }

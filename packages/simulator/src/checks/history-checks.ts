@@ -22,7 +22,7 @@ export function checkHistory(history: ClientHistory, log: ChangeLog, report: Rep
 }
 
 /** Where a write took effect; 0: nowhere that shows. */
-function madeAt(write: ClientWrite, log: ChangeLog): number {
+export function madeAt(write: ClientWrite, log: ChangeLog): number {
   if (write.state === 'acked') return write.changed === true ? write.revision : 0;
   return write.value === undefined ? 0 : (log.puts(write.value)[0]?.revision ?? 0);
 }

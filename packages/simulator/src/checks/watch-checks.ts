@@ -1,6 +1,8 @@
 import type { WatchRequest } from '@coterie/kv';
+import type { ClientHistory } from '../clients/client-history.js';
 import type { SeenBatch, SeenEvent, WatchSession } from '../clients/sim-watchers.js';
 import type { Change, ChangeLog } from './change-log.js';
+import { madeAt } from './history-checks.js';
 
 type Report = (problem: string) => void;
 
@@ -8,9 +10,35 @@ type Report = (problem: string) => void;
  * The nine promises of a watch, as etcd's robustness tests name them, for every connection of every watcher: Filter,
  * Ordered, Unique, Atomic, Bookmarkable, Resumable, IsCreate, Reliable, PrevKV.
  */
-export function checkWatches(sessions: readonly WatchSession[], log: ChangeLog, report: Report): void {
-  for (const session of sessions)
-    checkSession(session, log, (problem) => report(`watch: at ${session.member} ${problem}`));
+export function checkWatches(
+  sessions: readonly WatchSession[],
+  history: ClientHistory,
+  log: ChangeLog,
+  report: Report,
+): void {
+  const compactions = history.writes.filter(({ kind, state }) => kind === 'compact' && state !== 'refused');
+  const compacted = new Set(compactions.map(({ expected }) => expected));
+  for (const session of sessions) {
+    const { host, ended, passed } = session;
+    const reportHere: Report = (problem) => report(`watch: at ${host.name} ${problem}`);
+    checkStart(session, history, log, reportHere);
+    checkSession(session, log, reportHere);
+    if (ended?.code !== 'ERR_COMPACTED') continue;
+    if (!compacted.has(ended.revision)) reportHere(`Ends: compacted at ${ended.revision}, which no client requested`);
+    if (ended.revision <= passed) reportHere(`Ends: compacted at ${ended.revision}, but it was live past ${passed}`);
+  }
+}
+
+/** A watch starts when it is called: after all that its handle has shown, and before the handle's next write. */
+function checkStart(session: WatchSession, { writes }: ClientHistory, log: ChangeLog, report: Report): void {
+  const { host, request, batches, before } = session;
+  const start = batches[0]?.revision;
+  if (start === undefined || request.fromRevision !== undefined) return;
+  if (start < before.shown) report(`Starts: at ${start}, after its handle has shown ${before.shown}`);
+  if (before.joining) return;
+  const next = writes.find((write, at) => at >= before.writes && write.member === host && madeAt(write, log) > 0);
+  if (next !== undefined && madeAt(next, log) <= start)
+    report(`Starts: at ${start}, and misses its handle's later write at ${madeAt(next, log)}`);
 }
 
 function checkSession({ request, batches, ended }: WatchSession, log: ChangeLog, report: Report): void {
@@ -142,7 +170,8 @@ function checkEnd(ended: WatchSession['ended'], from: number, last: number, repo
     report(`Bookmarkable: overflowed at ${ended.revision} after it had shown ${last}`);
 }
 
-function wanted(request: WatchRequest, change: Change): boolean {
+/** Whether a watch must show this change. */
+export function wanted(request: WatchRequest, change: Change): boolean {
   const { only } = request;
   if (only !== undefined && (only === 'put') !== (change.value !== undefined)) return false;
   return inRanges(request, change.key);

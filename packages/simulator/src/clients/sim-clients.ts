@@ -20,6 +20,8 @@ export interface ClientWorld {
   report(problem: string): void;
   /** A quota, or a full disk. */
   refusedForSpace(error: CoterieError): void;
+  /** The signal for the next write, if its caller may give up on it. */
+  abortSignal(host: ClientHost): AbortSignal | undefined;
 }
 
 /** One client: one operation, or one burst of writes, after the other, each at a member of its choice. */
@@ -41,23 +43,24 @@ export class SimClient {
 
   async act(member: ClientHost): Promise<void> {
     const draw = this.#random.next();
-    if (draw < 0.22) await this.#get(member);
+    if (draw < 0.22) await this.get(member);
     else if (draw < 0.27) await this.#range(member);
-    else if (draw < 0.55) await this.#put(member);
+    else if (draw < 0.55) await this.put(member);
     else if (draw < 0.65) await this.#add(member);
     else if (draw < 0.72) await this.#delete(member);
     else if (draw < 0.79) await this.#pair(member);
     else if (draw < 0.89) await this.#swap(member);
     else if (draw < 0.92) await this.#conditionalPut(member);
     else if (draw < 0.98) await this.#burst(member);
-    else await this.#compact(member);
+    else await this.compact(member, this.#world.compactBelow() - this.#random.nextInt(200));
   }
 
   // ------------------------------------------------------------------------------------------------------------- reads
 
-  async #get(member: ClientHost): Promise<void> {
+  async get(member: ClientHost, wanted?: Consistency): Promise<void> {
     const key = this.#random.pick(clientKeys);
-    const consistency = this.#random.pick<Consistency>(['linearizable', 'linearizable', 'lease', 'serializable']);
+    const consistency =
+      wanted ?? this.#random.pick<Consistency>(['linearizable', 'linearizable', 'lease', 'serializable']);
     await this.#read(member, { key, consistency, range: false, limit: 0 }, async () => {
       const { revision, entry } = await member.engine.get({ key, consistency }, { timeoutMs: this.#waitLimitMs });
       return { revision, entries: entry === undefined ? [] : [entry] };
@@ -127,7 +130,7 @@ export class SimClient {
     return `${this.#name}.${this.#sequence++}${'.'.repeat(padding)}`;
   }
 
-  #put(member: ClientHost): Promise<void> {
+  put(member: ClientHost): Promise<void> {
     const key = this.#random.pick(clientKeys);
     const value = this.#newValue();
     const prev = this.#random.chance(0.2);
@@ -196,15 +199,18 @@ export class SimClient {
   async #burst(member: ClientHost): Promise<void> {
     const count = 2 + this.#random.nextInt(burstMax - 1);
     await Promise.all(
-      Array.from({ length: count }, () => (this.#random.chance(0.8) ? this.#put(member) : this.#add(member))),
+      Array.from({ length: count }, () => (this.#random.chance(0.8) ? this.put(member) : this.#add(member))),
     );
   }
 
-  #compact(member: ClientHost): Promise<void> {
-    const revision = this.#world.compactBelow() - this.#random.nextInt(200);
-    if (revision < 1) return this.#get(member);
+  compact(member: ClientHost, revision: number): Promise<void> {
+    if (revision < 1) return this.get(member);
     const physical = revision % 3 === 0;
-    return this.#write(member, { key: '', value: undefined, kind: 'compact' }, { kind: 'compact', revision, physical });
+    return this.#write(
+      member,
+      { key: '', value: undefined, kind: 'compact', expected: revision },
+      { kind: 'compact', revision, physical },
+    );
   }
 
   async #write(member: ClientHost, what: NewWrite, request: WriteRequest): Promise<void> {
@@ -212,8 +218,8 @@ export class SimClient {
     const write: ClientWrite = { ...what, member, start: history.next(), end: 0, state: 'open', revision: 0 };
     history.writes.push(write);
     try {
-      const timeoutMs = this.#waitLimitMs;
-      const result = await history.call(member, () => member.engine.write(request, { timeoutMs }));
+      const control = { timeoutMs: this.#waitLimitMs, signal: this.#world.abortSignal(member) };
+      const result = await history.call(member, () => member.engine.write(request, control));
       write.end = history.next();
       write.state = 'acked';
       this.#took(write, result);

@@ -3,6 +3,7 @@ import type { RawEntry } from '@coterie/kv/commands';
 import { SeededRandom } from '@coterie/raft/testing';
 import type { ChangeLog } from '../checks/change-log.js';
 import type { SimWorld } from '../sim-world.js';
+import type { ClientHistory } from './client-history.js';
 import type { ClientHost } from './client-host.js';
 import { clientKeys } from './sim-clients.js';
 
@@ -21,10 +22,12 @@ const describe = (key: string, revision: number, value: string | undefined): str
 /** Iterations that stay open while checkpoints overwrite their keys. Each must show exactly its revision. */
 export class SimIterations {
   readonly #world: SimWorld;
+  readonly #history: ClientHistory;
   readonly #random: SeededRandom;
   readonly #finished: Iteration[] = [];
 
-  constructor(world: SimWorld, seed: number) {
+  constructor(world: SimWorld, history: ClientHistory, seed: number) {
+    this.#history = history;
     this.#world = world;
     this.#random = new SeededRandom(seed * 37 + 0x320);
     world.counts.declare(['slow iteration finished']);
@@ -50,14 +53,14 @@ export class SimIterations {
     const pauseMs = 1 + this.#random.nextInt(pauseMsMax);
     time.schedule(1 + this.#random.nextInt(1000), () => {
       if (time.now + pauseMs >= parameters.simulatedMs) return;
-      const replicas = this.#world.clientHosts.filter(({ applied }) => Number.isFinite(applied?.revision));
-      if (replicas.length > 0) void this.#iterate(this.#random.pick(replicas), pauseMs);
+      const hosts = this.#world.clientHosts.filter(({ applied }) => applied?.revision !== Infinity);
+      if (hosts.length > 0) void this.#iterate(this.#random.pick(hosts), pauseMs);
       time.schedule(pauseMs, () => this.#next());
     });
   }
 
   async #iterate(member: ClientHost, pauseMs: number): Promise<void> {
-    const { revision } = member.applied!;
+    const revision = member.applied?.revision ?? this.#world.recorder.log.next - 1;
     const reverse = this.#random.chance(0.5);
     const range = { start: 'key/', end: 'key0' };
     const stream = member.engine.iterate({ range, reverse, revision });
@@ -65,7 +68,10 @@ export class SimIterations {
     if (member.dead) return;
     try {
       const entries: RawEntry[] = [];
-      for (let page = await stream.next(); page !== undefined; page = await stream.next()) entries.push(...page);
+      for (let page = await stream.next(); page !== undefined; page = await stream.next()) {
+        entries.push(...page);
+        for (const { modRevision } of page) this.#history.show(member, modRevision);
+      }
       const seen = entries.map(({ key, modRevision, value }) =>
         describe(key, modRevision, Buffer.from(value).toString()),
       );

@@ -3,6 +3,8 @@ import { FaultFamily } from './fault-family.js';
 
 /** How long after its death a process without a replica is started again, at the most. */
 const bootWithinMs = 2000;
+/** The longest is well above the request timeout of clients and members. */
+const confinedMs = [1000, 4000, 15_000, 25_000];
 
 /** Connections of remote clients that break or fall silent; their processes stand still, or die. */
 export class ClientFaults extends FaultFamily {
@@ -12,6 +14,7 @@ export class ClientFaults extends FaultFamily {
       : [
           ...['client connection reset', 'client cut off', 'client cut off in one direction', 'client paused'],
           ...['client killed', 'client slow'],
+          ...['client without a reachable member', 'client with one reachable member'],
         ];
 
   override start(): void {
@@ -28,12 +31,21 @@ export class ClientFaults extends FaultFamily {
     const killMs = random.pick([0, 10_000, 30_000]);
     if (killMs > 0) this.strikes(killMs, () => this.#kill());
     if (random.chance(0.3)) this.strikes(5000, () => this.#slow());
+    // The operations world has its own firewall.
+    if (world.parameters.operations !== undefined || random.chance(0.3)) return;
+    const everyMs = random.pick([10_000, 60_000]);
+    this.strikes(2 * everyMs, () => this.#confine(this.#any(), random.pick([...world.names, undefined])));
+    if (world.parameters.families.includes('network')) this.strikes(everyMs, () => this.#strand());
+    world.onRebuild(({ name }) => {
+      for (const host of world.remotes.alive) this.#confine(host, name, random.nextInt(4000));
+    });
   }
 
   override stop(): void {
     super.stop();
     const { remotes, parameters } = this.world;
     remotes.heal();
+    remotes.confined.clear();
     remotes.latencyMs = 1;
     for (const { process } of remotes.alive) process.resume();
     for (let i = 0; i < parameters.remotes; i++) if (!remotes.running.has(`r${i}`)) remotes.boot(`r${i}`);
@@ -63,6 +75,30 @@ export class ClientFaults extends FaultFamily {
     for (const [from, to] of ways) remotes.cut(from, to);
     time.schedule(ms, () => {
       for (const [from, to] of ways) remotes.heal(from, to);
+    });
+  }
+
+  /** A client reaches only this member, or none, and its connections break. */
+  #confine(host: RemoteHost | undefined, to: string | undefined, ms = this.random.pick(confinedMs)): void {
+    const { remotes, counts, time } = this.world;
+    if (this.stopped || host === undefined || remotes.confined.has(host.name)) return;
+    counts.add(to === undefined ? 'client without a reachable member' : 'client with one reachable member');
+    remotes.reset(host);
+    remotes.confined.set(host.name, to);
+    time.schedule(ms, () => remotes.confined.delete(host.name));
+  }
+
+  /** A member is partitioned and falls behind. Then it is the only one that a client reaches. */
+  #strand(): void {
+    const { names, links, network, time } = this.world;
+    const [member, ms] = [this.random.pick(names), this.random.pick(confinedMs.slice(1))];
+    const others = names.filter((name) => name !== member);
+    for (const other of others) this.world.cut(other, member);
+    const lagMs = this.random.nextInt(4 * this.world.parameters.options.electionTimeoutMs);
+    time.schedule(lagMs, () => this.#confine(this.#any(), member, ms));
+    time.schedule(lagMs + ms, () => {
+      // The network faults heal all links when they stop, and may then cut some for good.
+      if (!this.stopped) for (const other of others) network.heal(links.get(other), links.get(member));
     });
   }
 

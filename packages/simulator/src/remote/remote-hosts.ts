@@ -44,10 +44,14 @@ export class RemoteHosts {
   /** Those that run, by their names. */
   readonly running = new Map<string, RemoteHost>();
   /** A firewall: other connections are refused. */
-  reaches: (client: string, member: string) => boolean = () => true;
+  reaches = (client: string, member: string): boolean =>
+    !this.confined.has(client) || this.confined.get(client) === member;
+  /** Clients that reach only this member, or none. Their connections are not reset, so that timeouts can expire. */
+  readonly confined = new Map<string, string | undefined>();
   readonly #world: Cluster;
   readonly #random: SeededRandom;
   readonly #cuts = new Set<string>();
+  readonly #connections = new WeakMap<object, number>();
   #wires: Wire[] = [];
   #latencyMs = 1;
 
@@ -61,6 +65,11 @@ export class RemoteHosts {
 
   get alive(): readonly RemoteHost[] {
     return [...this.running.values()];
+  }
+
+  /** How many connections members have accepted from this process. */
+  connections(host: object): number {
+    return this.#connections.get(host) ?? 0;
   }
 
   boot(name: string): void {
@@ -105,6 +114,7 @@ export class RemoteHosts {
 
   /** Connections of a client break in the middle of what they carry. @returns whether there was one */
   reset(host: RemoteHost): boolean {
+    if (this.confined.has(host.name)) return false;
     const wires = this.#wires.filter((wire) => wire.host === host && !wire.ends[0].closed);
     for (const { member, ends } of wires) {
       host.process.run(() => ends[0].terminate());
@@ -177,6 +187,7 @@ export class RemoteHosts {
   /** As the member does for whoever has proved who he is. @returns the client's end */
   #accept(host: RemoteHost, member: SimMember): WireEnd {
     const world = { time: this.#world.time, latencyMs: () => this.#latency() };
+    this.#connections.set(host, this.connections(host) + 1);
     const ends = joinEnds(
       world,
       { owner: host, cut: () => this.#isCut(host.name, member.name), keepAliveMs: clientKeepAliveMs },
