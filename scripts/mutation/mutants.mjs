@@ -323,6 +323,23 @@ const recipes = [
 /** Connections that break often. @type {World} */
 const parted = { ...calm, simulatedMs: 20_000, paceMs: 30, clients: 6, remotes: 4, families: ['clients', 'crashes'] };
 
+/** Clients that are confined to partitioned members. @type {World} */
+const stranded = { ...parted, paceMs: 100, clients: 2, families: ['clients', 'network'], options: shortElections };
+
+/**
+ * A remote watch whose host is changed.
+ *
+ * @param {(host: any) => object} changes
+ * @returns {Pick<Mutant, 'place' | 'broken'>}
+ */
+const watchWith = (changes) => ({
+  place: ['client/resuming-streams', 'ResumingWatch'],
+  broken: (ResumingWatch) =>
+    function (host, ...rest) {
+      return new ResumingWatch({ ...host, ...changes(host) }, ...rest);
+    },
+});
+
 /** @type {readonly Mutant[]} */
 const clients = [
   {
@@ -350,6 +367,38 @@ const clients = [
     why: 'a watch goes on at the next member one revision behind the place where it was cut',
     seed: 744195251,
     world: parted,
+  },
+  {
+    name: 'watch-reopened-at-present',
+    ...watchWith((host) => ({ now: () => ({ ...host.now(), revision: 0 }) })),
+    why: "a watch whose first request was lost starts at the next member's revision, after its client's own write",
+    seed: 1,
+    world: { ...parted, simulatedMs: 10_000, paceMs: 200, clients: 2 },
+  },
+  {
+    name: 'watch-ends-without-leader',
+    ...watchWith((host) => ({
+      now: () => ({ ...host.now(), knowsHistory: false }),
+      again: (/** @type {any} */ error, /** @type {unknown[]} */ ...rest) =>
+        error.code === 'ERR_NO_LEADER' ? Promise.reject(error) : host.again(error, ...rest),
+    })),
+    also: {
+      place: ['peer/calls/peer-engine', 'PeerEngine.fresh'],
+      broken: (fresh) =>
+        function (what, request, control, next) {
+          return fresh.call(this, what, request, what === 'a watch' ? { signal: control.signal } : control, next);
+        },
+    },
+    why: 'a watch on a member that is behind waits for a leader only until the request timeout, and then ends',
+    seed: 1,
+    world: { ...stranded, simulatedMs: 30_000 },
+  },
+  {
+    name: 'watched-revision-forgotten',
+    ...watchWith(() => ({ shown: () => undefined })),
+    why: 'a serializable read on another member returns an older state than a watch of the same client has shown',
+    seed: 1,
+    world: stranded,
   },
 ];
 

@@ -41,10 +41,10 @@ function checkStart(session: WatchSession, { writes }: ClientHistory, log: Chang
     report(`Starts: at ${start}, and misses its handle's later write at ${madeAt(next, log)}`);
 }
 
-function checkSession({ request, batches, ended }: WatchSession, log: ChangeLog, report: Report): void {
+function checkSession({ request, before, batches, ended }: WatchSession, log: ChangeLog, report: Report): void {
   const [opened] = batches;
   if (opened === undefined) {
-    checkEnd(ended, request.fromRevision ?? 1, 0, report);
+    checkEnd(ended, request.fromRevision ?? before.shown + 1, 0, report);
     return;
   }
   if (opened.kind !== 'opened') report(`begins with ${opened.kind}`);
