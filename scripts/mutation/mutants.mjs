@@ -324,7 +324,7 @@ const recipes = [
 const parted = { ...calm, simulatedMs: 20_000, paceMs: 30, clients: 6, remotes: 4, families: ['clients', 'crashes'] };
 
 /** Clients that are confined to partitioned members. @type {World} */
-const stranded = { ...parted, paceMs: 100, clients: 2, families: ['clients', 'network'], options: shortElections };
+const stranded = { ...parted, paceMs: 100, clients: 2, families: ['clients'], options: shortElections };
 
 /**
  * A remote watch whose host is changed.
@@ -373,7 +373,7 @@ const clients = [
     ...watchWith((host) => ({ now: () => ({ ...host.now(), revision: 0 }) })),
     why: "a watch whose first request was lost starts at the next member's revision, after its client's own write",
     seed: 1,
-    world: { ...parted, simulatedMs: 10_000, paceMs: 200, clients: 2 },
+    world: stranded,
   },
   {
     name: 'watch-ends-without-leader',

@@ -166,11 +166,11 @@ export class SimWatchers {
     this.#reset(host);
   }
 
-  /** Breaks a remote client's connection at a moment that random faults rarely hit. */
+  /** Breaks a remote client's connection within a round trip, which random faults rarely do. */
   #reset(host: ClientHost): void {
     const { time, remotes, parameters } = this.#world;
     if (!(host instanceof RemoteHost) || !parameters.families.includes('clients')) return;
-    if (time.now < this.#untilMs) time.schedule(this.#remote.next(), () => remotes.reset(host));
+    if (time.now < this.#untilMs) time.schedule(2 * remotes.latencyMs * this.#remote.next(), () => remotes.reset(host));
   }
 
   /** Opens a watch and records what it delivers. It may end only for a documented reason. */

@@ -16,6 +16,8 @@ export class ClientFaults extends FaultFamily {
           ...['client killed', 'client slow'],
           ...['client without a reachable member', 'client with one reachable member'],
         ];
+  /** Each ends a partition of a member. */
+  readonly #heals = new Set<() => void>();
 
   override start(): void {
     const { random, world } = this;
@@ -35,7 +37,8 @@ export class ClientFaults extends FaultFamily {
     if (world.parameters.operations !== undefined || random.chance(0.3)) return;
     const everyMs = random.pick([10_000, 60_000]);
     this.strikes(2 * everyMs, () => this.#confine(this.#any(), random.pick([...world.names, undefined])));
-    if (world.parameters.families.includes('network')) this.strikes(everyMs, () => this.#strand());
+    // Stored data is damaged only while all members agree, so a world of damage has no partitions.
+    if (world.parameters.damageEveryMs === undefined) this.strikes(everyMs, () => this.#strand());
     world.onRebuild(({ name }) => {
       for (const host of world.remotes.alive) this.#confine(host, name, random.nextInt(4000));
     });
@@ -46,6 +49,7 @@ export class ClientFaults extends FaultFamily {
     const { remotes, parameters } = this.world;
     remotes.heal();
     remotes.confined.clear();
+    for (const heal of this.#heals) heal();
     remotes.latencyMs = 1;
     for (const { process } of remotes.alive) process.resume();
     for (let i = 0; i < parameters.remotes; i++) if (!remotes.running.has(`r${i}`)) remotes.boot(`r${i}`);
@@ -96,10 +100,11 @@ export class ClientFaults extends FaultFamily {
     for (const other of others) this.world.cut(other, member);
     const lagMs = this.random.nextInt(4 * this.world.parameters.options.electionTimeoutMs);
     time.schedule(lagMs, () => this.#confine(this.#any(), member, ms));
-    time.schedule(lagMs + ms, () => {
-      // The network faults heal all links when they stop, and may then cut some for good.
-      if (!this.stopped) for (const other of others) network.heal(links.get(other), links.get(member));
-    });
+    const heal = (): void => {
+      if (this.#heals.delete(heal)) for (const other of others) network.heal(links.get(other), links.get(member));
+    };
+    this.#heals.add(heal);
+    time.schedule(lagMs + ms, heal);
   }
 
   #pause(ms: number): void {

@@ -48,12 +48,13 @@ export class RemoteHosts {
     !this.confined.has(client) || this.confined.get(client) === member;
   /** Clients that reach only this member, or none. Their connections are not reset, so that timeouts can expire. */
   readonly confined = new Map<string, string | undefined>();
+  /** The mean, one way. */
+  latencyMs = 1;
   readonly #world: Cluster;
   readonly #random: SeededRandom;
   readonly #cuts = new Set<string>();
   readonly #connections = new WeakMap<object, number>();
   #wires: Wire[] = [];
-  #latencyMs = 1;
 
   constructor(world: Cluster, seed: number) {
     this.#world = world;
@@ -106,10 +107,6 @@ export class RemoteHosts {
   heal(from?: string, to?: string): void {
     if (from === undefined || to === undefined) this.#cuts.clear();
     else this.#cuts.delete(`${from}>${to}`);
-  }
-
-  set latencyMs(ms: number) {
-    this.#latencyMs = ms;
   }
 
   /** Connections of a client break in the middle of what they carry. @returns whether there was one */
@@ -203,7 +200,7 @@ export class RemoteHosts {
   }
 
   #latency(): number {
-    return this.#latencyMs * (0.5 + this.#random.next());
+    return this.latencyMs * (0.5 + this.#random.next());
   }
 
   /** Of a process that ends, its machine tells the far end; of a machine without power nobody does. */
