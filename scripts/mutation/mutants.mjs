@@ -372,7 +372,7 @@ const clients = [
     name: 'watch-reopened-at-present',
     ...watchWith((host) => ({ now: () => ({ ...host.now(), revision: 0 }) })),
     why: "a watch whose first request was lost starts at the next member's revision, after its client's own write",
-    seed: 1,
+    seed: 2,
     world: stranded,
   },
   {
@@ -390,14 +390,14 @@ const clients = [
         },
     },
     why: 'a watch on a member that is behind waits for a leader only until the request timeout, and then ends',
-    seed: 1,
+    seed: 8,
     world: { ...stranded, simulatedMs: 30_000 },
   },
   {
     name: 'watched-revision-forgotten',
     ...watchWith(() => ({ shown: () => undefined })),
     why: 'a serializable read on another member returns an older state than a watch of the same client has shown',
-    seed: 1,
+    seed: 8,
     world: stranded,
   },
 ];

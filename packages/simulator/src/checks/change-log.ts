@@ -1,4 +1,4 @@
-import type { RawEvent } from '@coterie/kv';
+import type { RawEvent, WatchRequest } from '@coterie/kv';
 
 /** What one revision did to one key. */
 export interface Change {
@@ -111,6 +111,17 @@ export function changeOf(event: RawEvent, revision: number): Change {
   const { key, value, createRevision, version, lease } = event.entry;
   const text = Buffer.from(value.buffer, value.byteOffset, value.byteLength).toString();
   return { key, value: text, revision, createRevision, version, lease };
+}
+
+/** Whether a watch must show this change. */
+export function wanted(request: WatchRequest, change: Change): boolean {
+  const { only } = request;
+  if (only !== undefined && (only === 'put') !== (change.value !== undefined)) return false;
+  return inRanges(request, change.key);
+}
+
+function inRanges({ ranges }: Pick<WatchRequest, 'ranges'>, key: string): boolean {
+  return ranges.some(({ start, end }) => key >= start && (end === undefined || key < end));
 }
 
 function push(map: Map<string, Change[]>, key: string, change: Change): void {

@@ -1,7 +1,7 @@
 import type { WatchRequest } from '@coterie/kv';
 import type { ClientHistory } from '../clients/client-history.js';
 import type { SeenBatch, SeenEvent, WatchSession } from '../clients/sim-watchers.js';
-import type { Change, ChangeLog } from './change-log.js';
+import { wanted, type ChangeLog } from './change-log.js';
 import { madeAt } from './history-checks.js';
 
 type Report = (problem: string) => void;
@@ -168,15 +168,4 @@ function checkEnd(ended: WatchSession['ended'], from: number, last: number, repo
     report(`Resumable: ended as compacted at ${ended.revision}, it stood at ${Math.max(from, last + 1)}`);
   if (ended.code === 'ERR_WATCH_OVERFLOW' && last > ended.revision)
     report(`Bookmarkable: overflowed at ${ended.revision} after it had shown ${last}`);
-}
-
-/** Whether a watch must show this change. */
-export function wanted(request: WatchRequest, change: Change): boolean {
-  const { only } = request;
-  if (only !== undefined && (only === 'put') !== (change.value !== undefined)) return false;
-  return inRanges(request, change.key);
-}
-
-function inRanges({ ranges }: Pick<WatchRequest, 'ranges'>, key: string): boolean {
-  return ranges.some(({ start, end }) => key >= start && (end === undefined || key < end));
 }

@@ -18,7 +18,7 @@ export interface ClientWrite extends Operation {
   readonly kind: 'put' | 'delete' | 'add' | 'pair' | 'swap' | 'compact';
   /** What it puts; no two writes put the same. */
   readonly value: string | undefined;
-  /** Swap and conditional put: the revision that the key must have been changed at; 0: not there. Compact: its revision. */
+  /** Swap and conditional put: the expected revision of the key, 0 if absent. Compact: its revision. */
   readonly expected?: number;
   readonly wantsPrev?: boolean;
   /** What an add returned. */

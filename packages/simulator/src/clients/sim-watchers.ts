@@ -1,8 +1,7 @@
 import { CoterieError } from '@coterie/errors';
 import type { EngineStream, RawBatch, RawEvent, WatchRequest } from '@coterie/kv';
 import { SeededRandom } from '@coterie/raft/testing';
-import { changeOf, type Change } from '../checks/change-log.js';
-import { wanted } from '../checks/watch-checks.js';
+import { changeOf, wanted, type Change } from '../checks/change-log.js';
 import { RemoteHost } from '../remote/remote-host.js';
 import type { RunUntil } from '../run-until.js';
 import { SimMember } from '../sim-member.js';
@@ -37,6 +36,11 @@ export interface WatchSession {
   readonly batches: SeenBatch[];
   /** The revision that ERR_COMPACTED or ERR_WATCH_OVERFLOW named. */
   ended?: { readonly code: string; readonly revision: number };
+}
+
+interface OpenWatch {
+  readonly session: WatchSession;
+  readonly close: () => void;
 }
 
 /** Changes of one watcher that are kept; a watcher that has seen more rests. */
@@ -174,7 +178,7 @@ export class SimWatchers {
   }
 
   /** Opens a watch and records what it delivers. It may end only for a documented reason. */
-  #watch(host: ClientHost, request: WatchRequest, slowMs: number, onEnd: () => void) {
+  #watch(host: ClientHost, request: WatchRequest, slowMs: number, onEnd: () => void): OpenWatch {
     const [world, history] = [this.#world, this.#history];
     const joining = host instanceof SimMember && host.engine.status.state === 'starting';
     const connections = world.remotes.connections(host);
