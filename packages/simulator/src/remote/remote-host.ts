@@ -9,9 +9,8 @@ export interface RemoteHostOptions {
   readonly urls: readonly string[];
   readonly idleTimeoutMs: number;
   readonly dial: (host: RemoteHost, url: string, signal: AbortSignal) => Promise<MemberLink>;
+  readonly report: (problem: string) => void;
 }
-
-const silent = { debug: () => undefined, info: () => undefined, warn: () => undefined, error: () => undefined };
 
 /** One run of a process that has the `Kv` of the cluster, and no replica. */
 export class RemoteHost implements ClientHost {
@@ -21,14 +20,18 @@ export class RemoteHost implements ClientHost {
   readonly applied = undefined;
   #dead = false;
 
-  constructor(name: string, { time, random, urls, idleTimeoutMs, dial }: RemoteHostOptions) {
+  constructor(name: string, { time, random, urls, idleTimeoutMs, dial, report }: RemoteHostOptions) {
     this.name = name;
     this.process = time.process(() => this.#dead);
+    // The client logs errors of its background work and continues, but a broken invariant must fail the seed.
+    const log = ({ error }: { readonly error?: unknown }): void => {
+      if (typeof error === 'string' && error.startsWith('InvariantError')) report(`${name}: ${error}`);
+    };
     const ports: ClientPorts = {
       clock: this.process.clock,
       scheduler: this.process.turns,
       random: () => random.next(),
-      logger: silent,
+      logger: { debug: log, info: log, warn: log, error: log },
       dial: (url, signal) => dial(this, url, signal),
       lasting: () => undefined,
     };

@@ -83,6 +83,7 @@ export class RemoteHosts {
       urls: urls.length > 0 ? urls : Object.values(this.#world.peers),
       idleTimeoutMs: random.pick([300, 5000, 300_000]),
       dial: (from, url, signal) => this.#dial(from, url, signal),
+      report: (problem) => this.#world.report(problem),
     });
     this.running.set(name, host);
     this.#world.note(`boot ${name}`);
