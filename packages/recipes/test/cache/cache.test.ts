@@ -271,7 +271,7 @@ describe('loading', () => {
 });
 
 it('refuses bad input and writes nothing', async () => {
-  const { world, a, cacheIn } = scene();
+  const { a, cacheIn } = scene();
   const options = [{ name: '' }, { ttlMs: 0 }, { ttlMs: NaN }, { ttl: 5 }, { l1: 5 }, { l1: { max: 0 } }, { l2: {} }];
   for (const bad of [...options, { load: 1 }])
     expect(() => cacheIn(a, bad as never)).toThrow(expect.objectContaining({ code: 'ERR_INVALID_ARGUMENT' }));
