@@ -59,11 +59,10 @@ export function encodeEdit(edit: ConfEdit, context: EditContext): EncodedEdit {
 /** The rules on which `ready()` and the return of a missing member rely. `write` has the records as they are stored. */
 function checkEdit({ write = [], remove = [], retire }: ConfEdit, members: readonly MemberState[]): void {
   for (const member of write) {
-    const { id, name, voter, leaving } = member;
+    const { id, name } = member;
     const joined = members.some((past) => past.id === id && isJoining(past)) && !isJoining(member);
     const previous = members.find((each) => each.name === name && each.id < id && !remove.includes(each.id))?.id;
     invariant(!joined || previous === undefined, 'a join ends with the previous id of its name', { id, previous });
-    invariant(!voter || leaving === undefined, 'a leaving member has no vote', { id });
   }
   const removals = write.find((member) => member.removals !== undefined)?.removals;
   for (const { id, name } of members)
@@ -93,8 +92,11 @@ function withCarrier(
     const link = member.link ?? first;
     const founder = listed.includes(member.name) && link === first;
     const stillListed = member.id === status.id ? hasList : member.listed !== false;
+    // A forced recovery makes a learner the voter without rewriting its record.
+    const wanted = member.wanted === 'demoted' ? undefined : member.wanted;
     return {
       ...{ ...member, rev, link, listed: founder ? stillListed : undefined },
+      ...(member.voter && { wanted, leaving: undefined, returning: undefined }),
       url: member.id === status.id && !write.includes(member) ? (movedTo ?? member.url) : member.url,
       removals: member === carrier ? removals : undefined,
     };
