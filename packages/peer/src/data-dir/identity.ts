@@ -33,6 +33,8 @@ export interface Identity {
   readonly uid?: number;
   /** On a restored or recovered directory: the uids of the clusters that it replaced. */
   readonly replaces?: readonly number[];
+  /** The uids of the restored clusters that it found without a member of its name, and so did not replace. */
+  readonly rivals?: readonly number[];
   /** Present once it is a member. */
   readonly memberId?: number;
   /** Present on members. It lets a founder that was down during the bootstrap take its place later. */

@@ -72,6 +72,7 @@ export function memberProtocols(
   const samples = new LogSamples(node, log, (work) => host.runIfCurrent(stage, work));
   const membership: MembershipManager = new MembershipManager({
     ...{ ...common, changes, replaced: rejoin },
+    noteIdentity: (fields) => host.noteIdentity(fields),
     removed: (permanently) => host.removed(stage, permanently),
     rollback: new RollbackDetector({ ...common, transport, problems, node, samples, rolledBack: rejoin }),
     network: { reconnector, problems, answers: (member) => health.answers(member, clock.now()) },

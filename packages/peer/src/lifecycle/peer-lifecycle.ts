@@ -97,6 +97,7 @@ export class PeerLifecycle {
       ...{ parts, view, transport, reconnector },
       identity: () => this.#identity.value!,
       saveIdentity: (identity) => this.#identity.save(identity),
+      noteIdentity: (fields) => this.#identity.note(fields),
       status: () => this.status.value,
       isCurrent: (stage) => stage === this.#stage,
       runIfCurrent: (stage, work) => this.#runIfCurrent(stage, work),

@@ -19,6 +19,8 @@ export interface StageHost {
   identity(): Identity;
   /** Durable when it returns. */
   saveIdentity(identity: Identity): void;
+  /** Like `saveIdentity`, but a failure is only logged. */
+  noteIdentity(fields: Pick<Identity, 'replaces' | 'rivals'>): void;
   /** The last published status. */
   status(): PeerStatus;
   /** Whether this is the current stage. */

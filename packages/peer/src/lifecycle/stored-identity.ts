@@ -25,7 +25,7 @@ export class StoredIdentity {
   }
 
   /** Stores what the other members could report again, so a full disk is no reason to stop. */
-  note(fields: Pick<Identity, 'book' | 'clientUrls' | 'removed'>): void {
+  note(fields: Pick<Identity, 'book' | 'clientUrls' | 'removed' | 'replaces' | 'rivals'>): void {
     if (this.value === undefined) return;
     this.value = { ...this.value, ...fields };
     try {

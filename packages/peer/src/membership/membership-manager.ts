@@ -8,12 +8,12 @@ import { removalsOf, wasRemoved } from '../network/removals.js';
 import type { JoinRoute } from './admission.js';
 import { FeatureLevelTracker, type FeatureLevelHost } from './feature-level-tracker.js';
 import type { MemberChanges } from './member-changes.js';
-import { OtherClusters } from './other-clusters.js';
+import { OtherClusters, type OtherClustersHost } from './other-clusters.js';
 import type { Reconnector } from './reconnector.js';
 import { departure } from './replacement.js';
 import type { RollbackDetector } from './rollback-detector.js';
 
-export interface MembershipHost extends FeatureLevelHost {
+export interface MembershipHost extends FeatureLevelHost, Pick<OtherClustersHost, 'noteIdentity'> {
   readonly identity: Identity;
   send(link: NodeId, message: ControlMessage): void;
   /** This member's id is no longer in the cluster's configuration. */

@@ -13,6 +13,8 @@ export interface OtherClustersHost {
   now(): number;
   status(): CoreStatus;
   problem(error: CoterieError, report: ProblemReport): void;
+  /** Without it, what is known of other clusters lasts until the next start. */
+  noteIdentity?(fields: Pick<Identity, 'replaces' | 'rivals'>): void;
   /** Whether the link is up. */
   reached(link: NodeId): boolean;
   /** Whether the latest attempt to connect to the peer has failed. */
@@ -35,7 +37,7 @@ interface Outsider {
 const reconnectMs = 3000;
 /** After its start, a restored sole voter waits at most this long to hear from its listed peers. */
 const firstAnswersMs = 2000;
-/** The most outsiders, and the most replaced clusters, that are remembered. */
+/** The most outsiders, replaced clusters and rivals that are remembered, each. */
 const rememberedMax = 64;
 
 /**
@@ -50,15 +52,15 @@ export class OtherClusters {
   readonly #host: OtherClustersHost;
   /** By name. */
   readonly #outsiders = new Map<string, Outsider>();
-  /** The uids of the clusters that this one replaced. */
-  #replaced: readonly number[];
+  /** The uids of other clusters, as in {@link Identity}. */
+  readonly #known: Record<'replaces' | 'rivals', readonly number[]>;
   readonly #startedAtMs: number;
   /** The links whose peer is known to be a rival or not. Undefined once writes need not wait for that. */
   #assessed: Set<NodeId> | undefined = new Set();
 
   constructor(host: OtherClustersHost) {
     this.#host = host;
-    this.#replaced = host.identity.replaces ?? [];
+    this.#known = { replaces: host.identity.replaces ?? [], rivals: host.identity.rivals ?? [] };
     this.#startedAtMs = host.now();
   }
 
@@ -114,7 +116,7 @@ export class OtherClusters {
       const present =
         (linked && host.reached(link)) || (alone && host.answers(name)) || host.now() - heardAtMs < reconnectMs;
       if (!present && !linked) this.#outsiders.delete(name);
-      if (!present || !alone || rival === undefined || this.#replaced.includes(uid)) continue;
+      if (!present || !alone || rival === undefined || this.#known.replaces.includes(uid)) continue;
       rivals.push(name);
       grown ||= rival === 'grown';
     }
@@ -124,21 +126,31 @@ export class OtherClusters {
         message === undefined ? undefined : new CoterieError('ERR_CORRUPT', { message, reason: 'second-cluster' });
   }
 
-  /** Whether the sender's cluster is a rival. Also notes if it is one that this cluster replaced. */
+  /** Whether the sender's cluster is a rival. The first verdict is stored, because its members can change. */
   #assess(uid: number, message: ControlMessageOf<'iam'>, before: Outsider['rival']): Outsider['rival'] {
     const { name, leader, members = [] } = message;
-    if (!isRestoredUid(uid) || this.#replaced.includes(uid)) return undefined;
+    if (!isRestoredUid(uid) || this.#known.replaces.includes(uid)) return undefined;
     // A backup names only the cluster that it came from, not one that an earlier restore of it started. That one shows
-    // by having a member with this name. The uid is kept, because its autopilot may remove that member.
-    if (members.length > 1 && members.some((member) => member.name === this.#host.identity.name)) {
-      this.#replaced = [...this.#replaced, uid].slice(-rememberedMax);
-      return undefined;
+    // by having a member with this name, unless that was only announced or joined later.
+    if (!this.#known.rivals.includes(uid)) {
+      const named = members.some((member) => member.name === this.#host.identity.name && member.incarnation !== '');
+      if (named && members.length > 1) {
+        this.#remember('replaces', uid);
+        return undefined;
+      }
+      // A sender without a leader may have yet to apply the join of that member.
+      if (leader !== undefined) this.#remember('rivals', uid);
     }
     const voters = members.filter(({ voter }) => voter);
     if (voters.length === 1 && voters[0]!.name === name) return 'alone';
     // Leftovers without a quorum accept no writes. A known rival that is between two leaders soon will.
     if (voters.length > 1 && (leader !== undefined || before !== undefined)) return 'grown';
     return before;
+  }
+
+  #remember(kind: 'replaces' | 'rivals', uid: number): void {
+    this.#known[kind] = [...this.#known[kind], uid].slice(-rememberedMax);
+    if (isRestoredUid(this.#host.identity.uid!)) this.#host.noteIdentity?.(this.#known);
   }
 
   #report({ name, uid, url }: ControlMessageOf<'who' | 'iam'>): void {
