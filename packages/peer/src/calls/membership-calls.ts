@@ -8,7 +8,7 @@ import type { PeerParts } from '../lifecycle/peer-parts.js';
 import { prepareToStop } from '../lifecycle/prepare-to-stop.js';
 import type { Running } from '../lifecycle/running.js';
 import { checkedChange } from '../membership/member-change.js';
-import { hasFinishedJoining } from '../membership/readiness.js';
+import { displacedVoter, hasFinishedJoining } from '../membership/readiness.js';
 import { errorForCall } from '../replica/peer-errors.js';
 import type { Replica } from '../replica/replica.js';
 import { awaitFeatureLevel } from './feature-level-gate.js';
@@ -96,7 +96,13 @@ export class MembershipCalls {
       const { id, conf } = stage.replica.node.status();
       return hasFinishedJoining(id, view.directory.members, conf);
     };
-    if (!settled()) await this.#deadlines.until('the end of the join', control, 0, pollMs, settled);
+    if (stage.replica === undefined || settled()) return;
+    const { id, conf } = stage.replica.node.status();
+    const old = displacedVoter(id, view.directory.members, conf)?.name;
+    // A leader of release 0.3.0 does not drop that voter, and no leader does once both vote.
+    const remedy =
+      old === undefined ? '' : ` (an older voter has this address: if it is gone, call members.remove('${old}'))`;
+    await this.#deadlines.until(`the end of the join${remedy}`, control, 0, pollMs, settled);
   }
 
   get #running(): Running | undefined {

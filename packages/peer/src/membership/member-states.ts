@@ -1,7 +1,9 @@
 import type { CoreStatus, NodeId } from '@coterie/raft';
+import { linkIdOf } from '../network/link-id.js';
 import type { MemberHealth } from '../network/member-health.js';
 import type { Member } from '../network/member-record.js';
-import type { MemberState } from './membership-policy.js';
+import { isSameUrl } from './member-url.js';
+import { mayVote, type MemberState } from './membership-policy.js';
 
 /** A {@link MemberState} with what only the leader's own rules need. */
 export interface TrackedMember extends MemberState {
@@ -87,6 +89,15 @@ export const arrived = { joining: undefined, returning: undefined } as const;
 /** Whether a member has not caught up since it was added. In the format of levels 1 to 4, every learner is joining. */
 export function isJoining({ voter, joining, rev }: Member & { readonly voter: boolean }): boolean {
   return !voter && (joining === true || rev === undefined);
+}
+
+/**
+ * Whether a member that may vote joined at the address of an older one. Its link shows that it joined there: a member
+ * that has moved, or that is in a static list, can share an address with a record that is only outdated.
+ */
+export function tookAddressOf(member: Member, older: Member): boolean {
+  const { id, name, url, link } = member;
+  return older.id < id && mayVote(member) && url !== '' && isSameUrl(older.url, url) && link === linkIdOf(name, url);
 }
 
 /** Whether a join has made no progress for so long that its member is dropped. */

@@ -1,7 +1,7 @@
 import { votersMax } from '../network/member-record.js';
 import { holdsName } from './admission.js';
 import type { ConfEdit } from './conf-edit.js';
-import { arrived, isJoinExpired, type TrackedMember } from './member-states.js';
+import { arrived, isJoinExpired, isJoining, tookAddressOf, type TrackedMember } from './member-states.js';
 import { mayVote, type MembershipPolicy, type MembershipStep } from './membership-policy.js';
 import { whyNoQuorum } from './quorum-check.js';
 
@@ -16,7 +16,9 @@ export interface UpkeepRules {
 /** The next change that the leader makes without a request, if any. */
 export function nextEdit(members: readonly TrackedMember[], rules: UpkeepRules, nowMs: number): ConfEdit | undefined {
   const older = (member: TrackedMember): readonly TrackedMember[] =>
-    members.filter(({ id, name }) => name === member.name && id < member.id);
+    members.filter((m) =>
+      m.name === member.name ? m.id < member.id : m.voter && !m.healthy && tookAddressOf(member, m),
+    );
   for (const member of members) {
     const edit = member.voter ? undefined : replacement(member, older(member), rules);
     if (edit !== undefined && whyNoQuorum(edit, members) === undefined) return edit;
@@ -35,20 +37,24 @@ export function nextEdit(members: readonly TrackedMember[], rules: UpkeepRules, 
 }
 
 /**
- * Swaps a learner that has caught up for the previous ids of its name. It is one joint change, so a quorum never counts
- * a member that has lost its vote with its disk.
+ * Swaps a learner that has caught up for the previous ids of its name, and for silent voters whose address it took. It
+ * is one joint change, so a quorum never counts a member that has lost its vote with its disk.
  */
 function replacement(
   learner: TrackedMember,
   older: readonly TrackedMember[],
-  { electionTimeoutMs }: UpkeepRules,
+  { electionTimeoutMs, joinTimeoutMs }: UpkeepRules,
 ): ConfEdit | undefined {
   if (older.length === 0) return undefined;
+  const droppable = joinTimeoutMs < Infinity ? isJoining(learner) : learner.joining === true;
   // The previous member is back, so the learner is a duplicate.
-  if (older.some(({ healthy }) => healthy)) return learner.joining === true ? { remove: [learner.id] } : undefined;
-  if (!learner.caughtUp || older.some((member) => holdsName(member, learner.url, electionTimeoutMs))) return undefined;
+  if (older.some(({ healthy }) => healthy)) return droppable ? { remove: [learner.id] } : undefined;
+  // A member of another name may be moving, so it gets as much time as one at another address.
+  const holds = (m: TrackedMember): boolean =>
+    holdsName(m, m.name === learner.name ? learner.url : '', electionTimeoutMs);
+  if (!learner.caughtUp || older.some(holds)) return undefined;
   const voter = mayVote(learner) && older.some((member) => member.voter);
-  return { basic: voter, write: [{ ...learner, voter, joining: undefined }], remove: older.map(({ id }) => id) };
+  return { basic: voter, write: [{ ...learner, ...arrived, voter }], remove: older.map(({ id }) => id) };
 }
 
 /** Undefined for a step that is empty, names an unknown member, promotes one that lags, or exceeds the voter limit. */

@@ -1,6 +1,6 @@
 import type { ConfState, NodeId } from '@coterie/raft';
 import type { Member } from '../network/member-record.js';
-import { isJoining } from './member-states.js';
+import { isJoining, tookAddressOf } from './member-states.js';
 
 /** With this many voters, one can go down. */
 const tolerantVoters = 3;
@@ -17,8 +17,15 @@ export function hasFinishedJoining(id: NodeId, members: readonly Member[], conf:
   const own = members.find((member) => member.id === id);
   if (own === undefined || conf.votersOutgoing.length > 0) return false;
   if (members.some((member) => member.name === own.name && member.id < id)) return false;
+  if (displacedVoter(id, members, conf) !== undefined) return false;
   const voter = conf.voters.includes(id);
   // A leader of release 0.3.0 may never clear these marks, so they count only while the vote is missing for safety.
   if (!voter && (own.leaving ?? own.returning) === true && conf.voters.length < tolerantVoters) return false;
   return !isJoining({ ...own, voter });
+}
+
+/** An older voter whose address this member took. Its vote is lost too, unless it reports a new address. */
+export function displacedVoter(id: NodeId, members: readonly Member[], conf: ConfState): Member | undefined {
+  const own = members.find((member) => member.id === id);
+  return own && members.find((m) => m.name !== own.name && conf.voters.includes(m.id) && tookAddressOf(own, m));
 }

@@ -6,6 +6,7 @@ import { MemberTracker, type TrackedMember } from '../../src/membership/member-s
 import { promoteAll } from '../../src/membership/membership-policy.js';
 import { nextEdit } from '../../src/membership/next-edit.js';
 import type { ControlMessageOf } from '../../src/network/control-message.js';
+import { linkIdOf } from '../../src/network/link-id.js';
 import { MemberHealth } from '../../src/network/member-health.js';
 import { decodeMember } from '../../src/network/member-record.js';
 import { removalsOf, wasRemoved, withDrop, withRemoval } from '../../src/network/removals.js';
@@ -128,6 +129,27 @@ describe('the leader', () => {
 
   test('drops a duplicate when the previous member of its name is back', () => {
     expect(nextEdit([...three, joiner(9, 'c')], rules, 0)).toEqual({ remove: [9] });
+  });
+
+  test('drops a duplicate in the format of levels 1 to 4 too, once the feature level allows that', () => {
+    const members = [...three, voter(9, 'c', { voter: false, ...down(100) })];
+    expect(nextEdit(members, rules, 0)).toEqual({ remove: [9] });
+    expect(nextEdit(members, { ...rules, joinTimeoutMs: Infinity }, 0)).toBeUndefined();
+  });
+
+  test('swaps a new member for a silent voter of another name at its address, and for no other', () => {
+    const next = (old: Partial<TrackedMember>, more: Partial<TrackedMember> = {}): unknown => {
+      const added = joiner(9, 'd', { url: 'm://c', link: linkIdOf('d', 'm://c'), ...more });
+      return nextEdit([...three.slice(0, 2), voter(3, 'c', old), added], rules, 0);
+    };
+    const promoted = { write: [{ id: 9, voter: true }], remove: [] };
+    expect(next(down(4000))).toMatchObject({ ...promoted, remove: [3] });
+    expect(next(down(2000))).toBeUndefined();
+    expect(next({})).toMatchObject(promoted);
+    expect(next({ ...down(4000), url: 'm://moved' })).toMatchObject(promoted);
+    expect(next(down(4000), { link: 4 })).toMatchObject(promoted);
+    expect(next({ ...down(4000), url: '' }, { url: '', link: linkIdOf('d', '') })).toMatchObject(promoted);
+    expect(next(down(4000), { wanted: 'learner' })).toEqual({ write: [expect.objectContaining({ voter: false })] });
   });
 
   test('counts snapshot progress as a sign of life', () => {

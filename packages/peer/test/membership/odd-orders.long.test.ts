@@ -47,6 +47,34 @@ test('a name that was removed, rejoined and was dropped can be removed again', a
   await expect((await open('b', { join }, { dataDir })).ready()).rejects.toMatchObject({ code: 'ERR_REMOVED' });
 });
 
+describe('a new name at the address of a stopped voter', () => {
+  async function withoutC(more: Partial<PeerOptions>): Promise<Record<'a' | 'b' | 'd', Peer>> {
+    const open = opener();
+    const a = await open('a', alone);
+    const [b, c] = await Promise.all([open('b', { join }), open('c', { join })]);
+    await Promise.all([b.ready(), c.ready()]);
+    await c.close();
+    const d = await open('d', { join }, { advertise: 'memory://c', ...more });
+    await d.ready();
+    return { a, b, d };
+  }
+
+  test('has replaced that voter when it is ready, so that the next member can stop', async () => {
+    const { a, b, d } = await withoutC({});
+    expect(d.status().members.map(({ name }) => name)).not.toContain('c');
+    await b.close();
+    await a.put('k', 'v');
+  });
+
+  test('is ready as an intended learner, and names the remedy if it votes beside that voter', async () => {
+    const { a, d } = await withoutC({ learner: true });
+    await a.members.promote('d');
+    await expect(d.ready({ timeoutMs: 2000 })).rejects.toThrow(/members\.remove\('c'\)/);
+    await a.members.remove('c');
+    await d.ready();
+  });
+});
+
 describe('the reason is reported', () => {
   test('when cluster.join has only the address of the peer itself', async () => {
     const a = await opener()('a', { join });
