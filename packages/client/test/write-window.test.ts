@@ -65,14 +65,28 @@ function world(options: { requestTimeoutMs?: number; patient?: boolean } = {}) {
     for (let at = 0; at < count; at++)
       void engine.write({ kind: 'put', key: 'k', value, lease: 0, prev: false } as never, {}).then(() => done.push(at));
   };
-  return { engine, member, session, pass, put, done };
+  /** Settles ever larger bursts, until the client allows more in flight than its send window. */
+  const warmUp = async () => {
+    for (let count = 1; count <= 32; count *= 2) {
+      put(count);
+      await pass(100);
+      for (let at = 0; at < count; at++) {
+        const sequence = ++member.last;
+        session.push({ kind: 'settled', session: 7, sequence, outcome: { kind: 'put', ok: true, revision: sequence } });
+      }
+      await pass(50);
+    }
+    member.received.length = done.length = 0;
+  };
+  return { engine, member, session, pass, put, done, warmUp };
 }
 
 it('resends a full window that was lost, and sends nothing beyond it', async () => {
-  const { member, pass, put, done } = world();
+  const { member, pass, put, done, warmUp } = world();
+  await warmUp();
   put(48);
   await pass(4_000);
-  expect(Math.max(...member.received)).toBe(32);
+  expect(Math.max(...member.received)).toBe(member.last + 32);
   member.losing = false;
   await pass(10_000);
   expect(done).toHaveLength(48);
@@ -116,7 +130,8 @@ it.each([
 });
 
 it('has a whole window again after its session has ended with writes in flight', async () => {
-  const { member, session, pass, put } = world();
+  const { member, session, pass, put, warmUp } = world();
+  await warmUp();
   put(48);
   await pass(200);
   member.received.length = 0;
@@ -126,7 +141,8 @@ it('has a whole window again after its session has ended with writes in flight',
 });
 
 it('does not resend while the connection is still sending a window', async () => {
-  const { member, pass, put, done } = world();
+  const { member, pass, put, done, warmUp } = world();
+  await warmUp();
   put(32);
   await pass(200);
   member.backlogBytes = 32 * value.length;

@@ -11,17 +11,18 @@ const put: WriteRequest = { kind: 'put', key: 'k', value: new Uint8Array(10_000)
 /** A session with 800 writers, whose leader applies `perStep` commands every `stepMs`. */
 class BusySession {
   perStep = Infinity;
+  #writing = false;
   readonly #time = new VirtualTime();
   readonly #proposer: Proposer;
   readonly #queue: WriteQueue;
   #submitted = 0;
   #applied = 0;
 
-  constructor() {
+  constructor(options: { sentBytesMax?: number } = {}) {
     const { clock, turns } = this.#time.process(() => false);
     const replica = { listen: () => undefined, sessions: { lastSequence: () => 0 } } as unknown as SessionReplica;
     const proposer: Proposer = new Proposer({
-      ...{ replica, clock, random: new SeededRandom(1), requestTimeoutMs: 0 },
+      ...{ replica, clock, random: new SeededRandom(1), requestTimeoutMs: 0, ...options },
       submit: (commands) => {
         if (proposer.session !== 0) this.#submitted = Math.max(this.#submitted, getU48(commands.at(-1)!, 8));
         return { ok: true };
@@ -33,9 +34,20 @@ class BusySession {
       whyRefuse: (request) => proposer.whyFull(request),
       take: (request, control) => proposer.write(request, control),
     });
-    const write = (): void => void this.#queue.write(put).then(write);
-    for (let writer = 0; writer < 800; writer++) write();
+    this.start();
     proposer.opened(proposer.nonce!, 1);
+  }
+
+  start(): void {
+    this.#writing = true;
+    const write = (): void => {
+      if (this.#writing) void this.#queue.write(put).then(write);
+    };
+    for (let writer = 0; writer < 800; writer++) write();
+  }
+
+  stop(): void {
+    this.#writing = false;
   }
 
   get inFlight(): number {
@@ -71,5 +83,36 @@ it('keeps writes in the queue while the leader is slow, so that renewals pass th
   for (let round = 0; round < 5; round++) expect(await session.renew()).toBeLessThan(800);
   session.perStep = 40;
   await session.run(1000);
+  expect(session.inFlight).toBe(800);
+});
+
+const remote = { sentBytesMax: 8 << 20 };
+
+it("does not queue a remote client's renewals behind its first burst", async () => {
+  const session = new BusySession(remote);
+  session.perStep = 1;
+  for (let round = 0; round < 10; round++) expect(await session.renew()).toBeLessThan(800);
+});
+
+it("opens a remote client's window quickly on a fast network, and starts small again after an idle period", async () => {
+  const session = new BusySession(remote);
+  await session.run(300);
+  session.perStep = 0;
+  await session.run(20);
+  expect(session.inFlight).toBe(800);
+  session.stop();
+  session.perStep = Infinity;
+  await session.run(2000);
+  session.perStep = 1;
+  session.start();
+  expect(await session.renew()).toBeLessThan(800);
+});
+
+it("starts with a peer's whole window, also after an idle period", async () => {
+  const session = new BusySession();
+  expect(session.inFlight).toBe(800);
+  session.stop();
+  await session.run(2000);
+  session.start();
   expect(session.inFlight).toBe(800);
 });

@@ -1,4 +1,4 @@
-import { setImmediate } from '@coterie/system';
+import { monotonicNow, setImmediate } from '@coterie/system';
 import { msgpackr } from '#libraries';
 import { Connection, type OpenSocket } from '../connection/connection.js';
 import { closeCodes } from '../wire/hello.js';
@@ -11,6 +11,9 @@ type Listener = (message: unknown) => void;
 const array32 = 0xdd;
 /** Messages share a frame up to this size. */
 const frameBytes = 1 << 20;
+/** Incoming data is confirmed once this many bytes have arrived, and this many ms have passed, since the last time. */
+const confirmBytes = 8 * 1024;
+const confirmMs = 50;
 
 /** The conditions under which a port closes itself. */
 export interface PortOptions {
@@ -39,6 +42,7 @@ export class SocketPort implements ClientPort {
   /** The packed messages of this event-loop iteration. */
   #outbox: Buffer[] = [];
   #why: string | undefined;
+  #confirmed = { bytes: 0, atMs: 0 };
 
   constructor(socket: OpenSocket, options: PortOptions) {
     this.#socket = socket.socket;
@@ -46,6 +50,13 @@ export class SocketPort implements ClientPort {
     this.#connection = new Connection(socket, options.keepalive, {
       message: (data) => this.#receive(data),
       closed: (why) => this.#closed(why),
+    });
+    // On a slow uplink, a client's probe waits behind its upload. An unsolicited pong shows that the member is reading.
+    this.#socket.on('data', () => {
+      const { bytes, atMs } = this.#confirmed;
+      if (this.bytesRead - bytes < confirmBytes || monotonicNow() - atMs < confirmMs) return;
+      this.#confirmed = { bytes: this.bytesRead, atMs: monotonicNow() };
+      socket.ws.pong();
     });
   }
 
