@@ -100,8 +100,11 @@ export class MembershipCalls {
     const { id, conf } = stage.replica.node.status();
     const old = displacedVoter(id, view.directory.members, conf)?.name;
     // A leader of release 0.3.0 does not drop that voter, and no leader does once both vote.
-    const remedy =
+    let remedy =
       old === undefined ? '' : ` (an older voter has this address: if it is gone, call members.remove('${old}'))`;
+    const own = view.directory.members.find((member) => member.id === id);
+    if ((own?.leaving ?? own?.returning) === true)
+      remedy ||= ` (this member gave up its vote to stop: if it stays a learner, call members.promote('${this.#parts.name}'))`;
     await this.#deadlines.until(`the end of the join${remedy}`, control, 0, pollMs, settled);
   }
 
