@@ -59,8 +59,8 @@ export class CatchUp<W extends LateWatch> {
   readonly #late = new Set<W>();
   /** Those that take a chunk, with all who take the same. */
   readonly #taking = new Map<W, readonly W[]>();
-  /** Chunks that are being taken. */
-  #chunks = 0;
+  /** Where the chunks that are being taken begin. */
+  readonly #chunks: number[] = [];
   #armed = false;
 
   constructor(options: CatchUpOptions) {
@@ -118,21 +118,30 @@ export class CatchUp<W extends LateWatch> {
         const message = `revision ${from} is compacted; the oldest is ${compactRevision}`;
         this.#fail(group, () => new CoterieError('ERR_COMPACTED', { message, compactRevision }));
       } else if (this.#mayRead(from)) {
-        if (begun++ === chunks || this.#chunks === chunks) {
+        if (begun++ === chunks || this.#chunks.length >= chunks) {
           // When a chunk is done it is called again; here for those that memory has served at once.
           this.#arm();
           return;
         }
-        this.#read(from);
+        const start = this.#lowestNear(from, compactRevision);
+        this.#read(!this.#reads.has(start) && this.#mayRead(start) ? start : from);
       }
     }
   }
 
   #mayRead(from: number): boolean {
+    const isJustBehind = (begun: number): boolean => begun < from && from - begun <= nearRevisions;
+    if (this.#chunks.some(isJustBehind)) return false;
     if (from >= this.#options.store.recentFrom) return true;
-    if (this.#reads.size >= fileReads) return false;
-    for (const begun of this.#reads.keys()) if (begun < from && from - begun <= nearRevisions) return false;
-    return true;
+    return this.#reads.size < fileReads && ![...this.#reads.keys()].some(isJustBehind);
+  }
+
+  /** A read starts at the watches just behind too. They would otherwise each follow with chunks of their own. */
+  #lowestNear(from: number, compactRevision: number): number {
+    const floor = Math.max(from - nearRevisions, compactRevision);
+    let lowest = from;
+    for (const at of this.#waiting.keys()) if (at >= floor && at < lowest) lowest = at;
+    return lowest;
   }
 
   #read(from: number): void {
@@ -164,11 +173,11 @@ export class CatchUp<W extends LateWatch> {
         this.#taking.set(watch, members);
       }
     }
-    this.#chunks++;
-    this.#options.work.add(this.#take(members, changes, next));
+    this.#chunks.push(from);
+    this.#options.work.add(this.#take(members, changes, from, next));
   }
 
-  *#take(members: readonly W[], changes: readonly RevisionEvents[], next: number): Steps {
+  *#take(members: readonly W[], changes: readonly RevisionEvents[], from: number, next: number): Steps {
     for (const change of changes) {
       const { revision } = change;
       yield* fanOut(
@@ -185,7 +194,7 @@ export class CatchUp<W extends LateWatch> {
       }
       yield 1;
     }
-    this.#chunks--;
+    this.#chunks.splice(this.#chunks.indexOf(from), 1);
     this.#arm();
   }
 

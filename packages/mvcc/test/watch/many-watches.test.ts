@@ -120,6 +120,25 @@ describe('many watches', () => {
     expect(revisions((await slow.drain()).changes)).toEqual(revisions(near.changes));
   });
 
+  test('that are behind by slightly different amounts share their reads, also newest first', async () => {
+    const world = new WatchWorld();
+    for (let at = 0; at < 500; at++) world.put(`k${at}`);
+    world.publish();
+    let reads = 0;
+    world.store.deferChanges = (answer) => (reads++, answer());
+    const consumers = Array.from({ length: 200 }, (_, at) =>
+      world.watch({ ranges: [keyAlone('k499')], fromRevision: 300 - at }),
+    );
+    for (let turn = 0; turn < 200; turn++) {
+      for (const consumer of consumers) consumer.pull();
+      await settle();
+      world.scheduler.run();
+    }
+    for (const consumer of consumers) expect(revisions(consumer.changes)).toEqual([501]);
+    // One pass over 400 revisions, in chunks of four.
+    expect(reads).toBeLessThan(110);
+  });
+
   test('share one view of the state when they begin at the same revision', async () => {
     const world = new WatchWorld();
     world.put('a');
