@@ -266,7 +266,8 @@ export class WriteQueue {
           waiting.reject(refusal);
           continue;
         }
-        this.#movedMs = now;
+        // An urgent request passes a full window, so it shows no progress for the writes that wait.
+        if (queue === this.#writes) this.#movedMs = now;
         const left = limitMs === 0 ? 0 : Math.max(1, waiting.sinceMs + limitMs - now);
         // A patient write has no `timeoutMs`, so its timeout also restarts in the proposer.
         const result = take(request, patient ? { signal } : { signal, timeoutMs: left });

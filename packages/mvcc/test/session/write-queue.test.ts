@@ -158,6 +158,18 @@ describe('writes for which there is no room', () => {
     expect(said.slice(3)).toEqual(['d ERR_OVERLOADED not-applied']);
   });
 
+  test('a default timeout does not restart for renewals that pass the write', async () => {
+    const full = new CoterieError('ERR_OVERLOADED', { message: 'full', outcome: 'not-applied' });
+    const whyRefuse = (request: WriteRequest) => (request.kind === 'put' ? full : undefined);
+    const { said, write, pass } = setUp({ requestTimeoutMs: 100, patient: true, whyRefuse });
+    write(put('a'));
+    for (let n = 0; n < 5; n++) {
+      write(renewal);
+      await pass(40);
+    }
+    expect(said).toEqual(['a ERR_OVERLOADED not-applied']);
+  });
+
   test('hear at once of what does not pass by itself', async () => {
     const { said, way, write, pass } = setUp();
     way.room = 0;
