@@ -28,6 +28,16 @@ it.each([false, true])('a cache invalidates, sets and clears in other processes;
   }
 });
 
+it('a cache that starts with a full quota cannot be invalidated, so it keeps no value for long', async () => {
+  const { peer, fill } = await open();
+  await fill();
+  let version = 0;
+  const cache = createCache<number>(peer, { name: 'users', load: () => version });
+  await cache.get('key');
+  version++;
+  await expect.poll(() => cache.get('key'), patient).toBe(version);
+});
+
 it('a lock is released by force, and its holder notices', async () => {
   const { peer, fill } = await open();
   const locks = createLocks(peer);

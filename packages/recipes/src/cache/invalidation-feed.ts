@@ -18,6 +18,7 @@ export interface FeedListener {
 
 const heartbeatMsMax = 1_000;
 const readTimeoutMs = 5_000;
+/** How long the first `get` waits for the log key. */
 const keepTimeoutMs = 1_000;
 
 /**
@@ -43,6 +44,8 @@ export class InvalidationFeed {
   #reading = false;
   /** When the log key was last seen to change, or this process last tried to write it. */
   #keptAtMs = -Infinity;
+  /** Whether the quota refused that attempt. */
+  #noSpace = false;
 
   constructor(kv: Kv, key: string, settings: CacheSettings, listener: FeedListener) {
     this.#kv = kv;
@@ -83,7 +86,7 @@ export class InvalidationFeed {
   async #follow(signal: AbortSignal, backoff: Backoff): Promise<void> {
     const sentMs = this.#settings.clock.now();
     const { revision, entries } = await this.#read(signal);
-    if (entries.length === 0) await this.#keepKey(0, signal);
+    if (entries.length === 0) await this.#keepKey(0, signal, keepTimeoutMs);
     if (signal.aborted) return;
     this.#watching = new AbortController();
     // Loads that began without a watch may have missed invalidations.
@@ -110,13 +113,13 @@ export class InvalidationFeed {
   }
 
   /** Restarts the log key's TTL, unless another process is first. Best effort: a client may have only read access. */
-  async #keepKey(ifRevision: number, signal: AbortSignal): Promise<void> {
+  async #keepKey(ifRevision: number, signal: AbortSignal, timeoutMs: number): Promise<void> {
     this.#keptAtMs = this.#settings.clock.now();
-    const opts = { ifRevision, ttlMs: logTtlMs, signal, timeoutMs: keepTimeoutMs };
-    await this.#kv
+    const opts = { ifRevision, ttlMs: logTtlMs, signal, timeoutMs };
+    this.#noSpace = await this.#kv
       .put(this.#key, noKey, opts)
       .catch((error: unknown) => (storeIsFull(error) ? this.#kv.put(this.#key, allKeys, opts) : undefined))
-      .catch(() => undefined);
+      .then(() => false, storeIsFull);
   }
 
   async #heartbeat(): Promise<void> {
@@ -136,7 +139,9 @@ export class InvalidationFeed {
       return;
     }
     const revision = read.entries[0]?.modRevision ?? 0;
-    if (sentMs - this.#keptAtMs >= logTtlMs / 3) void this.#keepKey(revision, watching.signal);
+    if (sentMs - this.#keptAtMs >= logTtlMs / 3) void this.#keepKey(revision, watching.signal, logTtlMs);
+    // Without the key, every invalidation fails, so no value may stay cached.
+    if (revision === 0 && this.#noSpace) this.#listener.invalidated(allKeys, Infinity);
     this.#awaited ??= { revision, sentMs };
     this.#confirm();
   }

@@ -1,4 +1,4 @@
-import { createKv } from '@coterie/kv';
+import { createKv, type KvEngine } from '@coterie/kv';
 import { describe, expect, it } from 'vitest';
 import { createCache, type CacheOptions } from '../../src/index.js';
 import { failure, threeProcesses, type Process } from '../world.js';
@@ -115,6 +115,30 @@ describe('invalidation', () => {
     for (const cache of caches) await cache.get('k');
     expect(state.loads).toBe(2);
     expect(a.writes).toBeLessThan(10);
+  });
+
+  it('keeps its log key while every write of its process waits for seconds', async () => {
+    const { world, a, cacheIn } = scene({ ttlMs: 600_000 });
+    let delayMs = 0;
+    const { engine } = world;
+    const slow = createKv({
+      get: engine.get.bind(engine),
+      range: engine.range.bind(engine),
+      watch: engine.watch.bind(engine),
+      write: async (request, control) => {
+        let timer: unknown;
+        if (delayMs > 0) await new Promise<void>((resolve) => (timer = a.clock.setInterval(resolve, delayMs)));
+        a.clock.clearInterval(timer);
+        if (delayMs > (control.timeoutMs ?? Infinity)) throw new Error('timed out');
+        return engine.write(request, control);
+      },
+    } as KvEngine);
+    await cacheIn({ clock: a.clock, kv: slow } as Process).get('k');
+    delayMs = 3_000;
+    for (let seconds = 0; seconds < 65; seconds++) {
+      await world.pass(1_000);
+      expect(await world.keys()).toHaveLength(1);
+    }
   });
 
   it('leaves no keys or timers, and an entry does not outlive its tombstone', async () => {
