@@ -5,8 +5,10 @@ import { readRange } from './read-range.js';
 /** What an entry of a queue says of whoever made it. */
 export interface Ticket {
   readonly member: string;
-  /** Exclusive unless `read`. A write lock stores `write`, so that its downgrade adds no bytes to a full quota. */
-  readonly mode?: 'read' | 'write' | undefined;
+  /** Exclusive unless `read`. */
+  readonly mode?: 'read' | undefined;
+  /** Only makes a write lock's ticket longer, so that its downgrade adds no bytes to a full quota. */
+  readonly exclusive?: true;
   /** How much of it. Left out: 1. */
   readonly permits?: number | undefined;
   /** How much there is, as far as its maker knows. */

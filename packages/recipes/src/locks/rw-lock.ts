@@ -48,7 +48,7 @@ export function rwLock<T extends AnyKv>(kv: T, sessions: Sessions, name: string,
     acquire({ kv: ticketsOf(kv), sessions, name, queues, ticket }, new Call(callOptions(opts), sessions.clock));
   return {
     read: async (opts) => new HeldLock(kv, await take({ mode: 'read' }, opts)),
-    write: async (opts) => new HeldWriteLock(kv, await take({ mode: 'write' }, opts), sessions.member),
+    write: async (opts) => new HeldWriteLock(kv, await take({ exclusive: true }, opts), sessions.member),
   };
 }
 
