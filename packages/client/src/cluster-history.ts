@@ -21,6 +21,7 @@ export class ClusterHistory {
   #former: number[] = [];
   #epoch = 0;
   #revision = 0;
+  #firstRevision = 0;
   #featureLevel = 0;
   #leaderlessSinceMs: number | undefined;
 
@@ -38,9 +39,21 @@ export class ClusterHistory {
     return this.#revision;
   }
 
+  /** The first revision that any member reported; 0 if none has. It precedes all writes of this client. */
+  get firstRevision(): number {
+    return this.#firstRevision;
+  }
+
+  get compactRevision(): number {
+    return this.#current?.compactRevision ?? 0;
+  }
+
   /** Notes the revision in a member's report, unless it belongs to another history. */
   note({ history }: MemberNews): void {
-    if (history?.uid === this.#current?.uid) this.#revision = Math.max(this.#revision, history?.revision ?? 0);
+    this.#firstRevision ||= history?.revision ?? 0;
+    if (history === undefined || history === null || history.uid !== this.#current?.uid) return;
+    this.#current = history;
+    this.#revision = Math.max(this.#revision, history.revision);
   }
 
   /** Whether any member has reported its history yet. */
@@ -89,6 +102,7 @@ export class ClusterHistory {
     const same = before?.uid === history.uid;
     invariant(!this.#former.includes(history.uid), 'a client never returns to a history', { uid: history.uid });
     this.#current = history;
+    this.#firstRevision ||= history.revision;
     this.#revision = Math.max(history.revision, same ? this.#revision : 0);
     this.#featureLevel = Math.max(featureLevel, same ? this.#featureLevel : 0);
     if (before === undefined || same) return;

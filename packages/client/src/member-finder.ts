@@ -30,7 +30,7 @@ export type Purpose = 'use' | 'compare' | 'refresh';
 
 /** Dials members, and remembers for each address whether and why it failed. */
 export class MemberFinder {
-  /** How often a search had to start over because none of the preferred addresses answered. */
+  /** How often a search had to start over because no address answered. */
   redials = 0;
   readonly #ports: ClientPorts;
   readonly #addresses: AddressBook;
@@ -65,6 +65,7 @@ export class MemberFinder {
     const failed = [...new Set([...expected, ...all])].filter((url) => this.#faults.has(url));
     const why = failed.slice(0, faultsNamed).map((url) => `${url}: ${this.#faults.get(url)}`);
     if (failed.length > faultsNamed) why.push(`and ${failed.length - faultsNamed} more`);
+    if (why.length === 0) why.push(`Still dialling ${expected.slice(0, faultsNamed).join(', ')}`);
     return new CoterieError('ERR_NO_LEADER', { message: `no member answers. ${why.join('; ')}`, cause });
   }
 
@@ -136,7 +137,7 @@ export class MemberFinder {
           }
           startOthers();
           await this.#scope.pause(this.#msUntilNextTry(urls));
-          if (group === 'preferred' && !end.signal.aborted) this.redials++;
+          if (untried.size === 0 && !end.signal.aborted) this.redials++;
         }
         finish(undefined);
       };

@@ -230,6 +230,7 @@ export class MemberPool {
       link.close();
       return;
     }
+    if (news !== undefined) this.history.note(news);
     const before = this.#link;
     this.#link = link;
     this.#open.add(link);
@@ -414,7 +415,7 @@ export class MemberPool {
    */
   async #switchFromLeaderless(from: MemberLink): Promise<void> {
     for (const url of this.#finder.candidates(from.url)) {
-      const found = await this.#finder.dial(url, this.#ending.signal, 'compare');
+      const found = await this.#finder.first([url], 'compare');
       const stranded = this.#link === from && this.#leaderless.has(from);
       const better = this.#news?.state === 'rebuilding' && found?.news?.state !== 'rebuilding';
       if (stranded && found !== undefined && (better || found.news?.leader !== undefined)) {

@@ -14,7 +14,14 @@ import type {
   WatchRequest,
 } from '@coterie/kv';
 import { featureLevels, type RawEntry, type RawRange, type WriteRequest, type WriteResult } from '@coterie/kv/commands';
-import { Deadlines, Proposer, WriteQueue, type MemberEngine, type WriteQueueOptions } from '@coterie/session';
+import {
+  Deadlines,
+  memberPortLimits,
+  Proposer,
+  WriteQueue,
+  type MemberEngine,
+  type WriteQueueOptions,
+} from '@coterie/session';
 import { replacedText } from './cluster-history.js';
 import { currentRevision } from './first-news.js';
 import { isHistoryBound } from './history-bound.js';
@@ -30,6 +37,8 @@ const firstPauseMs = 10;
 const longestPauseMs = 500;
 /** How often a new stream is sent to members that have no capacity for it. */
 const overloadedTries = 10;
+/** The most open watches and iterations. The rest of a connection's streams is kept for the session and the status. */
+const streamsMax = memberPortLimits.portStreams - 64;
 /** Errors about the member that served a stream, and errors about the cluster that only a watch waits out. */
 const unfitCodes = ['ERR_CORRUPT', 'ERR_STORAGE', 'ERR_NO_SPACE', 'ERR_FEATURE_LEVEL'];
 const outageCodes = ['ERR_NO_LEADER', 'ERR_TIMEOUT'];
@@ -53,6 +62,7 @@ export class RemoteEngine implements KvEngine {
   /** Under way. */
   #writes = 0;
   #writesIssued = 0;
+  #streams = 0;
   /** To be called when none is under way any more. */
   #written: (() => void) | undefined;
 
@@ -99,6 +109,7 @@ export class RemoteEngine implements KvEngine {
       if (request.kind === 'compact' && request.physical === true) await this.#deleted(request.revision, control);
       return result;
     } catch (error) {
+      this.#shown(this.#session.refusedAt);
       throw this.#session.why(error);
     } finally {
       this.pool.leave('call');
@@ -115,16 +126,19 @@ export class RemoteEngine implements KvEngine {
   }
 
   iterate(request: IterateRequest): EngineStream<RawEntry> {
-    return this.#used(new ResumingIterate(this.#hostOf(this.#requestTimeoutMs), request), 'call');
+    return this.#used('call', () => new ResumingIterate(this.#hostOf(this.#requestTimeoutMs), request));
   }
 
   watch(request: WatchRequest): EngineStream<RawBatch> {
     // A watch outlives any outage.
     const host = this.#hostOf(0);
-    const watch = new ResumingWatch(host, request).begin();
     const iterate = (range: IterateRequest['range'], revision: number): EngineStream<RawEntry> =>
       new ResumingIterate(host, { range, reverse: false, revision });
-    return readAhead(this.#used(request.initial ? new InitialWatch(watch, request, iterate) : watch, 'watch'));
+    const open = (): EngineStream<RawBatch> => {
+      const watch = new ResumingWatch(host, request).begin();
+      return request.initial ? new InitialWatch(watch, request, iterate) : watch;
+    };
+    return readAhead(this.#used('watch', open));
   }
 
   lease(request: { readonly id: number }, control: CallControl): ReturnType<KvEngine['lease']> {
@@ -334,18 +348,25 @@ export class RemoteEngine implements KvEngine {
       },
       now: () => ({
         ...{ revision: Math.max(this.#revision, history.revision), knowsHistory: history.known },
+        ...{ firstRevision: history.firstRevision, compactRevision: history.compactRevision },
         ...{ writes: this.#writesIssued, redials: this.pool.redials, engine: this.pool.current?.engine },
       }),
     };
   }
 
   /** The connection is needed for as long as somebody reads. */
-  #used<T>(stream: EngineStream<T>, use: Use): EngineStream<T> {
+  #used<T>(use: Use, begin: () => EngineStream<T>): EngineStream<T> {
+    if (this.#streams >= streamsMax)
+      throw new CoterieError('ERR_OVERLOADED', { message: `${streamsMax} watches and iterations are open already` });
+    const stream = begin();
     this.pool.enter(use);
+    this.#streams++;
     let open = true;
     const end = (): void => {
-      if (open) this.pool.leave(use);
+      if (!open) return;
       open = false;
+      this.#streams--;
+      this.pool.leave(use);
     };
     return {
       next: async () => {

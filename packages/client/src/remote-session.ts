@@ -31,6 +31,8 @@ export const sentBytesMax: number = 8 << 20;
  * begins with all that is known, as a snapshot does: so nothing is lost between two of them, and nothing done twice.
  */
 export class RemoteSession implements SessionReplica, SessionLookup {
+  /** The revision at which apply last refused a write of this history. A refusal reveals state, as a read does. */
+  refusedAt = 0;
   readonly #pool: MemberPool;
   readonly #ports: ClientPorts;
   readonly #ask: Ask;
@@ -80,6 +82,7 @@ export class RemoteSession implements SessionReplica, SessionLookup {
   forget(): void {
     this.#state = none;
     this.#forbidden.clear();
+    this.refusedAt = 0;
   }
 
   /** Adds the cause to the error of a write that timed out, if the client knows one. */
@@ -214,6 +217,7 @@ export class RemoteSession implements SessionReplica, SessionLookup {
         proposer.opened(news.nonce, news.session, news.full);
         return;
       case 'settled':
+        this.refusedAt = news.revision ?? this.refusedAt;
         proposer.settled(news.session, news.sequence, news.outcome);
         return;
       case 'gap':

@@ -6,13 +6,17 @@ import { currentRevision } from './first-news.js';
 
 /** A watch stops reading ahead of its consumer when about this many bytes wait. */
 const readAheadBytes = 64 * 1024;
-/** What a batch and an event count for, besides keys and values. */
-const overheadBytes = 64;
+/** The memory of a batch or an event, besides keys and values. */
+const overheadBytes = 384;
 
 /** The client's state at one time. A watch compares two of them to learn what happened since it was called. */
 export interface Moment {
   /** The newest revision that the cluster is known to have reached; 0 if none is known. */
   readonly revision: number;
+  /** Stands in for `revision` at a call before any member has reported one. */
+  readonly firstRevision: number;
+  /** As a member last reported it. */
+  readonly compactRevision: number;
   /** The writes issued so far. */
   readonly writes: number;
   /** How often no member has answered, so that all had to be dialled again. */
@@ -190,7 +194,10 @@ export class ResumingWatch extends Resuming<RawBatch, RawBatch> {
     const replaced = this.host.rebase(this.#from === undefined ? undefined : this.#from - 1);
     const now = this.host.now();
     if (replaced) this.#seen = 0;
-    if (replaced || this.#called.revision === 0) {
+    if (this.#called.revision === 0) this.#called = { ...this.#called, revision: now.firstRevision };
+    // The state at the call is gone, but a later one is just as complete.
+    const stateCompacted = this.#request.initial && this.#called.revision < now.compactRevision;
+    if (replaced || stateCompacted || this.#called.revision === 0) {
       [this.#called, this.#startsAtCall] = [now, false];
     } else if (this.#sent !== undefined || now.redials !== this.#called.redials) {
       // A later initial state includes the changes since the call. Only the client's own writes must come as changes.

@@ -13,12 +13,18 @@ export class Gate {
   url = '';
   answers = true;
   refused = 0;
+  /** Delays each new connection. */
+  delayMs = 0;
   #open = true;
   readonly #sockets = new Set<net.Socket>();
 
   static async to(port: number): Promise<Gate> {
     const gate = new Gate();
-    const server = net.createServer((near) => gate.#accept(near, port));
+    const server = net.createServer((near) => {
+      near.on('error', () => undefined);
+      if (gate.delayMs === 0) gate.#accept(near, port);
+      else setTimeout(() => gate.#accept(near, port), gate.delayMs);
+    });
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
     gate.url = `ws://127.0.0.1:${(server.address() as net.AddressInfo).port}`;
     onTestFinished(() => {
@@ -45,7 +51,7 @@ export class Gate {
       return;
     }
     const far = net.connect(port, '127.0.0.1');
-    this.#sockets.add(near.on('error', () => undefined).on('close', () => far.destroy()));
+    this.#sockets.add(near.on('close', () => far.destroy()));
     this.#sockets.add(far.on('error', () => undefined).on('close', () => near.destroy()));
     near.setNoDelay().pipe(far.setNoDelay());
     far.on('data', (data) => this.answers && near.write(data));

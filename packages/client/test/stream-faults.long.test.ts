@@ -2,7 +2,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
-import type { Client } from '../src/index.js';
+import { connect, type Client } from '../src/index.js';
 import { clientOf, collect, eventually, gatedMember, type GatedMember } from './proxied-cluster.js';
 
 /** A voter and a learner that has `k` = `old` and then hears nothing more. The client is connected to the voter. */
@@ -54,6 +54,57 @@ describe('a watch starts when it is called', () => {
     await client.put('k', 'last');
     await eventually(() => expect(seen).toContain('last'));
     expect(seen).toEqual(['meanwhile', 'last']);
+  });
+
+  it('straight after `connect`, before any member has reported its revision', async () => {
+    const a = await gatedMember();
+    for (let n = 0; n < 100; n++) {
+      const client = await clientOf([a]);
+      a.front.answers = false;
+      const seen = collect(client.watch('k'));
+      const put = client.put('k', 'own');
+      await sleep(20);
+      a.front.cut();
+      a.front.heal();
+      await put;
+      await client.put('k', 'last');
+      await eventually(() => expect(seen).toContain('last'));
+      expect(seen).toEqual(['own', 'last']);
+      await client.close();
+    }
+  });
+
+  it('on an idle client whose first address is dead', async () => {
+    const a = await gatedMember();
+    const client = await clientOf([a], (options) => connect({ ...options, idleTimeoutMs: 100 }));
+    await client.get('k');
+    await sleep(400);
+    a.front.cut();
+    await a.peer.put('k', 'before');
+    await a.peer.compact((await a.peer.put('k', 'before')).revision);
+    // The learned address answers, but later than the dead one refuses.
+    a.advertised.delayMs = 300;
+    const watch = client.watch('k');
+    const seen = collect(watch);
+    await watch.ready;
+    await a.peer.put('k', 'after');
+    await eventually(() => expect(seen).not.toEqual([]));
+    expect(seen).toEqual(['after']);
+  });
+
+  it('or with a later initial state, if that revision is compacted during an outage', async () => {
+    const a = await gatedMember();
+    const client = await clientOf([a]);
+    await client.put('k', 'old');
+    for (const gate of [a.advertised, a.front]) gate.cut();
+    for (const value of ['1', '2']) await a.peer.compact((await a.peer.put('k', value)).revision);
+    const seen = collect(client.watch('k', { initial: true }));
+    const put = client.put('other', 'own');
+    await eventually(() => expect(a.front.refused).toBeGreaterThan(1));
+    a.front.heal();
+    await put;
+    await eventually(() => expect(seen).not.toEqual([]));
+    await eventually(() => expect(seen).toEqual(['2', 'synced']));
   });
 
   it('on a member that is behind the client and has no leader', async () => {
@@ -167,6 +218,22 @@ describe('a compaction and a lost connection do not end an up-to-date watch', ()
     await eventually(() => expect(seen).toHaveLength(2));
     expect(seen).toEqual(['1', '2']);
   });
+
+  it('that is disconnected during the compaction', async () => {
+    const a = await gatedMember();
+    const client = await clientOf([a]);
+    const watch = client.watch('k', { progress: true });
+    await watch.ready;
+    const seen = collect(watch);
+    await a.peer.put('other', 'v');
+    const { revision } = await a.peer.put('other', 'v');
+    await eventually(() => expect(watch.revision).toBe(revision));
+    for (const gate of [a.advertised, a.front]) gate.cut();
+    await a.peer.compact(revision);
+    a.front.heal();
+    await client.put('k', '1');
+    await eventually(() => expect(seen).toEqual(['1']));
+  });
 });
 
 describe('a weak read on a lagging member does not go back behind', () => {
@@ -188,6 +255,10 @@ describe('a weak read on a lagging member does not go back behind', () => {
     'an empty iteration': async (client, a) => {
       await a.peer.delete('k');
       for await (const entry of client.iterate({ prefix: 'k' })) expect.unreachable(entry.key);
+    },
+    'a refused write': async (client, a) => {
+      await a.peer.put('k', 'new');
+      await expect(client.add('k', 1)).rejects.toMatchObject({ outcome: 'not-applied' });
     },
     'a list of leases': async (client, a) => {
       const lease = await a.peer.lease({ ttlMs: 60_000 });
@@ -218,3 +289,12 @@ describe('a weak read on a lagging member does not go back behind', () => {
     expect(await read).toEqual(await a.peer.get('k'));
   });
 });
+
+it('a client with the most watches allowed can still write', async () => {
+  const client = await clientOf([await gatedMember()]);
+  const opened: Promise<unknown>[] = [];
+  for (let n = 0; n < 16_384; n++) opened.push((async () => client.watch(`k${n}`).ready)());
+  const refused = (await Promise.allSettled(opened)).filter(({ status }) => status === 'rejected');
+  expect(refused[0]).toMatchObject({ reason: { code: 'ERR_OVERLOADED' } });
+  await client.put('k', 'v', { timeoutMs: 5_000 });
+}, 120_000);

@@ -181,6 +181,7 @@ export class MvccStateMachine implements Required<StateMachine>, SnapshotStore, 
   /** @see Store.look */
   look(): void {
     this.#store.look?.();
+    this.#hub.tick();
   }
 
   /** @see Store.unload */

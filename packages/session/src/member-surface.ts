@@ -74,6 +74,8 @@ export type SessionNews =
       readonly session: number;
       readonly sequence: number;
       readonly outcome: KeptOutcome;
+      /** The member's revision, if the outcome is a refusal, which has none. Releases up to 0.3.0 leave it out. */
+      readonly revision?: number;
     }
   | { readonly kind: 'gap'; readonly session: number; readonly expected: number; readonly refused: number }
   | { readonly kind: 'ended'; readonly session: number }

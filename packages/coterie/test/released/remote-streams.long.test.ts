@@ -4,7 +4,7 @@ import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { clientOf, collect, eventually, gatedMember } from '../../../client/test/proxied-cluster.js';
-import * as current from '../../src/index.js';
+import type * as current from '../../src/index.js';
 import { installRelease, releasesWithClients, releasesWithJoins } from './released-build.mjs';
 
 type Build = typeof current;

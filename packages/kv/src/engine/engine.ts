@@ -75,6 +75,8 @@ export interface WatchRequest {
   readonly only?: 'put' | 'delete';
   readonly initial: boolean;
   readonly progress: boolean;
+  /** Also reports progress by time, for a consumer that may have to resume after a compaction. */
+  readonly remote?: boolean;
   readonly overflow: 'resume' | 'error';
 }
 /** One change of one key. */

@@ -124,7 +124,7 @@ export class ClientHandler extends ClientManagement implements MemberEngine {
         const message = `the cluster is at revision ${revision} but was at ${minRevision}: it restarted without its data`;
         if (revision < minRevision) throw new CoterieError('ERR_FUTURE_REVISION', { message, revision });
       }
-      return this.#engine.watch(watch);
+      return this.#engine.watch({ ...watch, remote: true });
     });
   }
 

@@ -7,7 +7,7 @@ import type { NodeId } from '@coterie/raft';
 export interface Removals {
   /** A name and the log index of its removal, oldest first. Member ids are log indexes, so later members are exempt. */
   readonly names: readonly (readonly [name: string, index: number])[];
-  /** The index of the newest removal that has dropped out of `names`. A missing member up to it may have been removed. */
+  /** The index of the newest removal that `names` has lost. A missing member up to it may have been removed. */
   readonly horizon: number;
   /** The newest dropped id of each name, oldest first. Only these members may rejoin if their ids precede `horizon`. */
   readonly dropped?: readonly (readonly [name: string, id: NodeId])[] | undefined;

@@ -78,14 +78,19 @@ export class SessionSubscriber implements EngineStream<SessionNews> {
   }
 }
 
+interface Machine {
+  readonly sessions: SessionLookup;
+  readonly revision: number;
+}
+
 /** Routes session events to the remote clients that are connected to this member. */
 export class ClientSessions implements SessionListener {
-  readonly #replica: { readonly sessions: SessionLookup };
+  readonly #replica: Machine;
   readonly #byNonce = new Map<string, SessionSubscriber>();
   readonly #bySession = new Map<number, SessionSubscriber>();
   readonly #open = new Set<SessionSubscriber>();
 
-  constructor(replica: { readonly sessions: SessionLookup }) {
+  constructor(replica: Machine) {
     this.#replica = replica;
   }
 
@@ -130,7 +135,9 @@ export class ClientSessions implements SessionListener {
   }
 
   settled(session: number, sequence: number, outcome: KeptOutcome): void {
-    this.#bySession.get(session)?.tell({ kind: 'settled', session, sequence, outcome });
+    const news = { kind: 'settled', session, sequence, outcome } as const;
+    const refused = typeof outcome === 'object' && outcome.kind === 'refused';
+    this.#bySession.get(session)?.tell(refused ? { ...news, revision: this.#replica.revision } : news);
   }
 
   gap(session: number, expected: number, refused: number): void {

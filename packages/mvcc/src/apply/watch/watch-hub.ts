@@ -21,6 +21,8 @@ export interface WatchHubOptions {
 
 /** What one read of earlier changes asks for: what all who are behind hold in common while they take it. */
 const chunkBytes = 256 * 1024;
+/** The most watches that get progress from one tick. Each report is a message. */
+const progressPerTick = 1_000;
 
 /**
  * All watches of this process.
@@ -40,6 +42,8 @@ export class WatchHub implements WatchSource {
   readonly #live = new WatcherIndex<Watch>();
   /** Watches with progress, told again when `#progressAt` is reached. */
   readonly #progress = new Set<Watch>();
+  /** Those of remote clients, with the one that has waited longest for a tick first. */
+  readonly #remote = new Set<Watch>();
   /** Offered something since their consumers were last woken. */
   #touched = new Set<Watch>();
   #progressAt: number;
@@ -113,6 +117,7 @@ export class WatchHub implements WatchSource {
     const watch = new Watch(this, request, next, initial);
     this.#watches.add(watch);
     if (request.progress) this.#progress.add(watch);
+    if (request.progress && request.remote === true) this.#remote.add(watch);
     return watch;
   }
 
@@ -139,6 +144,15 @@ export class WatchHub implements WatchSource {
     this.#compactRevision = revision;
     // A quiet watch could not be resumed from its last bookmark any more, so it gets a new one.
     this.#progressAt = Math.min(this.#progressAt, revision);
+  }
+
+  /** Called about once a second. Advances the resume points of quiet remote watches, which a client may need soon. */
+  tick(): void {
+    for (const watch of [...this.#remote].slice(0, progressPerTick)) {
+      this.#remote.delete(watch);
+      this.#remote.add(watch);
+      watch.progress(this.#offered);
+    }
   }
 
   /** A snapshot replaced the state, or revisions were raised: what was skipped is offered from history. */
@@ -185,6 +199,7 @@ export class WatchHub implements WatchSource {
     this.#catchUp.leave(watch);
     this.#watches.delete(watch);
     this.#progress.delete(watch);
+    this.#remote.delete(watch);
   }
 
   // ---------------------------------------------------------------------------------------------------------- offering
