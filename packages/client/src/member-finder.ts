@@ -41,6 +41,8 @@ export class MemberFinder {
   readonly #faults = new Map<string, string>();
   /** Failures of the latest dials that a retry cannot fix, such as a wrong secret. */
   readonly #refusals = new Map<string, CoterieError>();
+  /** The history in which the client last warned of a second cluster. */
+  #warnedEpoch: number | undefined;
 
   constructor(ports: ClientPorts, urls: readonly string[], history: ClusterHistory, scope: FinderScope) {
     this.#ports = ports;
@@ -145,6 +147,16 @@ export class MemberFinder {
       if (this.#addresses.groups(0).others.length > 0) void this.#scope.pause(staggerMs).then(startOthers);
       else othersStarted = untried.delete('others');
     });
+  }
+
+  /** Only the operator knows which cluster is the right one: the older may have accepted writes since the restore. */
+  warnOfSecondCluster({ name, outsiders }: MemberNews): void {
+    if (outsiders === undefined || this.#warnedEpoch === this.#history.epoch) return;
+    this.#warnedEpoch = this.#history.epoch;
+    this.#ports.logger.warn(
+      { member: name, others: outsiders },
+      'two clusters have this cluster id, and other clients may be using the other one: stop the members of one of them',
+    );
   }
 
   isWorthTrying(url: string): boolean {

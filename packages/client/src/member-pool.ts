@@ -29,6 +29,7 @@ const graceMs = 1_000;
 const switchCooldownMs = 1_000;
 /** The delay before switching to the leader. A short-lived process lets a follower forward its writes instead. */
 const leaderSwitchDelayMs = 200;
+const leaderRetryMsMax = 30_000;
 /** How often the member is asked for its revision, from which a watch starts if its first request is lost. */
 const revisionRefreshMs = 1_000;
 
@@ -56,8 +57,6 @@ export class MemberPool {
   #news: MemberNews | undefined;
   #leaderlessSinceMs: number | undefined;
   #seeking = false;
-  /** The history in which the client last warned of a second cluster. */
-  #warnedEpoch: number | undefined;
   #holding: () => boolean = () => false;
   #waiting: (() => void)[] = [];
   #calls = 0;
@@ -311,7 +310,7 @@ export class MemberPool {
         }
         this.history.adopt(news);
         this.#finder.learn(news, link.url);
-        this.#warnOfSecondCluster(news);
+        this.#finder.warnOfSecondCluster(news);
         probe.answered();
         const before = this.#news?.leader;
         this.#news = news;
@@ -321,7 +320,7 @@ export class MemberPool {
           news.leader === undefined ? (this.#leaderlessSinceMs ?? this.#ports.clock.now()) : undefined;
         if (hasStopped(news)) this.distrust(link);
         else if (news.state === 'rebuilding') void this.#switchFromLeaderless(link);
-        else if (news.leader !== undefined && news.leader !== link.member) void this.#moveSoon(link, news.leader);
+        else if (news.leader !== undefined && news.leader !== link.member) void this.#moveSoon(link, news);
       }
     } catch (error) {
       // Normally the connection is lost, which `link.closed` reports.
@@ -331,19 +330,13 @@ export class MemberPool {
     }
   }
 
-  /** Only the operator knows which cluster is the right one: the older may have accepted writes since the restore. */
-  #warnOfSecondCluster({ name, outsiders }: MemberNews): void {
-    if (outsiders === undefined || this.#warnedEpoch === this.history.epoch) return;
-    this.#warnedEpoch = this.history.epoch;
-    this.#ports.logger.warn(
-      { member: name, others: outsiders },
-      'two clusters have this cluster id, and other clients may be using the other one: stop the members of one of them',
-    );
-  }
-
-  async #moveSoon(from: MemberLink, leader: string): Promise<void> {
-    await this.#pause(leaderSwitchDelayMs);
-    if (this.#link === from && this.#news?.leader === leader) this.#moveTo(leader);
+  /** Keeps trying until the next report, because a follower may lag. */
+  async #moveSoon(from: MemberLink, news: MemberNews): Promise<void> {
+    for (let ms = leaderSwitchDelayMs; ; ms = Math.min(4 * ms, leaderRetryMsMax)) {
+      await this.#pause(ms);
+      if (this.closed || this.#link !== from || this.#news !== news) return;
+      this.#moveTo(news.leader!);
+    }
   }
 
   /** Switches to the leader, if it is reachable. */

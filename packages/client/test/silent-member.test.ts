@@ -13,6 +13,7 @@ class Members {
   readonly hanging = new Set<string>();
   /** Bytes of a long answer that keep coming, however long it takes. */
   readonly sending = new Set<string>();
+  readonly refusing = new Set<string>();
   readonly closed: string[] = [];
   readonly dials: string[] = [];
   answerMs = 1;
@@ -27,7 +28,7 @@ class Members {
     const ports = {
       ...{ clock: this.client.clock, scheduler: this.client.turns, random: () => 0, lasting: nobody },
       logger: { debug: nobody, info: nobody, warn: nobody, error: nobody },
-      dial: (url: string) => this.#dial(url),
+      dial: (url: string) => (this.refusing.has(url) ? Promise.reject(new Error('refused')) : this.#dial(url)),
     };
     const options = { urls: names, requestTimeoutMs: 10_000, idleTimeoutMs: 300_000 };
     this.pool = new MemberPool(ports, options, new Deadlines(this.client.clock));
@@ -211,6 +212,18 @@ describe('a member that is well', () => {
     expect(members.dials).toEqual(['a']);
     await members.pass(1_000);
     expect([members.pool.current?.member, members.dials]).toEqual(['b', ['a', 'b']]);
+    members.pool.close();
+  });
+
+  it('is left for a leader that could not be reached at first', async () => {
+    const members = new Members(['a', 'b']);
+    members.leader = 'b';
+    members.refusing.add('b');
+    await members.connected();
+    await members.pass(1_500);
+    members.refusing.clear();
+    await members.pass(4_000);
+    expect(members.pool.current?.member).toBe('b');
     members.pool.close();
   });
 });

@@ -125,7 +125,10 @@ describe('many watches', () => {
     for (let at = 0; at < 500; at++) world.put(`k${at}`);
     world.publish();
     let reads = 0;
-    world.store.deferChanges = (answer) => (reads++, answer());
+    world.store.deferChanges = (answer) => {
+      reads++;
+      answer();
+    };
     const consumers = Array.from({ length: 200 }, (_, at) =>
       world.watch({ ranges: [keyAlone('k499')], fromRevision: 300 - at }),
     );

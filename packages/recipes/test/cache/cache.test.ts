@@ -14,7 +14,7 @@ function scene(shared: Partial<CacheOptions<unknown>> = {}) {
     await state.gate;
     return value;
   };
-  const cacheIn = ({ kv, clock }: Process, own: Partial<CacheOptions<unknown>> = {}) =>
+  const cacheIn = ({ kv, clock }: Pick<Process, 'kv' | 'clock'>, own: Partial<CacheOptions<unknown>> = {}) =>
     createCache(kv, { name: 'users', load, clock, ...shared, ...own });
   const hold = () => {
     let open!: () => void;
@@ -133,7 +133,7 @@ describe('invalidation', () => {
         return engine.write(request, control);
       },
     } as KvEngine);
-    await cacheIn({ clock: a.clock, kv: slow } as Process).get('k');
+    await cacheIn({ clock: a.clock, kv: slow }).get('k');
     delayMs = 3_000;
     for (let seconds = 0; seconds < 65; seconds++) {
       await world.pass(1_000);
