@@ -126,7 +126,19 @@ export class RemoteEngine implements KvEngine {
   }
 
   iterate(request: IterateRequest): EngineStream<RawEntry> {
-    return this.#used('call', () => new ResumingIterate(this.#hostOf(this.#requestTimeoutMs), request));
+    const timeoutMs = this.#requestTimeoutMs;
+    const stream = this.#used('call', () => new ResumingIterate(this.#hostOf(timeoutMs), request));
+    let begun = false;
+    // The member would wait for a quorum with its own timeout. The caller closes a stream that has failed.
+    const first = (): Promise<readonly RawEntry[] | undefined> => {
+      begun = true;
+      return this.#deadlines
+        .race('an iterate', {}, timeoutMs, () => stream.next())
+        .catch((error: unknown) => {
+          throw (isTimeout(error) ? this.pool.outage : undefined) ?? error;
+        });
+    };
+    return { next: () => (begun ? stream.next() : first()), close: () => stream.close() };
   }
 
   watch(request: WatchRequest): EngineStream<RawBatch> {
@@ -147,14 +159,20 @@ export class RemoteEngine implements KvEngine {
 
   leases(request: LeasesRequest | null): EngineStream<RawLease> {
     let asked = false;
+    const closed = new AbortController();
+    const control = { timeoutMs: request?.timeoutMs, signal: closed.signal };
     return {
       next: async () => {
-        if (asked) return undefined;
+        if (asked || closed.signal.aborted) return undefined;
         asked = true;
         // All at once: a list of two members would have leases twice, or not at all.
-        return this.#read('leases', {}, async (engine) => this.#noted(engine, all(engine.leases(request))));
+        const read = this.#read('leases', control, async (engine) => this.#noted(engine, all(engine.leases(request))));
+        return read.catch((error: unknown) => {
+          if (closed.signal.aborted) return undefined;
+          throw error;
+        });
       },
-      close: () => (asked = true),
+      close: () => closed.abort(),
     };
   }
 
