@@ -13,6 +13,7 @@ export class Gate {
   url = '';
   answers = true;
   refused = 0;
+  answerBytes = 0;
   /** Delays each new connection. */
   delayMs = 0;
   #open = true;
@@ -40,6 +41,14 @@ export class Gate {
     this.#sockets.clear();
   }
 
+  /** Stops reading from members for a while, as a congested link does. */
+  async congest(during: () => Promise<unknown>): Promise<void> {
+    const far = [...this.#sockets].filter((_, at) => at % 2 === 1);
+    for (const socket of far) socket.pause();
+    await during();
+    for (const socket of far) socket.resume();
+  }
+
   heal(): void {
     this.#open = this.answers = true;
   }
@@ -54,7 +63,10 @@ export class Gate {
     this.#sockets.add(near.on('close', () => far.destroy()));
     this.#sockets.add(far.on('error', () => undefined).on('close', () => near.destroy()));
     near.setNoDelay().pipe(far.setNoDelay());
-    far.on('data', (data) => this.answers && near.write(data));
+    far.on('data', (data: Buffer) => {
+      this.answerBytes += data.length;
+      if (this.answers) near.write(data);
+    });
   }
 }
 

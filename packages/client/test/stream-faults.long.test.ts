@@ -298,3 +298,41 @@ it('a client with the most watches allowed can still write', async () => {
   expect(refused[0]).toMatchObject({ reason: { code: 'ERR_OVERLOADED' } });
   await client.put('k', 'v', { timeoutMs: 5_000 });
 }, 120_000);
+
+it('a large change for many watches is sent gradually, so other answers pass it', async () => {
+  const a = await gatedMember();
+  a.advertised.cut();
+  const client = await clientOf([a], (options) => connect({ ...options, keepAliveMs: 10_000 }));
+  const watches = Array.from({ length: 150 }, () => client.withEncoding({ value: 'bytes' }).watch('k'));
+  await Promise.all(watches.map(({ ready }) => ready));
+  const all = watches.map((watch) => watch.next());
+  await client.get('other');
+  await a.front.congest(async () => {
+    await a.peer.put('k', 'v'.repeat(1_000_000));
+    for (let turn = 0; turn < 300; turn++) await sleep(1);
+  });
+  await client.get('other', { consistency: 'serializable' });
+  expect(a.front.answerBytes).toBeLessThan(100_000_000);
+  await Promise.all(all);
+}, 120_000);
+
+describe('calls that get no answer', () => {
+  const outcome = (call: Promise<unknown>): Promise<unknown> =>
+    Promise.race([call.catch((error: unknown) => (error as { code: string }).code), sleep(4_000, 'pending')]);
+
+  it('`leases` ends by its timeout or signal', async () => {
+    const a = await gatedMember();
+    const client = await clientOf([a]);
+    for (const gate of [a.advertised, a.front]) gate.cut();
+    const calls = [client.leases({ timeoutMs: 200 }), client.leases({ signal: AbortSignal.timeout(200) })];
+    expect(await Promise.all(calls.map(outcome))).not.toContain('pending');
+  });
+
+  it("the start of an iteration ends by the client's timeout", async () => {
+    const { a, b } = await withLaggingLearner();
+    a.front.cut();
+    b.front.heal();
+    const client = await clientOf([b], (options) => connect({ ...options, requestTimeoutMs: 300 }));
+    expect(await outcome(client.iterate({ all: true }).next())).toBe('ERR_TIMEOUT');
+  });
+});

@@ -42,6 +42,8 @@ class Server implements EngineServer {
   /** Ids of open calls; a controller for those that may be cancelled. */
   readonly #calls = new Map<number, AbortController | undefined>();
   readonly #streams = new Map<number, EngineStream<unknown>>();
+  /** The open watches, and whether their items wait for room in the port. One change may be due to thousands. */
+  readonly #watches = new Map<number, boolean>();
   readonly #plain: (error: unknown) => PlainError;
   readonly #inProcess: boolean;
   #closed = false;
@@ -82,7 +84,7 @@ class Server implements EngineServer {
         break;
       case 'close':
         this.#streams.get(message.id)?.close();
-        this.#streams.delete(message.id);
+        this.#forget(message.id);
         break;
     }
   }
@@ -143,6 +145,7 @@ class Server implements EngineServer {
     }
     try {
       this.#streams.set(id, (this.#engine[method] as Open)(request));
+      if (method === 'watch' && this.#port.pace !== undefined) this.#watches.set(id, false);
     } catch (error) {
       this.#fail(id, this.#plain(error));
     }
@@ -151,16 +154,31 @@ class Server implements EngineServer {
   async #pull(id: number): Promise<void> {
     const stream = this.#streams.get(id);
     // Its error or its end has been told already.
-    if (stream === undefined) return;
+    if (stream === undefined || this.#watches.get(id) === true) return;
     try {
       const items = await stream.next();
-      if (items === undefined) this.#streams.delete(id);
-      this.#post({ kind: 'items', id, items: forPort(this.#port, items) as typeof items });
+      if (items === undefined) this.#forget(id);
+      const post = (): void => this.#post({ kind: 'items', id, items: forPort(this.#port, items) as typeof items });
+      if (!this.#watches.has(id)) {
+        post();
+        return;
+      }
+      this.#watches.set(id, true);
+      this.#port.pace!(() => {
+        if (!this.#watches.has(id)) return;
+        this.#watches.set(id, false);
+        post();
+      });
     } catch (error) {
-      this.#streams.delete(id);
+      this.#forget(id);
       stream.close();
       this.#fail(id, this.#plain(error));
     }
+  }
+
+  #forget(id: number): void {
+    this.#streams.delete(id);
+    this.#watches.delete(id);
   }
 
   #fail(id: number, error: PlainError): void {

@@ -36,6 +36,8 @@ export interface EnginePort {
   /** Takes the bytes of a view as they are. A `MessagePort` copies the whole buffer behind it. */
   readonly packs?: boolean;
   postMessage(message: unknown): void;
+  /** Calls `post`, now or later, when the port has room for a message that may be large and may be overtaken. */
+  pace?(post: () => void): void;
   on(event: 'message' | 'messageerror', listener: (message: unknown) => void): unknown;
   on(event: 'close', listener: () => void): unknown;
   close(): void;

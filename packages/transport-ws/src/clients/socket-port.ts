@@ -11,6 +11,10 @@ type Listener = (message: unknown) => void;
 const array32 = 0xdd;
 /** Messages share a frame up to this size. */
 const frameBytes = 1 << 20;
+/** Paced messages wait while this many bytes of them are unsent. */
+const pacedBytesMax = 1 << 20;
+/** The most waiting messages. Each watch has at most one, so only a client that has stopped reading gets there. */
+const pacedMax = 65_536;
 /** Incoming data is confirmed once this many bytes have arrived, and this many ms have passed, since the last time. */
 const confirmBytes = 8 * 1024;
 const confirmMs = 50;
@@ -41,6 +45,9 @@ export class SocketPort implements ClientPort {
   };
   /** The packed messages of this event-loop iteration. */
   #outbox: Buffer[] = [];
+  readonly #paced = new Set<() => void>();
+  /** The bytes of paced messages in the outbox, and in the socket's backlog. */
+  readonly #pacedBytes = { outbox: 0, backlog: 0 };
   #why: string | undefined;
   #confirmed = { bytes: 0, atMs: 0 };
 
@@ -87,6 +94,12 @@ export class SocketPort implements ClientPort {
     if (this.#outbox.push(Buffer.from(this.#packr.pack(message))) === 1) setImmediate(() => this.#flush());
   }
 
+  pace(post: () => void): void {
+    if (this.#why === undefined) this.#paced.add(post);
+    if (this.#paced.size > pacedMax) this.terminate('the far end does not take what it has asked for');
+    this.#postPaced();
+  }
+
   /** Closes after sending the messages already posted. */
   close(): void {
     if (this.#why !== undefined) return;
@@ -107,16 +120,37 @@ export class SocketPort implements ClientPort {
     this.#socket.unref();
   }
 
+  #postPaced(): void {
+    const bytes = this.#pacedBytes;
+    for (const post of this.#paced) {
+      if (bytes.outbox + bytes.backlog >= pacedBytesMax) return;
+      this.#paced.delete(post);
+      const at = this.#outbox.length;
+      post();
+      bytes.outbox += this.#outbox[at]?.length ?? 0;
+    }
+  }
+
   #flush(): void {
     const packed = this.#outbox;
     this.#outbox = [];
+    const paced = this.#pacedBytes.outbox;
+    this.#pacedBytes.outbox = 0;
+    this.#pacedBytes.backlog += paced;
+    const sent = (): void => {
+      this.#pacedBytes.backlog -= paced;
+      this.#postPaced();
+    };
     for (let from = 0, to = 0; from < packed.length; from = to) {
       // One iteration's messages may exceed the remote frame limit.
       for (let bytes = 0; to < packed.length && (to === from || bytes < frameBytes); to++) bytes += packed[to]!.length;
       const head = Buffer.alloc(5);
       head[0] = array32;
       head.writeUInt32BE(to - from, 1);
-      this.#connection.send(Buffer.concat([head, ...packed.slice(from, to)]));
+      this.#connection.send(
+        Buffer.concat([head, ...packed.slice(from, to)]),
+        paced > 0 && to === packed.length ? sent : undefined,
+      );
     }
     if (this.#connection.backlogBytes > this.#options.backlogBytesMax)
       this.#connection.terminate('the far end does not take what it has asked for');
@@ -134,6 +168,7 @@ export class SocketPort implements ClientPort {
 
   #closed(why: string): void {
     this.#why = why;
+    this.#paced.clear();
     this.#outbox = [];
     for (const listener of this.#listeners.close) listener(undefined);
   }

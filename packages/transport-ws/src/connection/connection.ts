@@ -66,9 +66,9 @@ export class Connection {
   }
 
   /** Never throws. A closing connection discards the data. */
-  send(data: Uint8Array): void {
+  send(data: Uint8Array, written?: () => void): void {
     if (!this.open) return;
-    this.#ws.send(data);
+    this.#ws.send(data, written);
   }
 
   /** Closes gracefully, after the queued data is sent. `terminate` closes immediately. */
