@@ -24,6 +24,8 @@ export interface AdmissionContext {
   readonly electionTimeoutMs: number;
   readonly clientNames: readonly string[];
   checkAddress(address: string): void;
+  /** The highest feature level that a member supports, if it has reported that lately. */
+  levelOf?(member: number): number | undefined;
 }
 
 /** How a join arrived: over a link, which the transport has authenticated, or as a request. */
@@ -64,7 +66,10 @@ export function admit(join: Join, route: JoinRoute, context: AdmissionContext): 
     return { refusal: `the cluster is at feature level ${featureLevel}, your build knows ${supports}` };
   const present = named.find((member) => member.incarnation === incarnation);
   if (present !== undefined) return readmit(present, founders);
-  if (!listed && featureLevel < featureLevels.membership) {
+  // A lost member holds the level, so its replacement cannot wait for it. All others must support unlisted members.
+  const levels = members.map((member) => (member.name === name ? supports : (context.levelOf?.(member.id) ?? 0)));
+  const mayReplace = named.length > 0 && Math.min(...levels) >= featureLevels.membership;
+  if (!listed && !mayReplace && featureLevel < featureLevels.membership) {
     const refusal = `a join needs feature level ${featureLevels.membership}, and the cluster is at ${featureLevel}`;
     return {
       refusal: `${refusal}: upgrade all members, remove featureLevelMax, and remove lost members`,

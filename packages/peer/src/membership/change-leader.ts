@@ -95,6 +95,7 @@ export class ChangeLeader {
       hasRequests: directory.sparse,
       sameList: directory.isSameList(join.names),
       checkAddress: (address) => host.checkAddress(address),
+      levelOf: (member) => host.levelOf?.(member),
     });
     if (admission !== undefined && 'edit' in admission && this.isSettled(status))
       this.#propose(admission.edit, status, members);

@@ -228,6 +228,21 @@ describe('below feature level 5', () => {
     await expect(peers.ready('d', listOf('abcde'))).rejects.toMatchObject({ code: 'ERR_REMOVED' });
   });
 
+  test('a lost member is replaced through cluster.join, once all others support the level', async () => {
+    await using peers = new Peers();
+    const held = await peers.ready('abcde', { ...listOf('abcde'), featureLevelMax: 4 });
+    await Promise.all(held.map((peer) => peer.close()));
+    const [a] = await peers.ready('abc', listOf('abcde'));
+    const e = await peers.open('e', { ...through('a'), dataDir: peers.dir('new'), advertise: 'memory://new' });
+    await until('the join waits', () =>
+      (e.status().problems ?? []).some(({ message }) => message.includes('feature level')),
+    );
+    await a!.members.remove('d');
+    await e.ready({ timeoutMs: 15_000 });
+    await untilRoster(a!, 'a b c e');
+    await until('the level rises', () => e.status().featureLevel > 4);
+  });
+
   test('no member is removed while a running one holds the level', async () => {
     await using peers = new Peers();
     const held = peers.ready('de', { ...listOf('abcde'), featureLevelMax: 4 });
