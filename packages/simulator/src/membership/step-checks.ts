@@ -10,6 +10,8 @@ import type { MembershipWorld } from './membership-world.js';
 const healthyTimeouts = 2;
 /** A leader must consider a member alive for this many election timeouts after its last response. */
 const aliveTimeouts = 0.5;
+/** A voter keeps its place against a new name for three election timeouts, less the leader's sampling error. */
+const displacedTimeouts = 2.5;
 
 /** One proposed change. */
 interface Step {
@@ -26,6 +28,8 @@ export class StepChecks {
   readonly #calls: CallLedger;
   readonly #contacts: LeaderContacts;
   readonly #timeoutMs: number;
+  /** The address at which each id was admitted. */
+  readonly #joinedAt = new Map<NodeId, string>();
 
   constructor(world: MembershipWorld, calls: CallLedger) {
     this.#world = world;
@@ -36,6 +40,9 @@ export class StepChecks {
       ...['member replaced under its name', 'unfinished join dropped', 'autopilot removed a voter'],
       ...['autopilot removed a learner', 'autopilot demoted a voter'],
     ]);
+    world.onConfiguration(({ members }) => {
+      for (const { id, url } of members) if (!this.#joinedAt.has(id)) this.#joinedAt.set(id, url);
+    });
     world.onProposal((leader, index, change) => this.#check(leader, index, change));
   }
 
@@ -88,12 +95,26 @@ export class StepChecks {
       const runs = world.running.has(world.holderOf(member.id)?.label ?? '');
       if (runs && silentMs < aliveTimeouts * this.#timeoutMs)
         this.#fail('eviction', step, `${member.name} is alive, and was silent for only ${Math.round(silentMs)} ms`);
+    } else if (voted && this.#isDisplaced(step, member)) {
+      world.counts.add('voter replaced at its address');
+      if (silentMs < displacedTimeouts * this.#timeoutMs)
+        this.#fail('eviction', step, `${member.name} was silent for only ${Math.round(silentMs)} ms`);
     } else if (member.joining === true && !voted) world.counts.add('unfinished join dropped');
     else {
       this.#checkAutopilot(step, member, voted ? 'removed a voter' : 'removed a learner');
       if (silentMs < (world.membership.autopilot?.deadAfterMs ?? 0) - this.#timeoutMs)
         this.#fail('autopilot', step, `${member.name} was silent for only ${Math.round(silentMs)} ms`);
     }
+  }
+
+  /** Whether the step promotes a newer, unlisted member that joined at the voter's address and is still there. */
+  #isDisplaced({ before, after }: Step, voter: Member): boolean {
+    return this.#world.confs.members.some((member) => {
+      const { id, url } = member;
+      const promoted = before.learners.includes(id) && after.voters.includes(id);
+      const tookAddress = url === voter.url && this.#joinedAt.get(id) === url && !this.#world.isListed(member);
+      return promoted && id > voter.id && tookAddress;
+    });
   }
 
   /** No call explains that a member loses its vote or its place. */
