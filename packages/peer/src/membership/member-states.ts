@@ -57,7 +57,7 @@ export class MemberTracker {
         caughtUp: leader || (healthy && recent && !receiving),
         silentMs: leader ? 0 : Math.min(this.#health.silentMs(id, nowMs), nowMs - snapshotAtMs),
         lag: leader ? 0 : Math.max(0, commit - match),
-        stalledMs: nowMs - atMs,
+        stalledMs: nowMs - Math.max(atMs, this.#health.resumedMs),
       };
     });
   }

@@ -152,16 +152,28 @@ describe('the leader', () => {
     expect(next(down(4000), { wanted: 'learner' })).toEqual({ write: [expect.objectContaining({ voter: false })] });
   });
 
-  test('counts snapshot progress as a sign of life', () => {
-    const snapshotBytes = new Map<number, number>();
+  /** The state of a learner that has not responded in 70 s of heartbeats, at a later time. */
+  function silentLearner(snapshotBytes = new Map<number, number>()): (nowMs: number) => unknown {
     const tracker = new MemberTracker(new MemberHealth(electionTimeoutMs), snapshotBytes, electionTimeoutMs);
     const progress = [{ id: 9, match: 0, state: 'snapshot', recentActive: false }];
     const status = { id: 1, role: 'leader', term: 2, commit: 50, progress, conf: { voters: [1], votersOutgoing: [] } };
     const at = (nowMs: number): unknown => tracker.states([joiner(9, 'd')], status as never, nowMs)[0];
-    at(0);
+    for (let nowMs = 0; nowMs < 70_000; nowMs += 500) at(nowMs);
+    return at;
+  }
+
+  test('counts snapshot progress as a sign of life', () => {
+    const snapshotBytes = new Map<number, number>();
+    const at = silentLearner(snapshotBytes);
     expect(at(70_000)).toMatchObject({ silentMs: 70_000, stalledMs: 70_000 });
     snapshotBytes.set(9, 4096);
-    expect(at(71_000)).toMatchObject({ silentMs: 0, stalledMs: 0, caughtUp: false });
+    expect(at(70_500)).toMatchObject({ silentMs: 0, stalledMs: 0, caughtUp: false });
+  });
+
+  test('does not count its own pause as the silence of a member', () => {
+    const at = silentLearner();
+    expect(at(200_000)).toMatchObject({ silentMs: 0, stalledMs: 0, healthy: false });
+    expect(at(200_500)).toMatchObject({ silentMs: 500, stalledMs: 500 });
   });
 
   test('keeps the removals when the member that stores them is removed', () => {
