@@ -127,7 +127,7 @@ export class MembershipManager {
    * Called on every heartbeat.
    *
    * A member that has applied its own removal keeps running. The others may not know yet that the removal is committed,
-   * and may need its vote and its log (etcd #10563). It stops once another member has applied the removal too.
+   * and may need its vote and its log (etcd #10563). It stops once a voter has applied the removal too.
    */
   tick(): void {
     const status = this.#host.status();
@@ -300,7 +300,7 @@ export class MembershipManager {
     this.#host.problem(error, { name, reason: 'other-list' });
   }
 
-  /** Looks for evidence of removal: a member that has applied at least as much and does not list this one. */
+  /** Looks for evidence of removal: a voter that has applied at least as much and does not list this one. */
   #onAnswer(message: Answer): void {
     const status = this.#host.status();
     if (message.state !== 'member' || message.uid === undefined || message.members === undefined) return;
@@ -308,6 +308,8 @@ export class MembershipManager {
     if (message.memberId !== undefined) this.levels.record(message.memberId, message.supports);
     // A member's id is the index of the entry that added it. A sender that has applied less cannot know it yet.
     if ((message.appliedIndex ?? 0) < Math.max(status.id, status.applied) || message.members.length === 0) return;
+    // A learner takes no part in elections, so the voters may still need this member to learn of the removal.
+    if (message.members.some((m) => m.id === message.memberId && !m.voter)) return;
     if (!message.members.some((m) => m.id === status.id)) this.#removalEvidence = message;
   }
 

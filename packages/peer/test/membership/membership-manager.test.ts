@@ -79,6 +79,12 @@ test('a member that has applied its own removal goes on until another one has ap
   expect(removals()).toBe(1);
 });
 
+test('a removed member keeps voting while only a learner knows of its removal', () => {
+  const { manager, removals } = managerOf({ applied: 60, conf: { ...nobody, voters: [2], learners: [1] } });
+  manager.onControl(1, iam({ members: [{ ...voter(1, 'a'), voter: false }, voter(2, 'b')], appliedIndex: 60 }));
+  expect(removals()).toBe(0);
+});
+
 test('a disk from before its name had another id begins anew; a member that was removed, or replaced while it ran, ends', () => {
   const told = (listed: readonly (readonly [number, string])[], leader = 0, level = 3): readonly [number, number] => {
     const { manager, removals, replaced } = managerOf({ leader }, [], level);
