@@ -39,7 +39,7 @@ const longestPauseMs = 500;
 const overloadedTries = 10;
 /** The most open watches and iterations. The rest of a connection's streams is kept for the session and the status. */
 const streamsMax = memberPortLimits.portStreams - 64;
-/** Errors about the member that served a stream, and errors about the cluster that only a watch waits out. */
+/** Errors about the member that served a stream, and errors about the cluster, which a stream waits out. */
 const unfitCodes = ['ERR_CORRUPT', 'ERR_STORAGE', 'ERR_NO_SPACE', 'ERR_FEATURE_LEVEL'];
 const outageCodes = ['ERR_NO_LEADER', 'ERR_TIMEOUT'];
 
@@ -74,7 +74,7 @@ export class RemoteEngine implements KvEngine {
     this.pool = new MemberPool(ports, options, this.#deadlines);
     this.management = new RemoteManagement((...call) => this.#read(...call), this.pool.history);
     const session = (this.#session = new RemoteSession(this.pool, ports, (ask) => this.#recall(ask)));
-    const leaderKnown = (): boolean => this.pool.news?.leader !== undefined;
+    const leaderKnown = (): boolean => this.pool.current !== undefined && this.pool.news?.leader !== undefined;
     const { requestTimeoutMs, patient } = options;
     this.#proposer = new Proposer({
       ...{ replica: session, clock, requestTimeoutMs, patient, leaderKnown, sentBytesMax },
@@ -135,7 +135,9 @@ export class RemoteEngine implements KvEngine {
       return this.#deadlines
         .race('an iterate', {}, timeoutMs, () => stream.next())
         .catch((error: unknown) => {
-          throw (isTimeout(error) ? this.pool.outage : undefined) ?? error;
+          if (!isTimeout(error) || (this.pool.current !== undefined && this.pool.news?.leader !== undefined))
+            throw error;
+          throw this.pool.outage ?? new CoterieError('ERR_NO_LEADER', { message: `no leader within ${timeoutMs} ms` });
         });
     };
     return { next: () => (begun ? stream.next() : first()), close: () => stream.close() };
@@ -145,7 +147,7 @@ export class RemoteEngine implements KvEngine {
     // A watch outlives any outage.
     const host = this.#hostOf(0);
     const iterate = (range: IterateRequest['range'], revision: number): EngineStream<RawEntry> =>
-      new ResumingIterate(host, { range, reverse: false, revision });
+      new ResumingIterate(host, { range, reverse: false, revision }).ofWatch();
     const open = (): EngineStream<RawBatch> => {
       const watch = new ResumingWatch(host, request).begin();
       return request.initial ? new InitialWatch(watch, request, iterate) : watch;
@@ -166,7 +168,9 @@ export class RemoteEngine implements KvEngine {
         if (asked || closed.signal.aborted) return undefined;
         asked = true;
         // All at once: a list of two members would have leases twice, or not at all.
-        const read = this.#read('leases', control, async (engine) => this.#noted(engine, all(engine.leases(request))));
+        const read = this.#read('leases', control, async (engine, { timeoutMs = 0 }) =>
+          this.#noted(engine, all(engine.leases({ timeoutMs }))),
+        );
         return read.catch((error: unknown) => {
           if (closed.signal.aborted) return undefined;
           throw error;
@@ -356,7 +360,7 @@ export class RemoteEngine implements KvEngine {
         const refusedMs = clock.now() - refusedSinceMs;
         // A member without capacity may refuse a new watch, as a peer does, but must not end one that moves to it.
         const full = error.code === 'ERR_OVERLOADED' && (established || refusals < overloadedTries);
-        const passes = full || unfitCodes.includes(error.code) || (timeoutMs === 0 && outageCodes.includes(error.code));
+        const passes = full || unfitCodes.includes(error.code) || outageCodes.includes(error.code);
         if (!passes || (timeoutMs > 0 && refusedMs >= timeoutMs)) throw error;
         return this.#pause(refusals, signal);
       },

@@ -207,6 +207,7 @@ export class RemoteSession implements SessionReplica, SessionLookup {
     switch (news.kind) {
       case 'state':
         this.#state = news;
+        this.refusedAt = news.revision ?? this.refusedAt;
         proposer.rebound();
         // What is open goes out at once, and does not wait for its next turn.
         proposer.leaderChanged();

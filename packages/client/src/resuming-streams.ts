@@ -127,6 +127,12 @@ export class ResumingIterate extends Resuming<RawEntry, IteratePage> {
     this.#request = request;
   }
 
+  /** Continues the initial state of a watch that is open already, so a member without capacity must not end it. */
+  ofWatch(): this {
+    this.established = true;
+    return this;
+  }
+
   protected open(engine: MemberEngine): EngineStream<IteratePage> {
     this.host.rebase(this.#request.revision);
     const stream = engine.iterate(this.#request);

@@ -328,11 +328,35 @@ describe('calls that get no answer', () => {
     expect(await Promise.all(calls.map(outcome))).not.toContain('pending');
   });
 
+  it('writes behind a full window all end in about one timeout, and name the outage', async () => {
+    const a = await gatedMember();
+    const client = await clientOf([a], (options) => connect({ ...options, requestTimeoutMs: 1_000 }));
+    await client.put('k', 'v');
+    for (const gate of [a.advertised, a.front]) gate.cut();
+    await sleep(100);
+    const puts = ['v'.repeat(300_000), 'v'].map((value) => client.put('k', value));
+    expect(await Promise.all([client.put('k', 'v', { timeoutMs: 100 }), ...puts].map(outcome))).toEqual(
+      Array(3).fill('ERR_NO_LEADER'),
+    );
+  });
+
+  it("an iteration and `leases` wait for as long as the client's timeout allows", async () => {
+    const { a, b } = await withLaggingLearner();
+    a.front.cut();
+    b.front.heal();
+    const client = await clientOf([b], (options) => connect({ ...options, requestTimeoutMs: 30_000 }));
+    const calls = Promise.all([client.iterate({ all: true }).next(), client.leases()]);
+    await Promise.race([calls, sleep(6_000)]);
+    for (const gate of [a.advertised, b.advertised]) gate.heal();
+    expect(await calls).toMatchObject([{ value: { key: 'k' } }, []]);
+  });
+
   it("the start of an iteration ends by the client's timeout", async () => {
     const { a, b } = await withLaggingLearner();
     a.front.cut();
     b.front.heal();
+    await eventually(() => expect(b.peer.status().leader).toBeUndefined());
     const client = await clientOf([b], (options) => connect({ ...options, requestTimeoutMs: 300 }));
-    expect(await outcome(client.iterate({ all: true }).next())).toBe('ERR_TIMEOUT');
+    expect(await outcome(client.iterate({ all: true }).next())).toBe('ERR_NO_LEADER');
   });
 });

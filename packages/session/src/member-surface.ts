@@ -61,6 +61,8 @@ export type SessionNews =
       readonly last: number;
       /** The latest outcomes, ending with that of `last`. */
       readonly outcomes: readonly KeptOutcome[];
+      /** As in `settled`, if any outcome is a refusal. */
+      readonly revision?: number;
     }
   | {
       readonly kind: 'opened';

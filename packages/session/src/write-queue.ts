@@ -266,11 +266,12 @@ export class WriteQueue {
           waiting.reject(refusal);
           continue;
         }
-        // An urgent request passes a full window, so it shows no progress for the writes that wait.
-        if (queue === this.#writes) this.#movedMs = now;
-        const left = limitMs === 0 ? 0 : Math.max(1, waiting.sinceMs + limitMs - now);
+        // Neither is progress: an urgent request passes a full window, and without a leader only timeouts free it.
+        const led = this.#options.leaderKnown?.() !== false;
+        if (queue === this.#writes && led) this.#movedMs = now;
+        const left = limitMs === 0 ? 0 : Math.max(1, this.#deadlineOf(waiting) - now);
         // A patient write has no `timeoutMs`, so its timeout also restarts in the proposer.
-        const result = take(request, patient ? { signal } : { signal, timeoutMs: left });
+        const result = take(request, patient && led ? { signal } : { signal, timeoutMs: left });
         waiting.resolve(result);
         result.then(this.#onSettled, this.#onSettled);
       }

@@ -158,6 +158,17 @@ describe('writes for which there is no room', () => {
     expect(said.slice(3)).toEqual(['d ERR_OVERLOADED not-applied']);
   });
 
+  test('a default timeout does not restart when a write moves up without a leader', async () => {
+    const { taken, said, way, write, pass } = setUp({ requestTimeoutMs: 100, patient: true, leaderKnown: () => false });
+    for (const key of ['a', 'b', 'c']) write(put(key));
+    await pass(60);
+    way.room = 1;
+    await pass(20);
+    expect(taken[1]!.control.timeoutMs).toBeLessThanOrEqual(40);
+    await pass(40);
+    expect(said).toEqual(['c ERR_NO_LEADER not-applied']);
+  });
+
   test('a default timeout does not restart for renewals that pass the write', async () => {
     const full = new CoterieError('ERR_OVERLOADED', { message: 'full', outcome: 'not-applied' });
     const whyRefuse = (request: WriteRequest) => (request.kind === 'put' ? full : undefined);

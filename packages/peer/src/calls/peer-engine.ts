@@ -92,7 +92,9 @@ export class PeerEngine implements Engine {
     const { stage } = this.#lifecycle;
     const uid = (stage.name === 'running' || stage.name === 'rebuilding' ? stage : stage.replica)?.identity.uid;
     if (uid === undefined) return null;
-    const { revision = 0, compactRevision = 0 } = stage.replica?.machine ?? {};
+    // A client may start a watch at this revision, so that of a partly copied store is withheld.
+    const joined = stage.replica !== undefined && this.#reads.hasJoined(stage.replica);
+    const { revision = 0, compactRevision = 0 } = joined ? stage.replica.machine : {};
     return { uid, revision, compactRevision, ...(this.#votersAreInMemory ? { inMemory: true } : {}) };
   }
 

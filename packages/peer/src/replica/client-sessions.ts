@@ -78,6 +78,8 @@ export class SessionSubscriber implements EngineStream<SessionNews> {
   }
 }
 
+const isRefusal = (outcome: KeptOutcome): boolean => typeof outcome === 'object' && outcome.kind === 'refused';
+
 interface Machine {
   readonly sessions: SessionLookup;
   readonly revision: number;
@@ -136,8 +138,7 @@ export class ClientSessions implements SessionListener {
 
   settled(session: number, sequence: number, outcome: KeptOutcome): void {
     const news = { kind: 'settled', session, sequence, outcome } as const;
-    const refused = typeof outcome === 'object' && outcome.kind === 'refused';
-    this.#bySession.get(session)?.tell(refused ? { ...news, revision: this.#replica.revision } : news);
+    this.#bySession.get(session)?.tell(isRefusal(outcome) ? { ...news, revision: this.#replica.revision } : news);
   }
 
   gap(session: number, expected: number, refused: number): void {
@@ -174,6 +175,7 @@ export class ClientSessions implements SessionListener {
       if (outcome === 'gone') break;
       outcomes.push(outcome);
     }
-    return { kind: 'state', session, last, outcomes: outcomes.reverse() };
+    const revision = outcomes.some(isRefusal) ? { revision: this.#replica.revision } : {};
+    return { kind: 'state', session, last, outcomes: outcomes.reverse(), ...revision };
   }
 }
