@@ -34,7 +34,7 @@ export class ClusterHistory {
     return this.#epoch;
   }
 
-  /** The newest revision of the current history that a member has reported; 0 if none has. */
+  /** The newest revision of the current history that the client knows of; 0 if none. */
   get revision(): number {
     return this.#revision;
   }
@@ -46,6 +46,11 @@ export class ClusterHistory {
 
   get compactRevision(): number {
     return this.#current?.compactRevision ?? 0;
+  }
+
+  /** Notes a revision of the current history that an answer has shown. */
+  saw(revision: number): void {
+    if (revision > this.#revision) this.#revision = revision;
   }
 
   /** Notes the revision in a member's report, unless it belongs to another history. */
@@ -94,19 +99,23 @@ export class ClusterHistory {
     this.#leaderlessSinceMs = searching ? (this.#leaderlessSinceMs ?? this.#clock.now()) : undefined;
   }
 
-  /** Follows the history of the member in use, and notifies the listeners if that replaces another one. */
-  adopt({ history, leader, featureLevel }: MemberNews): void {
+  /**
+   * Follows the history of the member in use, and notifies the listeners if that replaces another one.
+   *
+   * @param rolledBack it does so although it has the same uid
+   */
+  adopt({ history, leader, featureLevel }: MemberNews, rolledBack = false): void {
     this.searching(leader === undefined);
     if (history === undefined || history === null) return;
     const before = this.#current;
-    const same = before?.uid === history.uid;
+    const same = before?.uid === history.uid && !rolledBack;
     invariant(!this.#former.includes(history.uid), 'a client never returns to a history', { uid: history.uid });
     this.#current = history;
     this.#firstRevision ||= history.revision;
     this.#revision = Math.max(history.revision, same ? this.#revision : 0);
     this.#featureLevel = Math.max(featureLevel, same ? this.#featureLevel : 0);
     if (before === undefined || same) return;
-    this.#former = [...this.#former, before.uid].slice(-formerMax);
+    if (before.uid !== history.uid) this.#former = [...this.#former, before.uid].slice(-formerMax);
     this.#epoch++;
     for (const listener of this.#listeners) listener();
   }

@@ -3,11 +3,13 @@ import type { CallControl, EngineStream } from '@coterie/kv';
 import { type Deadlines, type MemberNews } from '@coterie/session';
 import { inRootContext } from '@coterie/system';
 import { AwaitedAnswers } from './awaited-answers.js';
+import { closedError } from './closed-error.js';
 import { ClusterHistory } from './cluster-history.js';
 import { firstNews, hasStopped } from './first-news.js';
 import { IdleRefresh } from './idle-refresh.js';
 import { MemberFinder } from './member-finder.js';
 import { ResponseTimeout } from './response-timeout.js';
+import { rolledBack } from './rollback-check.js';
 import type { ClientPorts, FoundMember, MemberLink } from './ports.js';
 import { tickMs, LivenessProbe } from './liveness-probe.js';
 
@@ -249,7 +251,7 @@ export class MemberPool {
   }
 
   /** Closes all connections first, so that no answer from the old history arrives afterwards. */
-  #changeHistory(news: MemberNews): void {
+  #changeHistory(news: MemberNews, sameUid = false): void {
     this.#link = undefined;
     for (const link of this.#open) link.close();
     this.#open.clear();
@@ -261,7 +263,7 @@ export class MemberPool {
     try {
       const why = this.#finder.whyUnusable(news);
       invariant(why === undefined, 'a client moves only to a successor of its cluster', { why });
-      this.history.adopt(news);
+      this.history.adopt(news, sameUid);
     } catch (error) {
       this.#ports.logger.error({ error: String(error) }, 'the client has stopped');
       this.close();
@@ -357,10 +359,7 @@ export class MemberPool {
     if (link === undefined) return;
     if (now >= this.#refreshAtMs) {
       this.#refreshAtMs = now + revisionRefreshMs;
-      firstNews(link, this.#ending.signal).then(
-        (news) => this.history.note(news),
-        () => undefined,
-      );
+      this.#refresh(link).catch(() => undefined);
     }
     if (!this.#used && now - this.#usedMs >= this.#options.idleTimeoutMs) {
       link.close();
@@ -372,6 +371,18 @@ export class MemberPool {
       this.#probe?.tick(this.#calls > 0);
       if (this.#probe?.silent === true && now >= this.#cooldownUntilMs) void this.#switchFromSilent(link, this.#probe);
     }
+  }
+
+  async #refresh(link: MemberLink): Promise<void> {
+    const news = await firstNews(link, this.#ending.signal);
+    if (this.#link === link) this.history.note(news);
+    const older = await rolledBack(this.history, link, news, this.#ending.signal);
+    if (older !== undefined) this.rolledBack(link, older);
+  }
+
+  /** Treats a cluster that has lost acknowledged writes as replaced. */
+  rolledBack(link: MemberLink, news = this.#news): void {
+    if (this.#link === link && news !== undefined) this.#changeHistory(news, true);
   }
 
   #stopTimer(): void {
@@ -434,8 +445,4 @@ export class MemberPool {
       .run<undefined>('a pause', { timeoutMs: ms, signal }, ms, () => undefined)
       .catch(() => undefined);
   }
-}
-
-export function closedError(): CoterieError {
-  return new CoterieError('ERR_CLOSED', { message: 'the client is closed' });
 }

@@ -22,10 +22,11 @@ import {
   type MemberEngine,
   type WriteQueueOptions,
 } from '@coterie/session';
+import { closedError } from './closed-error.js';
 import { replacedText } from './cluster-history.js';
 import { currentRevision } from './first-news.js';
 import { isHistoryBound } from './history-bound.js';
-import { closedError, MemberPool, type PoolOptions, type Use } from './member-pool.js';
+import { MemberPool, type PoolOptions, type Use } from './member-pool.js';
 import type { ClientPorts } from './ports.js';
 import { RemoteManagement } from './remote-management.js';
 import { RemoteSession, sentBytesMax } from './remote-session.js';
@@ -326,6 +327,7 @@ export class RemoteEngine implements KvEngine {
 
   #shown(revision: number): void {
     if (revision > this.#revision) this.#revision = revision;
+    if (this.pool.history.known) this.pool.history.saw(revision);
   }
 
   // ----------------------------------------------------------------------------------------------------------- streams

@@ -39,6 +39,8 @@ export class RemoteSession implements SessionReplica, SessionLookup {
   readonly #forbidden = new Map<number, CoterieError>();
   #proposer: (SessionListener & Pick<Proposer, 'nonce' | 'open' | 'session' | 'leaderChanged'>) | undefined;
   #state = none;
+  /** The last command that a member has reported as applied. */
+  #settled: { readonly session: number; readonly sequence: number } | undefined;
   /** The member that takes commands and tells of them. */
   #attached: MemberLink | undefined;
   #attaching: MemberLink | undefined;
@@ -82,6 +84,7 @@ export class RemoteSession implements SessionReplica, SessionLookup {
   forget(): void {
     this.#state = none;
     this.#forbidden.clear();
+    this.#settled = undefined;
     this.refusedAt = 0;
   }
 
@@ -191,6 +194,12 @@ export class RemoteSession implements SessionReplica, SessionLookup {
           this.#attaching = undefined;
           this.#attached = link;
         }
+        // A subscription begins with a linearizable read, so its state cannot lack a write that has settled.
+        const [state, settled] = [news[0], this.#settled];
+        if (state?.kind === 'state' && settled && state.session === settled.session && state.last < settled.sequence) {
+          this.#pool.rolledBack(link);
+          if (this.#pool.current !== link) return;
+        }
         for (const each of news) this.#tell(each);
       }
     } catch (error) {
@@ -207,6 +216,7 @@ export class RemoteSession implements SessionReplica, SessionLookup {
     switch (news.kind) {
       case 'state':
         this.#state = news;
+        if (news.session !== undefined) this.#settled = { session: news.session, sequence: news.last };
         this.refusedAt = news.revision ?? this.refusedAt;
         proposer.rebound();
         // What is open goes out at once, and does not wait for its next turn.
@@ -218,6 +228,7 @@ export class RemoteSession implements SessionReplica, SessionLookup {
         proposer.opened(news.nonce, news.session, news.full);
         return;
       case 'settled':
+        this.#settled = news;
         this.refusedAt = news.revision ?? this.refusedAt;
         proposer.settled(news.session, news.sequence, news.outcome);
         return;

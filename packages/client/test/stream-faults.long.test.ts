@@ -360,3 +360,34 @@ describe('calls that get no answer', () => {
     expect(await outcome(client.iterate({ all: true }).next())).toBe('ERR_NO_LEADER');
   });
 });
+
+it.each([
+  ['the revision is lower', 0],
+  ['others have written past the revision', 30],
+])(
+  'a client notices that all disks were put back to a copy, if %s',
+  async (_, others) => {
+    const a = await gatedMember();
+    const client = await clientOf([a]);
+    const copy = `${a.dataDir}-copy`;
+    await client.put('k', 'first');
+    await a.peer.close();
+    fs.cpSync(a.dataDir, copy, { recursive: true });
+    await a.reopen();
+    const seen = collect(client.watch('k'));
+    for (let n = 0; n < 10; n++) await (others > 0 ? client : a.peer).put('k', 'lost');
+    await eventually(() => expect(seen).toHaveLength(10));
+    for (const gate of [a.advertised, a.front]) gate.cut();
+    await a.peer.close();
+    fs.rmSync(a.dataDir, { recursive: true });
+    fs.renameSync(copy, a.dataDir);
+    await a.reopen();
+    for (let n = 0; n < others; n++) await a.peer.put('other', 'v');
+    a.front.heal();
+    await eventually(() => expect(seen.at(-1)).toMatch(/^ERR_(FUTURE_REVISION|COMPACTED)$/));
+    const fresh = collect(client.watch('k'));
+    await client.put('k', 'own');
+    await eventually(() => expect(fresh).toEqual(['own']));
+  },
+  60_000,
+);
