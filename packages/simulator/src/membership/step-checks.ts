@@ -90,6 +90,9 @@ export class StepChecks {
     if (this.#calls.isAsked(['remove', 'leave'], member)) return;
     const silentMs = this.#contacts.silentMs(step.leader, member.id);
     const hasSuccessor = world.confs.members.some(({ name, id }) => name === member.name && id > member.id);
+    // A record in the format of levels 1 to 4 cannot be marked as joining.
+    const isDuplicate =
+      member.rev === undefined && world.confs.members.some(({ name, id }) => name === member.name && id < member.id);
     if (hasSuccessor || (step.admits && !voted)) {
       world.counts.add('member replaced under its name');
       const runs = world.running.has(world.holderOf(member.id)?.label ?? '');
@@ -99,7 +102,7 @@ export class StepChecks {
       world.counts.add('voter replaced at its address');
       if (silentMs < displacedTimeouts * this.#timeoutMs)
         this.#fail('eviction', step, `${member.name} was silent for only ${Math.round(silentMs)} ms`);
-    } else if (member.joining === true && !voted) world.counts.add('unfinished join dropped');
+    } else if ((member.joining === true || isDuplicate) && !voted) world.counts.add('unfinished join dropped');
     else {
       this.#checkAutopilot(step, member, voted ? 'removed a voter' : 'removed a learner');
       if (silentMs < (world.membership.autopilot?.deadAfterMs ?? 0) - this.#timeoutMs)
