@@ -173,8 +173,11 @@ export class MembershipManager {
     const leader = members.find((member) => member.id === status.leader);
     const id = asker.type === 'who' && asker.uid === identity.uid ? asker.memberId : undefined;
     const missing = id !== undefined && !members.some((member) => member.id === id);
+    // Voters that have all moved cannot find each other, but each finds the members that have not.
+    const moved = leader === undefined ? directory.movedVoters((link) => this.#reached(link)) : [];
     return {
       ...this.#me(),
+      ...(moved.length === 0 ? {} : { moved }),
       type: 'iam',
       url: directory.url,
       memberId: status.id,

@@ -72,14 +72,21 @@ export class Reconnector {
    * @param caller set for a request, whose sender the transport has not matched with a link
    */
   observe(message: ControlMessage, caller?: TransportCaller): void {
-    const { directory, problems, transport } = this.#host;
+    const { directory } = this.#host;
     const identity = this.#host.identity();
     const { name, incarnation } = message;
     if (identity?.memberId === undefined || message.uid !== identity.uid || message.state !== 'member') return;
     if (caller !== undefined && !this.trusts(caller, message)) return;
     if (message.book !== undefined) directory.learn(message.book);
     const url = message.type === 'who' || message.type === 'iam' ? message.url : undefined;
-    if (url === undefined || directory.book === undefined) return;
+    if (url !== undefined) this.#hint(name, incarnation, url);
+    if (message.type === 'iam') for (const move of message.moved ?? []) this.#hint(...move);
+  }
+
+  /** Dials a member at a reported address, if the present one fails. */
+  #hint(name: string, incarnation: string, url: string): void {
+    const { directory, problems, transport } = this.#host;
+    if (directory.book === undefined) return;
     const link = directory.book.members.find((each) => each.incarnation === incarnation)?.link ?? 0;
     if (!addressFaults.has(problems.dialFaultOf(link))) return;
     if (whyBadUrl(url, (address) => transport.checkAddress(address)) === undefined)

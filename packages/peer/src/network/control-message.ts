@@ -51,6 +51,8 @@ export type ControlMessage = Sender &
         readonly appliedIndex?: number;
         readonly leader?: string;
         readonly leaderUrl?: string;
+        /** Without a leader: the voters that the sender reaches at another address than the recorded one. */
+        readonly moved?: readonly (readonly [name: string, incarnation: string, url: string])[];
         /** For an asking member that is not listed: whether it was removed on request, or may rejoin. */
         readonly fate?: readonly [memberId: number, fate: 'removed' | 'dropped'];
         /** The active feature level, as applied on the sender. */
@@ -232,6 +234,7 @@ function isMembership(m: Readonly<Record<string, unknown>>): boolean {
     [m['version'], m['link']].every(isOptionalNumber) &&
     [m['url'], m['leaderUrl'], m['zone']].every((text) => text === undefined || typeof text === 'string') &&
     (m['book'] === undefined || isAddressBook(m['book'])) &&
+    (m['moved'] === undefined || (Array.isArray(m['moved']) && m['moved'].every(isMove))) &&
     (m['fate'] === undefined || Array.isArray(m['fate'])) &&
     (m['type'] !== 'refused' || typeof m['reason'] === 'string') &&
     (m['type'] !== 'change' || (isNumber(m['nonce']) && isNumber(m['term']))) &&
@@ -264,4 +267,8 @@ function isMembers(value: unknown): boolean {
         typeof m.voter === 'boolean',
     )
   );
+}
+
+function isMove(value: unknown): boolean {
+  return Array.isArray(value) && value.length === 3 && value.every((text) => typeof text === 'string');
 }

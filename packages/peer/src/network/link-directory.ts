@@ -245,6 +245,14 @@ export class LinkDirectory {
     if (this.#hints.get(entry.link) !== past) this.#refresh();
   }
 
+  /** The voters that are reached at an address that they reported, instead of the configured one. */
+  movedVoters(reached: (link: NodeId) => boolean): (readonly [name: string, incarnation: string, url: string])[] {
+    return (this.#book?.members ?? []).flatMap(({ name, incarnation, link, voter }) => {
+      const url = this.#hints.get(link)?.url;
+      return voter && url !== undefined && reached(link) ? [[name, incarnation, url] as const] : [];
+    });
+  }
+
   /** Called on every heartbeat. */
   tick(): void {
     this.#ticks++;

@@ -1,0 +1,34 @@
+import { expect, test } from 'vitest';
+import { Reconnector, type ReconnectorHost } from '../../src/membership/reconnector.js';
+import { decodeControl, encodeControl, type ControlMessage } from '../../src/network/control-message.js';
+import { LinkDirectory } from '../../src/network/link-directory.js';
+import { linkIdOf } from '../../src/network/link-id.js';
+
+const members = ['a', 'b', 'c'].map((name, at) => {
+  const url = `ws://${name}`;
+  return { id: at + 10, name, url, incarnation: name, link: linkIdOf(name, url), voter: name !== 'c' };
+});
+
+function memberOf(name: string, fault: 'unreachable' | undefined) {
+  const { id: memberId, link } = members.find((member) => member.name === name)!;
+  const directory = new LinkDirectory(name, {});
+  directory.enter({ memberId, link, founders: [], book: { version: 21, members, retired: [] } });
+  const reconnector = new Reconnector({
+    ...{ directory, identity: () => ({ memberId, uid: 7 }), transport: { checkAddress: () => undefined } },
+    problems: { dialFaultOf: () => fault },
+  } as unknown as ReconnectorHost);
+  return { directory, reconnector };
+}
+
+test.each([
+  ['unreachable', 'ws://b-moved'],
+  [undefined, 'ws://b'],
+] as const)("a voter learns another one's new address from a learner, if the old one is %s", (fault, dialed) => {
+  const learner = memberOf('c', 'unreachable').directory;
+  learner.hint('b', 'b', 'ws://b-moved');
+  const sender = { name: 'c', incarnation: 'c', state: 'member', uid: 7, names: ['c'], url: 'ws://c' } as const;
+  const iam: ControlMessage = { ...sender, type: 'iam', moved: learner.movedVoters(() => true) };
+  const { directory, reconnector } = memberOf('a', fault);
+  reconnector.observe(decodeControl(encodeControl(iam))!);
+  expect(directory.linkNamed('b')?.address).toBe(dialed);
+});
