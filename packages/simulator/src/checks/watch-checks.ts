@@ -36,6 +36,10 @@ function checkStart(session: WatchSession, { writes }: ClientHistory, log: Chang
   if (start === undefined || request.fromRevision !== undefined) return;
   if (start < before.shown) report(`Starts: at ${start}, after its handle has shown ${before.shown}`);
   if (before.joining) return;
+  // A client that cannot read the state at the call any more starts from a later one, which includes its writes.
+  const passesCall = ({ kind, state, expected = 0 }: ClientHistory['writes'][number]): boolean =>
+    kind === 'compact' && state !== 'refused' && expected > before.shown && expected <= start;
+  if (request.initial && host.applied === undefined && writes.some(passesCall)) return;
   const next = writes.find((write, at) => at >= before.writes && write.member === host && madeAt(write, log) > 0);
   if (next !== undefined && madeAt(next, log) <= start)
     report(`Starts: at ${start}, and misses its handle's later write at ${madeAt(next, log)}`);
