@@ -50,6 +50,8 @@ interface MemberWorld {
 
 /** One run of one member's process, on the machine that outlives it. */
 export class SimMember implements ClientHost {
+  /** This process gave up its id. The `identity` check judges whether it had a reason. */
+  gaveUpId = false;
   readonly name: string;
   readonly machine: SimMachine;
   readonly engine: PeerEngine;

@@ -272,6 +272,7 @@ export class SimWorld {
     this.note(`${member.name} begins anew`);
     this.enrolled.delete(member.name);
     this.checks.beginsAnew(member);
+    member.gaveUpId = true;
     const old = member.machine.resetIdentity();
     this.counts.add(old ? 'member with an old disk began anew' : 'replaced member began anew');
     if (!old && this.oneHistory && this.#listed.has(id))

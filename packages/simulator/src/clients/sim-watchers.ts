@@ -253,6 +253,7 @@ export class SimWatchers {
 /** A peer's watches end when its own disk fails or it loses its membership. A remote client has no such excuse. */
 function isOwnFailure(host: ClientHost, error: CoterieError): boolean {
   if (!(host instanceof SimMember)) return false;
+  if (error.code === 'ERR_CORRUPT' && host.gaveUpId) return true;
   return host.machine.explains(error) || (error.code === 'ERR_REMOVED' && host.removed);
 }
 
