@@ -259,7 +259,7 @@ const state = [
     place: ['store/ordered/snapshot-fence', 'SnapshotFence.read'],
     broken: () => () => () => undefined,
     why: 'batches do not wait for old reads, so LevelDB may part two versions of a key (google/leveldb #320)',
-    seed: 5003,
+    seed: 299416118,
     world: practising([], { ...reading, checkpointBytes: 4 * kib, checkpointBatchBytes: 256 }),
   },
   {
@@ -272,7 +272,7 @@ const state = [
         return new CheckedCursor(range, unchecked, ...more);
       },
     why: 'a page of a range lacks the keys of a damaged block, and nobody says so (iterators of LevelDB)',
-    seed: 9011,
+    seed: 299416142,
     // Nobody else looks for damage.
     world: practising(['block'], {
       ...{ simulatedMs: 12_000, checkpointBytes: 4 * kib },

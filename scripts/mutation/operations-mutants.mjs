@@ -110,7 +110,7 @@ export const operationsMutants = [
         ),
     },
     why: 'a directory brings the log time of its old cluster into a restored one, where leases expire (release 0.3.0)',
-    seed: 2,
+    seed: 299416117,
     world: operating({ runbooks: ['restoreDuringRejoin'], autopilot: true, ttlMs: 2000 }),
   },
   {
@@ -122,7 +122,7 @@ export const operationsMutants = [
         return follow.call(this, proposer);
       },
     why: 'resends wait for a send window that their lost originals fill, so the client never writes again (release 0.3.0)',
-    seed: 1,
+    seed: 3,
     world: operating({ runbooks: ['backup'], burst: true }),
   },
 ];

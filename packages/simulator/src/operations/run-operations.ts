@@ -108,6 +108,9 @@ class Schedule {
   /** The leader hangs and then dies, while the writes that a follower forwarded to it fill a client's send window. */
   async #burst(): Promise<void> {
     const world = this.#world;
+    // A client's window starts small, and only grows while it is used.
+    this.#steps.pending = 'the first large writes';
+    await this.#applications.get(confined)!.burst();
     const { leader } = world;
     if (leader === undefined) return;
     leader.process.pause('leap');
