@@ -303,7 +303,7 @@ export class MembershipManager {
     this.#host.problem(error, { name, reason: 'other-list' });
   }
 
-  /** Looks for evidence of removal: a voter that has applied at least as much and does not list this one. */
+  /** Looks for evidence of removal: a member that has applied at least as much and does not list this one. */
   #onAnswer(message: Answer): void {
     const status = this.#host.status();
     if (message.state !== 'member' || message.uid === undefined || message.members === undefined) return;
@@ -311,8 +311,9 @@ export class MembershipManager {
     if (message.memberId !== undefined) this.levels.record(message.memberId, message.supports);
     // A member's id is the index of the entry that added it. A sender that has applied less cannot know it yet.
     if ((message.appliedIndex ?? 0) < Math.max(status.id, status.applied) || message.members.length === 0) return;
-    // A learner takes no part in elections, so the voters may still need this member to learn of the removal.
-    if (message.members.some((m) => m.id === message.memberId && !m.voter)) return;
+    // A learner takes no part in elections, so the voters may still need this member's vote, unless it has none.
+    const mayVote = status.conf.voters.length > 0 && !status.conf.learners.includes(status.id);
+    if (mayVote && message.members.some((m) => m.id === message.memberId && !m.voter)) return;
     if (!message.members.some((m) => m.id === status.id)) this.#removalEvidence = message;
   }
 

@@ -85,6 +85,12 @@ test('a removed member keeps voting while only a learner knows of its removal', 
   expect(removals()).toBe(0);
 });
 
+test("a learner takes another learner's word that it was dropped", () => {
+  const { manager, removals } = managerOf({ applied: 58, conf: { ...nobody, voters: [2], learners: [1, 57] } });
+  manager.onControl(1, iam({ members: [{ ...voter(1, 'a'), voter: false }, voter(2, 'b')], appliedIndex: 60 }));
+  expect(removals()).toBe(1);
+});
+
 test('a disk from before its name had another id begins anew; a member that was removed, or replaced while it ran, ends', () => {
   const told = (listed: readonly (readonly [number, string])[], leader = 0, level = 3): readonly [number, number] => {
     const { manager, removals, replaced } = managerOf({ leader }, [], level);
