@@ -203,8 +203,9 @@ export class Joiner {
     if (answers.some((answer) => answer?.leader !== undefined)) return;
     // A member of another cluster was restored or recovered, and admits this peer once it leads.
     if (answers.some((answer) => answer?.state === 'member' && answer.uid !== member.uid)) return;
+    // A founder that has not heard of the bootstrap is no member yet, but its disk is there.
     const intact = (name: string, incarnation: string): boolean =>
-      answers.some((a) => a?.name === name && a.incarnation === incarnation && a.state === 'member');
+      answers.some((a) => a?.name === name && a.incarnation === incarnation);
     const lost = voters.filter((v) => !intact(v.name, v.incarnation)).map((v) => v.name);
     if (voters.length - lost.length > voters.length / 2) return;
     this.#problem(

@@ -157,6 +157,11 @@ describe('joining', () => {
     expect(problemsWith({ members: now, appliedIndex: 1, uid: 8 }, { members: before, appliedIndex: 5 })).toEqual([]);
   });
 
+  test('counts the disk of a founder that has yet to hear of the bootstrap', () => {
+    const members = [member(1, 'a', 'a0'), member(2, 'b', 'b1'), member(3, 'c', 'c0')];
+    expect(problemsWith({ members, appliedIndex: 5 }, { state: 'promised' })).toEqual([]);
+  });
+
   test('does not take a quorum for lost that has a leader', () => {
     const behind = { members: before, appliedIndex: 5 };
     expect(problemsWith(behind, behind).join()).toContain('lost its quorum');
