@@ -69,7 +69,7 @@ export interface LeaseHandle {
 
 /** What is done to leases. All of it goes through the log, so that deadlines are state (see `LeaseTable`). */
 export type LeaseRequest =
-  /** `id` 0: one is picked. `urgent`, here and below, is not stored: see {@link isUrgent}. */
+  /** `id` 0: one is picked. `urgent`, here and below, is not stored: it lets the request pass waiting writes. */
   | { readonly kind: 'grantLease'; readonly id: number; readonly ttlMs: number; readonly urgent?: boolean }
   /** `generation` 0: whichever lease has the id. `within`: refused if it has a key outside these ranges. */
   | {
