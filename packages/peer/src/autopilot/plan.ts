@@ -26,6 +26,11 @@ function* steps(members: readonly Observed[], settings: AutopilotSettings): Gene
   const unlisted = voters.filter(({ listed }) => listed !== true);
   const candidates = members.filter(isCandidate);
   const next = bestCandidate(candidates, voters);
+  // A standby member is kept for the voter that does not respond. With any other vote, it would be ready too early.
+  const free = bestCandidate(
+    candidates.filter((member) => member.standby !== true),
+    voters,
+  );
   // Growth counts responding members, and shrinking all but dead ones, so a restart of one in seven changes nothing.
   const least = wantedVoters(members.filter(stays).length, settings);
   const most = wantedVoters(members.filter(({ condition }) => condition !== 'dead').length, settings);
@@ -35,7 +40,8 @@ function* steps(members: readonly Observed[], settings: AutopilotSettings): Gene
   const going = unlisted.filter(({ condition, closing }) => closing || condition === 'dead');
   for (const { id, condition } of going.toSorted((a, b) => urgency(a) - urgency(b))) {
     const retire: Step = condition === 'dead' ? { reason: 'dead', remove: [id] } : { reason: 'closing', demote: [id] };
-    if (next !== undefined && voters.length <= most) yield { ...retire, promote: [next.id] };
+    const taker = condition === 'dead' || condition === 'silent' ? next : free;
+    if (taker !== undefined && voters.length <= most) yield { ...retire, promote: [taker.id] };
     else if (voters.length > settings.minVoters) yield retire;
   }
   // An operator who replaces machines takes the next one down once the new member is ready, long before `deadAfterMs`.
@@ -49,10 +55,6 @@ function* steps(members: readonly Observed[], settings: AutopilotSettings): Gene
     yield { reason: 'silent', promote: [successor.id], demote: [absent.id] };
   const listed = candidates.find((member) => member.listed);
   if (listed !== undefined) yield { reason: 'listed', promote: [listed.id] };
-  const free = bestCandidate(
-    candidates.filter((member) => member.standby !== true),
-    voters,
-  );
   if (free !== undefined && voters.length < least) yield { reason: 'too few voters', promote: [free.id] };
 
   const dead = members.filter(isDeadLearner);

@@ -130,3 +130,14 @@ test('in any cluster, the steps keep every rule and come to an end', () => {
   });
   fc.assert(property, { numRuns: 1000 });
 });
+
+test('a member that stands by for a silent voter does not take the vote of a closing one', () => {
+  const voter = { voter: true, leader: false, condition: 'stable', closing: false, caughtUp: true } as const;
+  const members = [
+    { ...voter, id: 1, closing: true },
+    { ...voter, id: 2, condition: 'silent', caughtUp: false },
+    { ...voter, id: 3, leader: true },
+    { ...voter, id: 4, voter: false, joining: true, standby: true },
+  ] as const;
+  expect(plan(members, { voters: undefined, minVoters: 3, deadAfterMs: 30_000 })).toBeUndefined();
+});
