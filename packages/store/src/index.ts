@@ -38,6 +38,7 @@ export type {
   KeyEvent,
   KeyRecord,
   KeyedRecord,
+  KeyVersion,
   RevisionEvents,
   StoreState,
   StoreView,

@@ -1,20 +1,28 @@
-import { CoterieError, invariant } from '@coterie/errors';
+import { invariant, type CoterieError } from '@coterie/errors';
 import type { BinaryKey, KeyRange } from '@coterie/kv/commands';
 import type { SnapshotMeta, SnapshotSink } from '@coterie/raft';
 import { storageError } from '@coterie/wal';
-import { completion, nextTurn } from './completion.js';
+import { completion } from './completion.js';
 import type { FileWalk } from './ordered/ordered-store.js';
 import { readChanges, type ChangesRead } from './read/change-reads.js';
 import { contentHash, type ContentHash } from './read/content-hash.js';
-import { PastView, Undo } from './read/past-view.js';
 import { SnapshotExports } from './snapshot/exports.js';
 import { SnapshotImport } from './snapshot/snapshot-import.js';
 import type { StoreDirectory } from './store-directory.js';
-import { closedError, compactedError } from './store-errors.js';
+import { closedError } from './store-errors.js';
 import { StoreInstance, type InstanceFiles, type StorePorts } from './store-instance.js';
 import type { StoreCounters } from './store-statistics.js';
 import type { Store, StoreHost } from './store.js';
-import type { KeyedRecord, KeyRecord, RevisionEvents, StoreState, StoreView, Wanted } from './types.js';
+import type {
+  KeyedRecord,
+  KeyRecord,
+  PageSize,
+  RevisionEvents,
+  StoreState,
+  StoreView,
+  VersionPage,
+  Wanted,
+} from './types.js';
 
 /** The share of `recentBytes` that an idle store keeps. Watches have seen the rest, and the history files have it. */
 const idleRecentShare = 1 / 4;
@@ -201,31 +209,13 @@ export class LevelStore implements Store {
   }
 
   async viewAt(revision: number): Promise<StoreView> {
-    const instance = this.#current;
-    const { limits, defer } = this.#ports;
-    const later = this.view();
-    if (revision === later.revision) return later;
-    try {
-      if (revision > later.revision) {
-        const message = `revision ${revision} has not been applied here; the newest is ${later.revision}`;
-        throw new CoterieError('ERR_FUTURE_REVISION', { message, revision: later.revision });
-      }
-      const undo = new Undo(limits.undoBytes);
-      for (let from = revision + 1; from <= later.revision;) {
-        const [changes, next] = await completion<[readonly RevisionEvents[], number]>((done) => {
-          readChanges(instance, from, limits.sliceBytes, (error, ...result) => done(error, result));
-        });
-        undo.take(changes.filter((change) => change.revision <= later.revision));
-        await nextTurn(defer);
-        from = next;
-      }
-      // Checked last: a compaction during the reads may have removed some of the changes.
-      if (revision < instance.compactRevision) throw compactedError(revision, instance.compactRevision);
-      return new PastView(revision, later, undo, defer);
-    } catch (error) {
-      await later.close();
-      throw error;
-    }
+    this.#checkOpen();
+    return this.#current.past.view(revision);
+  }
+
+  async versions(key: BinaryKey, through: number, size: PageSize): Promise<VersionPage> {
+    this.#checkOpen();
+    return this.#current.past.versions(key, through, size);
   }
 
   get recentFrom(): number {

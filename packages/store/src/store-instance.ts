@@ -17,6 +17,7 @@ import { RecentChanges } from './memory/recent-changes.js';
 import { RecordCache } from './memory/record-cache.js';
 import { ValueSlabs } from './memory/value-slabs.js';
 import type { OrderedStore, OrderedStores } from './ordered/ordered-store.js';
+import { PastReads } from './read/past-reads.js';
 import { PointReads } from './read/point-reads.js';
 import { Prefetch } from './read/prefetch.js';
 import { Views } from './read/views.js';
@@ -62,6 +63,7 @@ export class StoreInstance {
   readonly prefetch: Prefetch;
   readonly reads: PointReads;
   readonly views: Views;
+  readonly past: PastReads;
   readonly recent: RecentChanges;
   readonly history: History;
   readonly backlog: Backlog;
@@ -110,6 +112,7 @@ export class StoreInstance {
     this.recent = new RecentChanges(checkpoint.state.revision, limits);
     this.history = new History(background, directory, checkpoint.history, limits, this.fail);
     this.views = new Views(this.layers, this.reads, limits, defer);
+    this.past = new PastReads(this, limits, defer);
     this.#capacity = new DiskCapacity(background, directory);
     const { history, recent, fail } = this;
     this.#early = new EarlyHistory({ history, recent, store, capacity: this.#capacity, limits, fail });
@@ -212,6 +215,7 @@ export class StoreInstance {
         continue;
       }
       this.#deletions.delete(waiter);
+      this.past.endBefore(waiter.revision);
       this.history.swept(() => waiter.done(undefined));
     }
     if (needsCheckpoint && this.postponed === undefined) this.startCheckpoint();
@@ -257,6 +261,7 @@ export class StoreInstance {
     this.layers.dropFrozen(this.#nextCheckpointImage());
     this.recent.trim(state.revision, limits.recentBytes);
     this.history.publish(written.history);
+    this.past.checkpointed();
     this.#early.resume();
     this.compactedBytes = this.history.compactedBytes(this.compactRevision);
     this.views.retired(frozen);

@@ -31,9 +31,12 @@ export interface StoreLimits {
   readonly segmentBytes: number;
   /** Open views; default 10,000, beyond it ERR_OVERLOADED. */
   readonly views: number;
-  /** Bytes of memory that old views may hold back, beyond which the oldest end with ERR_OVERLOADED; default 256 MiB. */
+  /**
+   * Bytes of memory that old views may hold back, beyond which the oldest end with ERR_OVERLOADED; default 256 MiB.
+   * Views of compacted revisions may keep as many bytes of files, and end with ERR_COMPACTED beyond that.
+   */
   readonly viewBytes: number;
-  /** Bytes of undone changes that one view of the past holds; default 64 MiB, beyond it ERR_TOO_LARGE. */
+  /** Bytes of indexes and cached records for reads of earlier revisions; default 64 MiB. Beyond it they are slower. */
   readonly undoBytes: number;
   /** Reads that wait for the disk; default 100,000, beyond it ERR_OVERLOADED. */
   readonly pendingReads: number;

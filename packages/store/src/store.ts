@@ -3,7 +3,8 @@ import type { SnapshotMeta, SnapshotSink, SnapshotSource } from '@coterie/raft';
 import type { FileWalk } from './ordered/ordered-store.js';
 import type { StoreStatistics } from './store-statistics.js';
 import type { BinaryKey, KeyRange } from '@coterie/kv/commands';
-import type { FrozenState, KeyedRecord, KeyRecord, RevisionEvents, StoreState, StoreView, Wanted } from './types.js';
+import type { FrozenState, KeyedRecord, KeyRecord, PageSize, RevisionEvents, StoreState } from './types.js';
+import type { StoreView, VersionPage, Wanted } from './types.js';
 
 /** The state machine's callbacks. */
 export interface StoreHost {
@@ -109,11 +110,18 @@ export interface Store {
   /** The state at this moment, pinned. */
   view(): StoreView;
   /**
-   * The state at an earlier revision, from history. The caller has checked compaction.
+   * The state at an earlier revision, pinned. It outlives a compaction, unless that must free the view's files.
    *
-   * @throws CoterieError ERR_COMPACTED
+   * @throws CoterieError ERR_COMPACTED, ERR_FUTURE_REVISION
    */
   viewAt(revision: number): Promise<StoreView>;
+  /**
+   * The retained versions and deletions of a key, from revision `through` backward. The oldest is the one that was
+   * current at the compact revision.
+   *
+   * @throws CoterieError as `viewAt`
+   */
+  versions?(key: BinaryKey, through: number, size: PageSize): Promise<VersionPage>;
   /** Changes from this revision on are in memory, so that `changes` needs no file for them. */
   readonly recentFrom: number;
   /**

@@ -97,5 +97,20 @@ export interface StoreView {
    * @throws CoterieError ERR_CORRUPT when a record fails its checksum
    */
   scan(what: ViewRange & PageSize): AsyncIterableIterator<readonly KeyedRecord[]>;
+  /** Counts keys, if that costs less than a scan. */
+  count?(range: KeyRange): Promise<number>;
   close(): Promise<void>;
+}
+
+/** A put of a key, or without `record` its deletion. */
+export interface KeyVersion {
+  readonly revision: number;
+  readonly record?: KeyRecord;
+  readonly reason?: DeleteReason;
+}
+
+/** Versions of one key, newest first. If there may be older ones, `next` is the revision to continue from. */
+export interface VersionPage {
+  readonly versions: readonly KeyVersion[];
+  readonly next?: number;
 }

@@ -104,12 +104,11 @@ describe('physical deletion', () => {
     expect(gone).toBe(true);
   });
 
-  test('waits for a read that holds files, which then is whole', async () => {
+  test('ends the views of compacted revisions, and waits for their pending reads', async () => {
     const prepared = await Compacted.prepare(3);
     const { world, writer } = prepared;
-    // Read back at the old revision, which is pinned before the compaction is applied.
-    const past = writer.store.viewAt(4);
-    await Promise.resolve();
+    const past = (await writer.store.viewAt(4)).get('no such key');
+    await settled();
     const held = world.schedule.take();
     expect(held.length).toBeGreaterThan(0);
     prepared.compact(30);

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { initialState } from '../src/checkpoint/checkpoint-record.js';
 import { completion } from '../src/completion.js';
 import type { BinaryKey, KeyRange } from '@coterie/kv/commands';
-import type { KeyedRecord, RevisionEvents, StoreView } from '../src/types.js';
+import type { KeyedRecord, KeyVersion, RevisionEvents, StoreView, VersionPage } from '../src/types.js';
 import { World, Writer } from './fixture.js';
 import { NaiveModel, show, showChanges, showRecord } from './naive-model.js';
 
@@ -37,7 +37,7 @@ class Life {
   readonly model = new NaiveModel(initialState.revision);
   /** What the log holds: entry i has index i + 1. */
   readonly log: Entry[] = [];
-  readonly counts = { checkpoints: 0, crashes: 0, pastViews: 0, fileReads: 0, scans: 0 };
+  readonly counts = { checkpoints: 0, crashes: 0, pastViews: 0, fileReads: 0, scans: 0, versions: 0 };
   writer!: Writer;
   logDurable = 0;
   #tasks = new Set<Promise<void>>();
@@ -79,6 +79,7 @@ class Life {
       this.#write({
         compact: this.writer.compactRevision + this.#n(this.model.revision - this.writer.compactRevision + 1),
       });
+    else if (choice >= 97) this.#task((alive) => this.#readVersions(alive));
     else if (choice < 87) await this.#restart();
     for (let more = this.#n(12); more > 0 && this.world.schedule.step(); more--) await Promise.resolve();
   }
@@ -94,6 +95,10 @@ class Life {
   #range(): KeyRange {
     const start = this.#n(4) === 0 ? '' : this.#key();
     return this.#n(3) === 0 ? { start } : { start, end: this.#key() };
+  }
+
+  #pageSize() {
+    return { pageBytes: 1 + this.#n(900), pageRecords: this.#n(2) === 0 ? undefined : 1 + this.#n(4) };
   }
 
   #entry(): Entry {
@@ -167,8 +172,9 @@ class Life {
     const range = this.#range();
     const reverse = this.#n(2) === 0;
     const found: KeyedRecord[] = [];
-    for await (const page of view.scan({ range, reverse, pageBytes: 1 + this.#n(900) })) found.push(...page);
+    for await (const page of view.scan({ range, reverse, ...this.#pageSize() })) found.push(...page);
     expect(show(found)).toEqual(show(this.model.range(view.revision, range, reverse)));
+    if (view.count !== undefined) expect(await view.count(range)).toBe(found.length);
     await view.close();
   }
 
@@ -186,6 +192,32 @@ class Life {
     } catch (error) {
       if (!(isCompacted(error) && this.writer.compactRevision > revision)) throw error;
     }
+  }
+
+  async #readVersions(alive: () => boolean): Promise<void> {
+    const { compactRevision, store } = this.writer;
+    const key = this.#key();
+    const all = this.model.log.flatMap(({ revision, events }) =>
+      events.filter((event) => event.key === key).map(({ after }) => ({ revision, record: after })),
+    );
+    const oldest = all.findLast(({ revision }) => revision <= compactRevision);
+    const retained = all.filter((each) => each.revision > compactRevision || (each === oldest && each.record));
+    const found: KeyVersion[] = [];
+    try {
+      for (let next: number | undefined = this.model.revision; next !== undefined && alive();) {
+        const page: VersionPage = await store.versions!(key, next, this.#pageSize());
+        found.push(...page.versions);
+        next = page.next;
+      }
+    } catch (error) {
+      if (!isCompacted(error)) throw error;
+    }
+    const shown = (versions: readonly { revision: number; record?: KeyVersion['record'] }[]) =>
+      versions.map(({ revision, record }) => `${revision} ${showRecord(record)}`);
+    // A compaction between two pages shortens the history.
+    const length = this.writer.compactRevision === compactRevision ? Infinity : found.length;
+    expect(shown(found)).toEqual(shown(retained.reverse().slice(0, length)));
+    this.counts.versions += found.length;
   }
 
   async #readChanges(alive: () => boolean): Promise<void> {
@@ -277,7 +309,7 @@ function isCompacted(error: unknown): boolean {
 }
 
 test('a store is its model, whatever is written, read, checkpointed, compacted, crashed and reopened', async () => {
-  const totals = { checkpoints: 0, crashes: 0, pastViews: 0, fileReads: 0, scans: 0 };
+  const totals = { checkpoints: 0, crashes: 0, pastViews: 0, fileReads: 0, scans: 0, versions: 0 };
   for (let seed = 1; seed <= seeds; seed++) {
     const life = new Life(seed);
     try {

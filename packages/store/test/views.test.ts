@@ -86,16 +86,12 @@ test('the oldest views end when what they hold back is too much, the younger go 
 
 test('a view of the past says what it cannot show', async () => {
   const world = new World(5);
-  const writer = new Writer(await world.open({ ...tinyLimits, undoBytes: 2_000 }));
+  const writer = new Writer(await world.open());
   for (let at = 0; at < 30; at++) writer.apply([[`key-${at}`, bytes('value')]]);
   const { revision } = writer;
   await expect(world.schedule.until(writer.store.viewAt(revision + 1))).rejects.toMatchObject({
     code: 'ERR_FUTURE_REVISION',
     revision,
-  });
-  await expect(world.schedule.until(writer.store.viewAt(2))).rejects.toMatchObject({
-    code: 'ERR_TOO_LARGE',
-    limit: 2_000,
   });
   writer.compact(revision - 3);
   await expect(world.schedule.until(writer.store.viewAt(revision - 4))).rejects.toMatchObject({

@@ -215,6 +215,7 @@ function checkRevision(revision: number, current: number, compactRevision: numbe
 }
 
 async function count(view: StoreView, range: KeyRange): Promise<RawRange> {
+  if (view.count !== undefined) return { entries: [], more: false, count: await view.count(range) };
   let total = 0;
   for await (const page of view.scan({ range, reverse: false, pageBytes })) total += page.length;
   return { entries: [], more: false, count: total };

@@ -4,6 +4,8 @@ import type { KeyEvent, RevisionEvents } from '../types.js';
 /** A frame holds one key and two values at the most, so a longer one is damage and not a reason to ask for memory. */
 const frameBytesMax = 64 * 1024 * 1024;
 
+type FrameVisitor = (bytes: Uint8Array, at: number, frame: EventFrame) => void;
+
 /**
  * Puts revisions together from the bytes of event frames as they come, and checks that no event is missing inside a
  * revision and no revision among those that are asked for. (What is compacted may never have been written.)
@@ -14,6 +16,7 @@ export class ChangeAssembler {
   bytes = 0;
   readonly #from: number;
   readonly #compacted: number;
+  readonly #visit: FrameVisitor | undefined;
   #pending: KeyEvent[] = [];
   #expectSub = 0;
   #revision = 0;
@@ -21,8 +24,10 @@ export class ChangeAssembler {
   /**
    * @param from earlier revisions are skipped. With 0, all are taken and only need to increase
    * @param compacted revisions up to this one may be missing, because a recovery has jumped over them
+   * @param visit receives each checked frame, and `changes` stays empty
    */
-  constructor(from: number, compacted = 0) {
+  constructor(from: number, compacted = 0, visit?: FrameVisitor) {
+    this.#visit = visit;
     this.#compacted = compacted;
     this.#from = from;
   }
@@ -51,7 +56,9 @@ export class ChangeAssembler {
       }
       this.#revision = frame.revision;
       this.#expectSub = frame.last ? 0 : frame.sub + 1;
-      if (frame.revision >= this.#from) {
+      if (this.#visit !== undefined) {
+        this.#visit(bytes, at, frame);
+      } else if (frame.revision >= this.#from) {
         this.#pending.push(readEvent(bytes, at));
         this.bytes += frame.bytes;
         if (frame.last) this.#close();

@@ -160,6 +160,26 @@ export function readEvent(bytes: Uint8Array, at: number): KeyEvent {
   return reason === undefined ? { key, after, before } : { key, after, before, reason };
 }
 
+/** An overwrite or a delete, without its values. */
+export interface Replacement {
+  readonly key: string;
+  /** When the replaced record's key was created. */
+  readonly createRevision: number;
+  readonly deleted: boolean;
+}
+
+/** Reads a frame that {@link peekFrame} has accepted. Undefined if it creates its key. */
+export function readReplacement(bytes: Uint8Array, at: number): Replacement | undefined {
+  const buffer = Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+  const flags = buffer.readUInt32LE(at + 8);
+  if ((flags & hasBefore) === 0) return undefined;
+  const deleted = (flags & hasAfter) === 0;
+  const beforeAt = at + frameHeadBytes + (deleted ? 0 : recordHeadBytes);
+  const keyAt = beforeAt + recordHeadBytes;
+  const key = buffer.toString('latin1', keyAt, keyAt + buffer.readUInt32LE(at + 24));
+  return { key, createRevision: buffer.readDoubleLE(beforeAt), deleted };
+}
+
 function reasonFlag({ reason }: KeyEvent): number {
   return reason === 'expired' ? isExpired : reason === 'revoked' ? isRevoked : 0;
 }

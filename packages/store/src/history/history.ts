@@ -2,7 +2,6 @@ import { CoterieError } from '@coterie/errors';
 import { isBusy } from '@coterie/system';
 import {
   type BackgroundFiles,
-  type FileHandle,
   type FileSystem,
   isOutOfDescriptors,
   isOutOfSpace,
@@ -12,14 +11,13 @@ import {
   storageError,
   systemErrorCode,
 } from '@coterie/wal';
-import { completion } from '../completion.js';
 import type { StoreLimits } from '../store-limits.js';
 import type { RevisionEvents } from '../types.js';
 import { ChangeAssembler } from './change-assembler.js';
 import type { RunPart } from './change-run.js';
-import { corruptHistory } from './event-codec.js';
 import { segmentName, segmentOrdinal, type HistoryManifest, type HistorySegment } from './manifest.js';
 import { HistoryWriter } from './history-writer.js';
+import { SegmentFiles } from './segment-files.js';
 
 /** How many file positions are remembered for sequential readers. */
 const hints = 256;
@@ -37,12 +35,11 @@ interface Place {
  */
 export class History {
   readonly #files: BackgroundFiles;
-  readonly #directory: string;
-  readonly #sliceBytes: number;
+  readonly #segmentFiles: SegmentFiles;
   readonly #writer: HistoryWriter;
   readonly #failed: (error: Error) => void;
   readonly #places = new Map<number, Place>();
-  readonly #holders = new Set<HistoryManifest>();
+  readonly #holders = new Set<Pick<HistoryManifest, 'segments'>>();
   readonly #unreferenced = new Set<number>();
   /** Unreferenced files that another program had open. The next checkpoint tries again. */
   readonly #busy = new Set<number>();
@@ -63,8 +60,7 @@ export class History {
     failed: (error: Error) => void,
   ) {
     this.#files = files;
-    this.#directory = directory;
-    this.#sliceBytes = limits.sliceBytes;
+    this.#segmentFiles = new SegmentFiles(files, directory, limits.sliceBytes);
     this.#checkpointed = manifest;
     this.#manifest = manifest;
     this.#written = manifest;
@@ -147,17 +143,31 @@ export class History {
     this.#sweep();
   }
 
-  /** Keeps a manifest's files until `release`. @param held default: the last checkpoint's */
-  hold(held = this.#checkpointed): { readonly manifest: HistoryManifest; readonly release: () => void } {
-    // Copied, so that the set counts each holder separately.
-    const manifest = { ...held };
-    this.#holders.add(manifest);
-    return {
-      manifest,
-      release: () => {
-        this.#holders.delete(manifest);
-        this.#sweep();
-      },
+  /** The readable files, oldest first. */
+  get segments(): readonly HistorySegment[] {
+    return this.#manifest.segments;
+  }
+
+  /** The size of the files that are kept only for their readers. */
+  get heldBytes(): number {
+    const held = new Map<number, number>();
+    for (const { segments } of this.#holders)
+      for (const { ordinal, bytes } of segments) if (this.#unreferenced.has(ordinal)) held.set(ordinal, bytes);
+    return [...held.values()].reduce((sum, bytes) => sum + bytes, 0);
+  }
+
+  /** Keeps the last checkpoint's files until `release`. */
+  hold(): { readonly manifest: HistoryManifest; readonly release: () => void } {
+    return { manifest: this.#checkpointed, release: this.holdSegments(this.#checkpointed.segments) };
+  }
+
+  /** Keeps files until the returned function is called. */
+  holdSegments(segments: readonly HistorySegment[]): () => void {
+    const holder = { segments };
+    this.#holders.add(holder);
+    return () => {
+      this.#holders.delete(holder);
+      if (segments.some(({ ordinal }) => this.#unreferenced.has(ordinal))) this.#sweep();
     };
   }
 
@@ -169,13 +179,23 @@ export class History {
    * @throws CoterieError ERR_CORRUPT, ERR_STORAGE
    */
   async read(from: number, maxBytes: number, of?: HistoryManifest, compacted = 0): Promise<readonly RevisionEvents[]> {
-    const { manifest, release } = this.hold(this.#manifest);
+    const segment = (of ?? this.#manifest).segments.find(({ lastRevision }) => lastRevision >= from);
+    if (segment === undefined) return [];
+    const { ordinal } = segment;
+    const hint = this.#places.get(from);
+    const assembler = new ChangeAssembler(from, compacted);
+    const start = hint?.ordinal === ordinal ? hint.offset : 0;
+    const offset = await this.reading(segment, (files) => files.scan(segment, start, assembler, maxBytes));
+    const last = assembler.changes.at(-1);
+    if (last !== undefined) this.#remember(last.revision + 1, { ordinal, offset });
+    return assembler.changes;
+  }
+
+  /** Holds a file during a read. Damage fails the store too. @throws CoterieError ERR_CORRUPT, ERR_STORAGE */
+  async reading<T>(segment: HistorySegment, read: (files: SegmentFiles) => Promise<T>): Promise<T> {
+    const release = this.holdSegments([segment]);
     try {
-      const segment = (of ?? manifest).segments.find(({ lastRevision }) => lastRevision >= from);
-      if (segment === undefined) return [];
-      const hint = this.#places.get(from);
-      const offset = hint?.ordinal === segment.ordinal ? hint.offset : 0;
-      return await this.#readSegment(segment, offset, new ChangeAssembler(from, compacted), maxBytes);
+      return await read(this.#segmentFiles);
     } catch (error) {
       const shown = readError('cannot read the history', error);
       if (shown instanceof CoterieError && shown.code === 'ERR_CORRUPT') this.#failed(shown);
@@ -187,51 +207,6 @@ export class History {
 
   async close(): Promise<void> {
     await this.#writer.close();
-  }
-
-  async #readSegment(
-    segment: HistorySegment,
-    offset: number,
-    assembler: ChangeAssembler,
-    maxBytes: number,
-  ): Promise<readonly RevisionEvents[]> {
-    const file = await completion<FileHandle>((done) => {
-      this.#files.open(this.#path(segment.ordinal), 'read', done);
-    });
-    try {
-      const end = await this.#fill(file, segment, offset, assembler, maxBytes);
-      const last = assembler.changes.at(-1);
-      if (last !== undefined) this.#remember(last.revision + 1, { ordinal: segment.ordinal, offset: end });
-      return assembler.changes;
-    } finally {
-      await completion<undefined>((done) => this.#files.close(file, done));
-    }
-  }
-
-  /** @returns the offset of the first unread frame */
-  async #fill(
-    file: FileHandle,
-    segment: HistorySegment,
-    offset: number,
-    assembler: ChangeAssembler,
-    maxBytes: number,
-  ): Promise<number> {
-    let at = offset;
-    let need = 0;
-    while (at < segment.bytes) {
-      const wanted = Math.min(Math.max(need, this.#sliceBytes), segment.bytes - at);
-      if (wanted < need) throw corruptHistory(`it claims ${need} bytes where ${wanted} are left of its file`);
-      const buffer = Buffer.allocUnsafeSlow(wanted);
-      const got = await completion<number>((done) => this.#files.read(file, buffer, at, done));
-      if (got < wanted)
-        throw corruptHistory(`file ${segmentName(segment.ordinal)} ends at ${at + got} of ${segment.bytes}`);
-      const taken = assembler.take(buffer, maxBytes);
-      at += taken.used;
-      need = taken.need;
-      if (need === 0) return at;
-    }
-    if (!assembler.whole) throw corruptHistory(`file ${segmentName(segment.ordinal)} ends inside a revision`);
-    return at;
   }
 
   #remember(revision: number, place: Place): void {
@@ -247,7 +222,7 @@ export class History {
       if (held.has(ordinal)) continue;
       this.#unreferenced.delete(ordinal);
       this.#unlinking++;
-      this.#files.unlink(this.#path(ordinal), (error) => {
+      this.#files.unlink(this.#segmentFiles.path(ordinal), (error) => {
         this.#unlinking--;
         if (isBusy(error)) this.#busy.add(ordinal);
         else if (error !== undefined && systemErrorCode(error) !== 'ENOENT')
@@ -261,10 +236,6 @@ export class History {
   #notifySwept(): void {
     if (this.#unreferenced.size > 0 || this.#unlinking > 0) return;
     for (const done of this.#waiting.splice(0)) done();
-  }
-
-  #path(ordinal: number): string {
-    return `${this.#directory}/${segmentName(ordinal)}`;
   }
 }
 

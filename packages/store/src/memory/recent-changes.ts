@@ -25,6 +25,7 @@ export class RecentChanges {
   /** The space with the newest frames. */
   #space: FrameSpace | undefined;
   #bytes = 0;
+  #holders = 0;
   #last: number;
 
   /** @param revision the last revision before these */
@@ -93,9 +94,13 @@ export class RecentChanges {
     return found;
   }
 
-  /**
-   * Drops the oldest runs up to revision `through`, as long as `keepBytes` remain. Their frames must have no readers.
-   */
+  /** The runs with changes after a revision. They stay readable until `release`, even if they are dropped. */
+  hold(after: number): { readonly runs: readonly ChangeRun[]; readonly release: () => void } {
+    this.#holders++;
+    return { runs: this.#runs.slice(this.#runOf(after + 1)), release: () => void this.#holders-- };
+  }
+
+  /** Drops the oldest runs up to revision `through`, as long as `keepBytes` remain. */
   trim(through: number, keepBytes: number): void {
     let gone = 0;
     for (; gone < this.#runs.length; gone++) {
@@ -106,6 +111,8 @@ export class RecentChanges {
     if (gone === 0) return;
     const unused = spacesOf(this.#runs.slice(0, gone));
     this.#runs = this.#runs.slice(gone);
+    // Frames that may still be read must not be overwritten, so their spaces are left to the garbage collector.
+    if (this.#holders > 0) return;
     for (const space of spacesOf(this.#runs)) unused.delete(space);
     if (this.#space !== undefined) unused.delete(this.#space);
     for (const space of unused) this.#spaces.giveBack(space);

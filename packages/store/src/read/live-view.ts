@@ -13,7 +13,7 @@ export interface ViewSource {
   readonly revision: number;
   readonly reads: PointReads;
   readonly defer: Defer;
-  readonly closed: (view: LiveView) => void;
+  readonly closed: (view: LiveView, error: () => Error) => void;
 }
 
 const viewClosed = (): Error => new CoterieError('ERR_CLOSED', { message: 'the view is closed' });
@@ -104,7 +104,7 @@ export class LiveView implements StoreView {
     this.#cursors.clear();
     this.#source.memtables.active.closeView();
     this.#source.image.release();
-    this.#source.closed(this);
+    this.#source.closed(this, error);
   }
 
   /** Ending a view can make its pending reads fail. They then report why the view ended. */

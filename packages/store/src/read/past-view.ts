@@ -1,112 +1,133 @@
-import { CoterieError } from '@coterie/errors';
+import { invariant } from '@coterie/errors';
+import type { BinaryKey, KeyRange } from '@coterie/kv/commands';
 import { nextTurn, type Defer } from '../completion.js';
-import { behind, pageRecordBytes } from './live-view.js';
-import { OrderedIndex } from '../memory/ordered-index.js';
+import type { Layers } from '../memory/layers.js';
 import { mergeOrdered } from '../memory/memtable-stack.js';
-import type { BinaryKey } from '@coterie/kv/commands';
-import type { KeyedRecord, KeyRecord, PageSize, RevisionEvents, StoreView, ViewRange } from '../types.js';
-import { ValueSlabs } from '../memory/value-slabs.js';
+import type { KeyedRecord, KeyRecord, PageSize, StoreView, ViewRange } from '../types.js';
+import type { Candidate, LaterChanges } from './later-changes.js';
+import { behind, pageRecordBytes } from './live-view.js';
 
-/** The memory overhead of an undone key. */
-const undoneBytes = 300;
+/** A key that existed at the view's revision: with its newest record, or alone if it was deleted since. */
+type Member = KeyedRecord | BinaryKey;
 
-/** The records at a revision of all keys that changed after it. */
-export class Undo {
-  readonly #before = new Map<BinaryKey, KeyRecord | undefined>();
-  readonly alive = new OrderedIndex();
-  readonly #slabs = new ValueSlabs();
-  readonly #limit: number;
-  #bytes = 0;
+/** The most deleted keys that one search of the history returns. */
+const deletedKeysMax = 1024;
+const countPageBytes = 256 * 1024;
 
-  constructor(limitBytes: number) {
-    this.#limit = limitBytes;
-  }
-
-  /**
-   * Adds changes in revision order. The first change of a key has its record from before all of them.
-   *
-   * @throws CoterieError ERR_TOO_LARGE
-   */
-  take(changes: readonly RevisionEvents[]): void {
-    for (const { events } of changes) {
-      for (const { key, before } of events) if (!this.#before.has(key)) this.#put(key, before);
-    }
-    if (this.#bytes <= this.#limit) return;
-    const message = `undoing the changes since that revision takes more than ${this.#limit} bytes of memory`;
-    throw new CoterieError('ERR_TOO_LARGE', { message, limit: this.#limit });
-  }
-
-  has(key: BinaryKey): boolean {
-    return this.#before.has(key);
-  }
-
-  get(key: BinaryKey): KeyRecord | undefined {
-    return this.#before.get(key);
-  }
-
-  #put(key: BinaryKey, before: KeyRecord | undefined): void {
-    // The value may be part of a buffer read from a file, and would keep all of it in memory.
-    this.#before.set(key, before === undefined ? before : { ...before, value: this.#slabs.keep(before.value) });
-    if (before !== undefined) this.alive.add(key);
-    this.#bytes += undoneBytes + key.length + (before?.value.length ?? 0);
-  }
-}
-
-/** The state at an earlier revision: a later view with the changes in between undone. */
+/** The state at an earlier revision: a later view, and the history for those of its keys that have changed. */
 export class PastView implements StoreView {
   constructor(
     readonly revision: number,
     private readonly later: StoreView,
-    private readonly undo: Undo,
+    private readonly changes: LaterChanges,
+    private readonly layers: Pick<Layers, 'peek'>,
     private readonly defer: Defer,
   ) {}
 
   async get(key: BinaryKey): Promise<KeyRecord | undefined> {
-    // Asked first, so that a closed view answers in one way.
-    const now = this.undo.has(key) ? undefined : await this.later.get(key);
-    return this.undo.has(key) ? this.undo.get(key) : now;
+    const { changes, later } = this;
+    changes.check();
+    const known = this.layers.peek(key);
+    const newest = known === 'on-disk' ? await later.get(key) : known;
+    if (this.#isCurrent(newest)) return newest;
+    const candidate = (await changes.locate([key])).get(key);
+    const replaced = candidate && (changes.cached(candidate) ?? (await changes.replaced(candidate)));
+    // `peek` may have seen a change that is newer than this view's history.
+    const record = replaced ?? (known === 'on-disk' ? undefined : await later.get(key));
+    return this.#isCurrent(record) ? record : undefined;
   }
 
   async *scan(what: ViewRange & PageSize): AsyncGenerator<readonly KeyedRecord[], undefined, undefined> {
-    let rest = what.range;
-    for await (const page of this.later.scan(what)) {
-      const kept = page.filter(({ key }) => !this.undo.has(key));
-      const last = page.at(-1) as KeyedRecord;
-      const through = what.reverse ? { ...rest, start: last.key } : { start: rest.start, end: `${last.key}\0` };
-      yield* this.#pages(kept, through, what);
-      rest = behind(rest, last.key, what.reverse);
+    const { pageBytes, pageRecords = Infinity } = what;
+    for await (const members of this.#members(what)) {
+      const changed = members.filter((member) => typeof member === 'string' || !this.#isCurrent(member.record));
+      const candidates = await this.changes.locate(changed.map(keyOf));
+      let page: Member[] = [];
+      let bytes = 0;
+      for (const member of members) {
+        page.push(member);
+        bytes += candidates.get(keyOf(member))?.place.bytes ?? sizeOf(member);
+        if (bytes < pageBytes && page.length < pageRecords && member !== members.at(-1)) continue;
+        yield await this.#records(page, candidates);
+        await nextTurn(this.defer);
+        this.changes.check();
+        page = [];
+        bytes = 0;
+      }
     }
-    yield* this.#pages([], rest, what);
+  }
+
+  async count(range: KeyRange): Promise<number> {
+    let total = 0;
+    for await (const { length } of this.#members({ range, reverse: false, pageBytes: countPageBytes })) total += length;
+    return total;
   }
 
   close(): Promise<void> {
     return this.later.close();
   }
 
-  /** Merges a page of the later view with the undone keys in its range, which may fill many pages. */
-  async *#pages(
-    kept: readonly KeyedRecord[],
-    range: ViewRange['range'],
-    { reverse, pageBytes, pageRecords = Infinity }: PageSize & { readonly reverse: boolean },
-  ): AsyncGenerator<readonly KeyedRecord[], undefined, undefined> {
-    const undone = this.#undone(range, reverse);
-    let page: KeyedRecord[] = [];
-    let bytes = 0;
-    for (const entry of mergeOrdered(kept[Symbol.iterator]() as Iterator<KeyedRecord, void>, undone, reverse)) {
-      page.push(entry);
-      bytes += pageRecordBytes + entry.key.length + entry.record.value.length;
-      if (bytes < pageBytes && page.length < pageRecords) continue;
-      yield page;
-      await nextTurn(this.defer);
-      page = [];
-      bytes = 0;
-    }
-    if (page.length > 0) yield page;
+  /** Whether a record that has not been replaced until after the revision was already written then. */
+  #isCurrent(record: KeyRecord | undefined): boolean {
+    return record !== undefined && record.modRevision <= this.revision;
   }
 
-  *#undone(range: ViewRange['range'], reverse: boolean): Generator<KeyedRecord, void> {
-    const { alive } = this.undo;
-    const keys = reverse ? alive.descending(range.start, range.end) : alive.ascending(range.start, range.end);
-    for (const key of keys) yield { key, record: this.undo.get(key) as KeyRecord };
+  /** The keys that existed at the revision, in batches. No old value is read for them. */
+  async *#members(what: ViewRange & PageSize): AsyncGenerator<readonly Member[], void> {
+    let rest = what.range;
+    for await (const page of this.later.scan(what)) {
+      const { key } = page.at(-1)!;
+      const existed = page.filter(({ record }) => record.createRevision <= this.revision);
+      yield* this.#withDeleted(existed, what.reverse ? { ...rest, start: key } : { ...rest, end: `${key}\0` }, what);
+      rest = behind(rest, key, what.reverse);
+    }
+    yield* this.#withDeleted([], rest, what);
   }
+
+  /** Merges the live keys of a range with its deleted ones, which may fill many batches. */
+  async *#withDeleted(
+    live: readonly KeyedRecord[],
+    range: KeyRange,
+    { reverse, pageRecords = Infinity }: ViewRange & PageSize,
+  ): AsyncGenerator<readonly Member[], void> {
+    const limit = Math.min(pageRecords, deletedKeysMax);
+    for (let [left, rest] = [live, range]; ; await nextTurn(this.defer)) {
+      const deleted = await this.changes.deleted(rest, reverse, limit);
+      const last = deleted.length < limit ? undefined : deleted.at(-1);
+      const batch = last === undefined ? left : left.filter(({ key }) => (reverse ? key >= last : key <= last));
+      yield deleted.length === 0 ? batch : [...mergeOrdered<Member>(batch.values(), deleted.values(), reverse)];
+      if (last === undefined) return;
+      [left, rest] = [left.slice(batch.length), behind(rest, last, reverse)];
+    }
+  }
+
+  async #records(page: readonly Member[], candidates: ReadonlyMap<BinaryKey, Candidate>): Promise<KeyedRecord[]> {
+    const { changes } = this;
+    const records = new Map<BinaryKey, KeyRecord | undefined>();
+    const uncached: Candidate[][] = [];
+    for (const member of page) {
+      const candidate = candidates.get(keyOf(member));
+      if (candidate === undefined) continue;
+      const cached = changes.cached(candidate);
+      if (cached === undefined) (uncached[candidate.chunk] ??= []).push(candidate);
+      else records.set(candidate.key, cached);
+    }
+    // File by file, so that a page needs one descriptor and does not fill the thread pool.
+    for (const ofChunk of Object.values(uncached))
+      await Promise.all(ofChunk.map(async (each) => records.set(each.key, await changes.replaced(each))));
+    return page.map((member) => {
+      if (typeof member !== 'string' && this.#isCurrent(member.record)) return member;
+      const [key, record] = [keyOf(member), records.get(keyOf(member))];
+      invariant(record !== undefined && this.#isCurrent(record), 'the history has every replaced version');
+      return { key, record };
+    });
+  }
+}
+
+function keyOf(member: Member): BinaryKey {
+  return typeof member === 'string' ? member : member.key;
+}
+
+function sizeOf(member: Member): number {
+  return typeof member === 'string' ? 0 : pageRecordBytes + member.key.length + member.record.value.length;
 }

@@ -30,7 +30,7 @@ export class Views {
   }
 
   /** @throws CoterieError ERR_OVERLOADED */
-  open(revision: number): LiveView {
+  open(revision: number, onEnd?: (error: () => Error) => void): LiveView {
     if (this.#open.size >= this.#limits.views) {
       throw new CoterieError('ERR_OVERLOADED', { message: `${this.#open.size} views are open already` });
     }
@@ -41,7 +41,10 @@ export class Views {
       revision,
       reads: this.#reads,
       defer: this.#defer,
-      closed: (closed) => this.#open.delete(closed),
+      closed: (closed, error) => {
+        this.#open.delete(closed);
+        onEnd?.(error);
+      },
     });
     this.#open.add(view);
     return view;

@@ -1,0 +1,137 @@
+import type { BinaryKey, KeyRange } from '@coterie/kv/commands';
+import type { ChangeIndex, ChangePlace } from '../history/change-index.js';
+import { isSegment, type ChangeIndexes, type Chunk } from '../history/change-indexes.js';
+import type { RecordCache } from '../memory/record-cache.js';
+import { hashOf } from '../memory/record-index.js';
+import type { KeyEvent, KeyRecord } from '../types.js';
+
+/** A change that probably belongs to a key, and the number of its chunk. */
+export interface Candidate {
+  readonly key: BinaryKey;
+  readonly chunk: number;
+  readonly place: ChangePlace;
+}
+
+/** Searches the changes after a revision. The first change of a key has the record that the key had until then. */
+export class LaterChanges {
+  readonly #revision: number;
+  readonly #indexes: ChangeIndexes;
+  readonly #cache: RecordCache;
+  #chunks: readonly Chunk[];
+  #ended: (() => Error) | undefined;
+
+  /**
+   * @param chunks oldest first; neighbors may overlap. They must stay readable until {@link end}
+   * @param cache replaced records, by the revision that replaced them and their key
+   */
+  constructor(revision: number, chunks: readonly Chunk[], indexes: ChangeIndexes, cache: RecordCache) {
+    this.#revision = revision;
+    this.#chunks = chunks;
+    this.#indexes = indexes;
+    this.#cache = cache;
+  }
+
+  /** Further reads fail with the given error. */
+  end(error: () => Error): void {
+    this.#ended = error;
+    this.#chunks = [];
+  }
+
+  check(): void {
+    if (this.#ended !== undefined) throw this.#ended();
+  }
+
+  /** Finds the first change of each key that has one. @param after continues a search that met another key's hash */
+  async locate(keys: readonly BinaryKey[], after?: Candidate): Promise<Map<BinaryKey, Candidate>> {
+    const found = new Map<BinaryKey, Candidate>();
+    let wanted = keys.map((key) => ({ key, hash: hashOf(key) }));
+    // One pass over the chunks serves all keys, because an index beyond the memory limit is rebuilt for each pass.
+    for (let chunk = after?.chunk ?? 0; chunk < this.#chunks.length && wanted.length > 0; chunk++) {
+      const index = this.#peek(chunk) ?? (await this.#load(chunk));
+      const position = chunk === after?.chunk ? after.place.position : -1;
+      const before = found.size;
+      for (const { key, hash } of wanted) {
+        const place = index.first(hash, this.#revision, position);
+        if (place !== undefined) found.set(key, { key, chunk, place });
+      }
+      if (found.size > before) wanted = wanted.filter(({ key }) => !found.has(key));
+    }
+    this.check();
+    return found;
+  }
+
+  /** The record that a candidate's change replaced, if it is in the cache. */
+  cached({ key, place }: Candidate): KeyRecord | undefined {
+    const record = this.#cache.get(`${place.revision} ${key}`);
+    return record === 'unknown' ? undefined : record;
+  }
+
+  /** The record that the key's first change replaced. Undefined if all candidates belong to other keys. */
+  async replaced(candidate: Candidate): Promise<KeyRecord | undefined> {
+    const { key, chunk, place } = candidate;
+    const event = await this.#read(chunk, place);
+    if (event.key === key) {
+      // The value is part of its frame, which would stay in memory with it.
+      const record = { ...event.before!, value: Uint8Array.prototype.slice.call(event.before!.value) };
+      this.#cache.put(`${place.revision} ${key}`, record);
+      return record;
+    }
+    const next = (await this.locate([key], candidate)).get(key);
+    return next === undefined ? undefined : this.replaced(next);
+  }
+
+  /** The first `limit` keys of a range that existed at the revision and were deleted later, in scan order. */
+  async deleted(range: KeyRange, reverse: boolean, limit: number): Promise<readonly BinaryKey[]> {
+    let found: BinaryKey[] = [];
+    let rest = range;
+    for (let chunk = 0; chunk < this.#chunks.length; chunk++) {
+      const index = this.#peek(chunk) ?? (await this.#load(chunk));
+      const more = index.deleted.aliveAt(this.#revision, rest, reverse, limit);
+      if (more.length === 0) continue;
+      const sorted = [...new Set([...found, ...more])].sort();
+      found = (reverse ? sorted.reverse() : sorted).slice(0, limit);
+      if (found.length === limit)
+        rest = reverse ? { ...range, start: found.at(-1)! } : { ...range, end: found.at(-1)! };
+    }
+    this.check();
+    return found;
+  }
+
+  /** The overwrites and deletes of a key up to a revision, newest first. */
+  async *eventsOf(key: BinaryKey, through: number): AsyncGenerator<KeyEvent & { readonly revision: number }, void> {
+    let ceiling = through;
+    for (const [number, chunk] of [...this.#chunks.entries()].reverse()) {
+      const first = isSegment(chunk) ? chunk.firstRevision : chunk.revisionAt(0);
+      if (first > ceiling) continue;
+      const index = this.#peek(number) ?? (await this.#load(number));
+      for (const place of index.between(hashOf(key), this.#revision, ceiling)) {
+        const event = await this.#read(number, place);
+        if (event.key === key) yield { ...event, revision: place.revision };
+      }
+      ceiling = first - 1;
+    }
+  }
+
+  #peek(chunk: number): ChangeIndex | undefined {
+    this.check();
+    return this.#indexes.peek(this.#chunks[chunk]!);
+  }
+
+  #load(chunk: number): Promise<ChangeIndex> {
+    return this.#unlessEnded(this.#indexes.load(this.#chunks[chunk]!));
+  }
+
+  #read(chunk: number, place: ChangePlace): Promise<KeyEvent> {
+    this.check();
+    return this.#unlessEnded(this.#indexes.read(this.#chunks[chunk]!, place));
+  }
+
+  /** A read may fail because the store has closed. It then reports that cause. */
+  async #unlessEnded<T>(reading: Promise<T>): Promise<T> {
+    try {
+      return await reading;
+    } finally {
+      this.check();
+    }
+  }
+}

@@ -1,0 +1,124 @@
+import { CoterieError } from '@coterie/errors';
+import type { BinaryKey } from '@coterie/kv/commands';
+import type { Defer } from '../completion.js';
+import { ChangeIndexes, type IndexSources } from '../history/change-indexes.js';
+import type { Layers } from '../memory/layers.js';
+import type { RecentChanges } from '../memory/recent-changes.js';
+import { RecordCache } from '../memory/record-cache.js';
+import { compactedError } from '../store-errors.js';
+import type { StoreLimits } from '../store-limits.js';
+import type { KeyVersion, PageSize, StoreView, VersionPage } from '../types.js';
+import { LaterChanges } from './later-changes.js';
+import { pageRecordBytes, type LiveView } from './live-view.js';
+import { PastView } from './past-view.js';
+import type { Views } from './views.js';
+
+export interface PastSources extends IndexSources {
+  readonly layers: Layers;
+  readonly recent: RecentChanges;
+  readonly views: Views;
+}
+
+/** The share of `undoBytes` that caches replaced records. The indexes get the rest. */
+const cacheShare = 1 / 4;
+
+/** Opens reads of earlier revisions, and keeps the history that they need until they end. */
+export class PastReads {
+  readonly #sources: PastSources;
+  readonly #limits: StoreLimits;
+  readonly #defer: Defer;
+  readonly #indexes: ChangeIndexes;
+  readonly #cache: RecordCache;
+  /** The revision that each open read needs. */
+  readonly #open = new Map<LiveView, number>();
+
+  constructor(sources: PastSources, limits: StoreLimits, defer: Defer) {
+    this.#sources = sources;
+    this.#limits = limits;
+    this.#defer = defer;
+    this.#indexes = new ChangeIndexes(sources, limits.undoBytes * (1 - cacheShare), defer);
+    this.#cache = new RecordCache(limits.undoBytes * cacheShare);
+  }
+
+  /** @throws CoterieError ERR_FUTURE_REVISION, ERR_COMPACTED, ERR_OVERLOADED */
+  view(revision: number): StoreView {
+    const { views, layers } = this.#sources;
+    this.#check(revision);
+    if (revision === this.#sources.recent.lastRevision) return views.open(revision);
+    const { later, changes } = this.#hold(revision);
+    return new PastView(revision, later, changes, layers, this.#defer);
+  }
+
+  /** See `Store.versions`. */
+  async versions(
+    key: BinaryKey,
+    through: number,
+    { pageBytes, pageRecords = Infinity }: PageSize,
+  ): Promise<VersionPage> {
+    this.#check(through);
+    const { later, changes } = this.#hold(this.#sources.compactRevision);
+    const versions: KeyVersion[] = [];
+    let bytes = 0;
+    const add = (version: KeyVersion): void => {
+      versions.push(version);
+      bytes += pageRecordBytes + (version.record?.value.length ?? 0);
+    };
+    const isFull = (): boolean => bytes >= pageBytes || versions.length >= pageRecords;
+    try {
+      const view = this.view(through);
+      const record = await view.get(key).finally(() => view.close());
+      if (record !== undefined) add({ revision: record.modRevision, record });
+      for await (const { revision, after, before, reason } of changes.eventsOf(key, through)) {
+        // A page ends only between two revisions, which may each change the key several times.
+        if (isFull() && revision < versions.at(-1)!.revision) return { versions, next: revision };
+        if (after === undefined) add(reason === undefined ? { revision } : { revision, reason });
+        if (isFull() && before!.modRevision < revision) return { versions, next: revision - 1 };
+        add({ revision: before!.modRevision, record: before! });
+      }
+      return { versions };
+    } finally {
+      await later.close();
+    }
+  }
+
+  /** Called after a checkpoint. Reads that were abandoned must not keep compacted files on the disk forever. */
+  checkpointed(): void {
+    const { history, compactRevision } = this.#sources;
+    this.#indexes.prune();
+    if (history.heldBytes > this.#limits.viewBytes) this.endBefore(compactRevision);
+  }
+
+  /** Ends the reads of revisions below a compacted one. */
+  endBefore(compacted: number): void {
+    for (const [later, revision] of this.#open)
+      if (revision < compacted) later.end(() => compactedError(revision, this.#sources.compactRevision));
+  }
+
+  #check(revision: number): void {
+    const { compactRevision, recent } = this.#sources;
+    if (revision < compactRevision) throw compactedError(revision, compactRevision);
+    if (revision <= recent.lastRevision) return;
+    const message = `revision ${revision} has not been applied here; the newest is ${recent.lastRevision}`;
+    throw new CoterieError('ERR_FUTURE_REVISION', { message, revision: recent.lastRevision });
+  }
+
+  /** Opens the newest state, and holds the changes after a revision for as long as that view is open. */
+  #hold(revision: number): { readonly later: LiveView; readonly changes: LaterChanges } {
+    const { views, recent, history } = this.#sources;
+    const later = views.open(recent.lastRevision, (error) => {
+      this.#open.delete(later);
+      changes.end(error);
+      releaseFiles();
+      releaseRuns();
+    });
+    this.#open.set(later, revision);
+    const inMemory = recent.firstRevision;
+    const segments = history.segments.filter(
+      ({ firstRevision, lastRevision }) => lastRevision > revision && Math.max(firstRevision, revision + 1) < inMemory,
+    );
+    const releaseFiles = history.holdSegments(segments);
+    const { runs, release: releaseRuns } = recent.hold(revision);
+    const changes = new LaterChanges(revision, [...segments, ...runs], this.#indexes, this.#cache);
+    return { later, changes };
+  }
+}

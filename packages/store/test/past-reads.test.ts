@@ -1,0 +1,115 @@
+import { expect, test } from 'vitest';
+import { initialState } from '../src/checkpoint/checkpoint-record.js';
+import { hashOf } from '../src/memory/record-index.js';
+import type { StoreLimits } from '../src/store-limits.js';
+import type { KeyedRecord, StoreView } from '../src/types.js';
+import { World, Writer, bytes, text, tinyLimits } from './fixture.js';
+import { NaiveModel, show } from './naive-model.js';
+
+async function open(limits: Partial<StoreLimits> = {}) {
+  const world = new World(1);
+  const writer = new Writer(await world.open({ ...tinyLimits, ...limits }));
+  const model = new NaiveModel(initialState.revision);
+  const write = async (...changes: [string, string | undefined][]): Promise<number> => {
+    const change = writer.apply(changes.map(([key, value]) => [key, value === undefined ? value : bytes(value)]));
+    if (change !== undefined) model.take(change);
+    writer.store.logDurable(writer.index);
+    await world.schedule.drain();
+    return writer.revision;
+  };
+  const churn = async (count: number): Promise<void> => {
+    for (let at = 0; at < count; at++) await write([`other/${at % 9}`, `${at} `.repeat(30)]);
+  };
+  const scan = async (view: StoreView, reverse = false): Promise<string[]> => {
+    const found: KeyedRecord[] = [];
+    for await (const page of view.scan({ range: { start: '' }, reverse, pageBytes: 5000 })) found.push(...page);
+    return show(found);
+  };
+  const files = () => world.disk.paths.filter((path) => path.endsWith('.history')).sort();
+  const until = <T>(promise: Promise<T>) => world.schedule.until(promise);
+  return { world, writer, store: writer.store, model, write, churn, scan, files, until };
+}
+
+test('every revision is readable, even if no index fits in memory', async () => {
+  const { store, model, write, scan, until } = await open({ undoBytes: 1 });
+  for (let at = 0; at < 40; at++) await write([`k${at % 7}`, `${at} `.repeat(40)], [`k${(at + 3) % 7}`, undefined]);
+  for (let revision = 1; revision <= model.revision; revision += 3) {
+    const view = await store.viewAt(revision);
+    expect(await until(scan(view))).toEqual(show(model.range(revision, { start: '' })));
+    await view.close();
+  }
+});
+
+test('keys with the same hash keep their own versions', async () => {
+  const seen = new Map<number, string>();
+  let key = '';
+  for (let at = 0; !seen.has(hashOf((key = (at * 2654435761).toString(36)))); at++) seen.set(hashOf(key), key);
+  const twin = seen.get(hashOf(key))!;
+  const { store, model, write, churn, scan, until } = await open();
+  const revision = await write([key, 'old'], [twin, 'old twin']);
+  await write([twin, 'new twin']);
+  for (const inFiles of [false, true]) {
+    await write([twin, 'newer twin'], [key, 'new']);
+    if (inFiles) await churn(40);
+    const view = await store.viewAt(revision);
+    expect(text((await until(view.get(key)))?.value)).toBe('old');
+    expect(await until(scan(view))).toEqual(show(model.range(revision, { start: '' })));
+  }
+  const { versions } = await until(store.versions!(key, model.revision, { pageBytes: 10_000 }));
+  expect(versions.map(({ record }) => text(record?.value))).toEqual(['new', 'new', 'old']);
+});
+
+test('thousands of deleted keys come back in order, from large and small revisions', async () => {
+  const { store, model, write, scan, until } = await open({
+    checkpointBytes: 1 << 24,
+    sliceBytes: 1 << 19,
+    recentBytes: 1 << 21,
+  });
+  const keys = Array.from({ length: 2500 }, (_, at) => `k${(at * 7919) % 2500}`);
+  const revision = await write(...keys.map((key): [string, string] => [key, key]));
+  for (const [from, to] of [
+    [0, 1500],
+    [1500, 1900],
+    [1900, 2300],
+  ]) {
+    await write(...keys.slice(from, to).map((key): [string, undefined] => [key, undefined]));
+    const view = await store.viewAt(revision);
+    for (const reverse of [false, true])
+      expect(await until(scan(view, reverse))).toEqual(show(model.range(revision, { start: '' }, reverse)));
+    expect(await until(view.count!({ start: '' }))).toBe(keys.length);
+  }
+});
+
+test('a key that has not changed is read without the history', async () => {
+  const { world, store, write, churn, files, until } = await open();
+  const revision = await write(['quiet', 'v']);
+  await churn(60);
+  for (const path of files()) world.disk.files.unlink(path);
+  expect(text((await until((await store.viewAt(revision)).get('quiet')))?.value)).toBe('v');
+});
+
+test('a view outlives a compaction, and the reuse of the memory that held its changes', async () => {
+  const { writer, store, model, write, churn, scan, files, until } = await open();
+  await churn(9);
+  const revision = await write(['a', 'old'], ['b', 'old']);
+  await churn(30);
+  await write(['a', 'new'], ['b', undefined]);
+  const [view, held] = [await store.viewAt(revision), files()];
+  writer.compact(writer.revision);
+  await churn(60);
+  expect(await until(scan(view))).toEqual(show(model.range(revision, { start: '' })));
+  await view.close();
+  await churn(1);
+  expect(files()).not.toContain(held[1]);
+  expect(writer.failures).toEqual([]);
+});
+
+test('an abandoned view does not keep more compacted files than the limit', async () => {
+  const { writer, store, churn, files, until } = await open({ viewBytes: 10_000 });
+  await churn(80);
+  const [view, [oldest]] = [await store.viewAt(2), files()];
+  writer.compact(writer.revision);
+  await churn(30);
+  expect(files()).not.toContain(oldest);
+  await expect(until(view.get('other/0'))).rejects.toMatchObject({ code: 'ERR_COMPACTED' });
+});
