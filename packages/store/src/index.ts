@@ -20,7 +20,7 @@ export { ChangeAssembler } from './history/change-assembler.js';
 export { ListedRun } from './history/change-run.js';
 export { emptyManifest } from './history/manifest.js';
 export { tableBlocks } from './level/files/level-table.js';
-export { behind } from './read/live-view.js';
+export { behind } from './images/deleted-runs.js';
 export { ModelOrderedStores } from './ordered/model-ordered-store.js';
 export { openLevelStore, type OpenLevelStoreOptions } from './open-level-store.js';
 export type { FileStep, FileWalk, OrderedStore, OrderedStores } from './ordered/ordered-store.js';

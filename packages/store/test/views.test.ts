@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { resolveStoreLimits } from '../src/store-limits.js';
 import type { StoreView } from '../src/types.js';
-import { World, Writer, bytes, text, tinyLimits } from './fixture.js';
+import { World, Writer, bytes, settled, text, tinyLimits } from './fixture.js';
 
 async function keysOf(view: StoreView, reverse = false): Promise<string[]> {
   const keys: string[] = [];
@@ -107,4 +107,32 @@ test('limits are positive integers', () => {
     expect.objectContaining({ code: 'ERR_INVALID_ARGUMENT', argument: 'store.limits.cacheBytes' }),
   );
   expect(resolveStoreLimits({ views: 5 }).views).toBe(5);
+});
+
+test.each([false, true])('the head of a queue costs the same after many pops (reverse: %s)', async (reverse) => {
+  const world = new World(6);
+  const writer = new Writer(await world.open({ checkpointBytes: 1 << 24 }));
+  const keys = Array.from({ length: 3000 }, (_, at) => `q${String(reverse ? 3000 - at : at).padStart(4, '0')}`);
+  writer.apply(keys.map((key) => [key, bytes('v')]));
+  writer.store.logDurable(writer.index);
+  await world.schedule.until(writer.store.checkpointNow());
+  const head = async (view = writer.store.view()): Promise<[string | undefined, number]> => {
+    let page: Promise<IteratorResult<readonly { key: string }[]>> | undefined;
+    const first = view.scan({ range: { start: 'q', end: 'r' }, reverse, pageBytes: 1 << 18, pageRecords: 2 }).next();
+    void first.then(() => (page = first));
+    let steps = 0;
+    for (; page === undefined; await settled()) steps += Number(world.schedule.step());
+    await view.close();
+    return [(await page).value[0].key, steps];
+  };
+  const [, atFirst] = await head();
+  const before = writer.store.view();
+  writer.apply(keys.slice(0, 2000).map((key) => [key, undefined]));
+  const [key, passing] = await head();
+  expect(key).toBe(keys[2000]);
+  expect(passing).toBeLessThan(20 * atFirst);
+  expect(await head()).toEqual([keys[2000], atFirst]);
+  expect((await head(before))[0]).toBe(keys[0]);
+  writer.apply([[keys[5]!, bytes('again')]]);
+  expect((await head())[0]).toBe(keys[5]);
 });

@@ -5,6 +5,7 @@ import type { StoreCounters } from '../store-statistics.js';
 import { storedEnd, storedKey, userKey } from '../memory/stored-keys.js';
 import type { BinaryKey, KeyRange } from '@coterie/kv/commands';
 import type { KeyedRecord, KeyRecord } from '../types.js';
+import { DeletedRuns } from './deleted-runs.js';
 import { imagePages, restoreValues, type ImageSource } from './image-reads.js';
 import { getValues } from './spill.js';
 
@@ -23,6 +24,7 @@ export interface RecordCursor {
  * preserve anything for them.
  */
 export class DiskImage {
+  readonly deletedRuns = new DeletedRuns();
   readonly #source: ImageSource;
   readonly #counters: StoreCounters;
   readonly #freed: () => void;

@@ -8,6 +8,8 @@ import type { KeyEvent, KeyRecord } from '../types.js';
 /** The lookup order for a key's newest version: cache, active memtable, frozen memtable, disk. */
 export class Layers {
   memtables = new MemtableStack(new Memtable(), undefined);
+  /** The revision of the last change in the memtables. */
+  revision = 0;
   #keys: number;
 
   /** @param keys the number of keys on disk */
@@ -48,6 +50,7 @@ export class Layers {
     const { active } = this.memtables;
     active.set(key, revision, after, before !== undefined);
     active.operations++;
+    this.revision = revision;
     this.cache.put(key, after);
     this.#keys += (after === undefined ? 0 : 1) - (before === undefined ? 0 : 1);
   }

@@ -1,5 +1,6 @@
 import { CoterieError } from '@coterie/errors';
 import { nextTurn, type Defer } from '../completion.js';
+import { behind } from '../images/deleted-runs.js';
 import type { DiskImage, RecordCursor } from '../images/disk-image.js';
 import { mergeOrdered, type MemtableStack } from '../memory/memtable-stack.js';
 import type { PointReads } from './point-reads.js';
@@ -56,9 +57,10 @@ export class LiveView implements StoreView {
   async *scan(what: ViewRange & PageSize): AsyncGenerator<readonly KeyedRecord[], undefined, undefined> {
     this.#check();
     const { memtables, image, defer } = this.#source;
-    const { reverse, pageBytes, pageRecords } = what;
-    const cursor = image.iterate(what.range, reverse, pageBytes, pageRecords);
-    this.#cursors.add(cursor);
+    const { range, reverse } = what;
+    let { pageRecords } = what;
+    let cursor = this.#iterate(image.deletedRuns.rest(range, reverse, this.revision), what, pageRecords);
+    let allDeleted = true;
     let rest = what.range;
     let stored: readonly KeyedRecord[] = [];
     let more = true;
@@ -69,7 +71,20 @@ export class LiveView implements StoreView {
           this.#check();
           more = page.length > 0;
           stored = [...memtables.visible(page, this.revision)];
-          if (more && stored.length === 0) continue;
+          const lastDeleted =
+            page[stored.length === 0 ? page.length - 1 : page.findIndex(({ key }) => key === stored[0]!.key) - 1];
+          if (allDeleted && lastDeleted) image.deletedRuns.remember(range, reverse, lastDeleted.key, this.revision);
+          allDeleted &&= stored.length === 0;
+          if (more && stored.length === 0) {
+            // Each page opens an iterator, so small ones are slow behind many deleted keys.
+            this.#release(cursor);
+            cursor = this.#iterate(
+              behind(range, lastDeleted!.key, reverse),
+              what,
+              (pageRecords &&= Math.min(4 * pageRecords, what.pageBytes)),
+            );
+            continue;
+          }
         }
         const remembered = memtables.created(rest, reverse, this.revision);
         const page = fillPage(stored, more, remembered, what);
@@ -85,8 +100,7 @@ export class LiveView implements StoreView {
         this.#check();
       }
     } finally {
-      this.#cursors.delete(cursor);
-      cursor.close();
+      this.#release(cursor);
     }
   }
 
@@ -105,6 +119,17 @@ export class LiveView implements StoreView {
     this.#source.memtables.active.closeView();
     this.#source.image.release();
     this.#source.closed(this, error);
+  }
+
+  #iterate(range: KeyRange, { reverse, pageBytes }: ViewRange & PageSize, pageRecords?: number): RecordCursor {
+    const cursor = this.#source.image.iterate(range, reverse, pageBytes, pageRecords);
+    this.#cursors.add(cursor);
+    return cursor;
+  }
+
+  #release(cursor: RecordCursor): void {
+    this.#cursors.delete(cursor);
+    cursor.close();
   }
 
   /** Ending a view can make its pending reads fail. They then report why the view ended. */
@@ -138,10 +163,4 @@ function fillPage(
     if (bytes >= pageBytes || page.length >= pageRecords || entry === lastStored) break;
   }
   return page;
-}
-
-/** The rest of a range after a key, in scan order. */
-export function behind(range: KeyRange, key: BinaryKey, reverse: boolean): KeyRange {
-  if (reverse) return { start: range.start, end: key };
-  return { ...range, start: `${key}\0` };
 }

@@ -1,11 +1,12 @@
 import { invariant } from '@coterie/errors';
 import type { BinaryKey, KeyRange } from '@coterie/kv/commands';
 import { nextTurn, type Defer } from '../completion.js';
+import { behind } from '../images/deleted-runs.js';
 import type { Layers } from '../memory/layers.js';
 import { mergeOrdered } from '../memory/memtable-stack.js';
 import type { KeyedRecord, KeyRecord, PageSize, StoreView, ViewRange } from '../types.js';
 import type { Candidate, LaterChanges } from './later-changes.js';
-import { behind, pageRecordBytes } from './live-view.js';
+import { pageRecordBytes } from './live-view.js';
 
 /** A key that existed at the view's revision: with its newest record, or alone if it was deleted since. */
 type Member = KeyedRecord | BinaryKey;

@@ -1,4 +1,5 @@
 import { InvariantError } from '@coterie/errors';
+import { rangeId } from '../images/deleted-runs.js';
 import type { DiskImage, RecordCursor } from '../images/disk-image.js';
 import type { Layers } from '../memory/layers.js';
 import { mergeOrdered, newest } from '../memory/memtable-stack.js';
@@ -22,13 +23,8 @@ const readKeys = 1_000;
 const gatheredKeys = 64;
 /** How many images one load tries. After that, apply reads the keys synchronously. */
 const triesMax = 5;
-/** The maximum number of remembered skips over deleted keys. */
-const skipEntries = 1_024;
 /** The memory overhead of a loaded record. */
 const recordBytes = 200;
-
-/** The smallest key after this one. */
-const behind = (key: BinaryKey): BinaryKey => `${key}\0`;
 
 /**
  * Loads the keys and ranges that entries will read, so that apply does not block on the disk.
@@ -42,9 +38,6 @@ export class Prefetch {
   readonly #limits: StoreLimits;
   readonly #failed: (error: Error) => void;
   readonly #ranges = new Map<string, LoadedRange>();
-  /** For a range's start, the first key that may be live. Valid for one image: its deleted keys stay hidden. */
-  readonly #skips = new Map<BinaryKey, BinaryKey>();
-  #skipsOf: DiskImage | undefined;
   /** Keys that the next microtask reads together. */
   #gathered: BinaryKey[] | undefined;
   #gatheredLoad = Promise.resolve();
@@ -159,8 +152,7 @@ export class Prefetch {
   }
 
   async #loadRange(image: DiskImage, range: KeyRange, limit: number, needed: ReadonlySet<string>): Promise<number> {
-    const from = this.#skip(image, range.start);
-    const cursor = image.iterate({ ...range, start: from }, false, this.#limits.sliceBytes);
+    const cursor = image.iterate(image.deletedRuns.rest(range, false, newest), false, this.#limits.sliceBytes);
     try {
       const loaded = await this.#collect(image, cursor, range, limit);
       this.#keep(rangeId(range), loaded, needed);
@@ -186,8 +178,9 @@ export class Prefetch {
       }
       const last = page.at(-1);
       if (last === undefined) return { image, records, bytes, coveredTo: undefined };
-      const coveredTo = behind(last.key);
-      if (records.length === 0) this.#remember(image, range.start, coveredTo);
+      const coveredTo = `${last.key}\0`;
+      if (records.length === 0 && image === this.#layers.image)
+        image.deletedRuns.remember(range, false, last.key, this.#layers.revision);
       if (records.length >= limit) return { image, records, bytes, coveredTo };
     }
   }
@@ -211,21 +204,4 @@ export class Prefetch {
     this.#ranges.delete(id);
     this.#bytes -= old.bytes;
   }
-
-  #skip(image: DiskImage, start: BinaryKey): BinaryKey {
-    return image === this.#skipsOf ? (this.#skips.get(start) ?? start) : start;
-  }
-
-  /** Without this, each pop from a queue would scan over all keys popped since the last checkpoint. */
-  #remember(image: DiskImage, start: BinaryKey, to: BinaryKey): void {
-    if (image !== this.#layers.image) return;
-    if (image !== this.#skipsOf || this.#skips.size >= skipEntries) this.#skips.clear();
-    this.#skipsOf = image;
-    this.#skips.set(start, to);
-  }
-}
-
-/** Keys have no characters above U+00FF, so the separators are unambiguous. */
-function rangeId(range: KeyRange): string {
-  return `${range.start}\u0100${range.end ?? '\u0101'}`;
 }
