@@ -6,7 +6,7 @@ import {
   systemScheduler,
   type CallOptions,
   type Closable,
-  type ExtendedKv,
+  type CoterieKv,
   type Kv,
 } from '@coterie/kv';
 import {
@@ -42,11 +42,11 @@ export interface Client extends Kv, Closable {
  * What {@link connect} returns: a {@link Client} that can also manage the cluster. A named client needs `manage: true`
  * in its account for that, and otherwise gets `ERR_PERMISSION`.
  */
-export interface ClusterClient extends Client, ExtendedKv {
+export interface ClusterClient extends Client, CoterieKv {
   /** Returns a view that adds `prefix` to keys. */
-  namespace: ExtendedKv['namespace'];
+  namespace: CoterieKv['namespace'];
   /** Returns a view of the same keys with another encoding. */
-  withEncoding: ExtendedKv['withEncoding'];
+  withEncoding: CoterieKv['withEncoding'];
   /** Lists and changes the members, like a peer's `members`. Every client may list them. */
   readonly members: Members;
   /**

@@ -11,6 +11,8 @@ import type {
   RawBatch,
   RawLease,
   ReadRequest,
+  VersionsPage,
+  VersionsRequest,
   WatchRequest,
 } from '@coterie/kv';
 import { featureLevels, type RawEntry, type RawRange, type WriteRequest, type WriteResult } from '@coterie/kv/commands';
@@ -22,6 +24,7 @@ import {
   type MemberEngine,
   type WriteQueueOptions,
 } from '@coterie/session';
+import { requireCapability } from './capabilities.js';
 import { closedError } from './closed-error.js';
 import { replacedText } from './cluster-history.js';
 import { currentRevision } from './first-news.js';
@@ -124,6 +127,15 @@ export class RemoteEngine implements KvEngine {
 
   range(request: RangeRequest, control: CallControl): Promise<{ readonly revision: number } & RawRange> {
     return this.#state('a range', request, control, (engine, left) => engine.range(this.#after(request), left));
+  }
+
+  versions({ epoch: earlier, ...request }: VersionsRequest, control: CallControl): Promise<VersionsPage> {
+    return this.#state('a history read', request, control, async (engine, left) => {
+      await requireCapability(engine, 'history');
+      const { epoch } = this.pool.history;
+      if (earlier !== undefined && earlier !== epoch) throw this.pool.history.streamError(request.revision!);
+      return { epoch, ...(await engine.versions!(this.#after(request), left)) };
+    });
   }
 
   iterate(request: IterateRequest): EngineStream<RawEntry> {

@@ -55,6 +55,17 @@ describe('keys', () => {
     });
   });
 
+  it.each([
+    [1, 0, 'created'],
+    [21, 20, 'created'],
+    [22, 20, 'limit'],
+  ])('shows the history of a key that was created again and put %i times', async (puts, shown, historyEnd) => {
+    await Promise.all([peer.put('k', 'old'), peer.delete('k')]);
+    await Promise.all(Array.from({ length: puts }, (_, at) => peer.put('k', `${at + 1}`)));
+    const history = Array.from({ length: shown }, (_, at) => ({ value: { text: `${puts - 1 - at}` } }));
+    expect((await page.read('key', { key: 'k' })).entry).toMatchObject({ history, historyEnd });
+  });
+
   it('reports that a watch has skipped changes', async () => {
     const { revision: after } = await page.read('changes');
     await peer.txn({ success: Array.from({ length: 101 }, (_, at) => peer.op.put(`k${at}`, '')) });

@@ -421,10 +421,12 @@ export class MvccStateMachine implements Required<StateMachine>, SnapshotStore, 
     return request.ttl === true ? read.then((found) => this.#leaseReads.withTtl(found)) : read;
   }
 
-  /**
-   * @throws CoterieError ERR_OVERLOADED, ERR_CLOSED; ERR_FUTURE_REVISION, ERR_COMPACTED and ERR_CORRUPT come from the
-   *   stream
-   */
+  /** @throws CoterieError as `get` */
+  versions(request: Parameters<Reads['versions']>[0]): ReturnType<Reads['versions']> {
+    return this.#reads.versions(request);
+  }
+
+  /** @throws CoterieError ERR_OVERLOADED, ERR_CLOSED; the stream throws the errors of `get` */
   iterate(request: IterateRequest): EngineStream<RawEntry> {
     return this.#reads.iterate(request);
   }

@@ -15,6 +15,7 @@
  * ```
  */
 export {
+  memberCapabilities,
   memberPortLimits,
   memberSurface,
   type HistoryInfo,

@@ -49,7 +49,12 @@ export interface MemberNews {
   readonly refusal?: PlainError;
   /** The names of the peers that belong to another cluster with the same id. Releases up to 0.3.0 leave it out. */
   readonly outsiders?: readonly string[];
+  /** The names in the member's {@link memberCapabilities}. Releases up to 0.3.0 leave it out. */
+  readonly capabilities?: readonly string[];
 }
+
+/** The optional calls that members announce to clients, each with the release that introduced it. */
+export const memberCapabilities = { history: '0.4.0' } as const;
 
 /** The events of a session, in log order. */
 export type SessionNews =
@@ -131,6 +136,7 @@ export const memberSurface: Surface<MemberEngine> = {
   news: 'stream',
   session: 'stream',
   submit: 'notice',
+  versions: 'read',
   recall: 'read',
   deleteCompacted: 'read',
   iterate: 'stream',

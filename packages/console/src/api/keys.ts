@@ -2,7 +2,6 @@ import { CoterieError, invalid } from '@coterie/errors';
 import type { Kv } from '@coterie/kv';
 import { keyAlone, prefixRange, type BinaryKey, type RawEntry } from '@coterie/kv/commands';
 import { timeoutSignal } from '@coterie/system';
-import type { User } from '../access/user.js';
 import { HttpError } from '../http/http-error.js';
 import { limits } from '../limits.js';
 import type { Change, KeyDetail, KeyRow, KeyVersion, Reads } from '../protocol.js';
@@ -46,10 +45,11 @@ export const keyReads: Pick<ReadRoutes, 'keys' | 'key' | 'changes'> = {
 
   async key(input, call) {
     const key = keyOf(input);
-    const [entry] = (await call.user.read(keyAlone(key))).entries;
+    const { entries, revision } = await call.user.read(keyAlone(key));
+    const [entry] = entries;
     const writable = call.user.may('write', keyAlone(key));
     if (entry === undefined) return { writable };
-    const [lease, history] = await Promise.all([leaseOf(call, entry), historyOf(call.user, entry)]);
+    const [lease, history] = await Promise.all([leaseOf(call, entry), historyOf(call, entry, revision)]);
     const { createRevision } = entry;
     return { writable, entry: { ...versionOf(entry, limits.valueBytes), createRevision, lease, ...history } };
   },
@@ -88,7 +88,7 @@ function conflict(expected: number, current: number | undefined): HttpError {
   return new HttpError(409, `the key was ${what} after you opened it, so nothing was written`);
 }
 
-function versionOf({ value, version, modRevision }: RawEntry, bytesMax: number): KeyVersion {
+function versionOf({ value, version, modRevision }: Omit<RawEntry, 'key' | 'lease'>, bytesMax: number): KeyVersion {
   return { value: valueOf(value, bytesMax), version, modRevision };
 }
 
@@ -99,23 +99,34 @@ async function leaseOf({ engine, peer }: Call, { lease: id }: RawEntry): Promise
   return lease === undefined ? { id } : { id, ttlMs: lease.ttlMs, remainingMs: lease.remainingMs };
 }
 
-/** Each version is the key's state just before the next one was written. */
-async function historyOf(user: User, latest: RawEntry): Promise<Pick<KeyDetail, 'history' | 'historyEnd'>> {
+/** The versions before `latest`, back to the key's creation. The caller has authorized the key. */
+async function historyOf(
+  { peer, user }: Call,
+  latest: RawEntry,
+  revision: number,
+): Promise<Pick<KeyDetail, 'history' | 'historyEnd'>> {
   const history: KeyVersion[] = [];
-  for (let entry: RawEntry | undefined = latest, bytes = 0; entry.version > 1; bytes += entry.value.length) {
-    if (history.length === limits.historyVersions || bytes > limits.previewReadBytes)
-      return { history, historyEnd: 'limit' };
-    const revision: number = entry.modRevision - 1;
-    entry = (await user.read(keyAlone(latest.key), { revision }).catch(ignoreCompaction))?.entries[0];
-    if (entry === undefined) return { history, historyEnd: 'compacted' };
-    history.push(versionOf(entry, 10 * limits.previewBytes));
+  if (latest.version === 1) return { history, historyEnd: 'created' };
+  const limit = Math.min(latest.version, limits.historyVersions + 1);
+  const options = { ...user.control, consistency: 'serializable', revision, limit } as const;
+  let bytes = 0;
+  try {
+    for await (const event of peer.withEncoding(asBytes).history(bytesOf(latest.key), options)) {
+      if (event.type === 'delete' || event.entry.version === latest.version) continue;
+      history.push(versionOf(event.entry, 10 * limits.previewBytes));
+      bytes += event.entry.value.length;
+      if (event.entry.version === 1) return { history, historyEnd: 'created' };
+      if (history.length === limits.historyVersions || bytes > limits.previewReadBytes)
+        return { history, historyEnd: 'limit' };
+    }
+  } catch (error) {
+    ignoreCompaction(error);
   }
-  return { history, historyEnd: 'created' };
+  return { history, historyEnd: 'compacted' };
 }
 
-function ignoreCompaction(error: unknown): undefined {
-  if (error instanceof CoterieError && error.code === 'ERR_COMPACTED') return undefined;
-  throw error;
+function ignoreCompaction(error: unknown): void {
+  if (!(error instanceof CoterieError) || error.code !== 'ERR_COMPACTED') throw error;
 }
 
 /** The caller has authorized the prefix. The watch ends with the request, so any member can serve the next one. */

@@ -56,6 +56,17 @@ leaders lose what they hold, and counters and configuration are lost. --keep-rec
     examples: ['coterie range --prefix seat/', 'coterie range --all --keys | wc -l'],
     load: async () => (await keys()).range,
   },
+  history: {
+    summary: 'list the versions and deletions of a key',
+    usage: ['history KEY [--limit N] [--revision N] [--consistency serializable]'],
+    options: ['limit', 'revision', 'consistency'],
+    optionHelp: { revision: 'start at revision N' },
+    operands: [1, 1],
+    description: `Prints the changes that are not compacted, newest first, in the columns of watch.
+Exits with 1 if there are none.`,
+    examples: ['coterie history greeting --limit 10'],
+    load: async () => (await keys()).history,
+  },
   watch: {
     summary: 'print changes as they happen',
     usage: ['watch KEY [--from N | --initial]', 'watch --prefix P …', 'watch --all …'],

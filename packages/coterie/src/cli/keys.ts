@@ -8,6 +8,7 @@ import { selectedKeys } from './key-selection.js';
 import { entryLine, jsonLine } from './output.js';
 import { duration, numberOption } from './quantities.js';
 import { reportMismatch } from './revision-mismatch.js';
+import { eventLine } from './watch.js';
 
 type Bytes = Uint8Array;
 
@@ -27,6 +28,20 @@ export const get: Command = async ({ operands, options, out, connect }) => {
     if (process.stdout.isTTY) await out.write('\n');
   }
   return exitCodes.success;
+};
+
+export const history: Command = async ({ operands: [key = ''], options, out, connect }) => {
+  const [revision, limit] = [numberOption(options, 'revision'), numberOption(options, 'limit')];
+  const how = { revision, limit, consistency: consistencyOf(options) };
+  const { client } = await connect();
+  let found = false;
+  for await (const event of client.withEncoding({ key: 'bytes', value: 'bytes' }).history(Buffer.from(key), how)) {
+    found = true;
+    await out.write(out.json ? jsonLine(event) : eventLine(event.entry.modRevision, event));
+    if (out.closed.aborted) break;
+  }
+  if (!found && !out.json) printError(`key '${key}' has no history`);
+  return found ? exitCodes.success : exitCodes.failure;
 };
 
 export const put: Command = async (call) => {

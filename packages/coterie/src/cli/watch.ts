@@ -16,12 +16,12 @@ export const watch: Command = async (call) => {
   const signal = AbortSignal.any([interruption.signal, out.closed]);
   for await (const batch of kv.watch(what, { fromRevision, initial, signal })) {
     if (out.json) await out.write(jsonLine(batch));
-    else await out.write(Buffer.concat(batch.events.map((event) => lineOf(batch.revision, event))));
+    else await out.write(Buffer.concat(batch.events.map((event) => eventLine(batch.revision, event))));
   }
   return interruption.signal.aborted ? interruption.exitCode : exitCodes.success;
 };
 
-function lineOf(revision: number, event: WatchEvent<Uint8Array, Uint8Array>): Uint8Array {
+export function eventLine(revision: number, event: WatchEvent<Uint8Array, Uint8Array>): Uint8Array {
   const { key } = event.entry;
   return textLine(event.type === 'put' ? [revision, 'put', key, event.entry.value] : [revision, event.reason, key]);
 }

@@ -35,6 +35,20 @@ test('put and get, with nothing added to the value', async () => {
   expect((await cluster.peer.get('dash'))?.value).toBe('-5');
 });
 
+test('history lists puts and deletions, newest first', async () => {
+  const { revision } = await cluster.peer.put('past', 'one');
+  const deleted = (await cluster.peer.delete('past')).revision;
+  const out = `${deleted}\tdeleted\tpast\n${revision}\tput\tpast\tone\n`;
+  expect(await coterie(['history', 'past'])).toEqual({ code: 0, out, err: '' });
+  await cluster.peer.put('past', 'two');
+  await cluster.peer.withEncoding({ value: 'bytes' }).put('past', Uint8Array.of(255));
+  expect(await printed(['history', 'past', '--limit', '2'])).toMatchObject([
+    { type: 'put', entry: { key: 'past', valueBase64: '/w==', version: 2 } },
+    { type: 'put', entry: { key: 'past', value: 'two', version: 1 } },
+  ]);
+  expect(await coterie(['history', 'none'])).toEqual({ code: 1, out: '', err: "key 'none' has no history\n" });
+});
+
 test('bytes go in and out as they are', async () => {
   const bytes = Uint8Array.from({ length: 256 }, (_, i) => i);
   expect((await coterie(['put', 'bytes', '-'], bytes)).code).toBe(0);

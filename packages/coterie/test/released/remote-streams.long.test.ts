@@ -4,6 +4,7 @@ import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { clientOf, collect, eventually, gatedMember } from '../../../client/test/proxied-cluster.js';
+import { openPeer as openCurrent } from '../../src/index.js';
 import type * as current from '../../src/index.js';
 import { installRelease, releasesWithClients, releasesWithJoins } from './released-build.mjs';
 
@@ -42,6 +43,24 @@ describe.each(releasesWithClients)('release %s', (release) => {
     await eventually(() => expect([seen, undisturbed]).toEqual([expected, expected]));
   });
 
+  test('as a member is named as too old for history, which works after its upgrade', async () => {
+    let open = builds.get(release)!.openPeer;
+    const a = await gatedMember(undefined, (options) => open(options));
+    const client = await clientOf([a]);
+    await client.put('a', '1');
+    await client.put('b', '2');
+    await client.put('a', '3');
+    const message = expect.stringContaining('upgrade all members to release 0.4.0') as string;
+    await expect(client.history('a').next()).rejects.toMatchObject({ code: 'ERR_FEATURE_LEVEL', message });
+    expect(await client.getMany(['b', 'none', 'a'])).toMatchObject([{ value: '2' }, undefined, { value: '3' }]);
+    await a.peer.close();
+    open = openCurrent;
+    await a.reopen();
+    const events: unknown[] = [];
+    for await (const { entry } of client.history('a')) events.push(entry);
+    expect(events).toMatchObject([{ value: '3' }, { value: '1' }]);
+  });
+
   test('as a client keeps its watch through a compaction and a lost connection, and iterates', async () => {
     const a = await gatedMember();
     const client = await clientOf([a], builds.get(release)!.connect);
@@ -60,6 +79,12 @@ describe.each(releasesWithClients)('release %s', (release) => {
     for await (const { key } of client.iterate({ all: true })) keys.push(key);
     expect(keys).toEqual(['k', 'other']);
   });
+});
+
+test.each(releasesWithJoins)('a client of %s reads several keys from a member with capabilities', async (release) => {
+  const client = await clientOf([await gatedMember()], builds.get(release)!.connect);
+  await Promise.all([client.put('a', '1'), client.put('b', '2')]);
+  expect(await client.getMany(['b', 'none', 'a'])).toMatchObject([{ value: '2' }, undefined, { value: '1' }]);
 });
 
 test.each(releasesWithJoins)('watches and weak reads are safe on a lagging member of %s', async (release) => {

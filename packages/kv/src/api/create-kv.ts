@@ -1,5 +1,6 @@
 import type { KvEngine } from '../engine/engine.js';
 import { keyCodec, valueCodec } from './encoding/codecs.js';
+import type { CoterieKv } from './coterie-kv.js';
 import type { ExtendedKv } from './extended-kv.js';
 import { LeaseKeeper } from './lease/lease-keeper.js';
 import { KvLifecycle } from './runtime/lifecycle.js';
@@ -59,7 +60,7 @@ class RootView extends KvView {
  *
  * The methods are those of `Kv`; its overloads and type parameters exist for the compiler alone, hence the cast.
  */
-export const KvRoot = RootView as unknown as new (engine: KvEngine, options?: CreateKvOptions) => ExtendedKv;
+export const KvRoot = RootView as unknown as new (engine: KvEngine, options?: CreateKvOptions) => CoterieKv;
 
 /**
  * Creates a view of a whole store, with string keys and values.

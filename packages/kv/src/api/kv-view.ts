@@ -8,6 +8,8 @@ import type { CallOptions, EndlessOptions } from './options/call-options.js';
 import { keyCodec, valueCodec } from './encoding/codecs.js';
 import type { KeyEncoding, ValueEncoding } from './encoding/encoding.js';
 import type { AddResult, DeleteDone, Entry, PutDone, RangeResult, Refused } from './entry.js';
+import type { HistoryOptions } from './coterie-kv.js';
+import { keyHistory } from './key-history.js';
 import { iterateEntries } from './iterate-entries.js';
 import type { ExpireOptions } from './extended-kv.js';
 import { readKeys, readTtl } from './key-reads.js';
@@ -218,6 +220,10 @@ export class KvView implements Placed {
       };
     }
     return iterateEntries({ codec, ...this.#core }, make, signal);
+  }
+
+  history(key: unknown, opts?: HistoryOptions): ReturnType<typeof keyHistory> {
+    return keyHistory({ codec: this.#codec, ...this.#core }, key, opts);
   }
 
   watch(what: unknown, opts?: WatchOptions): Watch<unknown, unknown> {

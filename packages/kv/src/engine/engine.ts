@@ -51,6 +51,23 @@ export interface RangeRequest extends ReadRequest {
   /** Also asks for `remainingMs`. An engine may ignore this. */
   readonly ttl?: boolean;
 }
+/** A read of one page of a key's history, from `revision` backward. */
+export interface VersionsRequest extends ReadRequest {
+  readonly key: BinaryKey;
+  /** How many events are wanted. A page may have fewer, or more to complete a revision. */
+  readonly limit: number;
+  /** The `epoch` of the previous page. */
+  readonly epoch?: number;
+}
+/** The puts and deletions of a key up to `revision`, newest first. */
+export interface VersionsPage {
+  readonly revision: number;
+  readonly events: readonly RawEvent[];
+  /** The revision of the next page, if there may be one. */
+  readonly next?: number;
+  /** Set by an engine whose store can be replaced between two pages. */
+  readonly epoch?: number;
+}
 /** A list of all leases; `timeoutMs` is how long it may wait until it begins. */
 export interface LeasesRequest {
   readonly timeoutMs?: number;
@@ -109,6 +126,7 @@ export interface KvEngine {
   write(request: WriteRequest, control: CallControl): Promise<WriteResult>;
   get(request: GetRequest, control: CallControl): Promise<{ readonly revision: number; readonly entry?: RawEntry }>;
   range(request: RangeRequest, control: CallControl): Promise<{ readonly revision: number } & RawRange>;
+  versions?(request: VersionsRequest, control: CallControl): Promise<VersionsPage>;
   iterate(request: IterateRequest): EngineStream<RawEntry>;
   watch(request: WatchRequest): EngineStream<RawBatch>;
   /** One lease with its keys in order, linearizable; undefined: there is none. */

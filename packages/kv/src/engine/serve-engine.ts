@@ -90,7 +90,10 @@ class Server implements EngineServer {
   }
 
   #kindOf(method: string): MethodKind | undefined {
-    return Object.hasOwn(this.#surface, method) ? this.#surface[method] : undefined;
+    // An engine may lack the optional methods of its surface.
+    return Object.hasOwn(this.#surface, method) && this.#engine[method] !== undefined
+      ? this.#surface[method]
+      : undefined;
   }
 
   async #call({ id, method, request, timeoutMs, cancellable }: Extract<ToEngine, { kind: 'call' }>): Promise<void> {

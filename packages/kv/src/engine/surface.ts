@@ -25,6 +25,7 @@ export const kvSurface: Surface<KvEngine> = {
   write: 'write',
   get: 'read',
   range: 'read',
+  versions: 'read',
   iterate: 'stream',
   watch: 'stream',
   lease: 'read',

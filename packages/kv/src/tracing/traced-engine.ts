@@ -35,6 +35,10 @@ export function tracedEngine(engine: KvEngine, member: string | undefined): KvEn
     traced(rangeOperation(request), request.range.start, () => engine.range(request, control));
   const lease: KvEngine['lease'] = (request, control) =>
     traced('getLease', undefined, () => engine.lease(request, control));
+  const versions: NonNullable<KvEngine['versions']> = (request, control) => {
+    const read = () => engine.versions!(request, control);
+    return callChannel.hasSubscribers ? traced('history', request.key, read) : read();
+  };
   return {
     write: (request, control) =>
       callChannel.hasSubscribers && request.kind !== 'renewLeases'
@@ -46,6 +50,7 @@ export function tracedEngine(engine: KvEngine, member: string | undefined): KvEn
       callChannel.hasSubscribers ? range(request, control) : engine.range(request, control),
     lease: (request, control) =>
       callChannel.hasSubscribers ? lease(request, control) : engine.lease(request, control),
+    ...(engine.versions && { versions }),
     iterate: (request) => engine.iterate(request),
     watch: (request) => engine.watch(request),
     leases: (request) => engine.leases(request),

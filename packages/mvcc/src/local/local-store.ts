@@ -1,7 +1,7 @@
 import { fromPlainError, type CoterieError } from '@coterie/errors';
 import { backUp, type BackupOptions, type BackupReport } from '../backup/back-up.js';
 import type { ByteSink } from '../backup/byte-streams.js';
-import { callControl, type CallOptions, type ExtendedKv, KvHandle, type KvLimits, type Logger } from '@coterie/kv';
+import { callControl, type CallOptions, type CoterieKv, KvHandle, type KvLimits, type Logger } from '@coterie/kv';
 import type { LocalDiagnostics, LocalEngine } from './engine.js';
 
 /** Why a store has stopped serving. */
@@ -16,7 +16,7 @@ export interface StoreClosed {
  * An open store keeps the process alive (see `unref`). A failure never throws from a timer: it appears in `closed` and
  * in the next call's error.
  */
-export interface KvStore extends ExtendedKv, AsyncDisposable {
+export interface KvStore extends CoterieKv, AsyncDisposable {
   /** Resolves with the reason once this store has stopped serving. Never rejects. */
   readonly closed: Promise<StoreClosed>;
   /** Returns internal metrics for tests, benchmarks and support, such as the state hash, syncs and pending writes. */

@@ -24,6 +24,8 @@ import {
   type RawLease,
   type ReadRequest,
   throwIfAborted,
+  type VersionsPage,
+  type VersionsRequest,
   type WatchRequest,
 } from '@coterie/kv';
 import { storageError } from '@coterie/wal';
@@ -179,6 +181,11 @@ export class StoreEngine implements LocalEngine, MaintenanceHost {
   async range(request: RangeRequest, control: CallControl): Promise<{ readonly revision: number } & RawRange> {
     await this.#fresh(request, control);
     return this.#readWithin('a range', control, () => this.machine.range(request));
+  }
+
+  async versions(request: VersionsRequest, control: CallControl): Promise<VersionsPage> {
+    await this.#fresh(request, control);
+    return this.#readWithin('a history read', control, () => this.machine.versions(request));
   }
 
   /** The caller's own timeout and signal also end the wait for the disk. The default timeout does not. */

@@ -1,6 +1,6 @@
 import { CoterieError } from '@coterie/errors';
 import type { TurnScheduler } from '@coterie/raft';
-import type { EngineStream, IterateRequest, RangeRequest } from '@coterie/kv';
+import type { EngineStream, IterateRequest, RangeRequest, RawEvent, VersionsPage, VersionsRequest } from '@coterie/kv';
 import type { BinaryKey, KeyRange, MvccLimits, RawEntry, RawRange } from '@coterie/kv/commands';
 import { closedError } from '@coterie/session';
 import type { Store, StoreView } from '@coterie/store';
@@ -15,6 +15,10 @@ export type LocalRange = Omit<RangeRequest, 'consistency' | 'minRevision'>;
 const pageBytes = 256 * 1024;
 /** Keys of one request that are read at the same time. */
 const concurrentKeys = 64;
+/** The most events in a page of a key's history. Each may need a disk read. */
+const pageVersions = 256;
+/** How often such a page is read before repeated compactions fail it. */
+const versionAttempts = 8;
 const emptyValue = new Uint8Array(0);
 
 /** The current and the oldest readable revision. */
@@ -25,7 +29,7 @@ export interface ReadPosition {
 
 /** Reads of this replica, at the latest revision or at an earlier one that is not compacted. */
 export class Reads {
-  readonly #store: Pick<Store, 'peek' | 'get' | 'view' | 'viewAt'>;
+  readonly #store: Pick<Store, 'peek' | 'get' | 'view' | 'viewAt' | 'versions'>;
   readonly #position: ReadPosition;
   readonly #limits: MvccLimits;
   /** Streams that are reading a page. */
@@ -38,7 +42,7 @@ export class Reads {
   #closed = false;
 
   constructor(
-    store: Pick<Store, 'peek' | 'get' | 'view' | 'viewAt'>,
+    store: Pick<Store, 'peek' | 'get' | 'view' | 'viewAt' | 'versions'>,
     position: ReadPosition,
     limits: MvccLimits,
     turns: TurnScheduler,
@@ -87,6 +91,33 @@ export class Reads {
       if (request.keys !== undefined) return { revision: view.revision, ...(await this.#pick(view, request)) };
       const found = request.countOnly ? await count(view, request.range) : await this.#collect(view, request);
       return { revision: view.revision, ...found };
+    });
+  }
+
+  /** Reads a page of a key's history. ERR_COMPACTED means that the requested revision itself is compacted. */
+  async versions({ key, revision: wanted, limit }: VersionsRequest): Promise<VersionsPage> {
+    const size = { pageBytes, pageRecords: Math.min(limit, pageVersions) };
+    await this.#pacer.take();
+    return this.#queue.run(async () => {
+      for (let attempt = 0; attempt < versionAttempts; attempt++) {
+        this.#checkOpen();
+        const revision = wanted ?? this.#position.revision;
+        checkRevision(revision, this.#position.revision, this.#position.compactRevision);
+        if (!this.#store.versions) throw new CoterieError('ERR_PROTOCOL', { message: 'the store has no history' });
+        try {
+          const { versions, ...rest } = await this.#store.versions(key, revision, size);
+          const events = versions.map(({ revision: modRevision, record, reason = 'deleted' }): RawEvent =>
+            record ? { type: 'put', entry: rawEntry(key, record) } : { type: 'delete', key, modRevision, reason },
+          );
+          return { revision, events, ...rest };
+        } catch (error) {
+          // The read holds the oldest history, so a compaction can end it without reaching its revision.
+          if (!(error instanceof CoterieError) || error.code !== 'ERR_COMPACTED') throw error;
+        }
+      }
+      throw new CoterieError('ERR_OVERLOADED', {
+        message: `compactions interrupted ${versionAttempts} reads of history`,
+      });
     });
   }
 

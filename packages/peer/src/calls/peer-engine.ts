@@ -10,6 +10,8 @@ import type {
   RawBatch,
   RawLease,
   TracedCommit,
+  VersionsPage,
+  VersionsRequest,
   WatchRequest,
 } from '@coterie/kv';
 import { levelOf, type RawEntry, type RawRange, type WriteRequest, type WriteResult } from '@coterie/kv/commands';
@@ -161,6 +163,12 @@ export class PeerEngine implements Engine {
     const begunMs = this.#begin(control);
     const replica = await this.fresh('a range', request, control);
     return this.#readWithin('a range', control, begunMs, () => replica.machine.range(request));
+  }
+
+  async versions(request: VersionsRequest, control: CallControl): Promise<VersionsPage> {
+    const begunMs = this.#begin(control);
+    const replica = await this.fresh('a history read', request, control);
+    return this.#readWithin('a history read', control, begunMs, () => replica.machine.versions(request));
   }
 
   /** The start of a read, if its caller has set a timeout or a signal. */

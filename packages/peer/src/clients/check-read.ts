@@ -40,6 +40,7 @@ const requests = {
     ...{ ...freshness, range, limit: whole, reverse: flag, keysOnly: flag, countOnly: flag },
     ...{ keys: optional(listOf(key, 1 << 20)), ttl: optional(flag) },
   }),
+  versions: shape({ ...freshness, key, limit: (value) => whole(value) && value !== 0 }),
   iterate: shape({ range, reverse: flag, revision: optional(whole) }),
   watch: shape({
     ranges: listOf(range, 1 << 16),

@@ -24,9 +24,18 @@ import type {
   RangeRequest,
   RawBatch,
   RawLease,
+  VersionsPage,
+  VersionsRequest,
   WatchRequest,
 } from '@coterie/kv';
-import { withOutcome, type IteratePage, type MemberEngine, type MemberNews, type SessionNews } from '@coterie/session';
+import {
+  memberCapabilities,
+  withOutcome,
+  type IteratePage,
+  type MemberEngine,
+  type MemberNews,
+  type SessionNews,
+} from '@coterie/session';
 import type { PeerEngine } from '../calls/peer-engine.js';
 import { deferredStream } from '../calls/deferred-stream.js';
 import { withLeaseId } from '../calls/lease-ids.js';
@@ -81,6 +90,12 @@ export class ClientHandler extends ClientManagement implements MemberEngine {
     checkRead('range', request);
     this.#authorizeRead(request.keys?.map(keyAlone) ?? [request.range]);
     return this.#engine.range(request, control);
+  }
+
+  async versions(request: VersionsRequest, control: CallControl): Promise<VersionsPage> {
+    checkRead('versions', request);
+    this.#authorizeRead([keyAlone(request.key)]);
+    return this.#engine.versions(request, control);
   }
 
   iterate(request: IterateRequest): EngineStream<IteratePage> {
@@ -356,7 +371,7 @@ function newsOf(status: PeerStatus): { readonly news: MemberNews; readonly text:
   const { name, state, leader, members, featureLevel, doubt } = status;
   const outsiders = otherClusterPeers(status);
   const news: MemberNews = {
-    ...{ name, state, featureLevel },
+    ...{ name, state, featureLevel, capabilities: Object.keys(memberCapabilities) },
     ...(leader === undefined ? {} : { leader }),
     ...(doubt === undefined ? {} : { refusal: doubt }),
     ...(outsiders.length === 0 ? {} : { outsiders }),

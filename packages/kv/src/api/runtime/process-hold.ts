@@ -60,6 +60,7 @@ export function holdingEngine(engine: KvEngine, hold: ProcessHold): KvEngine {
     },
     get: (request, control) => hold.duringRead(engine.get(request, control)),
     range: (request, control) => hold.duringRead(engine.range(request, control)),
+    ...(engine.versions && { versions: (request, control) => hold.duringRead(engine.versions!(request, control)) }),
     iterate: (request) => held(engine.iterate(request)),
     watch: (request) => engine.watch(request),
     lease: (request, control) => hold.duringRead(engine.lease(request, control)),

@@ -219,7 +219,7 @@ function ofBatch(error: unknown, revision: number): unknown {
   return new CoterieError('ERR_DECODING', { message: `revision ${revision}: ${error.message}`, key, revision, cause });
 }
 
-function decodeEvent(codec: ViewCodec, event: RawEvent): WatchEvent<unknown, unknown> {
+export function decodeEvent(codec: ViewCodec, event: RawEvent): WatchEvent<unknown, unknown> {
   const prev = event.prev === undefined ? {} : { prev: codec.entry(event.prev) };
   if (event.type === 'put') return { type: 'put', entry: codec.entry(event.entry), ...prev };
   const { modRevision, reason } = event;

@@ -1,0 +1,52 @@
+import { CoterieError } from '@coterie/errors';
+import type { VersionsPage, VersionsRequest } from '../engine/engine.js';
+import type { HistoryOptions } from './coterie-kv.js';
+import type { IterateContext } from './iterate-entries.js';
+import { optionalInteger } from './options/arguments.js';
+import { callControl, throwIfAborted } from './options/call-control.js';
+import { getRequest } from './requests.js';
+import { decodeEvent } from './watch/kv-watch.js';
+import type { WatchEvent } from './watch/watch.js';
+
+type Events = AsyncGenerator<WatchEvent<unknown, unknown>, void>;
+
+/** Implements `CoterieKv.history`. The key is copied now, but invalid arguments are thrown by the first `next`. */
+export function keyHistory(context: IterateContext, key: unknown, opts: HistoryOptions | undefined): Events {
+  try {
+    const read = getRequest(context.codec, key, opts);
+    const limit = optionalInteger(opts?.limit, 'limit', 1) ?? Number.MAX_SAFE_INTEGER;
+    return readPages(context, () => ({ ...read, limit }), opts);
+  } catch (error) {
+    return readPages(context, () => {
+      throw error;
+    });
+  }
+}
+
+async function* readPages(context: IterateContext, first: () => VersionsRequest, opts?: HistoryOptions): Events {
+  const { engine, lifecycle, pacer, codec } = context;
+  const read = async (request: VersionsRequest): Promise<VersionsPage> => {
+    lifecycle.assertOpen();
+    if (engine.versions === undefined) throw new CoterieError('ERR_PROTOCOL', { message: 'the engine has no history' });
+    return engine.versions(request, callControl(opts));
+  };
+  const request = first();
+  let { limit } = request;
+  let page: VersionsPage | undefined = await read(request);
+  while (page !== undefined) {
+    const { events, next: revision, epoch }: VersionsPage = page;
+    for (const event of events) {
+      await pacer.pause();
+      throwIfAborted(opts?.signal);
+      yield decodeEvent(codec, event);
+      if (--limit === 0) return;
+    }
+    if (revision === undefined) return;
+    // Earlier revisions never change, so any replica that has applied them can continue, even without a quorum.
+    const rest = { key: request.key, limit, revision, minRevision: revision, ...(epoch !== undefined && { epoch }) };
+    page = await read({ consistency: 'serializable', ...rest }).catch((error: unknown) => {
+      if (error instanceof CoterieError && error.code === 'ERR_COMPACTED') return undefined;
+      throw error;
+    });
+  }
+}
