@@ -33,6 +33,7 @@ type options struct {
 	Workload                            string
 	Clients, Keys, ValueBytes, Watchers int
 	PerSecond                           float64
+	Later                               struct{ Overwrites int }
 }
 
 func keyName(n int) string { return "bench/" + strconv.Itoa(n) }
@@ -62,9 +63,11 @@ func fill(client *clientv3.Client, o options) error {
 }
 
 // inParallel runs the steps 0 to count-1, 16 at a time, and returns the first error.
-func inParallel(count int, step func(int) error) error {
+func inParallel(count int, step func(int) error) error { return withWorkers(16, count, step) }
+
+func withWorkers(workers, count int, step func(int) error) error {
 	var next int64
-	results := make(chan error, 16)
+	results := make(chan error, workers)
 	for i := 0; i < cap(results); i++ {
 		go func() {
 			var err error

@@ -20,6 +20,7 @@ const (
 	writeShare      = 0.1
 	leaseTTLSeconds = 600
 	watchedKey      = "bench/watched"
+	historyWriters  = 256
 )
 
 // One stream creates its watches one after another, so they are spread over several.
@@ -31,7 +32,7 @@ type operation func(key, value string) error
 
 func reads(workload string) bool {
 	switch workload {
-	case "get", "get-serializable", "range", "mixed", "cas", "cas-hot":
+	case "get", "get-serializable", "range", "mixed", "cas", "cas-hot", "get-old", "get-old-hot", "range-old":
 		return true
 	}
 	return false
@@ -50,6 +51,11 @@ func prepare(ctx context.Context, client *clientv3.Client, o options) (operation
 		}
 		return err
 	}
+	// Revision 0 is the current one.
+	readRange := func(revision int64) error {
+		prefix := keyName(o.Keys/1000 + rand.Intn(o.Keys/100-o.Keys/1000))
+		return read(prefix, rangeKeys, clientv3.WithPrefix(), clientv3.WithLimit(rangeKeys), clientv3.WithRev(revision))
+	}
 	switch o.Workload {
 	case "", "put":
 		return put, nil
@@ -58,10 +64,16 @@ func prepare(ctx context.Context, client *clientv3.Client, o options) (operation
 	case "get-serializable":
 		return func(key, _ string) error { return read(key, 1, clientv3.WithSerializable()) }, nil
 	case "range":
-		return func(_, _ string) error {
-			prefix := keyName(o.Keys/1000 + rand.Intn(o.Keys/100-o.Keys/1000))
-			return read(prefix, rangeKeys, clientv3.WithPrefix(), clientv3.WithLimit(rangeKeys))
-		}, nil
+		return func(_, _ string) error { return readRange(0) }, nil
+	case "get-old":
+		revision, err := writeHistory(ctx, client, o, o.Keys)
+		return func(key, _ string) error { return read(key, 1, clientv3.WithRev(revision)) }, err
+	case "get-old-hot":
+		revision, err := writeHistory(ctx, client, o, 1)
+		return func(_, _ string) error { return read(keyName(0), 1, clientv3.WithRev(revision)) }, err
+	case "range-old":
+		revision, err := writeHistory(ctx, client, o, o.Keys)
+		return func(_, _ string) error { return readRange(revision) }, err
 	case "mixed":
 		return func(key, value string) error {
 			if rand.Float64() < writeShare {
@@ -79,6 +91,19 @@ func prepare(ctx context.Context, client *clientv3.Client, o options) (operation
 		return fanOut(ctx, client, o.Watchers)
 	}
 	return nil, fmt.Errorf("unknown workload %q", o.Workload)
+}
+
+// writeHistory overwrites random ones of the first keys, and returns the revision before that.
+func writeHistory(ctx context.Context, client *clientv3.Client, o options, keys int) (int64, error) {
+	before, err := client.Get(ctx, keyName(0))
+	if err != nil {
+		return 0, err
+	}
+	values := randomValues(o.ValueBytes)
+	return before.Header.Revision, withWorkers(historyWriters, o.Later.Overwrites, func(n int) error {
+		_, err := client.Put(ctx, keyName(rand.Intn(keys)), values[n%len(values)])
+		return err
+	})
 }
 
 func swap(ctx context.Context, client *clientv3.Client, key, value string) error {

@@ -9,7 +9,7 @@ import { freePorts } from '@coterie/examples/free-ports';
 import { openPeer, type Peer } from 'coterie';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { lacks } from '../../packages/system/test/requirements.js';
-import { cells } from '../src/cluster/cases.js';
+import { cells, supports } from '../src/cluster/cases.js';
 import type { Run } from '../src/report/run.js';
 import type { Row } from '../src/row.js';
 import { canRun } from '../src/systems/server-process.js';
@@ -75,7 +75,7 @@ describe('the benchmark of a running cluster', { timeout }, () => {
   it('runs every workload under its prefix, and leaves nothing behind', async () => {
     const { code, output, rows, errors } = await bench(['cluster', ...target, '--prefix', 'app/']);
     expect(code, output).toBe(0);
-    expect(rows).toHaveLength(cells.filter((cell) => cell.case !== 'members').length);
+    expect(rows).toHaveLength(cells.filter((cell) => supports('urls', cell)).length);
     expect(errors).toEqual([]);
     await expectCleanCluster();
   });
@@ -126,7 +126,7 @@ const hasGoClient = canRun('go', 'version') && fs.existsSync('/usr/share/gocode/
 
 describe('the Go load program', { timeout }, () => {
   it.skipIf(lacks({ "Go and etcd's Go client": hasGoClient }))('runs every workload against the gateway', async () => {
-    const cases = 'put,get,get-serializable,range,mixed,cas,cas-hot,keep-alive,watch';
+    const cases = 'put,get,get-serializable,range,mixed,cas,cas-hot,keep-alive,watch,get-old,get-old-hot,range-old';
     const { code, output, rows, errors } = await bench(['cluster', '--systems', 'coterie-go', '--cases', cases]);
     expect(code, output).toBe(0);
     expect(new Set(rows.map((row) => row.case))).toEqual(new Set(cases.split(',')));

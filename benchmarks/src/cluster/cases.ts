@@ -18,10 +18,13 @@ const inFlightMax = 4_000;
 const checkpointSeconds = 12;
 /** For cases with only a few operations per second. */
 const slowSeconds = 3;
+const old = { ...base, later: { overwrites: 50_000, unrelated: 0 } };
+/** Ten times the later changes. The additional ones go to keys that are not read. */
+const older = { ...base, later: { overwrites: 50_000, unrelated: 450_000 } };
 
 /**
  * In the order of measurement. Consecutive cells with the same `members` and `keys` share a cluster, so the cells that
- * leave a backlog come last in their group.
+ * leave a backlog come last in their group. Each old read has its own cluster, which never compacts.
  */
 export const cells: readonly ClusterCell[] = [
   { ...base, case: 'put', seconds: checkpointSeconds, main: true },
@@ -41,6 +44,11 @@ export const cells: readonly ClusterCell[] = [
     (watchers) =>
       ({ ...base, case: 'watch', workload: 'watch', clients: 1, watchers, main: watchers === 100 }) as const,
   ),
+  { ...old, case: 'get-old', workload: 'get-old' },
+  { ...old, case: 'range-old', workload: 'range-old' },
+  { ...base, case: 'get-old-hot', workload: 'get-old-hot', later: { overwrites: 100_000, unrelated: 0 } },
+  { ...older, case: 'get-older', workload: 'get-old' },
+  { ...older, case: 'range-older', workload: 'range-old' },
   { ...small, case: 'members' },
   ...[16, 4 << 10, 256 << 10].map((valueBytes) => ({ ...small, case: 'values', valueBytes })),
   ...[1, 5].map((members) => ({ ...small, case: 'members', members })),
@@ -49,7 +57,9 @@ export const cells: readonly ClusterCell[] = [
 /** Whether a system can run a cell at all. */
 export function supports(system: string, cell: Cell): boolean {
   if (system === 'floor') return cell.case === 'put';
-  if (system === 'urls') return cell.case !== 'members';
+  // A user's cluster may compact the revision that an old read needs.
+  if (system === 'urls') return cell.case !== 'members' && cell.later === undefined;
+  if (cell.later === older.later) return system === 'coterie';
   // etcd's API has no such consistency level.
   return cell.case !== 'get-lease' || system === 'coterie' || system === 'coterie-remote';
 }
@@ -59,7 +69,8 @@ export function groupsOf(chosen: readonly ClusterCell[]): ClusterCell[][] {
   const groups: ClusterCell[][] = [];
   for (const cell of chosen) {
     const last = groups.at(-1);
-    if (last?.[0]?.members === cell.members && last[0].keys === cell.keys) last.push(cell);
+    const shares = cell.later === undefined && last?.[0]?.later === undefined;
+    if (shares && last?.[0]?.members === cell.members && last[0].keys === cell.keys) last.push(cell);
     else groups.push([cell]);
   }
   return groups;

@@ -20,7 +20,7 @@ const targetKeysMax = 10_000;
 
 /** Every case, beside etcd with its Go client. */
 export const clusterSuite = suiteOf(
-  'every operation beside etcd with its Go client; about 20 minutes',
+  'every operation beside etcd with its Go client; about 30 minutes',
   [coterie, etcdGo, coterieRemote, coterieGo, floor],
   cells,
 );
@@ -78,6 +78,12 @@ function withClients(chosen: readonly ClusterCell[], counts: readonly number[]):
     cell.case === 'watch' || cell.case === 'open' ? [cell] : counts.map((clients) => ({ ...cell, clients })),
   );
   return all.filter((cell, i) => all.findIndex((other) => labelOf(other) === labelOf(cell)) === i);
+}
+
+/** A row that only shows that its case works gets a hundredth of the history. */
+function shortened(cell: ClusterCell): ClusterCell {
+  const { later } = cell;
+  return { ...cell, later: later && { overwrites: later.overwrites / 100, unrelated: later.unrelated / 100 } };
 }
 
 function commitId(): string | undefined {
@@ -139,14 +145,15 @@ class ClusterRun {
       await inFolder(this.#options, async (folder) => {
         let running: RunningSystem | undefined;
         try {
-          const { members, keys } = remaining[0]!;
+          const { members, keys, later } = remaining[0]!;
           console.error(`starting ${system.name} with ${whole(keys)} keys`);
-          running = await system.start({ folder, signal, members, leaseReads: true });
+          running = await system.start({ folder, signal, members, leaseReads: true, autoCompact: later === undefined });
           const [loader] = await running.loaders();
           await loader!.call({ type: 'fill', fill: { keys, valueBytes: 256 } });
           for (let first = true; remaining.length > 0; first = false) {
             const cell = remaining[0]!;
-            this.#record(await measureRow(system, running, cell, this.#paceOf(system, cell, first), signal));
+            const pace = this.#paceOf(system, cell, first);
+            this.#record(await measureRow(system, running, pace.minMs < 1000 ? shortened(cell) : cell, pace, signal));
             remaining.shift();
           }
         } catch (error) {

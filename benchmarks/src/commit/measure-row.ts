@@ -61,13 +61,13 @@ function progressOf(workers: readonly Worker[]): Promise<Progress[]> {
 }
 
 async function begin(loaders: readonly Worker[], cell: Cell): Promise<void> {
-  const { workload, watchers, clients, keys, valueBytes, perSecond } = cell;
+  const { workload, watchers, later, clients, keys, valueBytes, perSecond } = cell;
   const share = (of: number, i: number): number =>
     Math.floor((of * (i + 1)) / loaders.length) - Math.floor((of * i) / loaders.length);
   await Promise.all(
     loaders.map((worker, i) => {
       const rate = perSecond === undefined ? {} : { perSecond: perSecond / loaders.length };
-      const load: LoadOptions = { workload, watchers, clients: share(clients, i), keys, valueBytes, ...rate };
+      const load: LoadOptions = { workload, watchers, later, clients: share(clients, i), keys, valueBytes, ...rate };
       return worker.call({ type: 'load', load });
     }),
   );

@@ -5,7 +5,19 @@ import type { TurnOptions } from '../turns/turn.js';
 
 /** What each client does in a loop. `workloads.ts` defines them. */
 export type Workload =
-  'put' | 'get' | 'get-lease' | 'get-serializable' | 'range' | 'mixed' | 'cas' | 'cas-hot' | 'keep-alive' | 'watch';
+  | 'put'
+  | 'get'
+  | 'get-lease'
+  | 'get-serializable'
+  | 'range'
+  | 'mixed'
+  | 'cas'
+  | 'cas-hot'
+  | 'keep-alive'
+  | 'watch'
+  | 'get-old'
+  | 'get-old-hot'
+  | 'range-old';
 
 /** Operations on random keys. */
 export interface LoadOptions {
@@ -13,6 +25,8 @@ export interface LoadOptions {
   readonly workload?: Workload | undefined;
   /** For the workload `watch`. */
   readonly watchers?: number | undefined;
+  /** For the old reads: the puts that follow the revision which is read, on the keys that are read and on others. */
+  readonly later?: { readonly overwrites: number; readonly unrelated: number } | undefined;
   /** Closed loops: each client waits for its answer before it asks again. In an open loop, how many may be open. */
   readonly clients: number;
   readonly keys: number;

@@ -1,6 +1,7 @@
 // Coterie's side of each workload. etcd-load/workloads.go does the same through etcd's client: keep the two in step.
 import type { Consistency, Kv } from '@coterie/kv';
-import { keyName, PutLoad, type Load, type LoadHooks, type Put } from './put-load.js';
+import { patiently } from './fill.js';
+import { keyName, PutLoad, randomValues, type Load, type LoadHooks, type Put } from './put-load.js';
 import type { LoadOptions, Workload } from './worker-messages.js';
 
 const rangeKeys = 100;
@@ -9,6 +10,7 @@ const writeShare = 0.1;
 const leaseTtlMs = 600_000;
 const watchedKey = 'bench/watched';
 const deliveryMsMax = 10_000;
+const historyWriters = 256;
 
 interface Prepared extends LoadHooks {
   readonly operate: Put;
@@ -21,14 +23,13 @@ const workloads: Readonly<Record<Workload, (kv: Kv, options: LoadOptions) => Pre
   get: (kv) => ({ operate: reader(kv, 'linearizable') }),
   'get-lease': (kv) => ({ operate: reader(kv, 'lease'), local: true }),
   'get-serializable': (kv) => ({ operate: reader(kv, 'serializable'), local: true }),
-  range: (kv, { keys }) => ({
-    async operate() {
-      // With a power of ten as `keys`, each of these prefixes matches 111 keys: 12, 120 to 129, and 1200 to 1299.
-      const prefix = keyName(keys / 1000 + Math.floor(Math.random() * (keys / 100 - keys / 1000)));
-      const { entries } = await kv.range({ prefix }, { limit: rangeKeys });
-      if (entries.length !== rangeKeys) throw failure('wrong result');
-    },
-  }),
+  range: (kv, { keys }) => ({ operate: rangeReader(kv, keys) }),
+  'get-old': async (kv, options) => ({ operate: oldReader(kv, await writeHistory(kv, options)) }),
+  async 'get-old-hot'(kv, options) {
+    const read = oldReader(kv, await writeHistory(kv, { ...options, keys: 1 }));
+    return { operate: () => read(keyName(0)) };
+  },
+  'range-old': async (kv, options) => ({ operate: rangeReader(kv, options.keys, await writeHistory(kv, options)) }),
   mixed(kv) {
     const read = reader(kv, 'linearizable');
     return { operate: (key, value) => (Math.random() < writeShare ? kv.put(key, value) : read(key)) };
@@ -50,6 +51,40 @@ function reader(kv: Kv, consistency: Consistency): (key: string) => Promise<void
   return async (key) => {
     if ((await kv.get(key, options)) === undefined) throw failure('wrong result');
   };
+}
+
+function rangeReader(kv: Kv, keys: number, revision?: number): () => Promise<void> {
+  return async () => {
+    // With a power of ten as `keys`, each of these prefixes matches 111 keys: 12, 120 to 129, and 1200 to 1299.
+    const prefix = keyName(keys / 1000 + Math.floor(Math.random() * (keys / 100 - keys / 1000)));
+    const { entries } = await kv.range({ prefix }, { limit: rangeKeys, revision });
+    if (entries.length !== rangeKeys) throw failure('wrong result');
+  };
+}
+
+function oldReader(kv: Kv, revision: number): (key: string) => Promise<void> {
+  return async (key) => {
+    const entry = await kv.get(key, { revision });
+    if (entry === undefined || entry.modRevision > revision) throw failure('wrong result');
+  };
+}
+
+/** Writes the later changes, one revision each, with the overwrites spread evenly. @returns the revision before them */
+async function writeHistory(kv: Kv, { keys, valueBytes, later }: LoadOptions): Promise<number> {
+  const { overwrites, unrelated } = later!;
+  const total = overwrites + unrelated;
+  const values = randomValues(valueBytes);
+  const { revision } = await kv.range({ all: true }, { limit: 1 });
+  let next = 0;
+  const writer = async (): Promise<void> => {
+    for (let n = next++; n < total; n = next++) {
+      const key =
+        ((n * overwrites) % total < overwrites ? '' : 'unrelated/') + keyName(Math.floor(Math.random() * keys));
+      await patiently(() => kv.put(key, values[n % values.length]!));
+    }
+  };
+  await Promise.all(Array.from({ length: historyWriters }, writer));
+  return revision;
 }
 
 /** One successful swap: a read, then conditional puts until one succeeds. A conflict returns the current entry. */

@@ -21,13 +21,14 @@ export interface CoterieMemberOptions {
   /** The port of an etcd gateway. */
   readonly etcdPort?: number | undefined;
   readonly leaseReads?: boolean | undefined;
+  readonly autoCompact?: boolean | undefined;
 }
 
 const given = JSON.parse(process.argv[2] ?? '{}') as CoterieMemberOptions;
-const { name, port, dataDir, peers, tls, etcdPort, leaseReads } = given;
+const { name, port, dataDir, peers, tls, etcdPort, leaseReads, autoCompact } = given;
 const times = new ThreadTimes();
 const peer = await openPeer({
-  ...{ name, dataDir, leaseReads, listen: { port, host: '127.0.0.1', tls } },
+  ...{ name, dataDir, leaseReads, autoCompact, listen: { port, host: '127.0.0.1', tls } },
   cluster: { id: 'bench', peers, ...(tls === undefined ? {} : { secret: 'of the benchmarks alone' }) },
 });
 if (etcdPort !== undefined) {

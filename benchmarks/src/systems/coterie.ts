@@ -118,7 +118,7 @@ class CoterieCluster implements RunningSystem {
   }
 
   static async start(
-    { folder, signal, execArgv, members, leaseReads }: SystemOptions,
+    { folder, signal, execArgv, members, leaseReads, autoCompact }: SystemOptions,
     { tls, module = memberModule, gateways = false }: Variant = {},
   ): Promise<CoterieCluster> {
     const names = memberNames(members);
@@ -129,7 +129,7 @@ class CoterieCluster implements RunningSystem {
     );
     const workers = names.map((name, i) => {
       const options: CoterieMemberOptions = { name, port: ports[i]!, dataDir: path.join(folder, name), peers, tls };
-      return new Worker(name, module, { ...options, etcdPort: etcdPorts[i], leaseReads }, execArgv);
+      return new Worker(name, module, { ...options, etcdPort: etcdPorts[i], leaseReads, autoCompact }, execArgv);
     });
     const cluster = new CoterieCluster(await startWorkers(workers), Object.values(peers), signal);
     for (const [i, port] of etcdPorts.entries()) cluster.gatewayUrls.set(names[i]!, `http://127.0.0.1:${port}`);

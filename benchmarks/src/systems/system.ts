@@ -12,6 +12,8 @@ export interface SystemOptions {
   readonly members?: number;
   /** Coterie's option of that name. */
   readonly leaseReads?: boolean;
+  /** Coterie's option of that name. etcd never compacts here. */
+  readonly autoCompact?: boolean;
 }
 
 /** The names of a cluster's members: a, b, c and so on. */
