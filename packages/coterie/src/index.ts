@@ -41,7 +41,7 @@ export type { MemberInfo, PeerDiagnostics, PeerRole, PeerState, PeerStatus, Quot
 export type { PeerProblem, ProblemReason } from '@coterie/peer';
 export { CoterieError, type ErrorCode, type ErrorFields, type Outcome } from '@coterie/errors';
 export type { Clock, Transport } from '@coterie/raft';
-export { cmp, op } from '@coterie/kv';
+export { clear, cmp, op, type Cleared, type ClearOptions } from '@coterie/kv';
 export * from '@coterie/recipes';
 export type {
   AddOp,

@@ -53,6 +53,11 @@ export interface EtcdOptions {
   readonly advertise?: string | readonly string[] | undefined;
   /** The origins of browser pages that may call the gateway, such as `https://ops.example`. Default: none. */
   readonly origins?: readonly string[] | undefined;
+  /**
+   * Deletes a range that exceeds one revision in slices, which is not atomic. Never applies with `prev_kv` or in a
+   * transaction. Default false: such a request is refused.
+   */
+  readonly splitDeletes?: boolean | undefined;
   readonly limits?: { readonly [K in keyof EtcdLimits]?: number | undefined } | undefined;
   /** Handles HTTP/1.1 requests for paths that are not etcd's, without authentication. Default: 404. */
   readonly fallback?: ((request: IncomingMessage, response: ServerResponse) => unknown) | undefined;
@@ -64,6 +69,7 @@ export interface Settings extends Pick<EtcdOptions, 'tls' | 'fallback'> {
   readonly host: string;
   readonly open: boolean;
   readonly insecure: boolean;
+  readonly splitDeletes: boolean;
   readonly advertise: readonly string[];
   readonly origins: ReadonlySet<string>;
   readonly limits: EtcdLimits;
@@ -82,7 +88,7 @@ const defaultLimits: EtcdLimits = {
 
 const optionNames: Record<keyof EtcdOptions, true> = {
   ...{ port: true, host: true, tls: true, open: true, insecure: true },
-  ...{ advertise: true, origins: true, limits: true, fallback: true },
+  ...{ advertise: true, origins: true, limits: true, fallback: true, splitDeletes: true },
 };
 const tlsNames: Record<keyof EtcdTlsOptions, true> = {
   ...{ cert: true, key: true, ca: true, certFile: true, keyFile: true, caFile: true, requireClientCert: true },
@@ -101,6 +107,8 @@ export function settingsOf(options: EtcdOptions): Settings {
   if (typeof host !== 'string' || host === '') throw invalid('host', `must be a name or address, not ${shown(host)}`);
   checkFlag('open', open);
   checkFlag('insecure', insecure);
+  const { splitDeletes = false } = options;
+  checkFlag('splitDeletes', splitDeletes);
   if (fallback !== undefined && typeof fallback !== 'function')
     throw invalid('fallback', `must be a function, not ${shown(fallback)}`);
   if (tls !== undefined) checkTls(tls);
@@ -109,7 +117,7 @@ export function settingsOf(options: EtcdOptions): Settings {
   if (advertise.length > advertisedMax) throw invalid('advertise', `must have at most ${advertisedMax} URLs`);
   for (const url of advertise) parseUrl('advertise', url);
   return {
-    ...{ port, open, insecure, tls, fallback },
+    ...{ port, open, insecure, splitDeletes, tls, fallback },
     host: host.replace(/^\[(.*)\]$/, '$1'),
     advertise: advertise.map((url) => url.replace(/\/$/, '')),
     origins: new Set(origins.map((origin) => parseUrl('origins', origin).origin)),

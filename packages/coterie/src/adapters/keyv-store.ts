@@ -1,6 +1,6 @@
 import { EventEmitter } from 'node:events';
-import type { AnyKv, Kv } from '@coterie/kv';
-import { adapterView, deleteAll, keyPages, readValues, storedTtlMs } from './text-store.js';
+import { clear, type AnyKv, type Kv } from '@coterie/kv';
+import { adapterView, keysWith, readValues, storedTtlMs } from './text-store.js';
 
 /** Options of {@link KeyvCoterie}. */
 export interface KeyvCoterieOptions {
@@ -45,13 +45,13 @@ export class KeyvCoterie extends EventEmitter {
 
   /** Deletes the keys of this namespace. */
   async clear(): Promise<void> {
-    await deleteAll(this.#view);
+    await clear(this.#view, { all: true });
   }
 
   /** Yields the keys and values of this namespace. */
   async *iterator<Value>(): AsyncGenerator<[string, Awaited<Value>], void> {
     const view = this.#view;
-    for await (const keys of keyPages(view, '')) {
+    for await (const keys of keysWith(view, '')) {
       for (const [at, value] of (await readValues(view, keys)).entries()) {
         if (value !== undefined) yield [keys[at]!, value as Awaited<Value>];
       }

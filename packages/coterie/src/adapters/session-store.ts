@@ -1,8 +1,8 @@
 import session, { type SessionData } from 'express-session';
 import { invalid } from '@coterie/errors';
-import type { AnyKv, Kv } from '@coterie/kv';
+import { clear, type AnyKv, type Kv } from '@coterie/kv';
 import { systemWall } from '@coterie/system';
-import { adapterView, deleteAll, storedTtlMs } from './text-store.js';
+import { adapterView, storedTtlMs } from './text-store.js';
 
 const dayMs = 86_400_000;
 
@@ -96,7 +96,7 @@ export class CoterieStore extends session.Store {
 
   /** Deletes all sessions. */
   override clear(callback?: SessionCallback<void>): void {
-    settle(callback, () => deleteAll(this.#kv));
+    settle(callback, async () => void (await clear(this.#kv, { all: true })));
   }
 }
 

@@ -1,20 +1,21 @@
-import { CoterieError, invalid } from '@coterie/errors';
+import { invalid } from '@coterie/errors';
 import {
   type AnyKv,
   checkMethods,
   checkOptionNames,
   type ExtendedKv,
   isPlainObject,
+  keyPages,
   kindOf,
   type Kv,
+  type ListKeys,
   type Range,
+  rangeAfter,
 } from '@coterie/kv';
 import { replicatedLimits } from '@coterie/kv/commands';
 
 /** Keys per `getMany`. So many values of the largest size fit into one response. */
 const keysPerRead = 64;
-/** Keys per delete, well below the limit of one revision. */
-const keysPerDelete = 1_000;
 
 /**
  * Validates an adapter's arguments, and returns a view with string keys and values below its prefix.
@@ -52,35 +53,11 @@ export async function readValues(kv: Kv, keys: readonly string[]): Promise<(stri
   return values;
 }
 
+/** The keys with a prefix, which may be empty. */
+export const rangeOf = (prefix: string): Range => (prefix === '' ? { all: true } : { prefix });
+
 /** Lists the keys with a prefix, one page at a time. Each page is read when it is needed. */
-export async function* keyPages(kv: Kv, prefix: string): AsyncGenerator<readonly string[]> {
-  for (let last: string | undefined, more = true; more;) {
-    const page = await kv.range(rangeAfter(prefix, last), { keysOnly: true, limit: keysPerDelete });
-    const keys = page.entries.map(({ key }) => key);
-    if (keys.length === 0) return;
-    yield keys;
-    last = keys.at(-1);
-    more = page.more;
-  }
-}
-
-function rangeAfter(prefix: string, gt: string | undefined): Range {
-  if (gt === undefined) return prefix === '' ? { all: true } : { prefix };
-  return prefix === '' ? { gt } : { prefix, gt };
-}
-
-/** Deletes the keys with a prefix, however many there are. This takes several revisions. */
-export async function deleteAll(kv: Kv, prefix = ''): Promise<void> {
-  for await (const keys of keyPages(kv, prefix)) await deletePage(kv, keys);
-}
-
-async function deletePage(kv: Kv, keys: readonly string[]): Promise<void> {
-  try {
-    await kv.delete({ gte: keys[0]!, lte: keys.at(-1)! });
-  } catch (error) {
-    if (!(error instanceof CoterieError && error.code === 'ERR_TOO_LARGE') || keys.length === 1) throw error;
-    // The values exceed the bytes of one revision.
-    await deletePage(kv, keys.slice(0, keys.length >> 1));
-    await deletePage(kv, keys.slice(keys.length >> 1));
-  }
+export async function* keysWith(kv: Kv, prefix: string): AsyncGenerator<readonly string[]> {
+  const list: ListKeys<string> = (after, read) => kv.range(rangeAfter(rangeOf(prefix), after), read);
+  for await (const { keys } of keyPages(list)) yield keys;
 }

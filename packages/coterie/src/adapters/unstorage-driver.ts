@@ -1,7 +1,7 @@
 import type { Driver, WatchCallback } from 'unstorage';
 import { invalid } from '@coterie/errors';
-import type { AnyKv, Kv, Watch } from '@coterie/kv';
-import { adapterView, deleteAll, keyPages, readValues, storedTtlMs } from './text-store.js';
+import { clear, type AnyKv, type Kv, type Watch } from '@coterie/kv';
+import { adapterView, keysWith, rangeOf, readValues, storedTtlMs } from './text-store.js';
 
 /** Options of {@link coterieDriver}. */
 export interface CoterieDriverOptions {
@@ -44,10 +44,10 @@ export function coterieDriver(kv: AnyKv, options: CoterieDriverOptions = {}): Dr
     },
     async getKeys(base = '') {
       const keys: string[] = [];
-      for await (const page of keyPages(view, base)) keys.push(...page);
+      for await (const page of keysWith(view, base)) keys.push(...page);
       return keys;
     },
-    clear: (base) => deleteAll(view, base),
+    clear: async (base = '') => void (await clear(view, rangeOf(base))),
     async watch(callback) {
       const watch = view.watch({ all: true });
       await watch.ready;

@@ -42,6 +42,7 @@ Exits with 1 if --if-revision does not match.`,
     options: ['prefix', 'all', 'keep-recipes', 'if-revision'],
     operands: [0, 1],
     description: `Prints the number of deleted keys. Deleting nothing is not an error.
+More than 10,000 keys or 64 MiB are deleted in slices, which is not atomic. If interrupted, run it again.
 Recipes store their state under ~recipes/ and ~config. Deleting these keys prints a warning: lock holders and
 leaders lose what they hold, and counters and configuration are lost. --keep-recipes skips them.`,
     examples: ['coterie del greeting', 'coterie del --prefix seat/', 'coterie del --all --keep-recipes'],

@@ -1,7 +1,7 @@
 import { invalid } from '@coterie/errors';
-import { op, type DeleteDone, type Kv } from '@coterie/kv';
+import { clear, op, unlessTooLarge, type Cleared, type Kv } from '@coterie/kv';
 import type { Command } from './command.js';
-import { exitCodes } from './errors.js';
+import { exitCodes, printError } from './errors.js';
 import { selectedKeys, type KeyRange } from './key-selection.js';
 import { numberOption } from './quantities.js';
 import { countRecipeKeys, rangesWithoutRecipes, recipeAreaOf, warnOfDeletedRecipeKeys } from './recipe-keys.js';
@@ -22,27 +22,46 @@ export const del: Command = async (call) => {
   const recipeKeys = keepRecipes ? 0 : await countRecipeKeys(kv, keys);
   let result;
   if (single && ifRevision !== undefined) result = await kv.delete(keys, { ifRevision });
-  else result = await (keepRecipes && !single ? deleteExceptRecipes(kv, keys) : kv.delete(keys));
+  else if (single) result = await kv.delete(keys);
+  else result = { ok: true as const, ...(await deleteRange(kv, keys, keepRecipes)) };
   if (!result.ok) return reportMismatch(call, result);
   await out.line([`deleted ${result.deleted}`], result);
   warnOfDeletedRecipeKeys(Math.min(recipeKeys, result.deleted));
   return exitCodes.success;
 };
 
-/** This many ranges fit in one command even with the longest keys. */
-const rangesPerTxn = 100;
+/** Reports when the delete is not atomic, and then shows its progress if standard error is a terminal. */
+async function deleteRange(kv: Kv<Bytes, Bytes>, keys: KeyRange, keepRecipes: boolean): Promise<Cleared> {
+  let line = '';
+  const onProgress = (deleted: number): void => {
+    if (line === '') printError('note: the keys do not fit in one revision; deleting in slices, which is not atomic');
+    line = `deleted ${deleted} so far`;
+    if (process.stderr.isTTY) process.stderr.write(`\r${line}`);
+  };
+  try {
+    return await (keepRecipes ? deleteExceptRecipes(kv, keys, onProgress) : clear(kv, keys, { onProgress }));
+  } finally {
+    if (line !== '' && process.stderr.isTTY) process.stderr.write(`\r${' '.repeat(line.length)}\r`);
+  }
+}
 
-/** Atomic unless recipe keys split the selection into more than `rangesPerTxn` ranges. */
 async function deleteExceptRecipes(
   kv: Kv<Bytes, Bytes>,
   keys: KeyRange,
-): Promise<Pick<DeleteDone<Bytes, Bytes>, 'ok' | 'revision' | 'deleted'>> {
-  const ranges = await rangesWithoutRecipes(kv, keys);
-  let deleted = 0;
-  for (let at = 0; ; at += rangesPerTxn) {
-    const success = ranges.slice(at, at + rangesPerTxn).map((range) => op.delete(range));
-    const { results, revision } = await kv.txn({ success });
-    for (const result of results) deleted += result.deleted;
-    if (at + rangesPerTxn >= ranges.length) return { ok: true, revision, deleted };
+  report: (deleted: number) => void,
+): Promise<Cleared> {
+  let [deleted, revision] = [0, 0];
+  const onProgress = (more: number): void => report(deleted + more);
+  for await (const ranges of rangesWithoutRecipes(kv, keys)) {
+    if (deleted > 0) report(deleted);
+    const done = await unlessTooLarge(kv.txn({ success: ranges.map((range) => op.delete(range)) }));
+    for (const result of done?.results ?? []) deleted += result.deleted;
+    revision = done?.revision ?? revision;
+    for (const range of done === undefined ? ranges : []) {
+      const part = await clear(kv, range, { onProgress });
+      revision = part.revision;
+      report((deleted += part.deleted));
+    }
   }
+  return { revision, deleted };
 }

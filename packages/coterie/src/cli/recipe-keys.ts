@@ -1,5 +1,5 @@
 import { CoterieError } from '@coterie/errors';
-import type { KeyEntry, Kv, Range, RangeResult } from '@coterie/kv';
+import { keyPages, rangeAfter, type Kv, type ListKeys, type Range } from '@coterie/kv';
 import { replicatedLimits } from '@coterie/kv/commands';
 import { printError } from './errors.js';
 import type { KeyRange, KeySelection } from './key-selection.js';
@@ -21,9 +21,10 @@ export function recipeAreaOf(key: Bytes): Bytes | undefined {
 export async function countRecipeKeys(kv: Store, keys: KeySelection): Promise<number> {
   if (keys instanceof Uint8Array) return recipeAreaOf(keys) === undefined ? 0 : 1;
   try {
-    // A delete of more keys than this is rejected.
-    const { entries } = await kv.range(keys, { keysOnly: true, limit: replicatedLimits.changesPerRevision });
-    return entries.filter(({ key }) => recipeAreaOf(key) !== undefined).length;
+    const list: ListKeys<Bytes> = (after, read) => kv.range(rangeAfter<Bytes>(keys, after), read);
+    let count = 0;
+    for await (const page of keyPages(list)) count += page.keys.filter((key) => recipeAreaOf(key) !== undefined).length;
+    return count;
   } catch (error) {
     // A client may be allowed to delete keys that it cannot list.
     if (error instanceof CoterieError && error.code === 'ERR_PERMISSION') return 0;
@@ -40,37 +41,37 @@ export function warnOfDeletedRecipeKeys(count: number): void {
   );
 }
 
-const pageEntries = 1_000;
+/** This many ranges fit in one command even with the longest keys. */
+const rangesPerTxn = 100;
 
 /**
  * The ranges between the recipe areas of a selection, omitting those that contain no key. A namespace can put an area
- * anywhere, so they are found by scanning the keys.
- *
- * @throws CoterieError ERR_TOO_LARGE if the ranges have more keys than a plain delete accepts
+ * anywhere, so they are found by scanning the keys. Yields at least one batch, each with the keys of one transaction.
  */
-export async function rangesWithoutRecipes(kv: Store, { prefix }: KeyRange): Promise<readonly Range<Bytes>[]> {
-  const limit = replicatedLimits.changesPerRevision;
-  const ranges: { gte: Bytes; lte: Bytes }[] = [];
+export async function* rangesWithoutRecipes(kv: Store, selection: KeyRange): AsyncGenerator<readonly Range<Bytes>[]> {
+  const list: ListKeys<Bytes> = (after, read) => {
+    const area = after && recipeAreaOf(after);
+    if (area === undefined) return kv.range(rangeAfter<Bytes>(selection, after), read);
+    return kv.range({ prefix: selection.prefix, gte: endOf(area) } as Range<Bytes>, read);
+  };
+  let ranges: { gte: Bytes; lte: Bytes }[] = [];
   let current: { gte: Bytes; lte: Bytes } | undefined;
   let count = 0;
-  let rest: Range<Bytes> = prefix === undefined ? { all: true } : { prefix };
-  for (;;) {
-    const page: RangeResult<KeyEntry<Bytes>> = await kv.range(rest, { keysOnly: true, limit: pageEntries });
-    for (const { key } of page.entries) {
-      if (recipeAreaOf(key) !== undefined) current = undefined;
-      else if (++count > limit) {
-        const message = `the selection has too many keys: the limit for one delete is ${limit}`;
-        throw new CoterieError('ERR_TOO_LARGE', { message, limit });
-      } else if (current === undefined || spansTopLevelArea(current.lte, key))
-        ranges.push((current = { gte: key, lte: key }));
+  for await (const { keys } of keyPages(list)) {
+    for (const key of keys) {
+      const kept = recipeAreaOf(key) !== undefined;
+      if (kept || (current !== undefined && spansTopLevelArea(current.lte, key))) current = undefined;
+      if (kept) continue;
+      if (count === replicatedLimits.changesPerRevision || (current === undefined && ranges.length === rangesPerTxn)) {
+        yield ranges;
+        [ranges, current, count] = [[], undefined, 0];
+      }
+      count++;
+      if (current === undefined) ranges.push((current = { gte: key, lte: key }));
       else current.lte = key;
     }
-    const last = page.entries.at(-1)?.key;
-    if (!page.more || last === undefined) return ranges;
-    const area = recipeAreaOf(last);
-    const bound: { gt: Bytes } | { gte: Bytes } = area === undefined ? { gt: last } : { gte: endOf(area) };
-    rest = prefix === undefined ? bound : { prefix, ...bound };
   }
+  yield ranges;
 }
 
 /** An area that is empty during the scan may have keys by the time of the delete, when a lock is acquired. */

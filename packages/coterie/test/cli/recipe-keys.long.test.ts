@@ -65,3 +65,16 @@ test('txn warns only if the delete of recipe keys ran', async () => {
     err: expect.stringContaining('deleted 1 recipe key'),
   });
 });
+
+test('del deletes more keys than fit in one revision, and reports that it is not atomic', async () => {
+  const many = Array.from({ length: 10_001 }, (_, i) => `many/${i}`);
+  await store([...many, ...recipeKeys]);
+  const keeping = await coterie('del', '--all', '--keep-recipes');
+  expect(keeping).toEqual({ code: 0, out: 'deleted 10001\n', err: expect.stringMatching(/^note: .*not atomic\n$/) });
+  expect(await storedKeys()).toEqual(recipeKeys);
+  await store(many);
+  const { code, out, err } = await coterie('del', '--all');
+  expect([code, out]).toEqual([0, 'deleted 10006\n']);
+  expect(err).toMatch(/^note: .*not atomic\nwarning: deleted 5 recipe keys/);
+  expect(await storedKeys()).toEqual([]);
+});

@@ -146,6 +146,11 @@ describe("etcd's flags", () => {
     ]);
   });
 
+  test('--split-deletes applies to the gateways', async () => {
+    const { gateways } = await plan('--listen-client-urls http://127.0.0.1:2379 --split-deletes');
+    expect(gateways).toMatchObject([{ splitDeletes: true }]);
+  });
+
   test('a single member may advertise a wildcard address, as in container commands', async () => {
     const url = 'http://0.0.0.0:2380';
     const flags = `--name s1 --listen-peer-urls ${url} --initial-advertise-peer-urls ${url} --insecure`;

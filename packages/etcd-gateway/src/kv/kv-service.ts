@@ -1,11 +1,12 @@
-import type { WriteResult } from '@coterie/kv/commands';
-import type { GatewayEngine, Positioned } from '@coterie/peer/gateway';
+import { deleteInSlices, unlessTooLarge, type ListKeys } from '@coterie/kv';
+import type { BinaryKey, KeyRange, WriteResult } from '@coterie/kv/commands';
+import type { GatewayEngine, Position, Positioned } from '@coterie/peer/gateway';
 import { setTimeout, systemRandom } from '@coterie/system';
 import { defaultControl, type User } from '../access/user.js';
 import type { EtcdLimits } from '../options.js';
 import { headerOf, numberOf } from '../wire/messages.js';
 import type { DeleteRangeRequest, Int64, PutRequest, RangeRequest, TxnRequest } from '../wire/messages.js';
-import { etcdError, gatewayError } from '../wire/status.js';
+import { etcdError, gatewayError, hasCode } from '../wire/status.js';
 import { queryOf } from './range-query.js';
 import { despiteCompaction, RangeReader } from './range-reader.js';
 import { checkWrite, deleteOperation, leavesOf, needsPreview, planOf, putStep, txnOperation } from './txn-plan.js';
@@ -18,12 +19,18 @@ type Done<Kind> = Exclude<Extract<WriteResult, { kind: Kind }>, { ok: false }>;
 /** How often a previewed write is proposed while other writes keep changing its keys. */
 const previewsMax = 100;
 
+const largeDeleteRemedy =
+  "delete more than 10,000 keys or 64 MiB with 'coterie del', or enable the gateway's option splitDeletes " +
+  '(coterie serve --split-deletes), which does not apply with prev_kv or in a transaction';
+
 /** The KV service. */
 export class KvService {
   readonly #engine: GatewayEngine;
   readonly #reader: RangeReader;
+  readonly #splitDeletes: boolean;
 
-  constructor(engine: GatewayEngine, limits: EtcdLimits) {
+  constructor(engine: GatewayEngine, limits: EtcdLimits, splitDeletes = false) {
+    this.#splitDeletes = splitDeletes;
     this.#engine = engine;
     this.#reader = new RangeReader(engine, limits);
   }
@@ -61,12 +68,38 @@ export class KvService {
   async deleteRange(request: DeleteRangeRequest, user: User): Promise<object> {
     const operation = deleteOperation(request);
     checkWrite(operation);
-    const { result, position } = await user.write(operation);
-    return deleteResponse(headerOf(position, result.revision), result as Done<'delete'>);
+    const whole = await unlessTooLarge(user.write(operation));
+    if (whole !== undefined)
+      return deleteResponse(headerOf(whole.position, whole.result.revision), whole.result as Done<'delete'>);
+    if (this.#splitDeletes && !operation.prev) return this.#deleteInSlices(operation.range, user);
+    throw gatewayError('InvalidArgument', `the range is too large for one request; ${largeDeleteRemedy}`);
+  }
+
+  async #deleteInSlices(whole: KeyRange, user: User): Promise<object> {
+    let position!: Position;
+    const list: ListKeys<BinaryKey> = async (after, read) => {
+      const range = after === undefined ? whole : { ...whole, start: `${after}\0` };
+      const shape = { consistency: 'linearizable', reverse: false, countOnly: false } as const;
+      const page = await this.#engine.range({ range, ...shape, ...read }, user.control);
+      position = page.position;
+      return page.result;
+    };
+    const done = await deleteInSlices(list, async (start, last) => {
+      const { result } = await user.write({ kind: 'delete', range: { start, end: `${last}\0` }, prev: false });
+      return result as Done<'delete'>;
+    });
+    return deleteResponse(headerOf(position, done.revision), done);
   }
 
   async txn(request: TxnRequest, user: User): Promise<object> {
     const plan = planOf(request);
+    return this.#txn(request, plan, user).catch((error: unknown) => {
+      if (!hasCode(error, 'ERR_TOO_LARGE') || ![...leavesOf([plan])].some(({ kind }) => kind === 'delete')) throw error;
+      throw gatewayError('InvalidArgument', `${error.message}; ${largeDeleteRemedy}`);
+    });
+  }
+
+  async #txn(request: TxnRequest, plan: TxnPlan, user: User): Promise<object> {
     const operation = txnOperation(plan);
     checkWrite(operation);
     const steps = [...leavesOf([plan])];

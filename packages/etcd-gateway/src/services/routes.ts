@@ -20,6 +20,7 @@ export interface RouteParts {
   readonly authenticator: Authenticator;
   readonly health: HealthService;
   readonly limits: EtcdLimits;
+  readonly splitDeletes?: boolean;
 }
 
 function route(name: string, paths: string | readonly string[], method: Method): Route {
@@ -36,9 +37,9 @@ function unary(
 }
 
 /** All calls that the gateway serves. */
-export function routesOf({ peer, host, authenticator, health, limits }: RouteParts): readonly Route[] {
+export function routesOf({ peer, host, authenticator, health, limits, splitDeletes }: RouteParts): readonly Route[] {
   const { engine } = host;
-  const kv = new KvService(engine, limits);
+  const kv = new KvService(engine, limits, splitDeletes);
   const leases = new LeaseService(engine);
   const cluster = new ClusterService(host, peer);
   const maintenance = new MaintenanceService(engine, peer);

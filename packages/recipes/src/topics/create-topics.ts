@@ -1,4 +1,4 @@
-import { jsonText, type AnyKv, type AnyOp, type CallOptions, type Kv } from '@coterie/kv';
+import { clear, jsonText, type AnyKv, type AnyOp, type CallOptions, type Kv } from '@coterie/kv';
 import { callOptions, checkFunction, checkKv, optionsOf } from '../kernel/arguments.js';
 import { backgroundOf, type BackgroundOptions } from '../kernel/background.js';
 import { Call } from '../kernel/call.js';
@@ -89,7 +89,7 @@ function topicAt<T>(place: TopicPlace, publisher: Publisher): Topic<T> {
     },
     deadLetters: (group) => topicAt(deadLettersOf(group), publisher),
     async deleteGroup(group, opts) {
-      await place.kv.delete({ prefix: groupOf(place, group) }, callOptions(opts));
+      await clear(place.kv, { prefix: groupOf(place, group) }, callOptions(opts));
     },
   };
 }

@@ -32,6 +32,7 @@ export function planGateways(settings: Settings, peer: PeerOptions, logger: Logg
   const interval = settings.first('watch-progress-notify-interval', 'experimental-watch-progress-notify-interval');
   const shared = {
     insecure: settings.boolean('insecure'),
+    splitDeletes: settings.boolean('split-deletes'),
     advertise: settings.list('advertise-client-urls'),
     origins: browserOrigins(settings, logger),
     limits: {

@@ -42,6 +42,7 @@ export const serveFlags = {
   'leader-priority': { takes: 'N', about: '0 to 100; the member with the highest is preferred as leader' },
   'feature-level-max': { takes: 'N', about: 'hold the feature level, so that an upgrade can be rolled back' },
   thread: { about: 'run the engine in a worker thread, apart from the HTTP and etcd listeners' },
+  'split-deletes': { about: 'let the etcd API delete a large range in several revisions, not atomically' },
   'log-level': { takes: 'LEVEL', about: 'debug, info (default), warn or error' },
   'log-format': { takes: 'FORMAT', about: 'text (default on a terminal) or json' },
 } as const satisfies Record<string, FlagSpec>;
