@@ -34,7 +34,8 @@ async function* readPages(context: IterateContext, first: () => VersionsRequest,
   let { limit } = request;
   let page: VersionsPage | undefined = await read(request);
   while (page !== undefined) {
-    const { events, next: revision, epoch }: VersionsPage = page;
+    const { events, epoch }: VersionsPage = page;
+    const revision: number | undefined = page.next;
     for (const event of events) {
       await pacer.pause();
       throwIfAborted(opts?.signal);
@@ -43,8 +44,14 @@ async function* readPages(context: IterateContext, first: () => VersionsRequest,
     }
     if (revision === undefined) return;
     // Earlier revisions never change, so any replica that has applied them can continue, even without a quorum.
-    const rest = { key: request.key, limit, revision, minRevision: revision, ...(epoch !== undefined && { epoch }) };
-    page = await read({ consistency: 'serializable', ...rest }).catch((error: unknown) => {
+    const rest: VersionsRequest = {
+      key: request.key,
+      limit,
+      revision,
+      minRevision: revision,
+      consistency: 'serializable',
+    };
+    page = await read(epoch === undefined ? rest : { ...rest, epoch }).catch((error: unknown) => {
       if (error instanceof CoterieError && error.code === 'ERR_COMPACTED') return undefined;
       throw error;
     });
