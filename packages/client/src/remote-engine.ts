@@ -24,6 +24,7 @@ import {
   type MemberEngine,
   type WriteQueueOptions,
 } from '@coterie/session';
+import { isGone, isTimeout, outdatedError, timeoutError } from './call-errors.js';
 import { requireCapability } from './capabilities.js';
 import { closedError } from './closed-error.js';
 import { replacedText } from './cluster-history.js';
@@ -421,25 +422,6 @@ export class RemoteEngine implements KvEngine {
       },
     };
   }
-}
-
-function outdatedError(outcome: 'unknown' | 'not-applied'): CoterieError {
-  const fate = outcome === 'unknown' ? 'may have been applied before' : 'refers to an earlier lease or revision';
-  return new CoterieError('ERR_SESSION_EXPIRED', { message: `${replacedText}; the write ${fate}`, outcome });
-}
-
-/** The member, or the way to it, is gone. */
-function isGone(error: unknown): boolean {
-  return error instanceof CoterieError && ['ERR_CLOSED', 'ERR_REMOVED'].includes(error.code);
-}
-
-function isTimeout(error: unknown): boolean {
-  return error instanceof CoterieError && error.code === 'ERR_TIMEOUT';
-}
-
-/** The last try had only what those before it had left: the caller knows the time of the whole. */
-function timeoutError(what: string, timeoutMs: number, cause: unknown): CoterieError {
-  return new CoterieError('ERR_TIMEOUT', { message: `${what} did not finish within ${timeoutMs} ms`, cause });
 }
 
 async function all<T>(stream: EngineStream<T>): Promise<readonly T[]> {
