@@ -113,3 +113,25 @@ test('an abandoned view does not keep more compacted files than the limit', asyn
   expect(files()).not.toContain(oldest);
   await expect(until(view.get('other/0'))).rejects.toMatchObject({ code: 'ERR_COMPACTED' });
 });
+
+test("a key's history reads only the files that can have its changes", async () => {
+  const { world, writer, store, write, churn, files, until } = await open();
+  const revisions = async (key: string, pageRecords?: number) => {
+    const { versions, next } = await until(store.versions!(key, writer.revision, { pageBytes: 10_000, pageRecords }));
+    return { revisions: versions.map(({ revision }) => revision), next };
+  };
+  const first = await write(['old', '1'], ['quiet', '1']);
+  writer.compact(first);
+  await churn(40);
+  const unrelated = files().slice(0, -1);
+  const second = await write(['old', '2'], ['new', '1']);
+  await churn(40);
+  const skipped = files().length;
+  await churn(40);
+  unrelated.push(...files().slice(skipped));
+  expect(unrelated.length).toBeGreaterThan(6);
+  for (const path of unrelated.slice(1)) world.disk.files.unlink(path);
+  expect(await revisions('quiet')).toEqual({ revisions: [first] });
+  expect(await revisions('old')).toEqual({ revisions: [second, first] });
+  expect(await revisions('new', 1)).toEqual({ revisions: [second], next: second - 1 });
+});

@@ -97,18 +97,30 @@ export class LaterChanges {
     return found;
   }
 
-  /** The overwrites and deletes of a key up to a revision, newest first. */
-  async *eventsOf(key: BinaryKey, through: number): AsyncGenerator<KeyEvent & { readonly revision: number }, void> {
+  /**
+   * The overwrites and deletes of a key up to a revision, newest first.
+   *
+   * @param oldest the oldest revision that the caller still wants
+   */
+  async *eventsOf(
+    key: BinaryKey,
+    through: number,
+    oldest: () => number,
+  ): AsyncGenerator<KeyEvent & { readonly revision: number }, void> {
     let ceiling = through;
     for (const [number, chunk] of [...this.#chunks.entries()].reverse()) {
+      if (ceiling <= this.#revision || ceiling < oldest()) return;
       const first = isSegment(chunk) ? chunk.firstRevision : chunk.revisionAt(0);
       if (first > ceiling) continue;
       const index = this.#peek(number) ?? (await this.#load(number));
       for (const place of index.between(hashOf(key), this.#revision, ceiling)) {
         const event = await this.#read(number, place);
-        if (event.key === key) yield { ...event, revision: place.revision };
+        if (event.key !== key) continue;
+        yield { ...event, revision: place.revision };
+        // The key did not change while the replaced record was current.
+        ceiling = event.before!.modRevision;
       }
-      ceiling = first - 1;
+      ceiling = Math.min(ceiling, first - 1);
     }
   }
 

@@ -56,26 +56,28 @@ export class PastReads {
     { pageBytes, pageRecords = Infinity }: PageSize,
   ): Promise<VersionPage> {
     this.#check(through);
-    const { later, changes } = this.#hold(this.#sources.compactRevision);
+    const { compactRevision } = this.#sources;
+    const { later, changes } = this.#hold(compactRevision);
     const versions: KeyVersion[] = [];
     let bytes = 0;
     const add = (version: KeyVersion): void => {
       versions.push(version);
       bytes += pageRecordBytes + (version.record?.value.length ?? 0);
     };
-    const isFull = (): boolean => bytes >= pageBytes || versions.length >= pageRecords;
+    // A full page still completes its last revision, which may change the key several times.
+    const oldest = (): number => (bytes >= pageBytes || versions.length >= pageRecords ? versions.at(-1)!.revision : 0);
     try {
       const view = this.view(through);
       const record = await view.get(key).finally(() => view.close());
       if (record !== undefined) add({ revision: record.modRevision, record });
-      for await (const { revision, after, before, reason } of changes.eventsOf(key, through)) {
-        // A page ends only between two revisions, which may each change the key several times.
-        if (isFull() && revision < versions.at(-1)!.revision) return { versions, next: revision };
+      for await (const event of changes.eventsOf(key, record?.modRevision ?? through, oldest)) {
+        const { revision, after, before, reason } = event;
+        if (revision < oldest()) break;
         if (after === undefined) add(reason === undefined ? { revision } : { revision, reason });
-        if (isFull() && before!.modRevision < revision) return { versions, next: revision - 1 };
+        if (before!.modRevision < oldest()) break;
         add({ revision: before!.modRevision, record: before! });
       }
-      return { versions };
+      return oldest() > compactRevision ? { versions, next: oldest() - 1 } : { versions };
     } finally {
       await later.close();
     }
