@@ -1,6 +1,7 @@
 import type { CommittedEntry } from '@coterie/raft';
-import { refusalError, type WriteRequest, type WriteResult } from '@coterie/kv/commands';
+import { encodeExpireLeases, refusalError, type WriteRequest, type WriteResult } from '@coterie/kv/commands';
 import {
+  type CoterieKv,
   createKv,
   type EngineStream,
   type GetRequest,
@@ -8,6 +9,7 @@ import {
   type KvEngine,
   type RangeRequest,
   type RawBatch,
+  type VersionsRequest,
   type WatchRequest,
 } from '@coterie/kv';
 import { MvccStateMachine } from '../../src/machine.js';
@@ -17,7 +19,6 @@ import type { LogWriter } from '../machine/log-writer.js';
 import { applyEntry } from '../machine/apply-entry.js';
 import { VirtualClock } from '../machine/virtual-clock.js';
 import { World } from '../../../store/test/fixture.js';
-import type { BytesKv } from './public-calls.js';
 
 const conf = { voters: [1], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false };
 /** More turns of the microtask queue than any call needs that nothing holds up. */
@@ -57,7 +58,7 @@ export class Member implements KvEngine {
   #open = new Map<number, Open>();
   readonly #failures: Error[] = [];
   /** A new one for each life of the process. */
-  kv!: BytesKv;
+  kv!: CoterieKv<Uint8Array, Uint8Array>;
 
   constructor(seed: number, log: LogWriter, more: Partial<StoreLimits> = {}) {
     this.#world = new World(seed);
@@ -152,6 +153,16 @@ export class Member implements KvEngine {
     return this.#machine.applied().index;
   }
 
+  /** Ends the leases that are due at the log's time, as a leader does. */
+  async expire(): Promise<void> {
+    for (let due; (due = this.#machine.takeDueLeases(this.#log.stampMs)).length > 0;)
+      await this.#apply(this.#log.append([encodeExpireLeases(due)]));
+  }
+
+  get historyFiles(): number {
+    return this.#world.disk.paths.filter((path) => path.endsWith('.history')).length;
+  }
+
   /** Makes one entry of everything that was issued, and applies it. */
   async commit(): Promise<void> {
     const issued = this.#issued;
@@ -187,6 +198,10 @@ export class Member implements KvEngine {
 
   range(request: RangeRequest) {
     return this.#machine.range(request);
+  }
+
+  versions(request: VersionsRequest) {
+    return this.#machine.versions(request);
   }
 
   iterate(request: IterateRequest) {
