@@ -4,6 +4,7 @@ import { CoterieError } from '@coterie/errors';
 import type { DiskStrike } from '@coterie/wal/testing';
 import { Hardware, type Crash, type Loss, type Moment } from './hardware.js';
 import { Member, Promised } from './member.js';
+import { WrongRead } from './past-reads.js';
 import { record, type Recording } from './recording.js';
 
 /** `COTERIE_FAULTS=all`: every call, each in every way, instead of a share that another seed draws each time. */
@@ -43,10 +44,12 @@ async function live(
     await member.open();
     await member.run();
     await member.checkEnd();
+    if (faults() === 0) expect(member.failedReads).toBe(0);
     await member.close();
   } catch (error) {
     // Whatever a struck process stumbles over, nobody sees.
     if (life.dead) return 'died';
+    if (error instanceof WrongRead) throw error;
     const told = member.failures[0] ?? error;
     if (faults() > 0 && told instanceof CoterieError && errors.includes(told.code)) return 'stopped';
     throw told;
@@ -185,6 +188,39 @@ test(
         run: () => fault(seed + call, call, { kind }, 'process'),
       })),
     );
+  },
+);
+
+test(
+  'a fault at any call of a read of the past is an error, and spoils no later read',
+  { timeout: hangMs },
+  async () => {
+    const hardware = new Hardware(order, seed);
+    const promised = new Promised();
+    await live(hardware, promised);
+    const strikes: readonly DiskStrike[] = [
+      ...(['EIO', 'ENOSPC'] as const).map((code) => ({ kind: 'error' as const, code })),
+      ...(['flip', 'short'] as const).map((kind) => ({ kind })),
+    ];
+    const seen = { stopped: 0, recovered: 0 };
+    for (let call = 1, last = 1; call <= last; call++) {
+      for (const strike of strikes) {
+        // A new process has no indexes.
+        hardware.strike('process');
+        const life = hardware.boot();
+        const member = await new Member(life, recording, promised).open();
+        await life.drain();
+        const before = hardware.calls;
+        hardware.strikeAt(call, strike);
+        await member.readPast().catch((cause: unknown) => {
+          if (cause instanceof CoterieError && member.failures.length > 0) return;
+          throw new Error(`COTERIE_FAULTS_SEED=${seed}, call ${call}, ${JSON.stringify(strike)}`, { cause });
+        });
+        if (member.failedReads > 0) seen[member.failures.length > 0 ? 'stopped' : 'recovered']++;
+        last = Math.max(last, hardware.calls - before);
+      }
+    }
+    expect(Math.min(seen.stopped, seen.recovered)).toBeGreaterThan(10);
   },
 );
 

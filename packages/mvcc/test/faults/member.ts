@@ -7,6 +7,7 @@ import { applyEntry } from '../machine/apply-entry.js';
 import { VirtualClock } from '../machine/virtual-clock.js';
 import { tinyLimits } from '../../../store/test/fixture.js';
 import type { Life } from './hardware.js';
+import { readPast } from './past-reads.js';
 import { cluster, entryData, keptChanges, ports, type Recording, type Step } from './recording.js';
 
 type SnapshotStep = Extract<Step, { kind: 'snapshot' }>;
@@ -26,6 +27,8 @@ export class Member {
   readonly #recording: Recording;
   readonly #promised: Promised;
   readonly failures: Error[] = [];
+  /** Reads of the past that failed at the first attempt. */
+  failedReads = 0;
   #wal!: Wal;
   #store!: Store;
   #machine!: MvccStateMachine;
@@ -73,6 +76,7 @@ export class Member {
       if (at <= this.#machine.applied().index) continue;
       if (step.kind === 'snapshot') await this.#takeSnapshot(step);
       else await this.#takeEntry(step.entry);
+      if (step.kind === 'snapshot' || at % 24 === 0) await this.readPast();
     }
     await this.#life.drain();
     expect(this.failures).toEqual([]);
@@ -86,6 +90,13 @@ export class Member {
     const found = await keptChanges(this.#store, machine.compactRevision, machine.revision, this.#life);
     expect(found).toEqual(this.#recording.changes);
     expect(this.failures).toEqual([]);
+  }
+
+  /** Reads earlier revisions and the history of keys, which builds indexes and reads frames. */
+  async readPast(): Promise<void> {
+    const { revision, compactRevision } = this.#machine;
+    const subject = { store: this.#store, life: this.#life, failures: this.failures, revision, compactRevision };
+    await readPast(subject, this.#recording.model, () => this.failedReads++);
   }
 
   async close(): Promise<void> {

@@ -7,7 +7,7 @@ import { type ContentHash, openLevelStore, type Store } from '@coterie/store';
 import { applyEntry } from '../machine/apply-entry.js';
 import { VirtualClock } from '../machine/virtual-clock.js';
 import { allChanges, bytes, tinyLimits } from '../../../store/test/fixture.js';
-import { showChanges } from '../../../store/test/naive-model.js';
+import { NaiveModel, showChanges } from '../../../store/test/naive-model.js';
 import { Hardware, type Life } from './hardware.js';
 
 export const cluster: ClusterState = {
@@ -37,6 +37,8 @@ export interface Recording {
   readonly entries: ReadonlyMap<number, CommittedEntry>;
   /** All changes from the last compaction on, as text. */
   readonly changes: readonly string[];
+  /** Every revision, for reads of the past. */
+  readonly model: NaiveModel;
 }
 
 /** The bytes of an entry in the log. */
@@ -104,6 +106,7 @@ export async function record(seed: number, length: number, missed: readonly numb
   const steps: Step[] = [];
   const truths = new Map<number, Truth>();
   const entries = new Map<number, CommittedEntry>();
+  const model = new NaiveModel(machine.revision);
   let skippedFrom: number | undefined;
   for (let index = 1; index <= length; index++) {
     const commands: Uint8Array[] = [];
@@ -121,6 +124,7 @@ export async function record(seed: number, length: number, missed: readonly numb
     entries.set(index, entry);
     if (index === 2) machine.applyCluster(entry, cluster);
     else await applyEntry(machine, entry, (ready) => life.until(ready));
+    for (const change of await life.until(allChanges(store, model.revision + 1, machine.revision))) model.take(change);
     machine.logDurable(index);
     await life.drain();
     const content = await life.until(store.contentHash());
@@ -134,7 +138,7 @@ export async function record(seed: number, length: number, missed: readonly numb
   }
   if (skippedFrom !== undefined) throw new Error('no checkpoint ends the entries that are missed');
   const changes = await keptChanges(store, machine.compactRevision, machine.revision, life);
-  return { steps, truths, entries, changes };
+  return { steps, truths, entries, changes, model };
 }
 
 async function snapshotOf(machine: MvccStateMachine, life: Life): Promise<Step> {
