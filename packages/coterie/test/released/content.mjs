@@ -76,7 +76,7 @@ const shown = (bytes) => {
  */
 
 /** @param {AnyEntry} entry */
-const entryShown = ({ key, value, createRevision, modRevision, version, lease }) => [
+export const entryShown = ({ key, value, createRevision, modRevision, version, lease }) => [
   shown(key),
   value === undefined ? null : shown(value),
   createRevision ?? null,

@@ -9,6 +9,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { openPeer, restoreBackup, type Peer } from '../../src/index.js';
 import { unpack } from './archive.mjs';
 import { describe as read, goOn } from './content.mjs';
+import { expectPast } from './past-reads.js';
 import { fixture, installRelease, releases } from './released-build.mjs';
 
 type State = Awaited<ReturnType<typeof read>>;
@@ -61,6 +62,7 @@ describe.each(releases)('data of %s', (release) => {
     const open = (): Promise<KvStore> => openStore({ dir: at('store'), featureLevelMax: newestFeatureLevel });
     const store = await open();
     expect(await read(store)).toEqual(was('store'));
+    await expectPast(store, was('store'));
     const after = await writesOn(store, open);
     expect(await readByRelease('store', at('store'))).toEqual(after);
   });
@@ -71,6 +73,7 @@ describe.each(releases)('data of %s', (release) => {
     const peer = await open();
     await peer.ready();
     expect(await read(peer)).toEqual(state);
+    await expectPast(peer, state);
     expect(await peer.quotas.list()).toEqual(quotas);
     const after = await writesOn(peer, open);
     expect(await readByRelease('solo', at(name), name)).toEqual(after);
@@ -95,6 +98,7 @@ describe.each(releases)('data of %s', (release) => {
         expect(await read(peer), peer.name).toEqual(state);
         expect(await peer.quotas.list(), peer.name).toEqual(quotas);
       }
+      await expectPast(open[0]!, state);
       await goOn(open[1]!, 'today/');
       const after = await read(open[0]!);
       expect(after.revision).toBe(state.revision + 21);
