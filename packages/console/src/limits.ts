@@ -4,8 +4,11 @@ export const limits = Object.freeze({
   pageRows: 50,
   /** Rows in a page of locks, elections, jobs, services, namespaces or releases. Each row needs its own reads. */
   pageGroups: 25,
-  /** Records that one request reads to count or filter them. */
+  /** Records, and their bytes, that one request reads to count or filter them. */
   scanRecords: 20_000,
+  scanBytes: 4 * 1024 * 1024,
+  /** Bytes of one read from the store, unless a single entry is larger. */
+  readBytes: 256 * 1024,
   /** Bytes of a value in a list, and in the view of one key. */
   previewBytes: 200,
   valueBytes: 2 * 1024 * 1024,
@@ -14,11 +17,31 @@ export const limits = Object.freeze({
   historyVersions: 20,
   /** Changes in one response of the live watch. */
   watchChanges: 100,
-  /** A value of `valueBytes` fits as hex. */
-  bodyBytes: 8 * 1024 * 1024,
+  /** A value of `valueBytes` fits into a put as hex. A release fits into any other request. */
+  putBodyBytes: 8 * 1024 * 1024,
+  bodyBytes: 2 * 1024 * 1024,
   signInBodyBytes: 16 * 1024,
-  /** Requests in progress. */
+  /** Values in a request's JSON, and in all the values of its draft. */
+  jsonValues: 50_000,
+  /** Characters of a name, a key or any other field that is not a value. */
+  fieldLength: 16_384,
+  /** Elements of a list, such as the edits of a draft, and the secrets among those edits. */
+  listLength: 10_000,
+  draftSecrets: 500,
+  /** An account may have `userRequests` in progress, or `reservedRequests` once all accounts have `requests`. */
   requests: 64,
+  userRequests: 16,
+  reservedRequests: 4,
+  /** A request that receives and reads more than this is large. */
+  smallBytes: 64 * 1024,
+  /** Large requests that run; those that wait, for each account; and for how long they wait. */
+  largeRequests: 4,
+  waitingRequests: 8,
+  waitMs: 4_000,
+  /** The time to receive a request's body, and to send its response. */
+  transferMs: 30_000,
+  /** The time for which the rest of a refused request is discarded. */
+  discardMs: 5_000,
   readTimeoutMs: 5_000,
   actionTimeoutMs: 10_000,
   sessionMs: 12 * 3_600_000,

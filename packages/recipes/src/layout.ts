@@ -3,6 +3,7 @@
  *
  * @packageDocumentation
  */
+export { exactNumber } from './config/formats/numbers.js';
 export { configArea, keysOf as configKeysOf } from './config/storage/keys.js';
 export { placeOfJob } from './cron/job-place.js';
 export type { JobState } from './cron/job-state.js';

@@ -3,7 +3,9 @@ import { createKv, type CallControl, type Kv, type KvEngine, type RangeRequest }
 import { keyAlone, type KeyRange } from '@coterie/kv/commands';
 import type { ClientRole, Peer } from '@coterie/peer';
 import { GatewayUser, Rights, type GatewayEngine } from '@coterie/peer/gateway';
+import { limits } from '../limits.js';
 import type { ConsoleUser } from '../options.js';
+import type { Pass } from './admission.js';
 
 /** A user's permissions. Without `account`, the user has full access. */
 export interface Identity {
@@ -18,6 +20,7 @@ export interface Usage {
   readonly consistency: 'serializable' | 'linearizable';
   /** The deadline of the whole request. */
   readonly signal: AbortSignal;
+  readonly charge: Pass['charge'];
 }
 
 /** The user of one request. Every read and write is authorized by the same rules as those of a `connect()` client. */
@@ -27,6 +30,8 @@ export class User {
   /** The prefixes on which the user has a role. */
   readonly prefixes: readonly string[];
   readonly control: CallControl;
+  /** Counts bytes that were not read through this object. */
+  readonly charge: Pass['charge'];
   readonly #engine: GatewayEngine;
   readonly #writer: GatewayUser;
   readonly #usage: Usage;
@@ -36,6 +41,7 @@ export class User {
     this.rights = account && new Rights(name, account);
     this.prefixes = Object.keys(account?.roles ?? {}).sort();
     this.control = { signal: usage.signal };
+    this.charge = usage.charge;
     this.#engine = engine;
     this.#writer = new GatewayUser(engine, peer, this.rights);
     this.#usage = usage;
@@ -55,8 +61,10 @@ export class User {
   async read(range: KeyRange, options: Partial<RangeRequest> = {}): ReturnType<KvEngine['range']> {
     this.rights?.check((options.keys?.map(keyAlone) ?? [range]).map((each) => ({ role: 'read', range: each })));
     const defaults = { range, limit: 0, reverse: false, keysOnly: false, countOnly: false };
-    const request = { ...defaults, ...options, consistency: this.#usage.consistency };
-    return (await this.#engine.range(request, this.control)).result;
+    const request = { ...defaults, ...options, bytesMax: limits.readBytes, consistency: this.#usage.consistency };
+    const { result } = await this.#engine.range(request, this.control);
+    await this.charge(result.entries.reduce((sum, { key, value }) => sum + key.length + value.length, 0));
+    return result;
   }
 
   /** The store as this user sees it, for the recipes. @param scope a namespace, or '' */

@@ -3,12 +3,13 @@ import { CoterieError } from '@coterie/errors';
 import type { Peer } from '@coterie/peer';
 import { gatewayHostOf, type GatewayHost } from '@coterie/peer/gateway';
 import { timeoutSignal } from '@coterie/system';
+import { Admission, type Pass } from '../access/admission.js';
 import { Gate } from '../access/gate.js';
 import { checkSameOrigin, isConfidential } from '../access/request-guards.js';
 import { User, type Identity } from '../access/user.js';
 import { HttpError } from '../http/http-error.js';
 import { readJson } from '../http/request-body.js';
-import { sendJson } from '../http/responses.js';
+import { afterSending, sendJson } from '../http/responses.js';
 import { limits } from '../limits.js';
 import type { Settings } from '../options.js';
 import type { Session } from '../protocol.js';
@@ -19,6 +20,7 @@ import { configActions, draftReads } from './config-changes.js';
 import { configReads } from './config-reads.js';
 import { coordinationActions, coordinationReads } from './coordination.js';
 import { keyActions, keyReads } from './keys.js';
+import { fieldText } from './listing.js';
 import { Recorder } from './recorder.js';
 
 type Route = (input: never, call: Call) => Promise<unknown>;
@@ -27,6 +29,8 @@ const allReads: ReadRoutes = { ...clusterReads, ...keyReads, ...coordinationRead
 const allActions: ActionRoutes = { ...clusterActions, ...keyActions, ...coordinationActions, ...configActions };
 const reads = new Map<string, Route>(Object.entries(allReads));
 const actions = new Map<string, Route>(Object.entries(allActions));
+/** The fields that name what an action has changed. */
+const targetFields = new Set(['key', 'scope', 'namespace', 'service', 'name']);
 
 /** A request with its response. `original` is the request as the framework passed it. */
 export interface Exchange {
@@ -43,7 +47,7 @@ export class Api {
   readonly #gate: Gate;
   readonly #recorder: Recorder;
   readonly #backups = new BackupDownload();
-  #inProgress = 0;
+  readonly #admission = new Admission();
 
   /** @throws CoterieError ERR_INVALID_ARGUMENT */
   constructor(peer: Peer, settings: Settings) {
@@ -78,46 +82,57 @@ export class Api {
       return;
     }
     if (identity === undefined) throw new HttpError(401, 'you are not signed in');
-    if (this.#inProgress >= limits.requests) throw new HttpError(429, 'the console is busy with other requests');
-    this.#inProgress++;
+    if (name === 'backup') {
+      await this.#backups.send(response, this.#callOf(identity, false));
+      this.#log(identity, name);
+      return;
+    }
+    const pass = this.#admission.pass(identity.name);
     try {
-      await (name === 'backup' ? this.#backup(exchange, identity) : this.#run(name, exchange, identity));
+      sendJson(response, 200, await this.#run(name, exchange, identity, pass));
     } finally {
-      this.#inProgress--;
+      // A response stays in memory until its reader has taken it.
+      afterSending(response, pass.end);
     }
   }
 
-  async #backup({ response }: Exchange, identity: Identity): Promise<void> {
-    await this.#backups.send(response, this.#callOf(identity, false));
-    this.#host.logger.info({ event: 'console', user: identity.name, action: 'backup' }, 'console action');
-  }
-
-  async #run(name: string, { request, response, original }: Exchange, identity: Identity): Promise<void> {
+  async #run(name: string, { request, original }: Exchange, identity: Identity, pass: Pass): Promise<unknown> {
     const action = actions.get(name);
     const route = action ?? reads.get(name);
     if (route === undefined) throw new HttpError(404, 'the console has no such call: reload the page');
     if (action !== undefined && this.#settings.readOnly) throw new HttpError(403, 'the console is read-only');
-    const body = await readJson(request, original.body, limits.bodyBytes);
-    const call = this.#callOf(identity, action !== undefined);
-    const result = await route(new Input(body) as never, call).catch((error: unknown) => {
-      if (!(error instanceof CoterieError) || error.code !== 'ERR_ABORTED') throw error;
-      const message = `the cluster did not answer in time; this member's state is '${this.#peer.status().state}'`;
+    const bytesMax = name === 'put' ? limits.putBodyBytes : limits.bodyBytes;
+    const input = new Input(await readJson(request, original.body, bytesMax, pass.charge));
+    pass.start();
+    await pass.charge(0);
+    const call = this.#callOf(identity, action !== undefined, pass.charge);
+    const result = await route(input as never, call).catch((error: unknown) => {
+      if (!(error instanceof CoterieError)) throw error;
+      if (error.outcome === 'unknown') this.#log(identity, name, input.used, error.outcome);
+      if (error.code !== 'ERR_ABORTED') throw error;
+      const limitMs = action === undefined ? limits.readTimeoutMs : limits.actionTimeoutMs;
+      const { state } = this.#peer.status();
+      const message = `the request exceeded the limit of ${limitMs} ms; this member's state is '${state}'`;
       throw new CoterieError('ERR_TIMEOUT', { message, ...(error.outcome && { outcome: error.outcome }) });
     });
-    if (action === undefined) {
-      sendJson(response, 200, result);
-      return;
-    }
-    const target = { key: body['key'], namespace: body['namespace'], target: body['name'] };
-    this.#host.logger.info({ event: 'console', user: identity.name, action: name, ...target }, 'console action');
+    if (action === undefined) return result;
+    this.#log(identity, name, input.used);
     // An action's own result could contain secrets.
-    sendJson(response, 200, {});
+    return {};
   }
 
-  #callOf(identity: Identity, acts: boolean): Call {
+  #log({ name: user }: Identity, action: string, used?: ReadonlyMap<string, string>, outcome?: 'unknown'): void {
+    const fields: Record<string, string> = { event: 'console', user, action, ...(outcome && { outcome }) };
+    for (const [name, text] of used ?? [])
+      if (targetFields.has(name)) fields[name === 'name' ? 'target' : name] = fieldText(text);
+    this.#host.logger.info(fields, 'console action');
+  }
+
+  #callOf(identity: Identity, acts: boolean, charge: Pass['charge'] = () => Promise.resolve()): Call {
     const [peer, { engine }, settings] = [this.#peer, this.#host, this.#settings];
     const user = new User(engine, peer, identity, {
       readOnly: settings.readOnly,
+      charge,
       consistency: acts ? 'linearizable' : 'serializable',
       signal: timeoutSignal(acts ? limits.actionTimeoutMs : limits.readTimeoutMs),
     });

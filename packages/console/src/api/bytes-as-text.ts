@@ -23,9 +23,17 @@ export function parseKey(argument: string, text: KeyText): BinaryKey {
 
 /** Ignores white space. @throws CoterieError ERR_INVALID_ARGUMENT */
 export function parseHex(argument: string, text: string): Buffer {
-  const digits = text.replace(/\s/g, '');
-  if (digits.length % 2 !== 0 || /[^\da-f]/i.test(digits)) throw invalid(argument, 'must be pairs of hex digits');
-  return Buffer.from(digits, 'hex');
+  // A regular expression would take a long time to remove millions of spaces.
+  const digits = Buffer.allocUnsafe(text.length);
+  let length = 0;
+  for (let at = 0; at < text.length; at++) {
+    const code = text.charCodeAt(at);
+    const space = code < 128 ? code === 32 || (code >= 9 && code <= 13) : text.charAt(at).trim() === '';
+    if (!space) digits[length++] = Math.min(code, 255);
+  }
+  const bytes = Buffer.from(digits.toString('latin1', 0, length), 'hex');
+  if (2 * bytes.length !== length) throw invalid(argument, 'must be pairs of hex digits');
+  return bytes;
 }
 
 /** A text area can preserve line feeds or CRLF, but not a mixture. Such a value is shown as hex. */

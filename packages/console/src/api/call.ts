@@ -3,6 +3,8 @@ import { isPlainObject } from '@coterie/kv';
 import type { Peer } from '@coterie/peer';
 import type { GatewayEngine } from '@coterie/peer/gateway';
 import type { User } from '../access/user.js';
+import { HttpError } from '../http/http-error.js';
+import { limits } from '../limits.js';
 import type { Settings } from '../options.js';
 import type { Actions, Reads } from '../protocol.js';
 import type { Recorder } from './recorder.js';
@@ -25,6 +27,8 @@ export type ActionRoutes = {
 
 /** The fields of a request. Each getter checks the type, and throws `ERR_INVALID_ARGUMENT`. */
 export class Input<T> {
+  /** The text fields that were read. */
+  readonly used = new Map<string, string>();
   readonly #fields: Readonly<Record<PropertyKey, unknown>>;
 
   constructor(fields: unknown) {
@@ -37,10 +41,12 @@ export class Input<T> {
   }
 
   /** A missing text is empty. */
-  text(name: keyof T & string): string {
+  text(name: keyof T & string, lengthMax: number = limits.fieldLength): string {
     const value = this.#fields[name] ?? '';
-    if (typeof value === 'string' && !/\p{Surrogate}/u.test(value)) return value;
-    throw invalid(name, 'must be well-formed text');
+    if (typeof value !== 'string' || /\p{Surrogate}/u.test(value)) throw invalid(name, 'must be well-formed text');
+    if (value.length > lengthMax) throw new HttpError(413, `'${name}' exceeds the limit of ${lengthMax} characters`);
+    if (value !== '') this.used.set(name, value);
+    return value;
   }
 
   number(name: keyof T & string): number {
@@ -61,8 +67,9 @@ export class Input<T> {
 
   list(name: keyof T & string): readonly unknown[] {
     const value = this.#fields[name];
-    if (Array.isArray(value)) return value;
-    throw invalid(name, 'must be a list');
+    if (!Array.isArray(value)) throw invalid(name, 'must be a list');
+    if (value.length <= limits.listLength) return value;
+    throw new HttpError(413, `'${name}' exceeds the limit of ${limits.listLength} elements`);
   }
 
   object<N extends keyof T & string>(name: N): Input<NonNullable<T[N]>> {

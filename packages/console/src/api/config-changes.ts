@@ -1,21 +1,20 @@
 import { invalid } from '@coterie/errors';
-import {
-  createConfig,
-  parseConfig,
-  type ConfigNamespace,
-  type Draft,
-  type Gray,
-  type GrayRule,
-} from '@coterie/recipes';
+import { createConfig, type ConfigNamespace, type Draft, type Gray, type GrayRule } from '@coterie/recipes';
+import { exactNumber } from '@coterie/recipes/layout';
 import { HttpError } from '../http/http-error.js';
+import { parseJson } from '../http/request-body.js';
+import { limits } from '../limits.js';
 import type { Actions, DraftInput, Edit } from '../protocol.js';
 import { Input, type ActionRoutes, type Call, type ReadRoutes } from './call.js';
 import { changeOf, rangeOfNamespace } from './config-reads.js';
+import { fieldText } from './listing.js';
 
 type Names =
   'publish' | 'save-draft' | 'discard-draft' | 'rollback' | `${'start' | 'widen' | 'promote' | 'abandon'}-gray`;
 
 type Located = Input<{ scope: string; namespace: string }>;
+
+const editsPerStep = 1_000;
 
 /** A handle with the application's schema, cipher and policy. */
 function handleOf(input: Located, { user, settings }: Call): ConfigNamespace {
@@ -98,12 +97,17 @@ async function grayOf(input: Input<Actions['abandon-gray']>, call: Call): Promis
 async function draftOf(namespace: ConfigNamespace, input: Input<DraftInput>, { user }: Call): Promise<Draft> {
   const author = user.name;
   const draft = await (input.has('saved') ? openSaved(namespace, input, author) : namespace.draft({ author }));
-  for (const each of input.list('edits')) {
+  const budget = { values: 0, secrets: 0 };
+  for (const [at, each] of input.list('edits').entries()) {
     const edit = new Input<Edit>(each);
     const key = edit.text('key');
-    if (edit.has('secret')) draft.setSecret(key, edit.text('secret'));
-    else if (edit.has('json')) draft.set(key, await parseValue(key, edit.text('json')));
+    if (edit.has('secret')) {
+      if (++budget.secrets > limits.draftSecrets)
+        throw new HttpError(413, `the draft exceeds the limit of ${limits.draftSecrets} new secrets`);
+      draft.setSecret(key, edit.text('secret', limits.bodyBytes));
+    } else if (edit.has('json')) setJson(draft, key, edit.text('json', limits.bodyBytes), budget);
     else draft.delete(key);
+    if (at % editsPerStep === 0) await user.charge(0);
   }
   return draft;
 }
@@ -116,15 +120,20 @@ async function openSaved(namespace: ConfigNamespace, input: Input<DraftInput>, a
   throw new HttpError(409, 'the draft was saved again after you opened it: review it once more');
 }
 
-/** Unlike `JSON.parse`, the importer does not silently round long numbers or drop duplicate keys. */
-async function parseValue(key: string, json: string): Promise<unknown> {
+/** Refuses what `JSON.parse` would silently round or drop. The importer does too, but is too slow for a member. */
+function setJson(draft: Draft, key: string, json: string, budget: { values: number }): void {
+  const what = `the value of '${fieldText(key)}'`;
+  const value = parseJson(what, json, budget);
+  draft.set(key, value);
+  const canonical = JSON.stringify(value);
+  if (json === canonical) return;
+  const withoutStrings = (text: string): string => text.replace(/\\./g, '').replace(/"[^"]*"/g, '');
+  const written = withoutStrings(json);
+  if (written.split(':').length !== withoutStrings(canonical).split(':').length)
+    throw invalid(what, 'has a duplicate key');
   try {
-    JSON.parse(json);
+    for (const number of new Set(written.match(/\d[\d.e+-]*/gi))) exactNumber(number, 1);
   } catch {
-    throw invalid(`the value of '${key}'`, 'is not valid JSON');
+    throw invalid(what, 'has a number that cannot be stored without rounding: quote it to keep it as text');
   }
-  const { items } = await parseConfig(`{"value":${json}}`, 'json').catch((error: unknown) => {
-    throw invalid(`the value of '${key}'`, `cannot be stored: ${(error as Error).message}`);
-  });
-  return items['value'];
 }

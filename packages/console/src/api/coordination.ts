@@ -14,10 +14,11 @@ import type { ActionRoutes, Input, ReadRoutes } from './call.js';
 import { fieldText, rangeFrom, recordOf, Scanner } from './listing.js';
 import { pageOfNamed, type Named } from './named-things.js';
 
+const lockKinds = ['mutex', 'rw', 'semaphore'] as const;
 const rules = { mutex: alone, rw: readersOrWriter, semaphore: permits, election: alone };
 
 export const coordinationReads: Pick<ReadRoutes, 'locks' | 'elections' | 'jobs' | 'job' | 'services' | 'instances'> = {
-  locks: (input, { user }) => queues(user, input, ['mutex', 'rw', 'semaphore']),
+  locks: (input, { user }) => queues(user, input, lockKinds),
   elections: (input, { user }) => queues(user, input, ['election']),
   jobs: (input, { user }) =>
     pageOfNamed(user, input, [areaOf('cron')], ({ name }) => jobOf(user, input.text('scope'), name)),
@@ -43,8 +44,17 @@ export const coordinationReads: Pick<ReadRoutes, 'locks' | 'elections' | 'jobs' 
 
 export const coordinationActions: Pick<ActionRoutes, 'release'> = {
   async release(input, { user }) {
-    const locks = createLocks(user.kv(input.text('scope')));
-    if (!(await locks.release({ name: input.text('name'), token: input.integer('token') })))
+    const [scope, name] = [input.text('scope'), input.text('name')];
+    const scanner = new Scanner(user);
+    // `release` reads the whole queues into memory.
+    for (const kind of lockKinds)
+      if ((await scanner.scan(prefixRange(binaryOf(`${scope}${keyOf(kind, name)}/`)), () => true)) !== undefined)
+        throw new HttpError(
+          413,
+          `the queue exceeds the limit of ${limits.scanRecords} entries or ${limits.scanBytes} bytes`,
+        );
+    const locks = createLocks(user.kv(scope));
+    if (!(await locks.release({ name, token: input.integer('token') })))
       throw new HttpError(409, 'this holder has already released the lock');
   },
 };

@@ -7,14 +7,13 @@ import { limits } from '../limits.js';
 import type { Change, KeyDetail, KeyRow, KeyVersion, Reads } from '../protocol.js';
 import { keyTextOf, parseHex, parseKey, valueOf } from './bytes-as-text.js';
 import type { ActionRoutes, Call, Input, ReadRoutes } from './call.js';
+import { leaseOf } from './leases.js';
 import { childrenOf, pageOf } from './listing.js';
 
 const asBytes = { key: 'bytes', value: 'bytes' } as const;
 const bytesOf = (key: BinaryKey): Buffer => Buffer.from(key, 'latin1');
 /** How long one request of the live watch collects changes. */
 const watchMs = 500;
-/** A lease is read through the leader, and must not delay the rest of the view. */
-const leaseMs = 500;
 
 function keyOf(input: Input<{ key: string }>): BinaryKey {
   const key = parseKey('key', input.text('key'));
@@ -49,7 +48,7 @@ export const keyReads: Pick<ReadRoutes, 'keys' | 'key' | 'changes'> = {
     const [entry] = entries;
     const writable = call.user.may('write', keyAlone(key));
     if (entry === undefined) return { writable };
-    const [lease, history] = await Promise.all([leaseOf(call, entry), historyOf(call, entry, revision)]);
+    const [lease, history] = await Promise.all([leaseOf(call, entry.lease), historyOf(call, entry, revision)]);
     const { createRevision } = entry;
     return { writable, entry: { ...versionOf(entry, limits.valueBytes), createRevision, lease, ...history } };
   },
@@ -67,7 +66,8 @@ export const keyReads: Pick<ReadRoutes, 'keys' | 'key' | 'changes'> = {
 
 export const keyActions: Pick<ActionRoutes, 'put' | 'delete'> = {
   async put(input, { user }) {
-    const value = input.flag('hex') ? parseHex('value', input.text('text')) : Buffer.from(input.text('text'));
+    const text = input.text('text', limits.putBodyBytes);
+    const value = input.flag('hex') ? parseHex('value', text) : Buffer.from(text);
     const ifRevision = input.integer('ifRevision');
     const kv: Kv<Uint8Array, Uint8Array> = user.kv().withEncoding(asBytes);
     const result = await kv.put(bytesOf(keyOf(input)), value, { ifRevision, lease: 'keep' });
@@ -92,13 +92,6 @@ function versionOf({ value, version, modRevision }: Omit<RawEntry, 'key' | 'leas
   return { value: valueOf(value, bytesMax), version, modRevision };
 }
 
-async function leaseOf({ engine, peer }: Call, { lease: id }: RawEntry): Promise<KeyDetail['lease']> {
-  if (!id) return undefined;
-  if (peer.status().state !== 'ready') return { id };
-  const lease = (await engine.lease({ id }, { timeoutMs: leaseMs }).catch(() => undefined))?.result;
-  return lease === undefined ? { id } : { id, ttlMs: lease.ttlMs, remainingMs: lease.remainingMs };
-}
-
 /** The versions before `latest`, back to the key's creation. The caller has authorized the key. */
 async function historyOf(
   { peer, user }: Call,
@@ -113,6 +106,7 @@ async function historyOf(
   try {
     for await (const event of peer.withEncoding(asBytes).history(bytesOf(latest.key), options)) {
       if (event.type === 'delete' || event.entry.version === latest.version) continue;
+      await user.charge(event.entry.value.length);
       history.push(versionOf(event.entry, 10 * limits.previewBytes));
       bytes += event.entry.value.length;
       if (event.entry.version === 1) return { history, historyEnd: 'created' };
@@ -130,7 +124,7 @@ function ignoreCompaction(error: unknown): void {
 }
 
 /** The caller has authorized the prefix. The watch ends with the request, so any member can serve the next one. */
-async function changesAfter({ peer }: Call, prefix: BinaryKey, after: number): Promise<Reads['changes'][1]> {
+async function changesAfter({ peer, user }: Call, prefix: BinaryKey, after: number): Promise<Reads['changes'][1]> {
   const range = prefix === '' ? { all: true as const } : { prefix: bytesOf(prefix) };
   const options = { fromRevision: after + 1, signal: timeoutSignal(watchMs), progress: true };
   const changes: Change[] = [];
@@ -141,6 +135,7 @@ async function changesAfter({ peer }: Call, prefix: BinaryKey, after: number): P
       for (const event of batch.events) {
         if (changes.length === limits.watchChanges) return { changes, revision, skipped: true };
         const key = keyTextOf(Buffer.from(event.entry.key).toString('latin1'));
+        await user.charge(key.length + (event.type === 'put' ? event.entry.value.length : 0));
         if (event.type === 'delete') changes.push({ revision, key, type: event.reason });
         else changes.push({ revision, key, type: 'put', value: valueOf(event.entry.value, limits.previewBytes) });
       }

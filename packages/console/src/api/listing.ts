@@ -76,10 +76,11 @@ export function recordOf<T>({ key, createRevision, value: bytes }: RawEntry): St
   }
 }
 
-/** Reads the records of one request, up to `limits.scanRecords` in total. */
+/** Reads the records of one request, up to `limits.scanRecords` and `limits.scanBytes` in total. */
 export class Scanner {
   readonly #user: User;
-  #remaining = limits.scanRecords;
+  #remaining: number = limits.scanRecords;
+  #remainingBytes: number = limits.scanBytes;
 
   constructor(user: User) {
     this.#user = user;
@@ -96,12 +97,13 @@ export class Scanner {
       const { entries, more } = await this.#user.read({ ...range, start }, { limit });
       this.#remaining -= entries.length;
       for (const entry of entries) {
+        this.#remainingBytes -= entry.value.length;
         const record = recordOf<T>(entry);
         if (record !== undefined && visit(record) === false) return entry.key;
       }
       if (!more) return undefined;
       start = `${entries.at(-1)!.key}\0`;
-      if (this.#remaining <= 0) return start;
+      if (this.#remaining <= 0 || this.#remainingBytes <= 0) return start;
     }
   }
 
@@ -128,6 +130,11 @@ export class Scanner {
 
 /** A field of a stored record as bounded text. Empty if it is absent. */
 export function fieldText(field: unknown): string {
-  const text = typeof field === 'string' ? field : field === undefined ? '' : JSON.stringify(field);
-  return text.length > 1_024 ? `${text.slice(0, 1_024)}…` : text;
+  try {
+    const text = typeof field === 'string' ? field : field === undefined ? '' : JSON.stringify(field);
+    // A slice would keep the whole text in memory.
+    return text.length > 1_024 ? `${Buffer.from(text.slice(0, 1_024)).toString()}…` : text;
+  } catch {
+    return '(nested too deeply)';
+  }
 }

@@ -1,6 +1,9 @@
 import { createHash } from 'node:crypto';
 import type { OutgoingHttpHeaders, ServerResponse } from 'node:http';
+import { finished } from 'node:stream';
 import { gzipSync } from 'node:zlib';
+import { clearInterval, clearTimeout, monotonicNow, setInterval, setTimeout } from '@coterie/system';
+import { limits } from '../limits.js';
 import { assets } from './assets.js';
 import { HttpError } from './http-error.js';
 
@@ -39,7 +42,31 @@ export function send(
   // A timeout middleware may have answered meanwhile.
   if (response.headersSent) return;
   const length = status === 304 ? {} : { 'content-length': Buffer.byteLength(body) };
-  response.writeHead(status, { ...securityHeaders, ...length, ...headers }).end(body);
+  const unread = status >= 400 && !response.req.complete;
+  response.writeHead(status, { ...securityHeaders, ...length, ...headers });
+  if (!unread) response.end(body);
+  else {
+    // Closing a connection that is still sending resets it, and the client would lose the refusal.
+    response.write(body);
+    const timer = setTimeout(() => response.destroy(), limits.discardMs).unref();
+    response.req.on('data', () => undefined).once('end', () => response.end());
+    response.once('close', () => clearTimeout(timer));
+  }
+}
+
+/** Calls `done` when a response has left the process. A reader that takes too long is disconnected. */
+export function afterSending(response: ServerResponse, done: () => void): void {
+  const deadlineMs = monotonicNow() + limits.transferMs;
+  const end = (): void => {
+    clearInterval(timer);
+    done();
+  };
+  // A pipelined response that waits for an earlier one has no event for the loss of its connection.
+  const timer = setInterval(() => {
+    if (monotonicNow() > deadlineMs) response.destroy();
+    if (monotonicNow() > deadlineMs || response.req.socket.destroyed) end();
+  }, 100).unref();
+  finished(response, end);
 }
 
 export function sendJson(response: ServerResponse, status: number, body: unknown, headers = {}): void {

@@ -46,6 +46,8 @@ export interface RangeRequest extends ReadRequest {
   readonly reverse: boolean;
   readonly keysOnly: boolean;
   readonly countOnly: boolean;
+  /** With a `limit`, ends the page at this size instead of `rangeBytes`. An engine may ignore this. */
+  readonly bytesMax?: number;
   /** Reads these keys instead of the range. An engine that supports this answers with `byKeys`. */
   readonly keys?: readonly BinaryKey[];
   /** Also asks for `remainingMs`. An engine may ignore this. */

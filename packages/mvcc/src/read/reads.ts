@@ -201,7 +201,7 @@ export class Reads {
   }
 
   async #collect(view: StoreView, request: LocalRange): Promise<RawRange> {
-    const { range, limit, reverse, keysOnly } = request;
+    const { range, limit, reverse, keysOnly, bytesMax = Infinity } = request;
     const { rangeEntries, rangeBytes } = this.#limits;
     const entries: RawEntry[] = [];
     let bytes = 0;
@@ -214,7 +214,7 @@ export class Reads {
           throw tooLarge(`more than ${rangeEntries} entries`, rangeEntries);
         const entry = rawEntry(key, keysOnly ? { ...record, value: emptyValue } : record);
         bytes += entryBytes(key, entry);
-        if (bytes > rangeBytes) {
+        if (bytes > rangeBytes || (limit > 0 && bytes > bytesMax)) {
           // A paged read gets a shorter page, but never an empty one: the next would start at the same key.
           if (limit > 0 && entries.length > 0) return { entries, more: true };
           if (limit === 0) throw tooLarge(`more than ${rangeBytes} bytes`, rangeBytes);

@@ -35,10 +35,7 @@ export function savedDraftsOf<C>(context: Context): SavedDrafts<C> {
   const { kv, keys, clock } = context;
   return {
     async list(opts) {
-      const drafts = await withSnapshot(context, new Deadline(callOptions(opts), clock), (snapshot) =>
-        snapshot.drafts(),
-      );
-      return drafts.map(({ sequence, edits, ...info }) => ({ ...info, keys: Object.keys(edits).sort() }));
+      return withSnapshot(context, new Deadline(callOptions(opts), clock), (snapshot) => snapshot.drafts());
     },
 
     async open(name, opts) {

@@ -1,10 +1,10 @@
 import { CoterieError, invalidWrite } from '@coterie/errors';
 import type { GetOptions } from '@coterie/kv';
-import { readRange } from '../../kernel/read-range.js';
 import type { Context } from '../context.js';
 import type { Deadline } from '../deadline.js';
 import { configLimits } from '../limits.js';
 import { decodeAuditEntry } from './audit-entry.js';
+import { entriesOf } from './pages.js';
 import {
   damaged,
   decodeDraft,
@@ -82,10 +82,15 @@ export class Snapshot {
     return entry && decodeDraft(entry.key, entry.value);
   }
 
-  async drafts(): Promise<DraftRecord[]> {
+  /** The saved drafts, with only the keys of their edits: all the values together could fill the heap. */
+  async drafts(): Promise<(Omit<DraftRecord, 'edits' | 'sequence'> & { keys: string[] })[]> {
     const { kv, keys } = this.#context;
-    const { entries } = await readRange(kv, { prefix: keys.drafts }, this.readOptions());
-    return entries.map(({ key, value }) => decodeDraft(key, value));
+    const drafts = [];
+    for await (const { key, value } of entriesOf(kv, keys.drafts, configLimits.drafts, () => this.readOptions())) {
+      const { sequence, edits, ...info } = decodeDraft(key, value);
+      drafts.push({ ...info, keys: Object.keys(edits).sort() });
+    }
+    return drafts;
   }
 
   /** Rebuilds the counters of a deleted head, so that the next write overwrites no release and no audit entry. */
