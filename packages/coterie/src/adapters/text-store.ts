@@ -5,14 +5,12 @@ import {
   checkOptionNames,
   type ExtendedKv,
   isPlainObject,
-  keyPages,
   kindOf,
   type Kv,
-  type ListKeys,
   type Range,
-  rangeAfter,
 } from '@coterie/kv';
 import { replicatedLimits } from '@coterie/kv/commands';
+import { keyPages, rangeAfter, type ListKeys } from '@coterie/kv/parts';
 
 /** Keys per `getMany`. So many values of the largest size fit into one response. */
 const keysPerRead = 64;

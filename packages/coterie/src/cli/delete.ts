@@ -1,5 +1,6 @@
 import { invalid } from '@coterie/errors';
-import { clear, op, unlessTooLarge, type Cleared, type Kv } from '@coterie/kv';
+import { clear, op, type Cleared, type Kv } from '@coterie/kv';
+import { unlessTooLarge } from '@coterie/kv/parts';
 import type { Command } from './command.js';
 import { exitCodes, printError } from './errors.js';
 import { selectedKeys, type KeyRange } from './key-selection.js';

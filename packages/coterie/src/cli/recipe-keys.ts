@@ -1,6 +1,7 @@
 import { CoterieError } from '@coterie/errors';
-import { keyPages, rangeAfter, type Kv, type ListKeys, type Range } from '@coterie/kv';
+import type { Kv, Range } from '@coterie/kv';
 import { replicatedLimits } from '@coterie/kv/commands';
+import { keyPages, rangeAfter, type ListKeys } from '@coterie/kv/parts';
 import { printError } from './errors.js';
 import type { KeyRange, KeySelection } from './key-selection.js';
 
