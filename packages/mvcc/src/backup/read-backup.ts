@@ -10,6 +10,7 @@ import {
   prefixBytes,
   type BackupHeader,
 } from './backup-format.js';
+import { SnapshotTrailer, trailerBytesMax } from './snapshot-trailer.js';
 
 /**
  * What a backup holds, in the order in which it comes. The last part is `end`: everything before it is checked then.
@@ -22,6 +23,7 @@ export type BackupPart =
 /**
  * Reads a backup from pieces of any size and checks all of it: every block and every record by its checksum, the order
  * of blocks and keys, their number, the sum of contents that the state names, and the checksum over the whole file.
+ * Nothing may follow the end, except the exact trailer of `etcdctl snapshot save`.
  *
  * @throws CoterieError ERR_CORRUPT; ERR_STORAGE for a version that this build cannot read
  */
@@ -43,6 +45,7 @@ class BackupReader {
   #ended = false;
   #lastKey: string | undefined;
   readonly #content = new ContentSum();
+  readonly #trailer = new SnapshotTrailer();
   #pieces: Uint8Array[] = [];
   #piecesBytes = 0;
 
@@ -60,25 +63,30 @@ class BackupReader {
       this.#begun = true;
       at = prefixBytes;
     }
-    for (;;) {
+    while (!this.#ended) {
       const block = decodeBackupBlock(bytes, at);
       if ('need' in block) {
         this.#need = block.need;
         break;
       }
-      if (this.#ended) throw corruptBackup('it has extra bytes after its end');
       const part = this.#part(block.kind, block.content);
       this.#count(bytes, at, at + block.bytes);
       at += block.bytes;
       if (part !== undefined) yield part;
+    }
+    if (this.#ended) {
+      this.#need = trailerBytesMax + 1;
+      if (bytes.length - at >= this.#need) throw corruptBackup('it has extra bytes after its end');
     }
     this.#unread = Uint8Array.from(bytes.subarray(at));
   }
 
   finish(): void {
     this.#unread = this.#joined();
-    if (this.#unread.length > 0 && this.#ended) throw corruptBackup('it has extra bytes after its end');
     if (!this.#ended) throw corruptBackup(`it is truncated after ${this.#bytes + this.#unread.length} bytes`);
+    const { padding, digest } = this.#trailer.finish();
+    if (this.#unread.length > 0 && !Buffer.concat([padding, digest]).equals(this.#unread))
+      throw corruptBackup('it has extra bytes after its end');
   }
 
   #joined(): Uint8Array {
@@ -88,6 +96,7 @@ class BackupReader {
   #count(bytes: Uint8Array, from: number, to: number): void {
     this.#sum = crc32c(bytes, this.#sum, from, to);
     this.#bytes += to - from;
+    this.#trailer.add(bytes.subarray(from, to));
   }
 
   #part(kind: number, content: Uint8Array): BackupPart | undefined {

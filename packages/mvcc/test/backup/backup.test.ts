@@ -1,3 +1,4 @@
+import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import fs from 'node:fs';
 import path from 'node:path';
@@ -173,6 +174,30 @@ it('is refused when it was cut or prolonged at any boundary, or a block was drop
     ]) {
       await expect(readable(Buffer.concat(changed), 4096)).rejects.toMatchObject(refusal);
     }
+  }
+});
+
+it('may be followed by the trailer of an etcd snapshot, and by nothing similar', async () => {
+  await using store = await openStore();
+  const withDigest = (...parts: Buffer[]): Buffer =>
+    Buffer.concat([...parts, createHash('sha256').update(Buffer.concat(parts)).digest()]);
+  let length = 0;
+  for (const zeros of [0, 1, 511]) {
+    let bytes = await backupOf(store);
+    // The header's length varies, so the first value may not give this padding.
+    while ((bytes.length + zeros) % 512 !== 0) {
+      length += 512 - ((bytes.length + zeros) % 512);
+      await store.put('k', 'x'.repeat(length));
+      bytes = await backupOf(store);
+    }
+    const snapshot = withDigest(bytes, Buffer.alloc(zeros));
+    for (const size of [1, 100, 4096]) await readable(snapshot, size);
+    const wrong = [
+      ...[snapshot.subarray(0, -1), Buffer.concat([snapshot, Buffer.of(0)]), withDigest(snapshot)],
+      ...[withDigest(bytes, Buffer.alloc(zeros + 512)), withDigest(bytes, Buffer.alloc(zeros || 1, 1))],
+      Buffer.concat([bytes, Buffer.alloc(zeros + 32)]),
+    ];
+    for (const each of wrong) await expect(readable(each, 100)).rejects.toThrow('extra bytes');
   }
 });
 
