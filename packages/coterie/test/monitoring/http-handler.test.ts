@@ -35,6 +35,19 @@ test('on node:http it serves its three routes and nothing else', async () => {
   expect(() => createHttpHandler(peer, { prefix: 'ops' })).toThrow(/prefix/);
 });
 
+test('it adds the standard process metrics on request, without labels', async () => {
+  const peer = await openSolo();
+  expect(await (await serve(createHttpHandler(peer)))('/metrics')).not.toContain('\nprocess_');
+  const text = await (await serve(createHttpHandler(peer, { processMetrics: true })))('/metrics');
+  const valueOf = (name: string): number => Number(new RegExp(`^process_${name} (.+)$`, 'm').exec(text)?.[1]);
+  expect(text).toContain('# TYPE process_cpu_seconds_total counter\n');
+  expect(valueOf('resident_memory_bytes')).toBeGreaterThan(10e6);
+  expect(Math.abs(Date.now() / 1000 - process.uptime() - valueOf('start_time_seconds'))).toBeLessThan(3600);
+  const onLinux = ['open_fds', 'max_fds', 'virtual_memory_bytes', 'virtual_memory_max_bytes'];
+  for (const name of onLinux) expect(valueOf(name) > 0, name).toBe(process.platform === 'linux');
+  expect(() => createHttpHandler(peer, { processMetrics: 'yes' as never })).toThrow(/processMetrics/);
+});
+
 test('on Express it is a middleware, at the root or under a path', async () => {
   const handler = createHttpHandler(await openSolo());
   const app = express().use(handler).use('/ops', handler);

@@ -3,11 +3,14 @@ import { CoterieError, invalid } from '@coterie/errors';
 import type { Peer } from '../api/peer.js';
 import { toPrometheusText } from './prometheus-text.js';
 import { optionsOf, peersOf } from './sources.js';
+import { processMetricsText } from './system-process.js';
 
 /** Options of {@link createHttpHandler}. */
 export interface HttpHandlerOptions {
   /** A path before the three routes, such as `/ops`. Not needed under an Express mount path. Default: none. */
   prefix?: string | undefined;
+  /** Adds Prometheus's standard `process_*` metrics to `/metrics`. Default: false. */
+  processMetrics?: boolean | undefined;
 }
 
 /**
@@ -43,9 +46,9 @@ interface Reply {
  */
 export function createHttpHandler(peer: Peer | readonly Peer[], opts?: HttpHandlerOptions): HttpHandler {
   const peers = peersOf(peer);
-  const prefix = prefixOf(opts);
+  const { prefix, processMetrics } = settingsOf(opts);
   const routes = new Map<string, () => Promise<Reply>>([
-    [`${prefix}/metrics`, shared(() => scrape(peers))],
+    [`${prefix}/metrics`, shared(() => scrape(peers, processMetrics))],
     [`${prefix}/livez`, () => probe(peers, whyNotLive)],
     [`${prefix}/readyz`, shared(() => probe(peers, whyNotReady))],
   ]);
@@ -69,11 +72,12 @@ export function createHttpHandler(peer: Peer | readonly Peer[], opts?: HttpHandl
   };
 }
 
-function prefixOf(opts: HttpHandlerOptions | undefined): string {
-  const { prefix = '' } = optionsOf(opts, { prefix: true });
+function settingsOf(opts: HttpHandlerOptions | undefined): { prefix: string; processMetrics: boolean } {
+  const { prefix = '', processMetrics = false } = optionsOf(opts, { prefix: true, processMetrics: true });
+  if (typeof processMetrics !== 'boolean') throw invalid('processMetrics', 'must be a boolean');
   if (typeof prefix !== 'string' || !/^(\/[^?#\s]*)?$/.test(prefix))
     throw invalid('prefix', "must be a path such as '/ops'");
-  return prefix.replace(/\/$/, '');
+  return { prefix: prefix.replace(/\/$/, ''), processMetrics };
 }
 
 /** Concurrent requests share one result, so that their number does not add work for the peer. */
@@ -82,8 +86,9 @@ function shared(route: () => Promise<Reply>): () => Promise<Reply> {
   return () => (pending ??= route().finally(() => (pending = undefined)));
 }
 
-async function scrape(peers: readonly Peer[]): Promise<Reply> {
-  const body = toPrometheusText(await Promise.all(peers.map((peer) => peer.metrics())));
+async function scrape(peers: readonly Peer[], processMetrics: boolean): Promise<Reply> {
+  const ofPeers = toPrometheusText(await Promise.all(peers.map((peer) => peer.metrics())));
+  const body = processMetrics ? ofPeers + (await processMetricsText()) : ofPeers;
   return { status: 200, body, headers: { 'content-type': 'text/plain; version=0.0.4; charset=utf-8' } };
 }
 

@@ -49,7 +49,9 @@ async function start(settings: Settings, logger: Logger, opened: Opened): Promis
   }
   const peer = await openPeer({ ...plan.peer, logger });
   opened.push(peer);
-  for (const [at, listener] of listeners.entries()) listener.mount(...(await httpHandlers(peer, plan.http[at]!)));
+  const monitoring = createHttpHandler(peer, { processMetrics: true });
+  for (const [at, listener] of listeners.entries())
+    listener.mount(monitoring, ...(await consoleHandlers(peer, plan.http[at]!)));
   if (plan.gateways.length > 0) {
     // etcd also serves /health on its metrics URLs, where Kubernetes probes it without a certificate.
     const { createHealthHandler } = await import('@coterie/etcd-gateway');
@@ -60,7 +62,7 @@ async function start(settings: Settings, logger: Logger, opened: Opened): Promis
   const etcd: string[] = [];
   for (const options of plan.gateways) {
     // etcd serves /metrics, /livez and /readyz on its client URLs too.
-    const gateway = await openGateway(peer, { ...options, fallback: createHttpHandler(peer) }, settings);
+    const gateway = await openGateway(peer, { ...options, fallback: monitoring }, settings);
     opened.push(gateway);
     etcd.push(gateway.url);
   }
@@ -82,11 +84,11 @@ async function start(settings: Settings, logger: Logger, opened: Opened): Promis
   return peer;
 }
 
-/** The handlers on an `--http` address, in the order in which they are offered a request. */
-async function httpHandlers(peer: Peer, { console: options }: HttpPlan): Promise<readonly HttpHandler[]> {
-  if (options === undefined) return [createHttpHandler(peer)];
+/** The console of an `--http` address, if it has one. */
+async function consoleHandlers(peer: Peer, { console: options }: HttpPlan): Promise<readonly HttpHandler[]> {
+  if (options === undefined) return [];
   const { createConsole } = await import('@coterie/console');
-  return [createHttpHandler(peer), createConsole(peer, options)];
+  return [createConsole(peer, options)];
 }
 
 /** Resolves at the first request to stop, such as SIGTERM. A later one ends the process at once. */
