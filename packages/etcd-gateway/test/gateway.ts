@@ -109,7 +109,7 @@ function behindPort(peer: Peer): Peer {
   const calls = {
     ...{ members: peer.members, closed: peer.closed, status: peer.status.bind(peer), onClose: peer.onClose.bind(peer) },
     ...{ statusChanges: peer.statusChanges.bind(peer), transferLeadership: peer.transferLeadership.bind(peer) },
-    ready: peer.ready.bind(peer),
+    ...{ ready: peer.ready.bind(peer), backup: peer.backup.bind(peer) },
   };
   return withGatewayHost(calls as Peer, { ...host, engine });
 }

@@ -4,11 +4,17 @@ import type { GatewayEngine, Position } from '@coterie/peer/gateway';
 import { defaultControl, type User } from '../access/user.js';
 import type { MessageStream } from '../call.js';
 import { noSuchLease } from '../kv/txn-plan.js';
-import { headerOf, keyBytes, leaseIdOf, numberOf, type Int64 } from '../wire/messages.js';
+import { headerOf, keyBytes, leaseIdOf, numberOf, type Header, type Int64 } from '../wire/messages.js';
 import { etcdError, gatewayError, hasCode } from '../wire/status.js';
 
 interface ById {
   readonly ID: Int64;
+}
+
+interface Granted {
+  readonly header: Header;
+  readonly ID: number;
+  readonly TTL: number;
 }
 
 /** etcd raises a shorter TTL to this with its default timeouts, so that a lease outlives an election. */
@@ -29,7 +35,7 @@ export class LeaseService {
     this.#engine = engine;
   }
 
-  async grant(request: ById & { readonly TTL: Int64 }, user: User): Promise<object> {
+  async grant(request: ById & { readonly TTL: Int64 }, user: User): Promise<Granted> {
     const TTL = Math.max(numberOf(request.TTL), ttlSecondsMin);
     if (TTL * 1000 > replicatedLimits.leaseTtlMsMax) throw etcdError('leaseTtlTooLarge');
     const id = numberOf(request.ID);

@@ -8,6 +8,9 @@ import { memberWithId } from './member-ids.js';
 /** The etcd release whose behavior the gateway offers. Kubernetes requests watch progress only from this one on. */
 export const etcdVersion = '3.5.13';
 
+/** etcd's file is never empty, and etcdctl 3.6 divides by its size. */
+const dbSizeMin = 4096;
+
 const alarmTypes = { NOSPACE: 1, CORRUPT: 2 } as const;
 const [getAlarms, deactivateAlarm] = [0, 2];
 
@@ -44,7 +47,7 @@ export class MaintenanceService {
     const refusal = whySecondCluster(status);
     if (refusal !== undefined) errors.push(`coterie: ${refusal}`);
     // As with quotas in `status()`, the size is shown only to a client that may read all keys.
-    const size = rights?.sees('') === false ? 0 : result.liveBytes;
+    const size = Math.max(dbSizeMin, rights?.sees('') === false ? 0 : result.liveBytes);
     return {
       ...{ header: headerOf(position), version: etcdVersion, dbSize: size, dbSizeInUse: size, leader: result.leader },
       ...{ raftIndex: result.commitIndex, raftTerm: term, raftAppliedIndex: result.appliedIndex },

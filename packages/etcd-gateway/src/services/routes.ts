@@ -10,6 +10,8 @@ import { ClusterService } from './cluster-service.js';
 import type { HealthService } from './health-service.js';
 import { LeaseService } from './lease-service.js';
 import { MaintenanceService } from './maintenance-service.js';
+import { LockService } from './queues/lock-service.js';
+import { SnapshotService } from './snapshot-service.js';
 
 /** A call: its gRPC name, its JSON paths below `/v3/`, and its implementation. */
 export type Route = Method & { readonly name: string; readonly paths: readonly string[] };
@@ -23,8 +25,9 @@ export interface RouteParts {
   readonly splitDeletes?: boolean;
 }
 
+/** @param name without a package, a call of `etcdserverpb` */
 function route(name: string, paths: string | readonly string[], method: Method): Route {
-  return { name: `etcdserverpb.${name}`, paths: [paths].flat(), ...method };
+  return { name: name.includes('.') ? name : `etcdserverpb.${name}`, paths: [paths].flat(), ...method };
 }
 
 /** A unary call that needs an authenticated user. */
@@ -43,6 +46,8 @@ export function routesOf({ peer, host, authenticator, health, limits, splitDelet
   const leases = new LeaseService(engine);
   const cluster = new ClusterService(host, peer);
   const maintenance = new MaintenanceService(engine, peer);
+  const snapshots = new SnapshotService(engine, peer);
+  const locks = new LockService(engine, leases);
   const watchParts = { engine, limits, term: () => peer.status().term };
   const leasePaths = (name: string): string[] => [`lease/${name}`, `kv/lease/${name}`];
   return [
@@ -74,6 +79,18 @@ export function routesOf({ peer, host, authenticator, health, limits, splitDelet
     unary('Maintenance/MoveLeader', 'maintenance/transfer-leadership', (request, user) =>
       maintenance.moveLeader(request, user),
     ),
+    route('Maintenance/Snapshot', 'maintenance/snapshot', {
+      stream: (stream, call) => snapshots.snapshot(stream, call.user()),
+    }),
+    unary('v3lockpb.Lock/Lock', 'lock/lock', (request, user) => locks.lock(request, user)),
+    unary('v3lockpb.Lock/Unlock', 'lock/unlock', (request, user) => locks.unlock(request, user)),
+    unary('v3electionpb.Election/Campaign', 'election/campaign', (request, user) => locks.campaign(request, user)),
+    unary('v3electionpb.Election/Proclaim', 'election/proclaim', (request, user) => locks.proclaim(request, user)),
+    unary('v3electionpb.Election/Leader', 'election/leader', (request, user) => locks.leader(request, user)),
+    unary('v3electionpb.Election/Resign', 'election/resign', (request, user) => locks.resign(request, user)),
+    route('v3electionpb.Election/Observe', 'election/observe', {
+      stream: (stream, call) => locks.observe(stream, call.user()),
+    }),
     route('Auth/AuthStatus', 'auth/status', {
       unary: async () => ({ header: await maintenance.header(), enabled: authenticator.enabled, authRevision: 1 }),
     }),

@@ -2,7 +2,6 @@ import { gatewayError } from '../wire/status.js';
 
 const accounts = "users and roles are set in the peer's clients option";
 const hashes = 'members compare their state hashes automatically';
-const clientSide = "use the client library's recipe, as etcdctl lock and etcdctl elect do";
 
 /**
  * Calls of etcd that the gateway does not serve: the service, the reason, and each method with its path below `/v3/`.
@@ -10,7 +9,6 @@ const clientSide = "use the client library's recipe, as etcdctl lock and etcdctl
 const groups: readonly (readonly [service: string, reason: string, methods: Readonly<Record<string, string>>])[] = [
   ['etcdserverpb.KV', 'use Range with a limit', { RangeStream: '' }],
   ['etcdserverpb.Maintenance', hashes, { Hash: 'maintenance/hash', HashKV: 'maintenance/hashkv' }],
-  ['etcdserverpb.Maintenance', 'use coterie backup', { Snapshot: 'maintenance/snapshot' }],
   ['etcdserverpb.Maintenance', "use the peer's featureLevelMax option", { Downgrade: 'maintenance/downgrade' }],
   [
     'etcdserverpb.Auth',
@@ -23,15 +21,6 @@ const groups: readonly (readonly [service: string, reason: string, methods: Read
       ...{ RoleAdd: 'auth/role/add', RoleGet: 'auth/role/get', RoleList: 'auth/role/list' },
       ...{ RoleDelete: 'auth/role/delete', RoleGrantPermission: 'auth/role/grant' },
       RoleRevokePermission: 'auth/role/revoke',
-    },
-  ],
-  ['v3lockpb.Lock', clientSide, { Lock: 'lock/lock', Unlock: 'lock/unlock' }],
-  [
-    'v3electionpb.Election',
-    clientSide,
-    {
-      ...{ Campaign: 'election/campaign', Proclaim: 'election/proclaim', Leader: 'election/leader' },
-      ...{ Observe: 'election/observe', Resign: 'election/resign' },
     },
   ],
 ];

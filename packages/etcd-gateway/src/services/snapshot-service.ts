@@ -1,0 +1,68 @@
+import { Writable } from 'node:stream';
+import { SnapshotTrailer } from '@coterie/mvcc';
+import type { Peer } from '@coterie/peer';
+import type { GatewayEngine } from '@coterie/peer/gateway';
+import type { User } from '../access/user.js';
+import type { MessageStream } from '../call.js';
+import { gatewayError, hasCode } from '../wire/status.js';
+
+/** Each snapshot holds a view of the store. One account gets only a part, so that it cannot block the others. */
+const snapshotsMax = 4;
+const accountSnapshotsMax = 2;
+const blobBytesMax = 128 * 1024;
+
+/** Streams a Coterie backup in the form that `etcdctl snapshot save` accepts. */
+export class SnapshotService {
+  readonly #engine: GatewayEngine;
+  readonly #peer: Peer;
+  readonly #running = new Map<MessageStream<unknown>, User['rights']>();
+
+  constructor(engine: GatewayEngine, peer: Peer) {
+    this.#engine = engine;
+    this.#peer = peer;
+  }
+
+  async snapshot(stream: MessageStream<unknown>, { rights }: User): Promise<void> {
+    rights?.check([{ role: 'read', range: { start: '' } }]);
+    const own = [...this.#running.values()].filter((each) => each === rights).length;
+    if (own >= accountSnapshotsMax || this.#running.size >= snapshotsMax) {
+      const text = `a gateway sends ${snapshotsMax} snapshots at a time, and ${accountSnapshotsMax} to one account`;
+      throw gatewayError('ResourceExhausted', `${text} (limit snapshots)`);
+    }
+    this.#running.set(stream, rights);
+    try {
+      await this.#catchUp(stream.signal);
+      await this.#send(stream);
+    } finally {
+      this.#running.delete(stream);
+    }
+  }
+
+  /** Without a quorum, the local state is the best backup that exists, and the one that etcd sends. */
+  async #catchUp(signal: AbortSignal): Promise<void> {
+    if (this.#peer.status().state !== 'ready') return;
+    await this.#engine.position({ consistency: 'linearizable' }, { signal }).catch((error: unknown) => {
+      if (!hasCode(error, 'ERR_NO_LEADER') && !hasCode(error, 'ERR_TIMEOUT')) throw error;
+    });
+  }
+
+  async #send(stream: MessageStream<unknown>): Promise<void> {
+    const trailer = new SnapshotTrailer();
+    const send = async (bytes: Uint8Array): Promise<void> => {
+      trailer.add(bytes);
+      // The total is unknown until the end, and clients may take 0 for the end.
+      for (let at = 0; at < bytes.length; at += blobBytesMax)
+        await stream.send({ remaining_bytes: 1, blob: bytes.subarray(at, at + blobBytesMax) });
+    };
+    const sink = new Writable({
+      write: (bytes: Uint8Array, _, done) => void send(bytes).then(() => done(), done),
+      final: (done) => {
+        const { padding, digest } = trailer.finish();
+        // As from etcd, the digest is a message of its own.
+        stream.send({ blob: padding }, { blob: digest }).then(() => done(), done);
+      },
+    });
+    // Reads a page only when the previous one was sent, and gives up on a client that stalls.
+    await this.#peer.backup(sink, { consistency: 'serializable', signal: stream.signal });
+  }
+}
