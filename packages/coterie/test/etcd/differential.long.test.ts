@@ -1,5 +1,5 @@
-// Random programs of KV, transaction, lease, watch and compaction requests must get the same responses from etcd and
-// from the gateway. The client brings its own .proto files, so the gateway's are checked too.
+// Random programs of KV, transaction, lease, watch, compaction, lock and election requests must get the same responses
+// from etcd and from the gateway. The etcd3 client brings its own .proto files, so the gateway's are checked too.
 //
 //   COTERIE_ETCD_PROGRAMS=5000   how many programs (default 200)
 //   COTERIE_ETCD_SEED=17         the first program's seed; with one program, both transcripts are printed
@@ -8,7 +8,8 @@ import { Etcd3 } from 'etcd3';
 import { expect, onTestFinished, test } from 'vitest';
 import { lacks } from '../../../system/test/requirements.js';
 import { Cluster, hasEtcd, type Product } from './cluster.mjs';
-import { runProgram } from './differential/program.js';
+import { runProgram, type Clients } from './differential/program.js';
+import { QueueClient } from './differential/queue-client.js';
 import { firstDifference } from './differential/transcript.js';
 
 const programs = Number(process.env.COTERIE_ETCD_PROGRAMS ?? 200);
@@ -17,15 +18,17 @@ const firstSeed = Number(process.env.COTERIE_ETCD_SEED ?? process.env.SIM_SEED ?
 const lanes = Math.min(Math.ceil(programs / 100), 4);
 const differencesMax = 20;
 
-async function clientOf(product: Product): Promise<Etcd3> {
+async function clientOf(product: Product): Promise<Clients> {
   const cluster = await Cluster.start(product);
   // Without retries, which would repeat writes and hide errors.
   const client = new Etcd3({ hosts: cluster.url, faultHandling: { host: () => noop, global: noop } });
+  const queues = new QueueClient(cluster.url);
   onTestFinished(async () => {
+    queues.close();
     client.close();
     await cluster.close();
   });
-  return client;
+  return [client, queues];
 }
 
 test.skipIf(lacks({ etcd: hasEtcd() }))(

@@ -1,6 +1,8 @@
 import type * as etcd from 'etcd3';
 import { SeededRandom } from '@coterie/raft/testing';
 import { isDeletionAtCompaction } from './intended.js';
+import type { QueueClient } from './queue-client.js';
+import { QueueSteps } from './queue-steps.js';
 import { Requests, type ServerState } from './requests.js';
 import { lineOf } from './transcript.js';
 import { WatchStream, type Watch } from './watch-stream.js';
@@ -8,12 +10,15 @@ import { WatchStream, type Watch } from './watch-stream.js';
 const steps = 30;
 const everything = { key: Buffer.from([0]), range_end: Buffer.from([0]) };
 
+/** The clients of one server. */
+export type Clients = readonly [etcd.Etcd3, QueueClient];
+
 /** Runs the random program of a seed on an emptied server. Returns one line per request, with its response. */
-export async function runProgram(client: etcd.Etcd3, seed: number): Promise<string[]> {
+export async function runProgram([client, queues]: Clients, seed: number): Promise<string[]> {
   const base = await reset(client);
   const state: ServerState = { base, revision: base, compacted: base, picked: [] };
   const watches = await WatchStream.open(client, state);
-  const program = new Program(client, new Requests(new SeededRandom(seed), state), state, watches);
+  const program = new Program([client, queues], new Requests(new SeededRandom(seed), state), state, watches);
   try {
     for (let step = 0; step < steps; step++) await program.step();
     await program.finish();
@@ -40,12 +45,14 @@ class Program {
   readonly #requests: Requests;
   readonly #state: ServerState;
   readonly #watches: WatchStream;
+  readonly #queues: QueueSteps;
 
-  constructor(client: etcd.Etcd3, requests: Requests, state: ServerState, watches: WatchStream) {
+  constructor([client, queues]: Clients, requests: Requests, state: ServerState, watches: WatchStream) {
     this.#client = client;
     this.#requests = requests;
     this.#state = state;
     this.#watches = watches;
+    this.#queues = new QueueSteps(client, queues, requests, (...call) => this.#recordCall(...call));
   }
 
   async step(): Promise<void> {
@@ -63,6 +70,10 @@ class Program {
       [1, () => this.#call('leases', {}, () => this.#leases())],
       [6, () => this.#call('watch', make.watch(), async (request) => (await this.#watches.create(request)).created)],
       [2, () => this.#cancel()],
+      [10, () => this.#queues.enter()],
+      [4, () => this.#queues.act()],
+      [2, () => this.#queues.observe()],
+      [1, () => this.#queues.unlock()],
     ];
     await make.pick(weighted.flatMap(([weight, step]) => Array.from({ length: weight }, () => step)))();
   }
@@ -78,7 +89,12 @@ class Program {
 
   async #call<T>(name: string, request: T, send: (request: T) => Promise<{ header: etcd.IResponseHeader }>) {
     const response = await send(request).catch((error: unknown) => ({ error: (error as Error).message }));
-    if ('header' in response) this.#state.revision = Math.max(this.#state.revision, Number(response.header.revision));
+    this.#recordCall(name, request, response);
+  }
+
+  #recordCall(name: string, request: unknown, response: object): void {
+    const { header } = response as { header?: etcd.IResponseHeader };
+    this.#state.revision = Math.max(this.#state.revision, Number(header?.revision ?? 0));
     this.#record(name, request, response);
   }
 

@@ -13,7 +13,7 @@ export function lineOf(message: unknown, { base, picked }: ServerState): string 
     if (Buffer.isBuffer(original)) return original.length === 0 ? undefined : original.toString('latin1');
     if (name !== '' && (value === null || value === false || value === '' || value === '0')) return undefined;
     if (identities.has(name)) return '*';
-    if (name.endsWith('revision') && Number(value) > 0) return `@${Number(value) - base}`;
+    if ((name.endsWith('revision') || name === 'rev') && Number(value) > 0) return `@${Number(value) - base}`;
     if ((name === 'ID' || name === 'lease') && picked.includes(value as string)) {
       return `picked ${picked.indexOf(value as string)}`;
     }

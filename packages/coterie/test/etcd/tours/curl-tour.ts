@@ -20,7 +20,7 @@ async function call(tour: Tour, path: string, body: object | string, tidy = trim
 
 /** The JSON API, as a shell script uses it. */
 export async function curlTour(tour: Tour): Promise<void> {
-  for (const part of [keys, transactions, leases, watches, errors, cluster]) await part(tour);
+  for (const part of [keys, transactions, leases, watches, queues, errors, cluster]) await part(tour);
 }
 
 async function keys(tour: Tour): Promise<void> {
@@ -104,6 +104,24 @@ async function errors(tour: Tour): Promise<void> {
     await call(tour, 'kv/put', body, parserTexts);
   }
   await call(tour, 'kv/nothing', {}, (output) => output.slice(-3));
+}
+
+async function queues(tour: Tour): Promise<void> {
+  const name = btoa('office');
+  await call(tour, 'lease/grant', { ID: 171, TTL: 600 });
+  await call(tour, 'lock/lock', { name, lease: 172 });
+  await call(tour, 'lock/lock', { name, lease: '171' });
+  await call(tour, 'lock/unlock', key('office/ab'));
+  await call(tour, 'election/leader', { name });
+  const campaign = await call(tour, 'election/campaign', { name, lease: 171, value: btoa('one') });
+  const won = { leader: (campaign as { leader: object }).leader };
+  await call(tour, 'election/proclaim', { ...won, value: btoa('two') });
+  await call(tour, 'election/leader', { name });
+  const observer = tour.start(curl(tour, '/v3/election/observe', { name }));
+  await observer.printed('}\n');
+  await tour.finish(observer, 'SIGTERM');
+  for (const body of [won, {}]) await call(tour, 'election/resign', body);
+  await call(tour, 'election/proclaim', won);
 }
 
 async function cluster(tour: Tour): Promise<void> {

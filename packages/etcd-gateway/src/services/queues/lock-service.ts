@@ -72,8 +72,14 @@ export class LockService {
   async campaign(request: LockRequest & { readonly value: Bytes }, user: User): Promise<object> {
     const entered = await this.#enter(request, request.value, user);
     const { key, createRevision: rev, lease, header, earlier } = entered;
-    if (earlier !== undefined && !bufferOf(request.value).equals(earlier.value))
-      await this.proclaim({ leader: { key: keyBytes(key), rev, lease }, value: request.value }, user);
+    if (earlier !== undefined && !bufferOf(request.value).equals(earlier.value)) {
+      const own = { leader: { key: keyBytes(key), rev, lease }, value: request.value };
+      await this.proclaim(own, user).catch(async (error: unknown) => {
+        // As in etcd, a candidate does not stay with its outdated value.
+        await this.resign(own, user);
+        throw error;
+      });
+    }
     await this.#waitForTurn(entered, user, notLeader);
     return { header, leader: { name: bufferOf(request.name), key: keyBytes(key), rev, lease } };
   }
