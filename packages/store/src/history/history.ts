@@ -167,7 +167,7 @@ export class History {
     this.#holders.add(holder);
     return () => {
       this.#holders.delete(holder);
-      if (segments.some(({ ordinal }) => this.#unreferenced.has(ordinal))) this.#sweep();
+      if (this.#unreferenced.size > 0 && segments.some(({ ordinal }) => this.#unreferenced.has(ordinal))) this.#sweep();
     };
   }
 

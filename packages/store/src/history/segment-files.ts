@@ -34,10 +34,13 @@ export class SegmentFiles {
     return this.#withFile(segment, async (file) => {
       let at = offset;
       let need = 0;
+      let space = Buffer.alloc(0);
       while (at < segment.bytes) {
         const wanted = Math.min(Math.max(need, this.#sliceBytes), segment.bytes - at);
         if (wanted < need) throw corruptHistory(`it claims ${need} bytes where ${wanted} are left of its file`);
-        const taken = assembler.take(await this.#read(file, segment, at, Buffer.allocUnsafeSlow(wanted)), maxBytes);
+        // Assembled changes point into their buffer. Without any, it is reused, so indexing leaves little garbage.
+        if (assembler.bytes > 0 || space.length < wanted) space = Buffer.allocUnsafeSlow(wanted);
+        const taken = assembler.take(await this.#read(file, segment, at, space.subarray(0, wanted)), maxBytes);
         at += taken.used;
         need = taken.need;
         if (need === 0) return at;

@@ -60,10 +60,10 @@ export class LaterChanges {
     return found;
   }
 
-  /** The record that a candidate's change replaced, if it is in the cache. */
-  cached({ key, place }: Candidate): KeyRecord | undefined {
-    const record = this.#cache.get(`${place.revision} ${key}`);
-    return record === 'unknown' ? undefined : record;
+  /** The record that a later revision replaced, if it is in the cache and the key had it at this search's revision. */
+  cached(key: BinaryKey, replacedAt: number): KeyRecord | undefined {
+    const record = this.#cache.get(`${replacedAt} ${key}`);
+    return record !== 'unknown' && record!.modRevision <= this.#revision ? record : undefined;
   }
 
   /** The record that the key's first change replaced. Undefined if all candidates belong to other keys. */

@@ -31,8 +31,11 @@ export class PastView implements StoreView {
     const known = this.layers.peek(key);
     const newest = known === 'on-disk' ? await later.get(key) : known;
     if (this.#isCurrent(newest)) return newest;
+    const cached = newest && changes.cached(key, newest.modRevision);
+    if (cached !== undefined) return cached;
     const candidate = (await changes.locate([key])).get(key);
-    const replaced = candidate && (changes.cached(candidate) ?? (await changes.replaced(candidate)));
+    const replaced =
+      candidate && (changes.cached(key, candidate.place.revision) ?? (await changes.replaced(candidate)));
     // `peek` may have seen a change that is newer than this view's history.
     const record = replaced ?? (known === 'on-disk' ? undefined : await later.get(key));
     return this.#isCurrent(record) ? record : undefined;
@@ -40,7 +43,8 @@ export class PastView implements StoreView {
 
   async *scan(what: ViewRange & PageSize): AsyncGenerator<readonly KeyedRecord[], undefined, undefined> {
     const { pageBytes, pageRecords = Infinity } = what;
-    for await (const members of this.#members(what)) {
+    for await (const batch of this.#members(what)) {
+      const members = batch.map((member) => this.#withCachedRecord(member));
       const changed = members.filter((member) => typeof member === 'string' || !this.#isCurrent(member.record));
       const candidates = await this.changes.locate(changed.map(keyOf));
       let page: Member[] = [];
@@ -71,6 +75,13 @@ export class PastView implements StoreView {
   /** Whether a record that has not been replaced until after the revision was already written then. */
   #isCurrent(record: KeyRecord | undefined): boolean {
     return record !== undefined && record.modRevision <= this.revision;
+  }
+
+  /** Most keys have changed only once, so their newest record names the cache entry, and no index is needed. */
+  #withCachedRecord(member: Member): Member {
+    if (typeof member === 'string' || this.#isCurrent(member.record)) return member;
+    const record = this.changes.cached(member.key, member.record.modRevision);
+    return record === undefined ? member : { key: member.key, record };
   }
 
   /** The keys that existed at the revision, in batches. No old value is read for them. */
@@ -109,7 +120,7 @@ export class PastView implements StoreView {
     for (const member of page) {
       const candidate = candidates.get(keyOf(member));
       if (candidate === undefined) continue;
-      const cached = changes.cached(candidate);
+      const cached = changes.cached(candidate.key, candidate.place.revision);
       if (cached === undefined) (uncached[candidate.chunk] ??= []).push(candidate);
       else records.set(candidate.key, cached);
     }
