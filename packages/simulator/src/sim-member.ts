@@ -52,6 +52,8 @@ interface MemberWorld {
 export class SimMember implements ClientHost {
   /** This process gave up its id. The `identity` check judges whether it had a reason. */
   gaveUpId = false;
+  /** How many rebuilds of its store this process has completed. */
+  rebuilds = 0;
   readonly name: string;
   readonly machine: SimMachine;
   readonly engine: PeerEngine;

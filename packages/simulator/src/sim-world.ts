@@ -261,6 +261,7 @@ export class SimWorld {
     const { machine, name } = member;
     this.note(`${name} is rebuilt`);
     this.counts.add('rebuild ended');
+    member.rebuilds++;
     this.checks.rebuilt(member);
     if (!machine.healable) return;
     machine.damaged = machine.healable = false;

@@ -185,6 +185,7 @@ export class SimWatchers {
     const before = { shown: history.shown(host), writes: history.writes.length, joining, connections };
     const session: WatchSession = { host, request, before, passed: 0, batches: [] };
     this.sessions.push(session);
+    const rebuilds = host instanceof SimMember ? host.rebuilds : 0;
     const stream = host.engine.watch(request);
     const close = (): void => {
       if (!this.#closers.delete(close)) return;
@@ -202,7 +203,7 @@ export class SimWatchers {
       } else if (error instanceof CoterieError && error.code === 'ERR_WATCH_OVERFLOW') {
         session.ended = { code: error.code, revision: error.revision };
         world.counts.add('watch overflowed');
-      } else if (!(error instanceof CoterieError && (over() || isOwnFailure(host, error))))
+      } else if (!(error instanceof CoterieError && (over() || isOwnFailure(host, error, rebuilds))))
         world.report(`watch: at ${host.name} Ends: ${String(error)}`);
       close();
     });
@@ -250,10 +251,14 @@ export class SimWatchers {
   }
 }
 
-/** A peer's watches end when its own disk fails or it loses its membership. A remote client has no such excuse. */
-function isOwnFailure(host: ClientHost, error: CoterieError): boolean {
+/**
+ * A peer's watches end when its own disk fails or it loses its membership. A remote client has no such excuse.
+ *
+ * @param rebuilds the count when the watch opened. A slow consumer may see the error only after the disk is repaired
+ */
+function isOwnFailure(host: ClientHost, error: CoterieError, rebuilds: number): boolean {
   if (!(host instanceof SimMember)) return false;
-  if (error.code === 'ERR_CORRUPT' && host.gaveUpId) return true;
+  if (error.code === 'ERR_CORRUPT' && (host.gaveUpId || host.rebuilds > rebuilds)) return true;
   return host.machine.explains(error) || (error.code === 'ERR_REMOVED' && host.removed);
 }
 
