@@ -26,7 +26,7 @@ const seed = number('seed', values.seed ?? String(Date.now() % 1_000_000_000));
 /** @type {Record<string, { folders: string[], environment: Record<string, string> }>} */
 const suites = {
   fuzz: {
-    folders: ['packages/mvcc/test/fuzz', 'packages/wal/test/fuzz', 'packages/transport-ws/test/fuzz'],
+    folders: ['mvcc', 'wal', 'transport-ws', 'etcd-gateway'].map((name) => `packages/${name}/test/fuzz`),
     environment: { COTERIE_FUZZ_INPUTS: number('inputs', values.inputs), COTERIE_FUZZ_SEED: seed },
   },
   faults: {

@@ -6,7 +6,7 @@ const guide = new URL('../../docs/platforms.md', import.meta.url);
 
 const rolldown = fileURLToPath(new URL('../../node_modules/rolldown/bin/cli.mjs', import.meta.url));
 
-/** Starting a gateway loads gRPC and parses the .proto files. The engine's worker must be in the bundle too. */
+/** Starting a gateway loads protobufjs and parses the .proto files. The engine's worker must be in the bundle too. */
 const gatewayProgram = `import { openPeer } from 'coterie';
 import { serveEtcd } from 'coterie/etcd';
 const peer = await openPeer({ name: 'a', dataDir: 'data/gateway', cluster: { id: 'example', solo: true }, thread: true });
@@ -71,7 +71,7 @@ export function bundled(folder) {
   roll('quick-start.mjs', '--file', 'rolled.mjs');
   roll('thread.mjs', '--file', 'thread-rolled.mjs');
   roll('console.mjs', '--file', 'console-rolled.mjs', '--no-codeSplitting');
-  for (const name of ['coterie', '@coterie', 'ws', 'msgpackr', '@grpc', 'protobufjs', 'long'])
+  for (const name of ['coterie', '@coterie', 'ws', 'msgpackr', 'protobufjs', 'long'])
     fs.rmSync(path.join(folder.path, 'node_modules', name), { recursive: true });
   for (const [file, expected] of Object.entries({
     'bundle.mjs': 'hello\ntrue\n',

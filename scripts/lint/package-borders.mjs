@@ -61,7 +61,7 @@ const borders = {
   'etcd-gateway': {
     values: ['errors', 'system', 'kv', 'mvcc', 'transport-ws', 'peer'].map((name) => `@coterie/${name}`),
     types: [],
-    external: ['@grpc/grpc-js', 'protobufjs'],
+    external: ['protobufjs'],
   },
   console: {
     values: ['errors', 'system', 'kv', 'transport-ws', 'peer', 'recipes'].map((name) => `@coterie/${name}`),

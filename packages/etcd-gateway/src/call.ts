@@ -1,19 +1,34 @@
 import type { PeerCertificate } from 'node:tls';
 import type { User } from './access/user.js';
+import type { Allowance, Holder } from './budget/budget.js';
+import type { KeyValue } from './wire/messages.js';
 
 /** A client's connection. */
-export interface Connection {
+export interface Connection extends Holder {
   /** The client's certificate, if it presented a trusted one. */
-  readonly certificate: PeerCertificate | undefined;
+  certificate: PeerCertificate | undefined;
   /** Its open watches, on all streams. */
   watches: number;
+  /** The account of its latest authenticated call. */
+  account: User | undefined;
 }
 
 /** What a method knows about a call, over gRPC or JSON. */
 export interface Call {
   readonly connection: Connection;
-  /** Authenticates the caller on first use. @throws StatusError */
+  /** Everything that it holds is released when the call ends. */
+  readonly memory: Allowance;
+  /** @throws StatusError if the caller is not authenticated */
   user(): User;
+  /** Encodes entries for the `pages` of a range response. */
+  encodePage(kvs: readonly KeyValue[]): Uint8Array;
+}
+
+/** Large responses that are built only when the connection and the budget can take them. */
+export interface Deferred {
+  /** An upper bound for their encoded size. */
+  readonly bytes: number;
+  readonly build: () => Iterable<object>;
 }
 
 /** The messages of a streaming call. */
@@ -21,7 +36,10 @@ export interface MessageStream<Request> {
   readonly requests: AsyncIterable<Request>;
   /** Aborts when the call has ended, for any reason. */
   readonly signal: AbortSignal;
-  /** Queues responses in call order, with nothing between them. Resolves once the connection has accepted them. */
+  /**
+   * Queues responses in call order, with nothing between them. Each may be `Deferred`. Resolves once the connection has
+   * accepted them.
+   */
   send(...responses: readonly object[]): Promise<void>;
 }
 

@@ -1,4 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import { getHeapStatistics } from 'node:v8';
 import { invalid } from '@coterie/errors';
 import { checkOptionNames, isPlainObject, shown } from '@coterie/kv';
 
@@ -20,13 +21,18 @@ export interface EtcdTlsOptions {
 
 /** The limits and intervals of one gateway. */
 export interface EtcdLimits {
+  /**
+   * Bytes of all requests and responses in progress. One account gets at most half of it for large calls. Default: a
+   * quarter of the heap limit.
+   */
+  readonly memoryBytes?: number;
   /** Bytes of one gRPC request. A JSON request may be half as large again. Default 2 MiB. */
   readonly requestBytes: number;
   /** Bytes of the entries that one range or read-only transaction returns, or keeps for sorting. Default 256 MiB. */
   readonly responseBytes: number;
   /** Entries that one range keeps for sorting. Default 100,000. */
   readonly sortEntries: number;
-  /** Open connections. Default 10,000. */
+  /** Open connections. Default 10,000, or one for each 96 KiB of `memoryBytes` if that is fewer. */
   readonly connections: number;
   /** Concurrent calls on one connection, streams included. Default 10,000. */
   readonly streams: number;
@@ -72,19 +78,23 @@ export interface Settings extends Pick<EtcdOptions, 'tls' | 'fallback'> {
   readonly splitDeletes: boolean;
   readonly advertise: readonly string[];
   readonly origins: ReadonlySet<string>;
-  readonly limits: EtcdLimits;
+  readonly limits: Required<EtcdLimits>;
 }
 
-const defaultLimits: EtcdLimits = {
+/** A connection's own memory, and what its calls may hold beyond the budget. */
+const connectionBytes = 96 << 10;
+
+const defaultLimits = (memoryBytes: number): Required<EtcdLimits> => ({
+  memoryBytes,
   requestBytes: 2 << 20,
   responseBytes: 256 << 20,
   sortEntries: 100_000,
-  connections: 10_000,
+  connections: Math.min(10_000, Math.max(100, Math.floor(memoryBytes / connectionBytes))),
   streams: 10_000,
   watches: 10_000,
   progressIntervalMs: 60_000,
   tokenTtlMs: 86_400_000,
-};
+});
 
 const optionNames: Record<keyof EtcdOptions, true> = {
   ...{ port: true, host: true, tls: true, open: true, insecure: true },
@@ -152,12 +162,13 @@ function parseUrl(argument: string, text: unknown): URL {
   throw invalid(argument, `must have http:// or https:// URLs without a path, not ${shown(text)}`);
 }
 
-function limitsOf(given: NonNullable<EtcdOptions['limits']>): EtcdLimits {
-  checkObject('limits', given, defaultLimits);
-  const limits: Record<keyof EtcdLimits, number> = { ...defaultLimits };
+function limitsOf(given: NonNullable<EtcdOptions['limits']>): Required<EtcdLimits> {
+  checkObject('limits', given, defaultLimits(0));
+  const memoryBytes = given.memoryBytes ?? Math.floor(getHeapStatistics().heap_size_limit / 4);
+  const limits: Record<keyof EtcdLimits, number> = { ...defaultLimits(memoryBytes) };
   for (const name of Object.keys(limits) as (keyof EtcdLimits)[]) {
     const value = given[name] ?? limits[name];
-    const max = name.endsWith('Ms') ? Number.MAX_SAFE_INTEGER : 2 ** 31 - 1;
+    const max = name.endsWith('Ms') || name === 'memoryBytes' ? Number.MAX_SAFE_INTEGER : 2 ** 31 - 1;
     if (!Number.isInteger(value) || value < 1 || value > max)
       throw invalid(`limits.${name}`, `must be an integer from 1 to ${max}, not ${shown(value)}`);
     limits[name] = value;

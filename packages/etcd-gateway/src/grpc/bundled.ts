@@ -1,6 +1,4 @@
-import * as Grpc from '@grpc/grpc-js';
 import Protobuf from 'protobufjs';
 
-// Static imports, so that a bundler includes the libraries.
-export const grpc = (): typeof Grpc => Grpc;
+// Static imports, so that a bundler includes the library.
 export const protobuf = (): typeof Protobuf => Protobuf;

@@ -1,8 +1,9 @@
 import { deleteInSlices, unlessTooLarge, type ListKeys } from '@coterie/kv';
-import type { BinaryKey, KeyRange, WriteResult } from '@coterie/kv/commands';
+import type { BinaryKey, KeyRange, Operation, WriteRequest, WriteResult } from '@coterie/kv/commands';
 import type { GatewayEngine, Position, Positioned } from '@coterie/peer/gateway';
 import { setTimeout, systemRandom } from '@coterie/system';
 import { defaultControl, type User } from '../access/user.js';
+import type { Call } from '../call.js';
 import type { EtcdLimits } from '../options.js';
 import { headerOf, numberOf } from '../wire/messages.js';
 import type { DeleteRangeRequest, Int64, PutRequest, RangeRequest, TxnRequest } from '../wire/messages.js';
@@ -10,9 +11,9 @@ import { etcdError, gatewayError, hasCode } from '../wire/status.js';
 import { queryOf } from './range-query.js';
 import { despiteCompaction, RangeReader } from './range-reader.js';
 import { checkWrite, deleteOperation, leavesOf, needsPreview, planOf, putStep, txnOperation } from './txn-plan.js';
-import type { TxnPlan } from './txn-plan.js';
+import { resultBytesOf, type TxnPlan } from './txn-plan.js';
 import { TxnPreview } from './txn-preview.js';
-import { deleteResponse, putResponse, txnResponse, type TxnResult } from './txn-response.js';
+import { deleteResponse, putResponse, returnedBytesOf, txnResponse, type TxnResult } from './txn-response.js';
 
 type Done<Kind> = Exclude<Extract<WriteResult, { kind: Kind }>, { ok: false }>;
 
@@ -35,43 +36,44 @@ export class KvService {
     this.#reader = new RangeReader(engine, limits);
   }
 
-  async range(request: RangeRequest, user: User): Promise<object> {
+  async range(request: RangeRequest, call: Call): Promise<object> {
     const query = queryOf(request);
-    user.rights?.check([{ role: 'read', range: query.range }]);
+    call.user().rights?.check([{ role: 'read', range: query.range }]);
     const consistency = request.serializable ? 'serializable' : 'linearizable';
-    const read = (): ReturnType<RangeReader['read']> => this.#reader.read(query, consistency, this.#reader.newBudget());
+    const read = (): ReturnType<RangeReader['read']> =>
+      this.#reader.read(query, consistency, this.#reader.newReply(call));
     const latest = query.revision === undefined;
     const { result, position } = await (latest ? despiteCompaction(read) : read());
     // Clients watch from the header's revision, so it must not be later than what was read.
     return { header: headerOf(position, latest ? result.revision : position.revision), ...result.body };
   }
 
-  async put(request: PutRequest, user: User): Promise<object> {
+  async put(request: PutRequest, call: Call): Promise<object> {
     const step = putStep(request);
     checkWrite(step.operation);
     if (!needsPreview(step)) {
-      const { result, position } = await user.write(step.operation);
+      const { result, position } = await propose(step.operation, call);
       return putResponse(headerOf(position, result.revision), result as Done<'put'>);
     }
-    await user.authorize(step.operation);
+    await call.user().authorize(step.operation);
     // Outside a transaction, etcd reports a missing lease before a missing key.
     const { lease } = step.operation;
     if (typeof lease === 'number' && (await this.#engine.lease({ id: lease }, defaultControl)).result === undefined)
       throw etcdError('leaseNotFound');
     const { result, position } = await this.#previewAndWrite(
       { kind: 'txn', compare: [], success: [step], failure: [] },
-      user,
+      call,
     );
     return putResponse(headerOf(position, result.revision), result.txn.results[0] as Done<'put'>);
   }
 
-  async deleteRange(request: DeleteRangeRequest, user: User): Promise<object> {
+  async deleteRange(request: DeleteRangeRequest, call: Call): Promise<object> {
     const operation = deleteOperation(request);
     checkWrite(operation);
-    const whole = await unlessTooLarge(user.write(operation));
+    const whole = await unlessTooLarge(propose(operation, call));
     if (whole !== undefined)
       return deleteResponse(headerOf(whole.position, whole.result.revision), whole.result as Done<'delete'>);
-    if (this.#splitDeletes && !operation.prev) return this.#deleteInSlices(operation.range, user);
+    if (this.#splitDeletes && !operation.prev) return this.#deleteInSlices(operation.range, call.user());
     throw gatewayError('InvalidArgument', `the range is too large for one request; ${largeDeleteRemedy}`);
   }
 
@@ -91,32 +93,32 @@ export class KvService {
     return deleteResponse(headerOf(position, done.revision), done);
   }
 
-  async txn(request: TxnRequest, user: User): Promise<object> {
+  async txn(request: TxnRequest, call: Call): Promise<object> {
     const plan = planOf(request);
-    return this.#txn(request, plan, user).catch((error: unknown) => {
+    return this.#txn(request, plan, call).catch((error: unknown) => {
       if (!hasCode(error, 'ERR_TOO_LARGE') || ![...leavesOf([plan])].some(({ kind }) => kind === 'delete')) throw error;
       throw gatewayError('InvalidArgument', `${error.message}; ${largeDeleteRemedy}`);
     });
   }
 
-  async #txn(request: TxnRequest, plan: TxnPlan, user: User): Promise<object> {
+  async #txn(request: TxnRequest, plan: TxnPlan, call: Call): Promise<object> {
     const operation = txnOperation(plan);
     checkWrite(operation);
     const steps = [...leavesOf([plan])];
     const readOnly = steps.every((step) => step.kind === 'range');
     if (!readOnly && !steps.some(needsPreview)) {
-      const { result, position } = await user.write(operation);
+      const { result, position } = await propose(operation, call);
       return txnResponse(headerOf(position, result.revision), plan, result as Done<'txn'>);
     }
-    await user.authorize(operation);
+    await call.user().authorize(operation);
     if (readOnly) {
       // Unlike in etcd, a transaction of compares alone is linearizable.
       const ops = [...request.success, ...request.failure];
       const serializable = ops.length > 0 && ops.every((op) => op.request_range?.serializable === true);
-      const { result: preview, position } = await this.#preview(plan, true, serializable);
+      const { result: preview, position } = await this.#preview(plan, true, serializable, call);
       return txnResponse(headerOf(position), plan, undefined, preview);
     }
-    const { result, position } = await this.#previewAndWrite(plan, user);
+    const { result, position } = await this.#previewAndWrite(plan, call);
     return txnResponse(headerOf(position, result.revision), plan, result.txn, result.preview);
   }
 
@@ -133,11 +135,11 @@ export class KvService {
     return { header: headerOf(position) };
   }
 
-  #preview(plan: TxnPlan, readOnly: boolean, serializable: boolean): Promise<Positioned<TxnPreview>> {
+  #preview(plan: TxnPlan, readOnly: boolean, serializable: boolean, call: Call): Promise<Positioned<TxnPreview>> {
     return despiteCompaction(async () => {
       const consistency = serializable ? 'serializable' : 'linearizable';
       const position = await this.#engine.position({ consistency }, defaultControl);
-      const preview = new TxnPreview(this.#engine, this.#reader, position.revision);
+      const preview = new TxnPreview(this.#engine, this.#reader, position.revision, this.#reader.newReply(call));
       await preview.run(plan, readOnly);
       return { result: preview, position };
     });
@@ -145,11 +147,11 @@ export class KvService {
 
   async #previewAndWrite(
     plan: TxnPlan,
-    user: User,
+    call: Call,
   ): Promise<Positioned<{ readonly revision: number; readonly txn: TxnResult; readonly preview: TxnPreview }>> {
     for (let attempt = 0; attempt < previewsMax; attempt++) {
-      const { result: preview } = await this.#preview(plan, false, false);
-      const { result, position } = await user.write(preview.guarded(plan));
+      const { result: preview } = await this.#preview(plan, false, false, call);
+      const { result, position } = await propose(preview.guarded(plan), call);
       const { succeeded, results, revision } = result as Done<'txn'>;
       if (succeeded) return { result: { revision, txn: results[0] as TxnResult, preview }, position };
       // Random pauses separate writers that would otherwise collide again.
@@ -157,4 +159,17 @@ export class KvService {
     }
     throw gatewayError('Aborted', `other writes changed the request's keys ${previewsMax} times; nothing was written`);
   }
+}
+
+/** Holds memory for the largest possible result first, so that a write which was applied is not refused afterwards. */
+function propose(operation: Operation & WriteRequest, call: Call): Promise<Positioned<WriteResult>> {
+  // Base64 and the names of JSON fields add up to a half.
+  const bytes = resultBytesOf(operation) * 1.5;
+  if (bytes === 0) return call.user().write(operation);
+  return call.memory.fetch('quorum', bytes, async () => {
+    call.memory.hold(bytes);
+    const written = await call.user().write(operation);
+    call.memory.add(returnedBytesOf(written.result as Done<'put' | 'delete' | 'txn'>) * 1.5 - bytes);
+    return written;
+  });
 }

@@ -26,6 +26,8 @@ export interface RangeQuery {
 /** A range response without its header. */
 export interface RangeBody {
   readonly kvs: readonly KeyValue[];
+  /** The entries of a large range, already encoded. `kvs` is then empty. */
+  readonly pages?: readonly Uint8Array[];
   readonly more: boolean;
   readonly count: number;
 }
@@ -77,6 +79,7 @@ export class Selection {
   readonly #query: RangeQuery;
   readonly #entries: RawEntry[] = [];
   #more = false;
+  #taken = 0;
 
   constructor(query: RangeQuery) {
     this.#query = query;
@@ -97,7 +100,8 @@ export class Selection {
 
   /** @param page in the query's key order */
   add(page: readonly RawEntry[]): void {
-    const { filter, order, limit } = this.#query;
+    const { filter, order } = this.#query;
+    const limit = this.#query.limit - this.#taken;
     const entries = this.#entries;
     for (const entry of page) if (filter?.(entry) !== false) entries.push(entry);
     if (order !== undefined) entries.sort(order);
@@ -106,9 +110,16 @@ export class Selection {
     this.#more = true;
   }
 
+  /** Removes the first entries, of about `bytesMax`. With a sort order, all pages must have been added. */
+  take(bytesMax: number): KeyValue[] {
+    let [count, bytes] = [0, 0];
+    while (count < this.#entries.length && bytes < bytesMax) bytes += sizeOf(this.#entries[count++]!);
+    this.#taken += count;
+    return this.#entries.splice(0, count).map((entry) => keyValueOf(entry, !this.#query.keysOnly));
+  }
+
   /** @param count the number of keys in the range, regardless of filters and the limit */
   body(count: number): RangeBody {
-    const withValues = !this.#query.keysOnly;
-    return { kvs: this.#entries.map((entry) => keyValueOf(entry, withValues)), more: this.#more, count };
+    return { kvs: this.take(Infinity), more: this.#more, count };
   }
 }

@@ -1,7 +1,8 @@
 import type { Consistency } from '@coterie/kv';
-import type { KeyRange, RawRange } from '@coterie/kv/commands';
+import { replicatedLimits, type KeyRange, type RawRange } from '@coterie/kv/commands';
 import type { GatewayEngine, Positioned } from '@coterie/peer/gateway';
 import { defaultControl } from '../access/user.js';
+import type { Call } from '../call.js';
 import type { EtcdLimits } from '../options.js';
 import { gatewayError, hasCode } from '../wire/status.js';
 import { Selection, type RangeBody, type RangeQuery } from './range-query.js';
@@ -18,12 +19,20 @@ interface PageRequest {
   readonly keysOnly: boolean;
 }
 
-/** The bytes that one response may still use. */
-export interface Budget {
+/** The response that ranges are read for. */
+export interface Reply {
+  readonly call: Call;
+  /** The bytes of entries that it may still take. */
   bytes: number;
 }
 
 const pageEntries = 10_000;
+/** A page ends at this size, but has at least one entry. */
+const pageBytes = 256 << 10;
+/** A range up to this size is encoded with the rest of its response. */
+const unpagedBytes = 4 << 10;
+/** The objects of an entry that is not encoded yet. */
+const entryHeapBytes = 192;
 /** Paged listings whose counts are remembered. */
 const listingsMax = 256;
 /** How often a read of the latest revision starts, if a compaction keeps overtaking it. */
@@ -52,15 +61,15 @@ export class RangeReader {
     this.#limits = limits;
   }
 
-  newBudget(): Budget {
-    return { bytes: this.#limits.responseBytes };
+  newReply(call: Call): Reply {
+    return { call, bytes: this.#limits.responseBytes };
   }
 
   /** The result's `revision` is the one that was read. */
   async read(
     query: RangeQuery,
     consistency: Consistency,
-    budget: Budget,
+    reply: Reply,
   ): Promise<Positioned<{ readonly revision: number; readonly body: RangeBody }>> {
     const { range, revision, reverse } = query;
     if (query.countOnly) {
@@ -71,24 +80,52 @@ export class RangeReader {
     // One entry beyond the limit shows that there are more.
     const limit = plain ? Math.min(query.limit + 1, pageEntries) : pageEntries;
     const selection = new Selection(query);
-    let seen = 0;
+    const { memory } = reply.call;
+    const pages: Uint8Array[] = [];
+    let [seen, selectedBytes] = [0, 0];
+    const account = (): void => {
+      const bytes = selection.bytes + selection.size * entryHeapBytes;
+      memory.hold(bytes - selectedBytes);
+      selectedBytes = bytes;
+    };
+    const encode = async (): Promise<void> => {
+      reply.bytes -= selection.bytes;
+      while (selection.size > 0) {
+        await memory.turn();
+        const page = reply.call.encodePage(selection.take(pageBytes));
+        account();
+        memory.hold(page.length);
+        pages.push(page);
+      }
+    };
     let page!: Page;
-    for await (page of this.pages({ range, revision, consistency, limit, reverse, keysOnly: !query.needsValues })) {
+    const request = { range, revision, consistency, limit, reverse, keysOnly: !query.needsValues };
+    for await (page of this.pages(request, reply)) {
       seen += page.result.entries.length;
       selection.add(page.result.entries);
-      this.#checkBounds(query, selection, budget);
+      this.#checkBounds(query, selection, reply);
+      account();
       if (selection.complete) break;
+      if (page.result.more && query.order === undefined) await encode();
     }
-    budget.bytes -= selection.bytes;
+    if (pages.length > 0 || selection.bytes > unpagedBytes) await encode();
+    else reply.bytes -= selection.bytes;
     const count = page.result.more ? await this.#total(range, page) : seen;
-    return { result: { revision: page.result.revision, body: selection.body(count) }, position: page.position };
+    const body = pages.length > 0 ? { ...selection.body(count), pages } : selection.body(count);
+    return { result: { revision: page.result.revision, body }, position: page.position };
   }
 
   /** Yields at least one page. */
-  async *pages({ range, revision, consistency, ...shape }: PageRequest): AsyncGenerator<Page, void> {
+  async *pages({ range, revision, consistency, ...shape }: PageRequest, { call }: Reply): AsyncGenerator<Page, void> {
     for (;;) {
       const at = revision === undefined ? undefined : { revision };
-      const page = await this.#engine.range({ range, consistency, countOnly: false, ...shape, ...at }, defaultControl);
+      const request = { range, consistency, countOnly: false, bytesMax: pageBytes, ...shape, ...at };
+      const lane = consistency === 'serializable' ? 'local' : 'quorum';
+      const page = await call.memory.fetch(lane, replicatedLimits.valueBytes, async () => {
+        const result = await this.#engine.range(request, defaultControl);
+        await call.memory.turn();
+        return result;
+      });
       yield page;
       const last = page.result.entries.at(-1)?.key;
       if (!page.result.more || last === undefined) return;
@@ -98,12 +135,12 @@ export class RangeReader {
     }
   }
 
-  #checkBounds(query: RangeQuery, selection: Selection, budget: Budget): void {
+  #checkBounds(query: RangeQuery, selection: Selection, reply: Reply): void {
     const { sortEntries, responseBytes } = this.#limits;
     const exceeded =
       query.order !== undefined && selection.size > sortEntries
         ? `sorts more than ${sortEntries} entries (limit sortEntries)`
-        : selection.bytes > budget.bytes && `has more than ${responseBytes} bytes (limit responseBytes)`;
+        : selection.bytes > reply.bytes && `has more than ${responseBytes} bytes (limit responseBytes)`;
     if (exceeded !== false) throw gatewayError('OutOfRange', `the range ${exceeded}: read it in pages, with a limit`);
   }
 

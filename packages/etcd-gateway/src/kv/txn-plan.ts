@@ -1,9 +1,11 @@
 import {
   checkRequest,
+  keyAlone,
   replicatedLimits,
   type CompareSign,
   type Comparison,
   type DeleteOperation,
+  type KeyRange,
   type Operation,
   type PutOperation,
   type TxnOperation,
@@ -115,6 +117,20 @@ export function operationOf(step: Step): Operation {
   // The response needs the total count, so the gateway applies the limit, as well as filters and the sort order.
   const { range, reverse, needsValues, countOnly } = step.query;
   return { kind: 'range', range, limit: 0, reverse, keysOnly: !needsValues, countOnly };
+}
+
+/** An upper bound for the entries that a write returns. */
+export function resultBytesOf(operation: Operation): number {
+  const { valueBytes, keyBytes, resultBytes } = replicatedLimits;
+  const entryBytes = valueBytes + keyBytes;
+  const ofRange = ({ start, end }: KeyRange): number => (end === keyAlone(start).end ? entryBytes : resultBytes);
+  const ofAll = (operations: readonly Operation[]): number =>
+    operations.reduce((sum, each) => sum + resultBytesOf(each), 0);
+  if (operation.kind === 'txn')
+    return Math.min(resultBytes, Math.max(ofAll(operation.success), ofAll(operation.failure)));
+  if (operation.kind === 'range') return operation.countOnly ? 0 : ofRange(operation.range);
+  if (operation.kind === 'delete') return operation.prev ? ofRange(operation.range) : 0;
+  return operation.kind === 'put' && operation.prev ? entryBytes : 0;
 }
 
 /** Runs the engine's checks of a write, so that a size limit is reported with etcd's text. */

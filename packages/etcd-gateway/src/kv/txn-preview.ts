@@ -4,7 +4,7 @@ import type { GatewayEngine } from '@coterie/peer/gateway';
 import { defaultControl } from '../access/user.js';
 import { etcdError, hasCode } from '../wire/status.js';
 import type { RangeBody } from './range-query.js';
-import type { Budget, RangeReader } from './range-reader.js';
+import type { RangeReader, Reply } from './range-reader.js';
 import { leavesOf, operationOf, type Step, type TxnPlan } from './txn-plan.js';
 
 const comparePageEntries = 1_000;
@@ -23,15 +23,15 @@ export class TxnPreview {
   readonly #engine: GatewayEngine;
   readonly #reader: RangeReader;
   readonly #revision: number;
-  readonly #budget: Budget;
+  readonly #reply: Reply;
   readonly #guards: Comparison[] = [];
   readonly #keptValues = new Map<Step, Uint8Array>();
 
-  constructor(engine: GatewayEngine, reader: RangeReader, revision: number) {
+  constructor(engine: GatewayEngine, reader: RangeReader, revision: number, reply: Reply) {
     this.#engine = engine;
     this.#reader = reader;
     this.#revision = revision;
-    this.#budget = reader.newBudget();
+    this.#reply = reply;
   }
 
   /** @param readOnly whether to read all ranges, or only those of an earlier revision. @throws StatusError */
@@ -91,7 +91,10 @@ export class TxnPreview {
       const entry = (await this.#pages(range, false).next()).value?.result.entries[0];
       if (entry === undefined) throw etcdError('keyNotFound');
       this.#guards.push(step.keepsValue ? unchanged(entry) : { target: 'version', range, sign: '>', operand: 0 });
-      if (step.keepsValue) this.#keptValues.set(step, entry.value);
+      if (step.keepsValue) {
+        this.#reply.call.memory.hold(entry.value.length);
+        this.#keptValues.set(step, entry.value);
+      }
     }
     if (typeof lease === 'number' && (await this.#engine.lease({ id: lease }, defaultControl)).result === undefined)
       throw etcdError('leaseNotFound');
@@ -101,7 +104,7 @@ export class TxnPreview {
     const { revision = this.#revision } = step.query;
     if (revision > this.#revision) throw etcdError('futureRevision');
     try {
-      const { result } = await this.#reader.read({ ...step.query, revision }, 'serializable', this.#budget);
+      const { result } = await this.#reader.read({ ...step.query, revision }, 'serializable', this.#reply);
       this.bodies.set(step, result.body);
     } catch (error) {
       // Only the compaction of the preview's own revision is a reason to start again.
@@ -111,7 +114,7 @@ export class TxnPreview {
 
   #pages(range: Comparison['range'], keysOnly: boolean): ReturnType<RangeReader['pages']> {
     const at = { revision: this.#revision, consistency: 'serializable' } as const;
-    return this.#reader.pages({ range, ...at, limit: comparePageEntries, reverse: false, keysOnly });
+    return this.#reader.pages({ range, ...at, limit: comparePageEntries, reverse: false, keysOnly }, this.#reply);
   }
 }
 

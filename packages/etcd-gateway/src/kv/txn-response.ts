@@ -1,5 +1,5 @@
 import type { OperationResult, RawEntry } from '@coterie/kv/commands';
-import { keyValueOf, type Header } from '../wire/messages.js';
+import { keyValueOf, sizeOf, type Header } from '../wire/messages.js';
 import { Selection, type RangeBody } from './range-query.js';
 import type { Step, TxnPlan } from './txn-plan.js';
 import type { TxnPreview } from './txn-preview.js';
@@ -15,6 +15,13 @@ export function deleteResponse(
   { deleted, prev }: { readonly deleted: number; readonly prev?: readonly RawEntry[] },
 ): object {
   return { header, deleted, prev_kvs: prev?.map((entry) => keyValueOf(entry)) };
+}
+
+/** The size of the entries in a result. */
+export function returnedBytesOf(result: OperationResult): number {
+  if (result.kind === 'txn') return result.results.reduce((sum, each) => sum + returnedBytesOf(each), 0);
+  const { entries, prev } = result as Partial<Record<'entries' | 'prev', RawEntry | readonly RawEntry[]>>;
+  return [entries ?? prev ?? []].flat().reduce((sum, entry) => sum + sizeOf(entry), 0);
 }
 
 function changesKeys(result: OperationResult): boolean {

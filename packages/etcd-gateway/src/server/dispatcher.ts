@@ -3,48 +3,36 @@ import type { Peer } from '@coterie/peer';
 import { clearTimeout, setTimeout } from '@coterie/system';
 import type { Authenticator } from '../access/authenticator.js';
 import type { User } from '../access/user.js';
-import type { Call, Connection, Method } from '../call.js';
-import { etcdError, gatewayError, statusOf, type StatusError } from '../wire/status.js';
-import type { Outbox } from './outbox.js';
+import { Budget } from '../budget/budget.js';
+import type { Settings } from '../options.js';
+import type { SizeLimit } from '../wire/codec.js';
+import { etcdError, gatewayError, statusOf, StatusError } from '../wire/status.js';
+import { Exchange, type Channel, type ExchangeHost, type ServedRoute } from './exchange.js';
 
-/** What a transport has read from the headers of a call. */
-export interface CallHead {
-  readonly connection: Connection;
-  readonly token: string | undefined;
-  readonly origin: string | undefined;
-  /** The client wants an error instead of waiting while this member has no leader. */
-  readonly requiresLeader: boolean;
-  /** Registers a function to call when the client cancels or disconnects, or its deadline passes. */
-  onGone(listener: () => void): void;
-}
-
-/** A transport's side of a streaming call. */
-export interface StreamEnds {
-  readonly requests: AsyncIterable<unknown>;
-  readonly outbox: Outbox;
-}
-
-interface OpenStream {
-  readonly requiresLeader: boolean;
-  readonly end: (error: unknown) => void;
-}
-
+/** Calls that start without credentials. As in etcd, a watch stream reports their absence when it creates a watch. */
+const publicCalls = /^(?:grpc\.health\.|etcdserverpb\.(?:Auth|Watch)\/)/;
+/** Enough for a login, and for a watch of the longest keys. */
+const anonymousLimit: SizeLimit = { bytes: 16 << 10, name: 'anonymousRequestBytes' };
 /** Streams that require a leader survive an ordinary election. */
 const leaderlessMs = 3_000;
 
 /** Runs calls for both transports: checks their headers, translates their errors and ends their streams. */
-export class Dispatcher {
+export class Dispatcher implements ExchangeHost {
+  readonly budget: Budget;
+  readonly streams = new Set<Exchange>();
   readonly #peer: Peer;
   readonly #authenticator: Authenticator;
   readonly #origins: ReadonlySet<string>;
+  readonly #limit: SizeLimit;
   readonly #logger: Logger;
-  readonly #streams = new Set<OpenStream>();
   readonly #closing = new AbortController();
 
-  constructor(peer: Peer, authenticator: Authenticator, origins: ReadonlySet<string>, logger: Logger) {
+  constructor(peer: Peer, authenticator: Authenticator, { origins, limits }: Settings, logger: Logger) {
+    this.budget = new Budget(limits.memoryBytes);
     this.#peer = peer;
     this.#authenticator = authenticator;
     this.#origins = origins;
+    this.#limit = { bytes: limits.requestBytes, name: 'requestBytes' };
     this.#logger = logger;
     this.#followLeader().catch(() => undefined);
   }
@@ -58,48 +46,17 @@ export class Dispatcher {
       );
   }
 
-  /** @throws StatusError */
-  async unary(run: Extract<Method, { unary: unknown }>['unary'], request: unknown, head: CallHead): Promise<object> {
-    // Transports also report the end of an answered call, and aborting is slow.
-    let pending: AbortController | undefined = new AbortController();
-    const { signal } = pending;
-    head.onGone(() => pending?.abort());
+  /** Checks the headers of a call before any of its body is read, and runs it. */
+  serve(route: ServedRoute, channel: Channel): void {
     try {
-      return await run(request as never, this.#admit(head, signal));
+      if (this.#closing.signal.aborted) throw etcdError('stopped');
+      this.checkOrigin(channel.origin);
+      if (channel.requiresLeader && this.#peer.status().leader === undefined) throw etcdError('noLeader');
+      const caller = this.#identify(route, channel);
+      const anonymous = caller instanceof StatusError && anonymousLimit.bytes < this.#limit.bytes;
+      void new Exchange(this, route, channel, caller, anonymous ? anonymousLimit : this.#limit).run();
     } catch (error) {
-      throw this.statusOf(error);
-    } finally {
-      pending = undefined;
-    }
-  }
-
-  /** Resolves when the call has ended, with its error if it failed. */
-  async stream(
-    run: Extract<Method, { stream: unknown }>['stream'],
-    ends: StreamEnds,
-    head: CallHead,
-  ): Promise<StatusError | undefined> {
-    const ended = new AbortController();
-    let open: OpenStream | undefined;
-    try {
-      await new Promise<void>((resolve, reject) => {
-        const call = this.#admit(head, ended.signal);
-        open = { requiresLeader: head.requiresLeader, end: reject };
-        this.#streams.add(open);
-        head.onGone(resolve);
-        const requests = ends.requests as AsyncIterable<never>;
-        run({ requests, signal: ended.signal, send: (...responses) => ends.outbox.send(responses) }, call).then(
-          resolve,
-          reject,
-        );
-      });
-      return undefined;
-    } catch (error) {
-      return this.statusOf(error);
-    } finally {
-      if (open !== undefined) this.#streams.delete(open);
-      ends.outbox.close();
-      ended.abort();
+      channel.end(this.statusOf(error));
     }
   }
 
@@ -113,22 +70,22 @@ export class Dispatcher {
   /** Refuses new calls, and ends streams with an error after which clients use another member. */
   close(): void {
     this.#closing.abort();
-    for (const { end } of this.#streams) end(etcdError('stopped'));
+    for (const stream of this.streams) stream.end(etcdError('stopped'));
   }
 
-  #admit({ connection, token, origin, requiresLeader }: CallHead, signal: AbortSignal): Call {
-    if (this.#closing.signal.aborted) throw etcdError('stopped');
-    this.checkOrigin(origin);
-    if (requiresLeader && this.#peer.status().leader === undefined) throw etcdError('noLeader');
-    let user: User | undefined;
-    const identify = (): User => this.#authenticator.identify(token, connection.certificate).until(signal);
-    return { connection, user: () => (user ??= identify()) };
+  #identify({ name }: ServedRoute, { token, connection }: Channel): User | StatusError {
+    try {
+      return (connection.account = this.#authenticator.identify(token, connection.certificate));
+    } catch (error) {
+      if (error instanceof StatusError && publicCalls.test(name)) return error;
+      throw error;
+    }
   }
 
   async #followLeader(): Promise<void> {
     let timer: NodeJS.Timeout | undefined;
     const endStreams = (): void => {
-      for (const { requiresLeader, end } of this.#streams) if (requiresLeader) end(etcdError('noLeader'));
+      for (const stream of this.streams) if (stream.channel.requiresLeader) stream.end(etcdError('noLeader'));
     };
     try {
       for await (const { leader } of this.#peer.statusChanges({ signal: this.#closing.signal })) {

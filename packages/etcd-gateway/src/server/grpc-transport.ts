@@ -1,111 +1,158 @@
-import type { EventEmitter } from 'node:events';
+import { createServer } from 'node:http2';
+import type { Http2Server, IncomingHttpHeaders, ServerHttp2Session, ServerHttp2Stream } from 'node:http2';
 import type { Socket } from 'node:net';
-import type {
-  ConnectionInjector,
-  Metadata,
-  sendUnaryData,
-  Server,
-  ServerDuplexStream,
-  ServerUnaryCall,
-} from '@grpc/grpc-js';
-import { grpc } from '#grpc';
+import { clearTimeout, monotonicNow, setTimeout } from '@coterie/system';
+import { Pacer } from '../budget/pacer.js';
 import type { Connection } from '../call.js';
 import type { EtcdLimits } from '../options.js';
 import type { Route } from '../services/routes.js';
 import { unimplementedCalls } from '../services/unimplemented.js';
+import { grpcCodec } from '../wire/grpc-codec.js';
 import { schemaOf } from '../wire/schema.js';
-import type { StatusError } from '../wire/status.js';
-import type { CallHead, Dispatcher } from './dispatcher.js';
-import { Outbox } from './outbox.js';
+import { gatewayError, StatusError } from '../wire/status.js';
+import type { Dispatcher } from './dispatcher.js';
+import type { Channel, ServedRoute } from './exchange.js';
+import { PacedSocket } from './paced-socket.js';
 
-type Duplex = ServerDuplexStream<unknown, object>;
+/** The receive windows. Requests are read as they arrive, so a window limits the rate and holds no memory. */
+const streamWindowBytes = 2 << 20;
+const connectionWindowBytes = 8 << 20;
+const headerBytesMax = 16 << 10;
+/** How long a stream stays open for its client after the status. */
+const lingerMs = 1_000;
+/**
+ * Node ends a connection and all its calls after 1,000 cancelled streams plus 33 a second. Before that, the gateway
+ * asks the client to use a new connection. Open calls continue on the old one, where the limit then does not apply.
+ */
+const resetsMax = 800;
+const resetsPerMs = 30 / 1_000;
 
-const grpcStatus = ({ code, message }: StatusError): object => ({ code, details: message });
-const unchanged = (bytes: Buffer): Buffer => bytes;
+const encodings = ['identity', 'deflate', 'gzip'];
+const responseHeaders = { ':status': 200, 'content-type': 'application/grpc' };
+const ok = { 'grpc-status': '0' };
+const ignore = (): void => undefined;
 
 /** Serves gRPC on connections that the listener has accepted. */
 export class GrpcTransport {
-  readonly #server: Server;
-  readonly #injector: ConnectionInjector;
+  readonly #server: Http2Server;
+  readonly #routes = new Map<string | undefined, ServedRoute | StatusError>();
   readonly #dispatcher: Dispatcher;
-  /** By remote address and port, which is all that the library tells a call about its connection. */
-  readonly #connections = new Map<string, { readonly socket: Socket; readonly connection: Connection }>();
+  readonly #sessions = new Set<ServerHttp2Session>();
+  readonly #pacer = new Pacer();
 
   constructor(routes: readonly Route[], dispatcher: Dispatcher, limits: EtcdLimits) {
-    const { Server, ServerCredentials } = grpc();
     this.#dispatcher = dispatcher;
-    this.#server = new Server({
-      'grpc.enable_channelz': 0,
-      'grpc.max_receive_message_length': limits.requestBytes,
-      'grpc.max_concurrent_streams': limits.streams,
+    for (const { name, error } of unimplementedCalls()) this.#routes.set(`/${name}`, error);
+    for (const route of routes) this.#routes.set(`/${route.name}`, { ...route, ...schemaOf(route.name) });
+    this.#server = createServer({
+      // In MB. The budget limits responses. Node's own limit would reset new streams without a reason.
+      maxSessionMemory: 2 ** 20,
+      settings: {
+        maxConcurrentStreams: limits.streams,
+        initialWindowSize: streamWindowBytes,
+        maxHeaderListSize: headerBytesMax,
+      },
     });
-    for (const route of routes) this.#register(route);
-    for (const { name, error } of unimplementedCalls()) {
-      const refuse = (call: Duplex): void => void call.emit('error', grpcStatus(error));
-      this.#server.register(`/${name}`, refuse, unchanged, unchanged, 'bidi');
-    }
-    // The listener has already terminated TLS.
-    this.#injector = this.#server.createConnectionInjector(ServerCredentials.createInsecure());
   }
 
   accept(socket: Socket, connection: Connection): void {
-    const address = `${socket.remoteAddress ?? ''}:${socket.remotePort ?? ''}`;
-    // One remote port can be connected to two local addresses. Their calls must not share an identity.
-    if (socket.remotePort === undefined || this.#connections.get(address)?.socket.destroyed === false) {
-      socket.destroy();
-      return;
-    }
-    this.#connections.set(address, { socket, connection });
-    socket.once('close', () => {
-      if (this.#connections.get(address)?.socket === socket) this.#connections.delete(address);
+    let session: ServerHttp2Session | undefined;
+    let [resets, lastMs] = [0, 0];
+    const onReset = (): void => {
+      const nowMs = monotonicNow();
+      [resets, lastMs] = [Math.max(0, resets - (nowMs - lastMs) * resetsPerMs) + 1, nowMs];
+      if (resets > resetsMax) session?.close();
+    };
+    this.#server.once('session', (opened) => {
+      session = opened;
+      this.#sessions.add(opened);
+      opened.on('error', ignore).once('close', () => this.#sessions.delete(opened));
+      opened.on('stream', (stream, headers) => this.#serve(stream, headers, connection));
+      opened.setLocalWindowSize(connectionWindowBytes);
     });
-    this.#injector.injectConnection(socket);
+    this.#server.emit('connection', new PacedSocket(socket, this.#pacer, onReset));
   }
 
   /** Tells clients to go away. Each connection closes when its calls have ended. */
   close(): void {
-    this.#injector.destroy();
+    for (const session of this.#sessions) session.close();
   }
 
-  #register(route: Route): void {
-    const { request, response } = schemaOf(route.name);
-    const encode = (message: object): Buffer => response.encode(message).finish() as Buffer;
-    const decode = (bytes: Buffer): unknown => request.decode(bytes);
-    const path = `/${route.name}`;
-    if ('unary' in route) {
-      const serve = (call: ServerUnaryCall<unknown, object>, respond: sendUnaryData<object>): void => {
-        this.#dispatcher.unary(route.unary, call.request, this.#headOf(call)).then(
-          (message) => respond(null, message),
-          (error: unknown) => respond(grpcStatus(error as StatusError)),
-        );
-      };
-      this.#server.register(path, serve, encode, decode, 'unary');
-    } else {
-      // On the wire, a call that streams only responses is a bidirectional one with a single request.
-      this.#server.register(path, (call: Duplex) => void this.#stream(route.stream, call), encode, decode, 'bidi');
+  #serve(stream: ServerHttp2Stream, headers: IncomingHttpHeaders, connection: Connection): void {
+    stream.on('error', ignore);
+    // The client may have cancelled the call in the same packet.
+    if (stream.closed || stream.destroyed) return;
+    const channel = new GrpcChannel(stream, headers, connection);
+    const route = this.#routes.get(headers[':path']) ?? gatewayError('Unimplemented', 'there is no such call');
+    const encoding = headers['grpc-encoding']?.toString() ?? 'identity';
+    if (headers['content-type']?.startsWith('application/grpc') !== true)
+      stream.respond({ ':status': 415 }, { endStream: true });
+    else if (route instanceof StatusError) channel.end(route);
+    else if (encodings.includes(encoding)) this.#dispatcher.serve(route, channel);
+    else channel.end(gatewayError('Unimplemented', `grpc-encoding must be one of ${encodings.join(', ')}`));
+  }
+}
+
+class GrpcChannel implements Channel {
+  readonly connection: Connection;
+  readonly token: string | undefined;
+  readonly origin: string | undefined;
+  readonly requiresLeader: boolean;
+  readonly timeout: string | undefined;
+  readonly codec = grpcCodec;
+  readonly source: ServerHttp2Stream;
+  readonly sink: ServerHttp2Stream;
+
+  constructor(stream: ServerHttp2Stream, headers: IncomingHttpHeaders, connection: Connection) {
+    this.connection = connection;
+    this.token = headers['token']?.toString() ?? headers.authorization;
+    this.origin = headers.origin;
+    this.requiresLeader = headers['hasleader'] === 'true';
+    this.timeout = headers['grpc-timeout']?.toString();
+    this.source = this.sink = stream;
+  }
+
+  begin(): void {
+    if (this.#isOpen() && !this.sink.headersSent) this.sink.respond(responseHeaders, { waitForTrailers: true });
+  }
+
+  end(error: StatusError | undefined): void {
+    const stream = this.sink;
+    if (!this.#isOpen()) return;
+    const status = error === undefined ? ok : trailersOf(error);
+    if (!stream.headersSent) {
+      stream.respond({ ...responseHeaders, ...status }, { endStream: true });
+      this.#stopRequests();
+      return;
     }
+    stream.once('wantTrailers', () => {
+      stream.sendTrailers(status);
+      this.#stopRequests();
+    });
+    stream.end();
   }
 
-  async #stream(run: Parameters<Dispatcher['stream']>[0], call: Duplex): Promise<void> {
-    const ends = {
-      requests: call.iterator({ destroyOnReturn: false }),
-      outbox: new Outbox(call, (response) => response),
-    };
-    const error = await this.#dispatcher.stream(run, ends, this.#headOf(call));
-    if (call.cancelled) return;
-    if (error === undefined) call.end();
-    else call.emit('error', grpcStatus(error));
+  expired(): StatusError {
+    return new StatusError('DeadlineExceeded', 'context deadline exceeded');
   }
 
-  #headOf(call: EventEmitter & { readonly metadata: Metadata; getPeer(): string }): CallHead {
-    const header = (name: string): string | undefined => call.metadata.get(name)[0] as string | undefined;
-    return {
-      // A call can outlive its connection.
-      connection: this.#connections.get(call.getPeer())?.connection ?? { certificate: undefined, watches: 0 },
-      token: header('token') ?? header('authorization'),
-      origin: header('origin'),
-      requiresLeader: header('hasleader') === 'true',
-      onGone: (listener) => void call.once('cancelled', listener),
-    };
+  #isOpen(): boolean {
+    return !this.sink.closed && !this.sink.destroyed;
   }
+
+  /** Closes a stream whose client keeps sending (RFC 9113 §8.1). An immediate reset can overtake the status. */
+  #stopRequests(): void {
+    const stream = this.source;
+    if (stream.readableEnded) return;
+    const timer = setTimeout(() => stream.close(), lingerMs);
+    stream.resume().once('close', () => clearTimeout(timer));
+  }
+}
+
+/** The message is percent-encoded UTF-8. */
+function trailersOf({ code, message }: StatusError): Record<string, string> {
+  const escape = (text: string): string => Buffer.from(text).toString('hex').toUpperCase().replace(/../g, '%$&');
+  // Clients limit the size of trailers, and a message can quote the request.
+  const text = message.slice(0, 1_024).replace(/[^ -$&-~]+/g, escape);
+  return { 'grpc-status': String(code), 'grpc-message': text, 'grpc-accept-encoding': encodings.join() };
 }

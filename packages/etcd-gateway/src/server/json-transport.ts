@@ -1,39 +1,45 @@
 import { createServer, STATUS_CODES, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
-import { clearTimeout, setTimeout } from '@coterie/system';
+import { clearTimeout, setImmediate, setTimeout } from '@coterie/system';
 import type { Connection } from '../call.js';
 import type { Settings } from '../options.js';
 import type { HealthService } from '../services/health-service.js';
 import { etcdVersion } from '../services/maintenance-service.js';
 import type { Route } from '../services/routes.js';
 import { unimplementedCalls } from '../services/unimplemented.js';
-import { jsonDocuments } from '../wire/json-documents.js';
-import { fromJson, toJson } from '../wire/json-mapping.js';
-import { schemaOf, type MethodSchema } from '../wire/schema.js';
+import { jsonCodec } from '../wire/json-codec.js';
+import { schemaOf } from '../wire/schema.js';
 import { etcdError, gatewayError, StatusError } from '../wire/status.js';
-import type { CallHead, Dispatcher } from './dispatcher.js';
-import { Outbox } from './outbox.js';
+import type { Dispatcher } from './dispatcher.js';
+import type { ServedRoute } from './exchange.js';
 
-type JsonRoute = Route & MethodSchema;
+interface Client {
+  readonly connection: Connection;
+  readonly calls: Set<ServerResponse>;
+  /** Runs while there is no call. Traffic does not restart it, so it also ends headers that trickle in. */
+  idle: NodeJS.Timeout;
+}
 
 /** The release of this package. A bundle has no package.json to read it from, so a test keeps the two equal. */
 const coterieVersion = '0.4.0';
 const versions = { etcdserver: etcdVersion, etcdcluster: etcdVersion.replace(/\d+$/, '0'), coterie: coterieVersion };
 
-/** A connection without a streaming call is closed after this long without traffic. */
+/** The time for the headers of a connection's first request, and for those of each later one. */
+const firstRequestMs = 10_000;
 const idleMs = 300_000;
+/** Requests that a client may send ahead of their responses. */
+const pipelinedMax = 32;
 const apiPath = /^\/v3(?:alpha|beta)?\/(.*)$/;
-const timeoutUnitsMs: Partial<Record<string, number>> = { H: 3_600_000, M: 60_000, S: 1_000, m: 1, u: 1e-3, n: 1e-6 };
 const contentType = { 'content-type': 'application/json' };
 
 /** Serves etcd's JSON API, `/version` and `/health` over HTTP/1.1, on connections that the listener has accepted. */
 export class JsonTransport {
   readonly #server: Server;
-  readonly #routes = new Map<string, JsonRoute | StatusError>();
+  readonly #routes = new Map<string, ServedRoute | StatusError>();
   readonly #dispatcher: Dispatcher;
   readonly #health: HealthService;
   readonly #settings: Settings;
-  readonly #connections = new Map<Socket, { readonly connection: Connection; readonly calls: Set<ServerResponse> }>();
+  readonly #connections = new Map<Socket, Client>();
   #closing = false;
 
   constructor(routes: readonly Route[], dispatcher: Dispatcher, health: HealthService, settings: Settings) {
@@ -44,15 +50,20 @@ export class JsonTransport {
     for (const route of routes)
       for (const path of route.paths) this.#routes.set(path, { ...route, ...schemaOf(route.name) });
     this.#server = createServer({ keepAliveTimeout: idleMs }, (request, response) => {
-      this.#serve(request, response).catch((error: unknown) => fail(request, response, dispatcher.statusOf(error)));
+      const connection = this.#track(request.socket, response);
+      if (connection === undefined) return;
+      this.#serve(request, response, connection).catch((error: unknown) =>
+        fail(request, response, dispatcher.statusOf(error)),
+      );
     });
-    this.#server.timeout = idleMs;
   }
 
   accept(socket: Socket, connection: Connection): void {
     const calls = new Set<ServerResponse>();
-    this.#connections.set(socket, { connection, calls });
+    const client = { connection, calls, idle: setTimeout(() => socket.destroy(), firstRequestMs) };
+    this.#connections.set(socket, client);
     socket.once('close', () => {
+      clearTimeout(client.idle);
       this.#connections.delete(socket);
       // Node does not notify a pipelined response that still waits for the socket, so its stream would never end.
       for (const response of calls) if (response.socket === null) response.emit('close');
@@ -67,8 +78,7 @@ export class JsonTransport {
     for (const [socket, { calls }] of this.#connections) if (calls.size === 0) socket.destroySoon();
   }
 
-  async #serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    const connection = this.#track(request.socket, response);
+  async #serve(request: IncomingMessage, response: ServerResponse, connection: Connection): Promise<void> {
     const [, path = '', query = ''] = /^([^?]*)\??(.*)$/.exec(request.url ?? '') ?? [];
     const name = apiPath.exec(path)?.[1];
     if (name === undefined && path !== '/version' && path !== '/health') {
@@ -77,22 +87,38 @@ export class JsonTransport {
       return;
     }
     if (this.#answerBrowser(request, response)) return;
-    if (name !== undefined) await this.#call(name, request, response, connection);
+    if (name !== undefined) this.#call(name, request, response, connection);
     else if (path === '/version') respond(response, 200, versions);
     else await respondWithHealth(response, this.#health, query);
   }
 
-  #track(socket: Socket, response: ServerResponse): Connection {
-    const state = this.#connections.get(socket);
-    if (state === undefined) throw etcdError('stopped');
-    state.calls.add(response);
+  /** Returns undefined if the connection is closed. */
+  #track(socket: Socket, response: ServerResponse): Connection | undefined {
+    const client = this.#connections.get(socket);
+    if (client === undefined || socket.destroyed) return undefined;
+    if (client.calls.size >= Math.min(pipelinedMax, this.#settings.limits.streams)) {
+      socket.destroy();
+      this.#pauseAll();
+      return undefined;
+    }
+    clearTimeout(client.idle);
+    client.calls.add(response);
     response.once('close', () => {
-      state.calls.delete(response);
-      if (state.calls.size === 0 && this.#closing) socket.destroySoon();
+      client.calls.delete(response);
+      if (client.calls.size > 0 || socket.destroyed) return;
+      if (this.#closing) socket.destroySoon();
+      else client.idle = setTimeout(() => socket.destroy(), idleMs);
     });
-    // Only pipelining can reach this limit.
-    if (state.calls.size > this.#settings.limits.streams) throw etcdError('tooManyRequests');
-    return state.connection;
+    return client.connection;
+  }
+
+  /** Node still parses the thousands of requests that it has read. One such flood is enough for an iteration. */
+  #pauseAll(): void {
+    const flowing = [...this.#connections.keys()].filter((socket) => !socket.isPaused());
+    for (const socket of flowing) socket.pause();
+    setImmediate(() => {
+      for (const socket of flowing) socket.resume();
+    });
   }
 
   /** Applies the origin rules. @returns whether the request was a CORS preflight, which is now answered */
@@ -109,7 +135,7 @@ export class JsonTransport {
     return true;
   }
 
-  async #call(name: string, request: IncomingMessage, response: ServerResponse, connection: Connection): Promise<void> {
+  #call(name: string, request: IncomingMessage, response: ServerResponse, connection: Connection): void {
     const route = this.#routes.get(name) ?? gatewayError('NotFound', 'there is no such call');
     if (route instanceof StatusError) throw route;
     if (request.method !== 'POST' && request.method !== 'PUT') {
@@ -117,82 +143,37 @@ export class JsonTransport {
       fail(request, response, gatewayError('Unimplemented', 'the method must be POST or PUT'), 405);
       return;
     }
-    const {
-      authorization,
-      origin,
-      'grpc-metadata-token': token,
-      'grpc-metadata-hasleader': hasLeader,
-    } = request.headers;
-    const timeoutMs = timeoutOf(request.headers['grpc-timeout']?.toString());
-    const head: CallHead = {
-      connection,
-      origin,
-      token: authorization ?? token?.toString(),
-      requiresLeader: hasLeader === 'true',
-      onGone: (listener) => {
-        const timer = timeoutMs === undefined ? undefined : setTimeout(listener, timeoutMs);
-        response.once('close', listener).once('close', () => clearTimeout(timer));
-        if (request.socket.destroyed) listener();
+    const { headers } = request;
+    this.#dispatcher.serve(route, {
+      ...{ connection, origin: headers.origin, codec: jsonCodec, source: request, sink: response },
+      token: headers.authorization ?? headers['grpc-metadata-token']?.toString(),
+      requiresLeader: headers['grpc-metadata-hasleader'] === 'true',
+      timeout: headers['grpc-timeout']?.toString(),
+      // Each response of a stream is one HTTP chunk, which some clients rely on.
+      begin: (bytes) => {
+        if (response.headersSent) return;
+        response.writeHead(200, bytes === undefined ? contentType : { ...contentType, 'content-length': bytes });
       },
-    };
-    const requests = this.#requestsOf(route, request);
-    if ('stream' in route) {
-      await this.#stream(route, requests, response, head);
-      return;
-    }
-    let message: object | undefined;
-    for await (const each of requests) {
-      if (message !== undefined) throw gatewayError('InvalidArgument', 'the body has more than one JSON object');
-      message = each;
-    }
-    const result = await this.#dispatcher.unary(route.unary, message ?? fromJson(route.request, {}), head);
-    respond(response, 200, toJson(route.response, result));
+      end: (error) => {
+        if (error === undefined) response.end();
+        else if ('unary' in route || !response.headersSent) fail(request, response, error);
+        else response.end(errorLine(error));
+      },
+      expired: () => ('unary' in route ? etcdError('timeout') : undefined),
+    });
   }
+}
 
-  async *#requestsOf(route: JsonRoute, request: IncomingMessage): AsyncGenerator<object, void> {
-    // Destroying the request would close the socket before an error is sent.
-    const body = request.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>;
-    // Base64 adds a third.
-    for await (const json of jsonDocuments(body, this.#settings.limits.requestBytes * 1.5))
-      yield fromJson(route.request, json);
-  }
-
-  /** Each response is one line and one HTTP chunk, which some clients rely on. */
-  async #stream(
-    route: Extract<JsonRoute, { stream: unknown }>,
-    requests: AsyncIterable<object>,
-    response: ServerResponse,
-    head: CallHead,
-  ): Promise<void> {
-    response.setTimeout(0).setHeader('content-type', contentType['content-type']);
-    const outbox = new Outbox(
-      response,
-      (message) => `${JSON.stringify({ result: toJson(route.response, message) })}\n`,
-    );
-    const error = await this.#dispatcher.stream(route.stream, { requests, outbox }, head);
-    if (error === undefined) response.end();
-    else if (!response.headersSent) throw error;
-    else {
-      // etcd 3.6 reports `code`, and earlier releases the other fields.
-      const { code, httpStatus, message } = error;
-      const fields = { grpc_code: code, http_code: httpStatus, message, http_status: STATUS_CODES[httpStatus], code };
-      response.end(`${JSON.stringify({ error: fields })}\n`);
-    }
-  }
+/** etcd 3.6 reports `code`, and earlier releases the other fields. */
+function errorLine({ code, httpStatus, message }: StatusError): string {
+  const error = { grpc_code: code, http_code: httpStatus, message, http_status: STATUS_CODES[httpStatus], code };
+  return `${JSON.stringify({ error })}\n`;
 }
 
 /** Answers `/health`. */
 export async function respondWithHealth(response: ServerResponse, health: HealthService, query: string): Promise<void> {
   const reason = await health.whyUnhealthy(new URLSearchParams(query));
   respond(response, reason === undefined ? 200 : 503, { health: String(reason === undefined), reason });
-}
-
-/** Parses gRPC's format for a timeout, such as `1500m`. */
-function timeoutOf(header: string | undefined): number | undefined {
-  if (header === undefined) return undefined;
-  const unitMs = /^\d{1,8}\D$/.test(header) ? timeoutUnitsMs[header.slice(-1)] : undefined;
-  if (unitMs !== undefined) return Number.parseInt(header, 10) * unitMs;
-  throw gatewayError('InvalidArgument', 'Grpc-Timeout must be up to 8 digits and a unit, such as 5S or 500m');
 }
 
 function respond(response: ServerResponse, status: number, json: object): void {

@@ -24,7 +24,8 @@ export class Listener {
   readonly #settings: Settings;
   readonly #logger: Logger;
   readonly #sinks: { readonly http2: ConnectionSink; readonly http1: ConnectionSink };
-  readonly #sockets = new Set<Socket>();
+  /** By their addresses, which a TLS socket shares with its TCP socket. Oldest first. */
+  readonly #open = new Map<string, { readonly socket: Socket; readonly connection: Connection }>();
   /** Connections whose protocol is not known yet. */
   readonly #undecided = new Set<Socket>();
   #reload: (() => void) | undefined;
@@ -41,11 +42,17 @@ export class Listener {
     this.#logger = logger;
     const { tls } = settings;
     this.#server = tls === undefined ? createServer((socket) => this.#accept(socket)) : this.#tlsServer(tls);
-    this.#server.maxConnections = settings.limits.connections;
-    this.#server.on('connection', (socket: Socket) => {
+    this.#server.prependListener('connection', (socket: Socket) => {
       socket.setNoDelay(true).setKeepAlive(true, tcpKeepAliveMs);
-      this.#sockets.add(socket);
-      socket.once('close', () => this.#sockets.delete(socket));
+      const address = addressOf(socket);
+      const connection = { certificate: undefined, account: undefined, watches: 0, heldBytes: 0 };
+      // The client has already closed a connection that has the same addresses, or none.
+      this.#open.get(address)?.socket.destroy();
+      this.#open.set(address, { socket, connection });
+      socket.once('close', () => {
+        if (this.#open.get(address)?.socket === socket) this.#open.delete(address);
+      });
+      if (this.#open.size > settings.limits.connections) this.#evict();
     });
   }
 
@@ -72,7 +79,7 @@ export class Listener {
     clearInterval(this.#reloadTimer);
     const closed = new Promise((resolve) => this.#server.close(resolve));
     for (const socket of this.#undecided) socket.destroy();
-    const timer = setTimeout(() => this.#sockets.forEach((socket) => socket.destroy()), graceMs);
+    const timer = setTimeout(() => this.#open.forEach(({ socket }) => socket.destroy()), graceMs);
     await closed;
     clearTimeout(timer);
   }
@@ -98,12 +105,37 @@ export class Listener {
     return server;
   }
 
+  /**
+   * Closes a connection of the account that has the most, so that no caller can lock out the others. That is the
+   * account's newest connection, or the oldest of those that have not authenticated.
+   */
+  #evict(): void {
+    const groups = new Map<Connection['account'], string[]>();
+    for (const [address, { connection }] of this.#open)
+      if (groups.get(connection.account)?.push(address) === undefined) groups.set(connection.account, [address]);
+    const [account, addresses] = [...groups].reduce((most, each) => (each[1].length >= most[1].length ? each : most));
+    const address = addresses.at(account === undefined ? 0 : -1)!;
+    this.#open.get(address)!.socket.destroy();
+    this.#open.delete(address);
+    this.#logger.debug({ address }, 'the etcd gateway closed a connection (limit connections)');
+  }
+
   #accept(socket: Socket): void {
+    const connection = this.#open.get(addressOf(socket))?.connection;
+    if (connection === undefined || socket.destroyed) {
+      socket.destroy();
+      return;
+    }
+    connection.certificate = trustedCertificateOf(socket);
     this.#undecided.add(socket);
     socket.once('close', () => this.#undecided.delete(socket));
     sniff(socket, (protocol) => {
       this.#undecided.delete(socket);
-      this.#sinks[protocol].accept(socket, { certificate: trustedCertificateOf(socket), watches: 0 });
+      this.#sinks[protocol].accept(socket, connection);
     });
   }
+}
+
+function addressOf({ remoteAddress = '', remotePort = 0, localAddress = '' }: Socket): string {
+  return `${remoteAddress}:${remotePort} to ${localAddress}`;
 }

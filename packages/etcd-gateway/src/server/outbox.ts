@@ -1,44 +1,88 @@
 import type { Writable } from 'node:stream';
+import type { Allowance } from '../budget/budget.js';
+import type { Deferred } from '../call.js';
+import { lengthOf } from '../wire/codec.js';
+
+/** Parts up to this total are joined for one write. */
+const joinedBytesMax = 64 << 10;
+/** A stream sends a response up to this size without waiting for the budget, so it always makes progress. */
+const smallBytes = 4 << 10;
+
+const isDeferred = (response: object): response is Deferred => 'build' in response;
+
+export function joined(parts: readonly Uint8Array[]): readonly Uint8Array[] {
+  return parts.length > 1 && lengthOf(parts) <= joinedBytesMax ? [Buffer.concat(parts)] : parts;
+}
 
 /**
- * Writes the responses of one stream in order, with backpressure. A sender waits for its own responses, so the queue
- * has at most one entry for each watch or renewal.
+ * Writes the responses of one call in order, with backpressure. A sender waits for its own responses, so the queue has
+ * at most one entry for each watch or renewal.
  */
 export class Outbox {
   readonly #sink: Writable;
-  readonly #encode: (response: object) => unknown;
-  readonly #waiting = new Set<{ readonly responses: readonly object[]; readonly resolve: () => void }>();
+  readonly #memory: Allowance;
+  readonly #encode: (response: object) => readonly Uint8Array[];
+  readonly #fail: (error: unknown) => void;
+  #last: Promise<void> = Promise.resolve();
+  #resume: (() => void) | undefined;
   #full = false;
   #closed = false;
 
-  constructor(sink: Writable, encode: (response: object) => unknown) {
+  constructor(
+    sink: Writable,
+    memory: Allowance,
+    encode: (response: object) => readonly Uint8Array[],
+    fail: (error: unknown) => void,
+  ) {
     this.#sink = sink;
+    this.#memory = memory;
     this.#encode = encode;
+    this.#fail = fail;
     sink.on('drain', () => {
       this.#full = false;
-      this.#flush();
+      this.#resume?.();
     });
   }
 
+  /** Never rejects: a failure ends the call. */
   send(responses: readonly object[]): Promise<void> {
-    return new Promise((resolve) => {
-      this.#waiting.add({ responses, resolve });
-      this.#flush();
-    });
+    return (this.#last = this.#last.then(() => this.#send(responses)).catch(this.#fail));
+  }
+
+  /** Writes a response that the budget already counts, one part at a time: TLS copies what it is given. */
+  async write(parts: readonly Uint8Array[]): Promise<void> {
+    for (const part of parts) if (await this.#ready()) this.#full = !this.#sink.write(part);
   }
 
   /** Discards waiting and future responses, and releases their senders. */
   close(): void {
     this.#closed = true;
-    this.#flush();
+    this.#resume?.();
   }
 
-  #flush(): void {
-    for (const entry of this.#waiting) {
-      if (this.#full && !this.#closed) return;
-      this.#waiting.delete(entry);
-      if (!this.#closed) for (const response of entry.responses) this.#full = !this.#sink.write(this.#encode(response));
-      entry.resolve();
+  async #send(responses: readonly object[]): Promise<void> {
+    if (!(await this.#ready())) return;
+    for (const each of responses) {
+      const { bytes, build } = isDeferred(each) ? each : { bytes: 0, build: () => [each] };
+      const reserved = bytes > smallBytes ? bytes : 0;
+      if (reserved > 0) await this.#memory.wait(reserved);
+      for (const response of build()) {
+        await this.#memory.turn();
+        if (this.#closed) return;
+        const parts = joined(this.#encode(response));
+        for (const part of parts) {
+          const { length } = part;
+          this.#memory.add(length);
+          this.#full = !this.#sink.write(part, () => this.#memory.add(-length));
+        }
+      }
+      this.#memory.add(-reserved);
     }
+  }
+
+  /** Resolves to false if the call has ended. */
+  async #ready(): Promise<boolean> {
+    if (this.#full && !this.#closed) await new Promise<void>((resolve) => (this.#resume = resolve));
+    return !this.#closed;
   }
 }

@@ -2,7 +2,7 @@ import type { RawLease } from '@coterie/kv';
 import { replicatedLimits, type WriteResult } from '@coterie/kv/commands';
 import type { GatewayEngine, Position } from '@coterie/peer/gateway';
 import { defaultControl, type User } from '../access/user.js';
-import type { MessageStream } from '../call.js';
+import type { Call, MessageStream } from '../call.js';
 import { noSuchLease } from '../kv/txn-plan.js';
 import { headerOf, keyBytes, leaseIdOf, numberOf, type Header, type Int64 } from '../wire/messages.js';
 import { etcdError, gatewayError, hasCode } from '../wire/status.js';
@@ -21,6 +21,7 @@ interface Granted {
 const ttlSecondsMin = 2;
 /** The renewals of one stream that are in progress at a time. They share log entries. */
 const renewalsMax = 256;
+const renewalBytes = 2 << 10;
 /** How often a new id is drawn if it happens to be in use. */
 const drawsMax = 5;
 
@@ -61,14 +62,16 @@ export class LeaseService {
   }
 
   /** Renews concurrently, and responds in the order of the requests. */
-  async keepAlive(stream: MessageStream<ById>, user: User): Promise<void> {
+  async keepAlive(stream: MessageStream<ById>, call: Call): Promise<void> {
+    const [user, { memory }] = [call.user(), call];
     const pending: Promise<void>[] = [];
     let fail!: (error: unknown) => void;
     const failure = new Promise<never>((_, reject) => (fail = reject));
     const serve = async (): Promise<void> => {
       for await (const request of stream.requests) {
+        await memory.wait(renewalBytes);
         const renewal = Promise.all([this.#renew(request, user), pending.at(-1)]);
-        pending.push(renewal.then(([response]) => stream.send(response)));
+        pending.push(renewal.then(([response]) => stream.send(response)).then(() => memory.add(-renewalBytes)));
         pending.at(-1)!.catch(fail);
         if (pending.length >= renewalsMax) await pending.shift();
       }

@@ -51,17 +51,17 @@ export function routesOf({ peer, host, authenticator, health, limits, splitDelet
   const watchParts = { engine, limits, term: () => peer.status().term };
   const leasePaths = (name: string): string[] => [`lease/${name}`, `kv/lease/${name}`];
   return [
-    unary('KV/Range', 'kv/range', (request, user) => kv.range(request, user)),
-    unary('KV/Put', 'kv/put', (request, user) => kv.put(request, user)),
-    unary('KV/DeleteRange', 'kv/deleterange', (request, user) => kv.deleteRange(request, user)),
-    unary('KV/Txn', 'kv/txn', (request, user) => kv.txn(request, user)),
+    route('KV/Range', 'kv/range', { unary: (request, call) => kv.range(request, call) }),
+    route('KV/Put', 'kv/put', { unary: (request, call) => kv.put(request, call) }),
+    route('KV/DeleteRange', 'kv/deleterange', { unary: (request, call) => kv.deleteRange(request, call) }),
+    route('KV/Txn', 'kv/txn', { unary: (request, call) => kv.txn(request, call) }),
     unary('KV/Compact', 'kv/compaction', (request, user) => kv.compact(request, user)),
     // As in etcd, a watch stream authenticates when it creates a watch.
     route('Watch/Watch', 'watch', { stream: (stream, call) => new WatchStream(watchParts, stream, call).run() }),
     unary('Lease/LeaseGrant', 'lease/grant', (request, user) => leases.grant(request, user)),
     unary('Lease/LeaseRevoke', leasePaths('revoke'), (request, user) => leases.revoke(request, user)),
     route('Lease/LeaseKeepAlive', 'lease/keepalive', {
-      stream: (stream, call) => leases.keepAlive(stream, call.user()),
+      stream: (stream, call) => leases.keepAlive(stream, call),
     }),
     unary('Lease/LeaseTimeToLive', leasePaths('timetolive'), (request, user) => leases.timeToLive(request, user)),
     unary('Lease/LeaseLeases', leasePaths('leases'), (_, user) => leases.list(user)),

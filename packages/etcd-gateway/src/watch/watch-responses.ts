@@ -10,7 +10,7 @@ interface Event {
 /** The events of one response, and the revision of the last one. */
 export interface EventGroup {
   readonly revision: number;
-  readonly events: readonly RawEvent[];
+  readonly batches: readonly RawBatch[];
 }
 
 /** Well below the 4 MiB that gRPC clients accept by default. */
@@ -20,6 +20,15 @@ const deleteType = 1;
 function bytesOf(event: RawEvent): number {
   const own = event.type === 'put' ? sizeOf(event.entry) : event.key.length + 32;
   return own + (event.prev === undefined ? 0 : sizeOf(event.prev));
+}
+
+/** Watches of the same keys share their batches, so each is measured once. */
+const sizes = new WeakMap<RawBatch, number>();
+
+export function batchBytes(batch: RawBatch): number {
+  const bytes = sizes.get(batch) ?? batch.events.reduce((sum, event) => sum + bytesOf(event), 0);
+  if (batch.events.length > 1) sizes.set(batch, bytes);
+  return bytes;
 }
 
 /** Splits items into runs of about `responseBytes`. A run has at least one item. */
@@ -38,17 +47,17 @@ function* runsOf<T>(items: readonly T[], size: (item: T) => number): Generator<r
 
 /** Groups revisions into responses. A revision is never split. */
 export function* groupsOf(batches: readonly RawBatch[]): Generator<EventGroup, void> {
-  for (const run of runsOf(batches, ({ events }) => events.reduce((sum, event) => sum + bytesOf(event), 0)))
-    yield { revision: run.at(-1)!.revision, events: run.flatMap(({ events }) => events) };
+  for (const run of runsOf(batches, batchBytes)) yield { revision: run.at(-1)!.revision, batches: run };
 }
 
 /**
  * The `events` and `fragment` fields of a group's responses. There is one response unless the client asked for
  * fragments.
  */
-export function fragmentsOf({ events }: EventGroup, fragment: boolean): readonly object[] {
+export function* fragmentsOf({ batches }: EventGroup, fragment: boolean): Generator<object, void> {
+  const events = batches.flatMap((batch) => batch.events);
   const parts = fragment ? [...runsOf(events, bytesOf)] : [events];
-  return parts.map((part, at) => ({ events: part.map(eventOf), fragment: at < parts.length - 1 }));
+  for (const [at, part] of parts.entries()) yield { events: part.map(eventOf), fragment: at < parts.length - 1 };
 }
 
 function eventOf(event: RawEvent): Event {

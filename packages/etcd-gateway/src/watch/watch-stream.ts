@@ -5,8 +5,16 @@ import { defaultControl } from '../access/user.js';
 import type { Call, MessageStream } from '../call.js';
 import { rangeOf } from '../kv/key-interval.js';
 import type { EtcdLimits } from '../options.js';
-import { headerOf, numberOf, type Int64, type WatchCreateRequest, type WatchRequest } from '../wire/messages.js';
+import {
+  headerOf,
+  numberOf,
+  type Header,
+  type Int64,
+  type WatchCreateRequest,
+  type WatchRequest,
+} from '../wire/messages.js';
 import { hasCode, statusOf } from '../wire/status.js';
+import { batchBytes, fragmentsOf, type EventGroup } from './watch-responses.js';
 import { Watcher } from './watcher.js';
 
 /** The id in a refusal, and in progress that applies to the whole stream. */
@@ -16,6 +24,9 @@ const [noPut, noDelete] = [0, 1];
 const progressRetryMs = 50;
 /** How many compacted watches of a stream can still be canceled. */
 const compactedMax = 1_000;
+
+/** The objects of an idle watch, here and in the engine. */
+const watchBytes = 4 << 10;
 
 /** Unique in the process, because several gateways may share an engine. */
 let lastEngineId = 0;
@@ -85,12 +96,23 @@ export class WatchStream {
     return this.#position.revision;
   }
 
-  #send(revision: number, watch_id: Int64, ...bodies: readonly object[]): Promise<void> {
-    const header = {
-      ...headerOf(this.#position, revision),
-      raft_term: Math.max(this.#position.term, this.#parts.term()),
-    };
-    return this.#stream.send(...bodies.map((body) => ({ header, watch_id, ...body })));
+  #header(revision: number): Header {
+    return { ...headerOf(this.#position, revision), raft_term: Math.max(this.#position.term, this.#parts.term()) };
+  }
+
+  #send(revision: number, watch_id: Int64, body: object): Promise<void> {
+    return this.#stream.send({ header: this.#header(revision), watch_id, ...body });
+  }
+
+  #sendEvents(watch_id: Int64, group: EventGroup, fragment: boolean): Promise<void> {
+    const header = this.#header(group.revision);
+    return this.#stream.send({
+      // Base64 and the names of JSON fields add up to a half.
+      bytes: group.batches.reduce((sum, batch) => sum + batchBytes(batch), 0) * 1.5,
+      *build() {
+        for (const body of fragmentsOf(group, fragment)) yield { header, watch_id, ...body };
+      },
+    });
   }
 
   async #create(request: WatchCreateRequest): Promise<void> {
@@ -114,7 +136,7 @@ export class WatchStream {
     if (this.#stream.signal.aborted) this.#remove(watcher);
   }
 
-  /** Returns etcd's reason for not creating the watch. */
+  /** Returns etcd's reason for not creating the watch. Otherwise holds its memory. */
   #whyRefuse(request: WatchCreateRequest, range: EngineWatchRequest['ranges'][number]): string | undefined {
     try {
       this.#call.user().rights?.check([{ role: 'read', range }]);
@@ -130,6 +152,11 @@ export class WatchStream {
       return 'mvcc: duplicate watch ID provided on the WatchStream';
     if (this.#call.connection.watches >= watches)
       return `coterie: the connection has ${watches} watches (limit watches)`;
+    try {
+      this.#call.memory.hold(heldBytesOf(range));
+    } catch (error) {
+      return statusOf(error).message;
+    }
     return undefined;
   }
 
@@ -150,9 +177,12 @@ export class WatchStream {
       ...{ initial: false, progress: false, overflow: 'resume' },
       ...(puts && deletes ? undefined : { only: puts ? 'put' : 'delete' }),
     });
+    // The request itself would keep the buffer alive in which it arrived.
+    const { fragment, progress_notify } = request;
     const watcher = new Watcher({
-      ...{ id, engineId, fromRevision, request, batches, muted: !puts && !deletes },
-      send: (revision, bodies) => this.#send(revision, id, ...bodies),
+      ...{ id, engineId, fromRevision, request: { progress_notify }, batches, muted: !puts && !deletes },
+      ...{ memory: this.#call.memory, heldBytes: heldBytesOf(range) },
+      send: (group) => this.#sendEvents(id, group, fragment),
     });
     this.#watchers.set(id.toString(), watcher);
     this.#call.connection.watches++;
@@ -164,6 +194,7 @@ export class WatchStream {
     watcher.close();
     this.#watchers.delete(watcher.parts.id.toString());
     this.#call.connection.watches--;
+    this.#call.memory.add(-watcher.parts.heldBytes);
   }
 
   #onWatchError(watcher: Watcher, error: unknown): void {
@@ -247,6 +278,10 @@ export class WatchStream {
       for (const { resume } of pauses.values()) resume();
     }
   }
+}
+
+function heldBytesOf({ start, end = '' }: EngineWatchRequest['ranges'][number]): number {
+  return watchBytes + start.length + end.length;
 }
 
 /** Progress before its start would make a watch resume too early. */

@@ -1,19 +1,22 @@
 import type { EngineStream, RawBatch } from '@coterie/kv';
+import type { Allowance } from '../budget/budget.js';
 import type { Int64, WatchCreateRequest } from '../wire/messages.js';
 import { etcdError } from '../wire/status.js';
-import { fragmentsOf, groupsOf } from './watch-responses.js';
+import { batchBytes, groupsOf, type EventGroup } from './watch-responses.js';
 
 export interface WatcherParts {
   /** The id that the client knows. */
   readonly id: Int64;
   readonly engineId: number;
   readonly fromRevision: number;
-  readonly request: Pick<WatchCreateRequest, 'fragment' | 'progress_notify'>;
+  readonly request: Pick<WatchCreateRequest, 'progress_notify'>;
+  readonly memory: Allowance;
+  /** What the watch holds while it is idle. */
+  readonly heldBytes: number;
   /** True if the client filters out both puts and deletes. */
   readonly muted: boolean;
   readonly batches: EngineStream<RawBatch>;
-  /** Sends responses with this header revision. */
-  readonly send: (revision: number, responses: readonly object[]) => Promise<void>;
+  readonly send: (group: EventGroup) => Promise<void>;
 }
 
 /** Makes a watcher pause at its next progress batch. */
@@ -41,17 +44,9 @@ export class Watcher {
 
   /** Resolves after `close`. @param first the batches that were read when the watch opened */
   async run(first: readonly RawBatch[]): Promise<void> {
-    let batches: readonly RawBatch[] | undefined = first;
-    for (; batches !== undefined && !this.#closed; batches = await this.parts.batches.next()) {
-      const progressAt = batches.findIndex(({ kind }) => kind === 'progress');
-      if (progressAt >= 0) {
-        await this.#forward(batches.slice(0, progressAt));
-        const pause = this.#pause;
-        pause?.reach();
-        await pause?.resumed;
-      }
-      await this.#forward(progressAt < 0 ? batches : batches.slice(progressAt + 1));
-    }
+    // An idle watch must not keep its last batches in a variable.
+    let more = await this.#deliver(first);
+    while (more && !this.#closed) more = await this.parts.batches.next().then((batches) => this.#deliver(batches));
     // The replica is gone. After this error, clients resume their watches on another member.
     if (!this.#closed) throw etcdError('stopped');
   }
@@ -69,13 +64,34 @@ export class Watcher {
     this.parts.batches.close();
   }
 
-  async #forward(batches: readonly RawBatch[]): Promise<void> {
-    const { muted, request, send } = this.parts;
-    if (muted) return;
-    for (const group of groupsOf(batches.filter(({ kind }) => kind === 'change'))) {
-      if (this.#closed) return;
-      this.quiet = false;
-      await send(group.revision, fragmentsOf(group, request.fragment));
+  /** @returns false at the end of the engine's stream */
+  async #deliver(batches: readonly RawBatch[] | undefined): Promise<boolean> {
+    if (batches === undefined || this.#closed) return false;
+    const progressAt = batches.findIndex(({ kind }) => kind === 'progress');
+    if (progressAt >= 0) {
+      await this.#forward(batches.slice(0, progressAt));
+      const pause = this.#pause;
+      pause?.reach();
+      await pause?.resumed;
     }
+    await this.#forward(progressAt < 0 ? batches : batches.slice(progressAt + 1));
+    return true;
   }
+
+  async #forward(batches: readonly RawBatch[]): Promise<void> {
+    const { muted, memory, send } = this.parts;
+    if (muted) return;
+    const changes = batches.filter(({ kind }) => kind === 'change');
+    await memory.pin(changes, heapBytesOf, async () => {
+      for (const group of groupsOf(changes)) {
+        if (this.#closed) return;
+        this.quiet = false;
+        await send(group);
+      }
+    });
+  }
+}
+
+function heapBytesOf(batch: RawBatch): number {
+  return batchBytes(batch) + batch.events.length * 256;
 }

@@ -68,25 +68,29 @@ function invalid(path: string, claim: string): StatusError {
   return gatewayError('InvalidArgument', `${path === '' ? 'the request' : path} ${claim}`);
 }
 
+/** Returns what stands for the encoded entries of a range. */
+type OnPages = (pages: readonly Uint8Array[]) => unknown;
+
 /** Converts a response to etcd's JSON: base64 for bytes, strings for integers, names for enums, and no zero values. */
-export function toJson(type: Type, message: object): object {
+export function toJson(type: Type, message: { readonly pages?: readonly Uint8Array[] }, onPages?: OnPages): object {
   const json: Record<string, unknown> = {};
   for (const field of type.fieldsArray) {
+    if (field.name === 'kvs' && message.pages !== undefined) json['kvs'] = [onPages?.(message.pages)];
     const value = (message as Fields)[field.name];
     if (!value || (value as { readonly length?: number }).length === 0) continue;
     const mapped = field.repeated
-      ? (value as unknown[]).map((each) => valueToJson(field, each))
-      : valueToJson(field, value);
+      ? (value as unknown[]).map((each) => valueToJson(field, each, onPages))
+      : valueToJson(field, value, onPages);
     // A decoded zero that a response echoes is an object.
     if (mapped !== '0' || field.type === 'string') json[field.name] = mapped;
   }
   return json;
 }
 
-function valueToJson({ type, resolvedType }: Field, value: unknown): unknown {
+function valueToJson({ type, resolvedType }: Field, value: unknown, onPages?: OnPages): unknown {
   if (resolvedType !== null)
     return isMessageType(resolvedType)
-      ? toJson(resolvedType, value as object)
+      ? toJson(resolvedType, value as object, onPages)
       : resolvedType.valuesById[value as number];
   if (type === 'bool') return value;
   if (type !== 'bytes') return String(value);

@@ -4,6 +4,7 @@ import { CoterieError, type ErrorCode } from '@coterie/errors';
 const statuses = {
   Unknown: [2, 500],
   InvalidArgument: [3, 400],
+  DeadlineExceeded: [4, 504],
   NotFound: [5, 404],
   PermissionDenied: [7, 403],
   ResourceExhausted: [8, 429],

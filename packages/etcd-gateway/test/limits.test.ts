@@ -1,0 +1,162 @@
+import { once } from 'node:events';
+import { request } from 'node:http';
+import { constants } from 'node:http2';
+import { connect } from 'node:net';
+import { gzipSync } from 'node:zlib';
+import type { Peer } from '@coterie/peer';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { schemaOf } from '../src/wire/schema.js';
+import { EtcdClient, serve, type Message } from './gateway.js';
+import { framed, RawClient } from './raw-client.js';
+
+const secret = 'a-secret-that-is-long-enough-for-a-test';
+const account = { secret, roles: { '': 'write' } } as const;
+const clients = { one: account, two: account };
+const all = { key: 'k', range_end: 'l' };
+const naming = (limit: string): Message => ({ message: expect.stringContaining(`(limit ${limit})`) });
+
+function encoded(method: string, message: object): Uint8Array {
+  return schemaOf(`etcdserverpb.${method}`).request.encode(message).finish();
+}
+
+async function post(url: string, body: string): Promise<Message> {
+  return (await (await fetch(url, { method: 'POST', body })).json()) as Message;
+}
+
+async function fill(peer: Peer, keys: number, valueBytes: number): Promise<void> {
+  await Promise.all(Array.from({ length: keys }, (_, at) => peer.put(`k${100 + at}`, 'v'.repeat(valueBytes))));
+}
+
+describe('a request', () => {
+  it('without credentials is refused before its body arrives', async () => {
+    const { gateway } = await serve({}, { clients });
+    const refusal = { code: 3, message: 'etcdserver: user name is empty' };
+    expect(await new RawClient(gateway.port).open('KV/Txn').status).toEqual(refusal);
+    const unfinished = request(`${gateway.url}/v3/kv/txn`, { method: 'POST' }).on('error', () => undefined);
+    onTestFinished(() => void unfinished.destroy());
+    unfinished.write('{');
+    expect(await once(unfinished, 'response')).toMatchObject([{ statusCode: 400 }]);
+    const login = new RawClient(gateway.port).open('Auth/Authenticate');
+    login.stream.write(framed(Buffer.of(), 0, 20_000));
+    expect(await login.status).toMatchObject(naming('anonymousRequestBytes'));
+  });
+
+  it('is refused at its first field above the limit, whatever follows', async () => {
+    const { gateway } = await serve();
+    const raw = new RawClient(gateway.port);
+    const tooMany = { message: 'etcdserver: too many operations in txn request' };
+    const invalidEnd = (fields: string): Buffer => framed(Buffer.from(`${fields.repeat(110_000)}ff`, 'hex'));
+    expect(await raw.call('KV/Txn', invalidEnd('0a00'))).toMatchObject(tooMany);
+    expect(await raw.call('KV/Put', invalidEnd('7800'))).toMatchObject(naming('requestFields'));
+    expect(await post(`${gateway.url}/v3/kv/txn`, `{"compare":[${'{},'.repeat(60_000)}`)).toMatchObject(tooMany);
+    expect(await post(`${gateway.url}/v3/kv/put`, `{"a":${'['.repeat(110_000)}`)).toMatchObject(
+      naming('requestFields'),
+    );
+  });
+
+  it('may be compressed, within requestBytes', async () => {
+    const { gateway, peer } = await serve({ limits: { requestBytes: 1_000 } });
+    const raw = new RawClient(gateway.port);
+    const put = (bytes: number, encoding = 'gzip') => {
+      const message = encoded('KV/Put', { key: Buffer.from('a'), value: Buffer.alloc(bytes, 'v') });
+      return raw.call('KV/Put', framed(gzipSync(message), 1), { 'grpc-encoding': encoding });
+    };
+    expect(await put(3)).toMatchObject({ code: 0 });
+    expect(await put(2_000)).toMatchObject({ code: 8, ...naming('requestBytes') });
+    expect(await put(4, 'snappy')).toMatchObject({ code: 12 });
+    expect(await peer.get('a')).toMatchObject({ value: 'vvv' });
+  });
+
+  it('ends at its deadline, even if it is unfinished', async () => {
+    const raw = new RawClient((await serve()).gateway.port);
+    expect(await raw.open('KV/Put', { 'grpc-timeout': '10m' }).status).toMatchObject({ code: 4 });
+  });
+});
+
+describe('the budget', () => {
+  it('refuses the unfinished requests of one account, serves the others, and is free again afterwards', async () => {
+    const { gateway, client } = await serve({ limits: { memoryBytes: 2 << 20 } }, { clients });
+    const token = (await client.login('one', secret)).metadata.get('token')[0] as string;
+    const raw = new RawClient(gateway.port);
+    const calls = Array.from({ length: 8 }, () => raw.open('KV/Put', { token }));
+    for (const { stream } of calls) stream.write(framed(Buffer.alloc(200_000), 0, 300_000));
+    expect(await Promise.race(calls.map(({ status }) => status))).toMatchObject({ code: 8, ...naming('memoryBytes') });
+    await client.call('KV/Put', { key: 'small' });
+    const other = await new EtcdClient(gateway.port).login('two', secret);
+    await other.call('KV/Put', { key: 'a', value: 'v'.repeat(100_000) });
+    raw.session.destroy();
+    const large = () => client.call('KV/Put', { key: 'a', value: 'v'.repeat(600_000) }).catch(() => undefined);
+    await expect.poll(large, { timeout: 20_000 }).toHaveProperty('header');
+  });
+
+  it('ends the oldest call without credentials to admit a login', async () => {
+    const { gateway, client } = await serve({ limits: { memoryBytes: 1 << 20 } }, { clients });
+    const raw = new RawClient(gateway.port);
+    const calls = Array.from({ length: 17 }, () => raw.open('Auth/Authenticate'));
+    expect(await calls[16]!.status).toMatchObject(naming('memoryBytes'));
+    await client.login('one', secret);
+    expect(await calls[0]!.status).toMatchObject(naming('memoryBytes'));
+  });
+
+  it('counts a response until the client has read it, and refuses a write before it applies', async () => {
+    const { gateway, client, peer } = await serve({ limits: { memoryBytes: 4 << 20 } });
+    await fill(peer, 12, 100_000);
+    const raw = new RawClient(gateway.port, { initialWindowSize: 0 });
+    const { stream } = raw.open('KV/Range');
+    stream.end(framed(encoded('KV/Range', { key: Buffer.from('k'), range_end: Buffer.from('l') })));
+    await once(stream, 'response');
+    await expect(client.call('KV/Range', all)).rejects.toMatchObject({ code: 8, ...naming('memoryBytes') });
+    await expect(client.call('KV/DeleteRange', { key: 'k100', prev_kv: true })).rejects.toMatchObject({ code: 8 });
+    stream.close(constants.NGHTTP2_CANCEL);
+    const count = () => client.call('KV/Range', all).catch(() => undefined);
+    await expect.poll(count, { timeout: 20_000 }).toMatchObject({ count: 12 });
+  });
+});
+
+it('sends ranges that were encoded in pages, also sorted and in nested transactions', async () => {
+  const { gateway, client, peer } = await serve();
+  await fill(peer, 30, 20_000);
+  const keys = Array.from({ length: 30 }, (_, at) => `k${100 + at}`);
+  const txn = (range: object): Message => ({
+    success: [
+      { request_range: { ...range, limit: 20 } },
+      { request_txn: { success: [{ request_range: { ...range, sort_target: 3, sort_order: 2 } }] } },
+    ],
+  });
+  const expected = (text: (key: string) => string): Message => {
+    const kvs = keys.map((key) => ({ key: text(key), value: text('v'.repeat(20_000)) }));
+    const nested = { succeeded: true, responses: [{ response_range: { kvs: [...kvs].reverse() } }] };
+    return { responses: [{ response_range: { kvs: kvs.slice(0, 20), more: true } }, { response_txn: nested }] };
+  };
+  expect(await client.call('KV/Txn', txn(all))).toMatchObject(expected(String));
+  const body = JSON.stringify(txn({ key: btoa('k'), range_end: btoa('l') }));
+  expect(await post(`${gateway.url}/v3/kv/txn`, body)).toMatchObject(expected(btoa));
+});
+
+describe('a connection', () => {
+  it('is asked to go away before Node would end it for cancelled streams, and its calls continue', async () => {
+    const raw = new RawClient((await serve()).gateway.port);
+    const kept = raw.open('KV/Put');
+    const streams = Array.from({ length: 1_200 }, () => raw.open('Lease/LeaseKeepAlive').stream);
+    await raw.call('Auth/AuthStatus', framed(Buffer.of()));
+    const goaway = once(raw.session, 'goaway');
+    for (const stream of streams) stream.destroy(new Error('cancelled'));
+    expect((await goaway)[0]).toBe(constants.NGHTTP2_NO_ERROR);
+    kept.stream.end(framed(encoded('KV/Put', { key: Buffer.from('a') })));
+    expect(await kept.status).toMatchObject({ code: 0 });
+    expect(raw.session.remoteSettings.initialWindowSize).toBe(2 << 20);
+  });
+
+  it('that has not authenticated makes way for a new one', async () => {
+    const { gateway, client } = await serve({ limits: { connections: 3 } }, { clients });
+    await (await client.login('one', secret)).call('KV/Put', { key: 'a' });
+    const watch = client.stream();
+    await watch.ask({ create_request: { key: 'a' } });
+    const idle = [0, 1].map(() => connect(gateway.port, '127.0.0.1').on('error', () => undefined));
+    const closed = Promise.race(idle.map((socket) => once(socket.resume(), 'close')));
+    await Promise.all(idle.map((socket) => once(socket, 'connect')));
+    await (await new EtcdClient(gateway.port).login('two', secret)).call('KV/Put', { key: 'a' });
+    await closed;
+    expect(await watch.next()).toMatchObject({ events: [{ kv: { key: 'a' } }] });
+  });
+});
