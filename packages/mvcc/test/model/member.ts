@@ -2,7 +2,7 @@ import type { CommittedEntry } from '@coterie/raft';
 import { encodeExpireLeases, refusalError, type WriteRequest, type WriteResult } from '@coterie/kv/commands';
 import {
   type CoterieKv,
-  createKv,
+  KvRoot,
   type EngineStream,
   type GetRequest,
   type IterateRequest,
@@ -82,7 +82,7 @@ export class Member implements KvEngine {
       rebound: ignore,
       settled: (_session, sequence, outcome) => this.#settled(sequence, outcome),
     });
-    this.kv = createKv(this, { clock, scheduler }).withEncoding({ key: 'bytes', value: 'bytes' });
+    this.kv = new KvRoot(this, { clock, scheduler }).withEncoding({ key: 'bytes', value: 'bytes' });
     return this.catchUp();
   }
 
