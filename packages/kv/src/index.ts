@@ -17,8 +17,7 @@
 export { checkMethods, choice, isBytes, isPlainObject, isSignal, kindOf, options } from './api/options/arguments.js';
 export { callControl, signalOf, throwIfAborted } from './api/options/call-control.js';
 export type { CallOptions, Closable, EndlessOptions } from './api/options/call-options.js';
-export { clear, deleteInSlices, keyPages, rangeAfter, unlessTooLarge } from './api/clear.js';
-export type { Cleared, ClearOptions, ListKeys } from './api/clear.js';
+export { clear, type Cleared, type ClearOptions } from './api/clear.js';
 export { textToKey } from './api/encoding/codecs.js';
 export { KvRoot, createKv, type CreateKvOptions, type HeldLeases } from './api/create-kv.js';
 export type {

@@ -1,5 +1,5 @@
-import { deleteInSlices, unlessTooLarge, type ListKeys } from '@coterie/kv';
 import type { BinaryKey, KeyRange, Operation, WriteRequest, WriteResult } from '@coterie/kv/commands';
+import { deleteInSlices, unlessTooLarge, type ListKeys } from '@coterie/kv/parts';
 import type { GatewayEngine, Position, Positioned } from '@coterie/peer/gateway';
 import { setTimeout, systemRandom } from '@coterie/system';
 import { defaultControl, type User } from '../access/user.js';
