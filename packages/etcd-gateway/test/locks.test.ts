@@ -118,6 +118,14 @@ describe.each([
 });
 
 describe('Election', () => {
+  it("counts a leader's value against the gateway's memory", async () => {
+    const { client, peer } = await serve({ limits: { memoryBytes: 1_500_000 } });
+    await peer.put('q/1', 'x'.repeat(1_000_000));
+    const refusal = { code: 8, details: expect.stringContaining('limit memoryBytes') };
+    await expect(client.call(election('Leader'), { name })).rejects.toMatchObject(refusal);
+    await expect(client.stream(election('Observe')).ask({ name })).rejects.toMatchObject(refusal);
+  });
+
   it('reports each leader and each proclaimed value, and refuses a former leader', async () => {
     const { client, holds } = await queue();
     await expect(client.call(election('Leader'), { name })).rejects.toMatchObject({ details: 'election: no leader' });

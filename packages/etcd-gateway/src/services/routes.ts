@@ -86,10 +86,10 @@ export function routesOf({ peer, host, authenticator, health, limits, splitDelet
     unary('v3lockpb.Lock/Unlock', 'lock/unlock', (request, user) => locks.unlock(request, user)),
     unary('v3electionpb.Election/Campaign', 'election/campaign', (request, user) => locks.campaign(request, user)),
     unary('v3electionpb.Election/Proclaim', 'election/proclaim', (request, user) => locks.proclaim(request, user)),
-    unary('v3electionpb.Election/Leader', 'election/leader', (request, user) => locks.leader(request, user)),
+    route('v3electionpb.Election/Leader', 'election/leader', { unary: (request, call) => locks.leader(request, call) }),
     unary('v3electionpb.Election/Resign', 'election/resign', (request, user) => locks.resign(request, user)),
     route('v3electionpb.Election/Observe', 'election/observe', {
-      stream: (stream, call) => locks.observe(stream, call.user()),
+      stream: (stream, call) => locks.observe(stream, call),
     }),
     route('Auth/AuthStatus', 'auth/status', {
       unary: async () => ({ header: await maintenance.header(), enabled: authenticator.enabled, authRevision: 1 }),

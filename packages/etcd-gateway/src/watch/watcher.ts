@@ -92,6 +92,6 @@ export class Watcher {
   }
 }
 
-function heapBytesOf(batch: RawBatch): number {
+export function heapBytesOf(batch: RawBatch): number {
   return batchBytes(batch) + batch.events.length * 256;
 }

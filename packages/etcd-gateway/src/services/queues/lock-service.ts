@@ -2,9 +2,10 @@ import { keyAlone, prefixRange, replicatedLimits } from '@coterie/kv/commands';
 import type { KeyRange, Operation, RawEntry, TxnOperation, WriteResult } from '@coterie/kv/commands';
 import type { GatewayEngine, Position } from '@coterie/peer/gateway';
 import { defaultControl, type User } from '../../access/user.js';
-import type { MessageStream } from '../../call.js';
+import type { Call, MessageStream } from '../../call.js';
 import { checkWrite, noSuchLease } from '../../kv/txn-plan.js';
-import { bufferOf, headerOf, keyBytes, keyOf, keyValueOf, leaseIdOf, numberOf } from '../../wire/messages.js';
+import { heapBytesOf } from '../../watch/watcher.js';
+import { bufferOf, headerOf, keyBytes, keyOf, keyValueOf, leaseIdOf, numberOf, sizeOf } from '../../wire/messages.js';
 import type { Bytes, Header, Int64 } from '../../wire/messages.js';
 import { etcdError, hasCode, StatusError } from '../../wire/status.js';
 import type { LeaseService } from '../lease-service.js';
@@ -28,14 +29,15 @@ interface Entered extends Ticket {
   readonly prefix: string;
   readonly lease: number;
   readonly header: Header;
-  /** The key's entry, if an earlier call with the same lease created it. */
-  readonly earlier: RawEntry | undefined;
+  /** Whether an earlier call with the same lease created the key. */
+  readonly existed: boolean;
 }
 
 type TxnDone = Extract<WriteResult, { kind: 'txn' }>;
 
 /** The TTL of the lease that a request without one gets. Nothing renews it. */
 const defaultTtlSeconds = 60;
+const comparedBytesMax = 256 << 10;
 
 /** etcd's Lock and Election services report their errors, and those of the calls that they make, as `Unknown`. */
 const failure = (text: string): StatusError => new StatusError('Unknown', text);
@@ -46,14 +48,14 @@ const notLeader = 'election: not leader';
  * the lease id in hexadecimal, and the oldest key wins. So callers of any member and `etcdctl lock` share one queue.
  */
 export class LockService {
+  readonly #engine: GatewayEngine;
   readonly #leases: LeaseService;
-  readonly #reader: QueueReader;
   /** By account. */
   readonly #queues = new WeakMap<object, WaitQueues>();
 
   constructor(engine: GatewayEngine, leases: LeaseService) {
+    this.#engine = engine;
     this.#leases = leases;
-    this.#reader = new QueueReader(engine);
   }
 
   async lock(request: LockRequest, user: User): Promise<object> {
@@ -71,15 +73,8 @@ export class LockService {
 
   async campaign(request: LockRequest & { readonly value: Bytes }, user: User): Promise<object> {
     const entered = await this.#enter(request, request.value, user);
-    const { key, createRevision: rev, lease, header, earlier } = entered;
-    if (earlier !== undefined && !bufferOf(request.value).equals(earlier.value)) {
-      const own = { leader: { key: keyBytes(key), rev, lease }, value: request.value };
-      await this.proclaim(own, user).catch(async (error: unknown) => {
-        // As in etcd, a candidate does not stay with its outdated value.
-        await this.resign(own, user);
-        throw error;
-      });
-    }
+    const { key, createRevision: rev, lease, header } = entered;
+    if (entered.existed) await updateValue(entered, request.value, user);
     await this.#waitForTurn(entered, user, notLeader);
     return { header, leader: { name: bufferOf(request.name), key: keyBytes(key), rev, lease } };
   }
@@ -96,32 +91,20 @@ export class LockService {
     return { header: (await write(removal(ticketOf(request)), user)).header };
   }
 
-  async leader(request: Named, user: User): Promise<object> {
-    const { result, position } = await this.#reader.oldest(readableRange(request, user));
+  async leader(request: Named, call: Call): Promise<object> {
+    const user = call.user();
+    const { result, position } = await this.#queuesOf(user).reader.oldest(readableRange(request, user));
     if (result === undefined) throw failure('election: no leader');
+    call.memory.hold(sizeOf(result));
     return leaderResponse(position, result);
   }
 
   /** Sends the leader, each value that it proclaims, and each later leader. */
-  async observe(stream: MessageStream<Named>, user: User): Promise<void> {
+  async observe(stream: MessageStream<Named>, call: Call): Promise<void> {
     const asked = await stream.requests[Symbol.asyncIterator]().next();
-    const range = readableRange(asked.done === true ? { name: [] } : asked.value, user);
-    while (!stream.signal.aborted) await this.#observeOneLeader(range, stream);
-  }
-
-  async #observeOneLeader(range: KeyRange, stream: MessageStream<Named>): Promise<void> {
-    const { result, position } = await this.#reader.oldest(range);
-    if (result !== undefined) await stream.send(leaderResponse(position, result));
-    let leader = result?.key;
-    const watched = leader === undefined ? range : keyAlone(leader);
-    for await (const { revision, events } of this.#reader.changes(watched, position.revision, stream.signal)) {
-      for (const event of events) {
-        const key = event.type === 'put' ? event.entry.key : event.key;
-        if (key !== (leader ??= key)) continue;
-        if (event.type === 'delete') return;
-        await stream.send(leaderResponse({ ...position, revision }, event.entry));
-      }
-    }
+    const range = readableRange(asked.done === true ? { name: [] } : asked.value, call.user());
+    const { reader } = this.#queuesOf(call.user());
+    while (!stream.signal.aborted) await observeOneLeader(reader, range, stream, call);
   }
 
   /** Creates the caller's key, unless its lease already has one. */
@@ -130,14 +113,16 @@ export class LockService {
     const keyFor = (lease: number): string => prefix + lease.toString(16);
     const txnFor = (lease: number): TxnOperation => ({
       ...ifCurrent({ key: keyFor(lease), createRevision: 0 }, put(keyFor(lease), value, lease)),
-      failure: [{ kind: 'get', key: keyFor(lease) }],
+      failure: [
+        { kind: 'range', range: keyAlone(keyFor(lease)), limit: 1, reverse: false, keysOnly: true, countOnly: false },
+      ],
     });
     const lease = await this.#leaseFor(request.lease, txnFor, user);
     const { done, header } = await write(txnFor(lease), user);
     const [first] = done.results;
-    const earlier = first?.kind === 'get' ? first.entry : undefined;
+    const earlier = first?.kind === 'range' ? first.entries[0] : undefined;
     const createRevision = earlier?.createRevision ?? done.revision;
-    return { prefix, key: keyFor(lease), createRevision, lease, header, earlier };
+    return { prefix, key: keyFor(lease), createRevision, lease, header, existed: !done.succeeded };
   }
 
   /** Grants a lease if the request has none, unless the write that needs it would be refused. */
@@ -150,23 +135,26 @@ export class LockService {
 
   /** @param lost the error if the key is deleted meanwhile. @returns a revision at which the key was the oldest */
   async #waitForTurn(entered: Entered, user: User, lost: string): Promise<number> {
-    const { prefix, key, createRevision, earlier, header } = entered;
-    const account = user.rights ?? this;
-    const queues = this.#queues.get(account) ?? new WaitQueues(this.#reader);
-    this.#queues.set(account, queues);
+    const { prefix, key, createRevision, existed, header } = entered;
     // Outlasts the call. If it fails, the key ends with its lease.
     const leave = (): Promise<unknown> => user.write(removal(entered), defaultControl).catch(() => undefined);
-    const { state, revision } = await queues
+    const { state, revision } = await this.#queuesOf(user)
       .wait(prefix, { key, createRevision }, user.control.signal)
       .catch(async (error: unknown) => {
         // An earlier call may hold the lock with this key.
-        if (earlier === undefined) await leave();
+        if (!existed) await leave();
         throw error;
       });
     if (state === 'first') return Math.max(revision, header.revision!);
     if (state === 'deleted') throw failure(lost);
     await leave();
     throw etcdError('timeout');
+  }
+
+  #queuesOf({ rights }: User): WaitQueues {
+    const queues = this.#queues.get(rights ?? this) ?? new WaitQueues(new QueueReader(this.#engine));
+    this.#queues.set(rights ?? this, queues);
+    return queues;
   }
 }
 
@@ -209,6 +197,46 @@ async function write(txn: TxnOperation, user: User): Promise<{ readonly done: Tx
     throw hasCode(error, 'ERR_LEASE_NOT_FOUND') ? failure(etcdError('leaseNotFound').message) : error;
   });
   return { done: result as TxnDone, header: headerOf(position, result.revision) };
+}
+
+/** Changes the value of a repeated campaign. As in etcd, a candidate for which that fails resigns. */
+async function updateValue(entered: Entered, value: Bytes, user: User): Promise<void> {
+  const txn = ifCurrent(entered, put(entered.key, value, entered.lease));
+  const differs = { target: 'value', range: keyAlone(entered.key), sign: '!=', operand: bufferOf(value) } as const;
+  // A value that is too large to be sent twice is written without the comparison.
+  const compare = value.length > comparedBytesMax ? txn.compare : [...txn.compare, differs];
+  await write({ ...txn, compare }, user).catch(async (error: unknown) => {
+    await write(removal(entered), user);
+    throw error;
+  });
+}
+
+/** Returns when the leader's key is deleted, or the changes end. */
+async function observeOneLeader(
+  reader: QueueReader,
+  range: KeyRange,
+  stream: MessageStream<Named>,
+  { memory }: Call,
+): Promise<void> {
+  let leader: string | undefined;
+  // The value is not kept beyond this callback.
+  const position = await reader.oldest(range).then(async ({ result, position }) => {
+    leader = result?.key;
+    if (result !== undefined) await memory.pin([result], sizeOf, () => stream.send(leaderResponse(position, result)));
+    return position;
+  });
+  const watched = leader === undefined ? range : keyAlone(leader);
+  for await (const batches of reader.changes(watched, position.revision, stream.signal)) {
+    const events = batches.flatMap((batch) => batch.events);
+    leader ??= events.find((event) => event.type === 'put')?.entry.key;
+    const end = events.findIndex((event) => event.type === 'delete' && event.key === leader);
+    await memory.pin(batches, heapBytesOf, async () => {
+      for (const event of end < 0 ? events : events.slice(0, end))
+        if (event.type === 'put' && event.entry.key === leader)
+          await stream.send(leaderResponse({ ...position, revision: event.entry.modRevision }, event.entry));
+    });
+    if (end >= 0) return;
+  }
 }
 
 function leaderResponse(position: Position, entry: RawEntry): object {

@@ -1,19 +1,27 @@
 import { onceAborted, type RangeRequest, type RawBatch } from '@coterie/kv';
-import { keyAlone, type KeyRange, type RawEntry } from '@coterie/kv/commands';
+import { keyAlone, replicatedLimits, type KeyRange, type RawEntry } from '@coterie/kv/commands';
 import type { GatewayEngine, Position, Positioned } from '@coterie/peer/gateway';
 import { defaultControl } from '../../access/user.js';
+import { Lane } from '../../budget/lane.js';
+import { Pacer } from '../../budget/pacer.js';
 import { despiteCompaction } from '../../kv/range-reader.js';
 import { etcdError, hasCode } from '../../wire/status.js';
 
-const pageEntries = 1_000;
-const forward = { limit: pageEntries, reverse: false, countOnly: false, consistency: 'serializable' } as const;
+const page = { limit: 1_000, bytesMax: 256 << 10 } as const;
+const readsMax = 8;
+const forward = { ...page, reverse: false, countOnly: false, consistency: 'serializable' } as const;
 
 /** Negative, because the watches of the Watch service count up. */
 let lastWatchId = 0;
 
-/** Reads the keys of a lock or an election from this member's replica. The caller has authorized the read. */
+/**
+ * Reads the keys of locks and elections for one account, from this member's replica. It paces itself, because a read
+ * can serve many calls. The caller has authorized the read.
+ */
 export class QueueReader {
   readonly #engine: GatewayEngine;
+  readonly #lane = new Lane(readsMax * replicatedLimits.valueBytes);
+  readonly #pacer = new Pacer();
 
   constructor(engine: GatewayEngine) {
     this.#engine = engine;
@@ -24,7 +32,7 @@ export class QueueReader {
     const at: { revision?: number } = {};
     for (let start: string = range.start; ;) {
       const request: RangeRequest = { ...forward, range: { ...range, start }, keysOnly: true, ...at };
-      const { result, position } = await this.#engine.range(request, defaultControl);
+      const { result, position } = await this.#range(request);
       for (const entry of result.entries) visit(entry);
       if (!result.more) return { ...position, revision: result.revision };
       at.revision = result.revision;
@@ -42,12 +50,12 @@ export class QueueReader {
       });
       if (first === undefined) return { result: undefined, position };
       const request = { ...forward, range: keyAlone(first.key), keysOnly: false, revision: position.revision };
-      return { result: (await this.#engine.range(request, defaultControl)).result.entries[0], position };
+      return { result: (await this.#range(request)).result.entries[0], position };
     });
   }
 
   /** The changes after a revision. They end when the signal aborts, or when a compaction has removed the next one. */
-  async *changes(range: KeyRange, revision: number, signal: AbortSignal): AsyncGenerator<RawBatch, void> {
+  async *changes(range: KeyRange, revision: number, signal: AbortSignal): AsyncGenerator<readonly RawBatch[], void> {
     if (signal.aborted) return;
     const stream = this.#engine.watch({
       ...{ id: --lastWatchId, ranges: [range], fromRevision: revision + 1 },
@@ -56,7 +64,7 @@ export class QueueReader {
     const unlisten = onceAborted(signal, () => stream.close());
     try {
       for (let batches = await stream.next(); batches !== undefined; batches = await stream.next())
-        yield* batches.filter(({ kind }) => kind === 'change');
+        yield batches.filter(({ kind }) => kind === 'change');
       if (!signal.aborted) throw etcdError('stopped');
     } catch (error) {
       if (!hasCode(error, 'ERR_COMPACTED')) throw error;
@@ -64,5 +72,13 @@ export class QueueReader {
       unlisten();
       stream.close();
     }
+  }
+
+  #range(request: RangeRequest): ReturnType<GatewayEngine['range']> {
+    return this.#lane.run(replicatedLimits.valueBytes, async () => {
+      const result = await this.#engine.range(request, defaultControl);
+      await this.#pacer.turn();
+      return result;
+    });
   }
 }

@@ -29,18 +29,18 @@ const entryBytes = 128;
 
 /** The queues in which the calls of one account wait. A queue is followed only while a call waits in it. */
 export class WaitQueues {
-  readonly #reader: QueueReader;
+  readonly reader: QueueReader;
   readonly #queues = new Map<string, WaitQueue>();
   readonly #memory = { bytes: 0 };
 
   constructor(reader: QueueReader) {
-    this.#reader = reader;
+    this.reader = reader;
   }
 
   /** Waits until no key with the prefix is older than the ticket, which this member has already applied. */
   wait(prefix: string, ticket: Ticket, signal: AbortSignal | undefined): Promise<Outcome> {
     let queue = this.#queues.get(prefix);
-    queue ??= new WaitQueue(this.#reader, prefixRange(prefix), this.#memory, () => this.#queues.delete(prefix));
+    queue ??= new WaitQueue(this.reader, prefixRange(prefix), this.#memory, () => this.#queues.delete(prefix));
     this.#queues.set(prefix, queue);
     return queue.wait(ticket, signal);
   }
@@ -84,7 +84,8 @@ class WaitQueue {
       while (!signal.aborted) {
         await despiteCompaction(() => this.#load(reader, range));
         for (const createRevision of this.#waiters.keys()) this.#settle(createRevision);
-        for await (const batch of reader.changes(range, this.#revision, signal)) this.#apply(batch);
+        for await (const batches of reader.changes(range, this.#revision, signal))
+          for (const batch of batches) this.#apply(batch);
       }
     } catch (error) {
       for (const waiters of this.#waiters.values()) for (const { reject } of waiters) reject(error);
