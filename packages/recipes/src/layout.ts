@@ -13,4 +13,4 @@ export { areaOf, escaped, keyOf } from './kernel/names.js';
 export { queueStateOf, type Ticket } from './kernel/queue.js';
 export { alone, limitOf, permits, readersOrWriter } from './kernel/rules.js';
 export { urlOf, type InstanceRecord } from './registry/instance.js';
-export { instancesOf } from './registry/keys.js';
+export { instanceKeys, instancesOf } from './registry/keys.js';

@@ -1,5 +1,6 @@
 import { CoterieError } from '@coterie/errors';
 import type { AnyOp, Compare, Entry, Kv, RangeResult } from '@coterie/kv';
+import { wallNow } from '@coterie/system';
 import type { Call } from './call.js';
 import { Holding, type Entries } from './holding.js';
 import { leaseIsGone, lockLost, mayBeApplied } from './lock-lost.js';
@@ -198,7 +199,8 @@ async function enterWith(wanted: Wanted, session: Session, call: Call, ifFree: b
   const { kv, queues, ticket, sessions, meet, beside } = wanted;
   const id = session.nextId();
   const keys = queues.map(({ prefix }) => prefix + id);
-  const value: Ticket = { ...ticket, member: sessions.member };
+  const requestedAt = Math.floor(sessions.clock.wallNow?.() ?? wallNow());
+  const value: Ticket = { ...ticket, member: sessions.member, at: requestedAt };
   const first = queues.map(({ prefix }) => kv.op.range({ prefix }, { limit: 1 }));
   const limits = meet === undefined ? [] : queues.map((queue) => kv.op.get(limitKey(queue)));
   const puts = keys.map((key) => kv.op.put(key, value, { lease: session.lease }));
@@ -213,7 +215,7 @@ async function enterWith(wanted: Wanted, session: Session, call: Call, ifFree: b
     throw error;
   }
   if (!done.succeeded) return undefined;
-  const entries: Entries = { id, keys, token: done.revision };
+  const entries: Entries = { id, keys, token: done.revision, at: requestedAt };
   const found = done.results.slice(0, queues.length) as RangeResult<Entry<string, Ticket>>[];
   const [set] = done.results.slice(queues.length, queues.length + limits.length) as (
     Entry<string, Ticket> | undefined

@@ -15,6 +15,8 @@ export interface Entries {
   readonly keys: readonly string[];
   /** The revision that made them, and so larger than that of everybody who held before. */
   readonly token: number;
+  /** The time in their tickets. */
+  readonly at?: number;
 }
 
 /** What somebody holds: from when it was granted until it is given back or lost. */

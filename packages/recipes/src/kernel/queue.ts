@@ -5,6 +5,8 @@ import { readRange } from './read-range.js';
 /** What an entry of a queue says of whoever made it. */
 export interface Ticket {
   readonly member: string;
+  /** When it was requested, in ms since the epoch on its maker's clock. Releases before 0.4.0 do not write it. */
+  readonly at?: number | undefined;
   /** Exclusive unless `read`. */
   readonly mode?: 'read' | undefined;
   /** Only makes a write lock's ticket longer, so that its downgrade adds no bytes to a full quota. */

@@ -69,7 +69,7 @@ class HeldWriteLock<T extends AnyKv> extends HeldLock<T> implements WriteLock<T>
     const call = callOptions(opts);
     this.#holding.assertHeld();
     const kv = ticketsOf(this.#view);
-    const reads: Ticket = { member: this.#member, mode: 'read' };
+    const reads: Ticket = { member: this.#member, mode: 'read', at: entries.at };
     // Its place in the order stays as it is: that is the revision which made the entry.
     const success = [kv.op.put(entries.keys[0]!, reads, { lease: 'keep' })];
     let seenAt = entries.token;

@@ -42,6 +42,12 @@ export interface InstanceRecord {
   readonly epoch: number;
   /** Whether its checks have ever passed. Release 0.2.0 does not write this field. */
   readonly hasPassed?: boolean;
+  /** Why it is not `passing`. Releases before 0.4.0 do not write this field or the next one. */
+  readonly reason?: string | undefined;
+  /** Whether an operator has put it into maintenance. */
+  readonly held?: boolean;
+  /** Only an operator writes this. The instance's process carries it out, and writes the record without it. */
+  readonly order?: 'maintenance' | 'resume' | 'deregister';
 }
 
 /** An instance with the history that this process has observed. */

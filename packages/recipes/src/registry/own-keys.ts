@@ -13,6 +13,8 @@ export interface OwnKeys {
   readonly clock: RecipeClock;
   /** Whether a successor wrote this instance entry. */
   readonly isForeign: (entry: Entry<string, RegistryRecord>) => boolean;
+  /** A key was written, by its owner or by an operator. */
+  readonly written: (entry: Entry<string, RegistryRecord>) => void;
   /** The key did not exist at this revision. On a lagging replica, that may be before the owner's last write. */
   readonly missing: (key: string, revision: number) => void;
 }
@@ -25,7 +27,7 @@ export interface OwnKeys {
  * @returns true after a takeover; false when the signal aborts or the store closes
  */
 export async function watchUntilReplaced(own: OwnKeys, signal: AbortSignal): Promise<boolean> {
-  const { kv, keys, clock, isForeign, missing } = own;
+  const { kv, keys, clock, isForeign, written, missing } = own;
   const both = [keys.instance, keys.leaving];
   const backoff = new Backoff();
   while (!signal.aborted) {
@@ -35,9 +37,11 @@ export async function watchUntilReplaced(own: OwnKeys, signal: AbortSignal): Pro
         backoff.reset();
         if (events.some((event) => event.type === 'put' && event.entry.key === keys.instance && isForeign(event.entry)))
           return true;
-        for (const { type, entry } of events) {
-          if (type === 'put') unseen.delete(entry.key);
-          else missing(entry.key, entry.modRevision);
+        for (const event of events) {
+          if (event.type === 'put') {
+            unseen.delete(event.entry.key);
+            written(event.entry);
+          } else missing(event.entry.key, event.entry.modRevision);
         }
         // A key that was deleted while no watch was running has no event.
         if (kind === 'synced') for (const key of unseen) missing(key, revision);

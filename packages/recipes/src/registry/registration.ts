@@ -22,7 +22,7 @@ import { until } from '../kernel/until.js';
 import { sleep } from '../kernel/waiting.js';
 import type { ReadyDescription } from './description.js';
 import { Checks } from './health/checks.js';
-import type { InstanceStatus } from './instance.js';
+import type { InstanceRecord, InstanceStatus } from './instance.js';
 import { instanceKeys, readersArea, type InstanceKeys } from './keys.js';
 import { putIfOwn, watchUntilReplaced } from './own-keys.js';
 import type { Reader, RegistryRecord } from './records.js';
@@ -83,7 +83,8 @@ interface Settling {
 interface Written {
   readonly session: Session;
   readonly status: InstanceStatus;
-  readonly hasPassed: boolean;
+  /** The state and its reason, for comparison. */
+  readonly text: string;
   readonly revision: number;
 }
 
@@ -115,11 +116,15 @@ export class StoredRegistration implements Registration, SessionDependent {
   #leave: () => void = () => undefined;
   /** The status set by the application, which overrides the checks. */
   #said: 'maintenance' | 'draining' | undefined;
+  /** Why an operator holds it in maintenance. `setStatus` does not end that, because it is also the heartbeat. */
+  #held: string | undefined;
+  /** A full quota has refused a write, so the reason is left out. */
+  #terse = false;
   /** The version of the desired state. */
   #want = 1;
   #wake: () => void = () => undefined;
   #written: Written | undefined;
-  /** The last write failed, but may have been applied. */
+  /** The stored record may differ from the last write: a later one has failed, or an operator has changed it. */
   #uncertain = false;
   #epoch = 0;
   /** The leases of its sessions. An entry with any other lease belongs to a successor. */
@@ -151,7 +156,7 @@ export class StoredRegistration implements Registration, SessionDependent {
   }
 
   get #wanted(): InstanceStatus {
-    return this.#said ?? this.#checks.verdict;
+    return this.#said ?? (this.#held === undefined ? this.#checks.verdict : 'maintenance');
   }
 
   async setStatus(status: 'passing' | 'maintenance', opts?: CallOptions): Promise<void> {
@@ -244,7 +249,11 @@ export class StoredRegistration implements Registration, SessionDependent {
     const { hasPassed } = this.#checks;
     const same = written?.session === session;
     const deleted = same && this.#wasDeleted(written);
-    const unchanged = same && written.status === status && written.hasPassed === hasPassed;
+    const why = this.#held ?? (this.#said === undefined ? this.#checks.reason : 'set by the application');
+    const state = { status, hasPassed, held: this.#held !== undefined };
+    const reason = this.#terse || status === 'draining' ? undefined : why;
+    const text = JSON.stringify([state, why]);
+    const unchanged = same && written.text === text;
     if (this.#superseded || (unchanged && !deleted && !this.#uncertain)) return;
     const { op } = this.#kv;
     const { instance, leaving } = this.#keys;
@@ -252,18 +261,20 @@ export class StoredRegistration implements Registration, SessionDependent {
     if (!same) this.#epoch++;
     session.enter(this.#dependentId, this);
     this.#leases.add(lease.id);
-    const record = { ...this.#what.record, id: this.id, status, epoch: this.#epoch, hasPassed };
+    const record = { ...this.#what.record, id: this.id, epoch: this.#epoch, ...state, reason };
     const puts = [
       op.put(instance, record, { lease }),
       ...(status === 'draining' ? [op.put(leaving, { service: this.#what.name }, { lease })] : []),
     ];
     const own = { last: written?.session.lease.id, all: this.#leases };
     let revision: number | undefined;
+    this.#uncertain = false;
     try {
       revision = await putIfOwn(this.#kv, instance, own, puts);
-      this.#uncertain = false;
+      this.#terse = false;
     } catch (error) {
       this.#uncertain = true;
+      this.#terse ||= storeIsFull(error);
       // The store noticed the expiry before this process did.
       if (leaseIsGone(error)) session.expire();
       if (status !== 'draining' || !storeIsFull(error)) throw error;
@@ -277,7 +288,7 @@ export class StoredRegistration implements Registration, SessionDependent {
       this.#superseded = true;
       return;
     }
-    this.#written = { session, status, hasPassed, revision };
+    this.#written = { session, status, text, revision };
     if (deleted) this.#log('was registered again', 'its key was deleted; use close() or drain() to remove an instance');
     if (written === undefined) void this.#watchKeys();
   }
@@ -296,10 +307,27 @@ export class StoredRegistration implements Registration, SessionDependent {
       this.#missingAt.set(key, revision);
       this.#change();
     };
-    const own = { kv: this.#kv, keys: this.#keys, clock: this.#sessions.clock, isForeign, missing };
+    const since = this.#written!.revision;
+    const written = ({ value, modRevision }: Entry<string, RegistryRecord>): void => {
+      if (modRevision > since) this.#obey(value as Partial<InstanceRecord> | null);
+    };
+    const own = { kv: this.#kv, keys: this.#keys, clock: this.#sessions.clock, isForeign, written, missing };
     if (!(await watchUntilReplaced(own, this.#over.signal))) return;
     if (this.#said !== 'draining') await this.#giveWay();
     else if (this.#written!.status === 'draining') this.#superseded = true;
+  }
+
+  /** Carries out an operator's order, if the record has one. */
+  #obey(record: Partial<InstanceRecord> | null): void {
+    if (record?.order === undefined || this.#over.signal.aborted) return;
+    if (record.order === 'deregister') {
+      this.#log('was deregistered', 'an operator has removed it');
+      void this.close();
+      return;
+    }
+    this.#held = record.order === 'maintenance' ? (record.reason ?? '') : undefined;
+    this.#uncertain = true;
+    this.#change();
   }
 
   /** Ends this registration because a successor has its id. */

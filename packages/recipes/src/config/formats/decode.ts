@@ -11,7 +11,8 @@ import { badLine, configFileLimits as limits, overLimit, type Warn } from './doc
 export function decodeFile(source: string | Uint8Array, latin1: boolean, warn: Warn): string {
   if (typeof source !== 'string' && !(source instanceof Uint8Array))
     throw invalidWrite('source', `must be a file's content as a string or Uint8Array, not ${kindOf(source)}`);
-  if (Buffer.byteLength(source) > limits.bytes)
+  // The console runs this in the browser, with bytes, where Buffer does not exist.
+  if ((typeof source === 'string' ? Buffer.byteLength(source) : source.length) > limits.bytes)
     throw overLimit(`the file exceeds the limit of ${limits.bytes} bytes`, limits.bytes);
   const decoded = typeof source === 'string' ? source : decodeBytes(source, latin1, warn);
   // Concatenated files have a byte order mark at the start of a later line.
@@ -34,7 +35,7 @@ function decodeBytes(bytes: Uint8Array, latin1: boolean, warn: Warn): string {
     if (!latin1 || encoding !== 'utf-8' || bytes.some((byte) => byte >= 0x80 && byte <= 0x9f))
       throw badLine(line, `the text is not valid ${encoding.toUpperCase()}: save the file as UTF-8`);
     warn(line, 'the text is not valid UTF-8, so the file was read as ISO 8859-1');
-    return Buffer.from(bytes).toString('latin1');
+    return new TextDecoder('latin1').decode(bytes);
   }
 }
 

@@ -6,10 +6,12 @@ import { probe } from './probe.js';
 
 /** Different reasons that are logged for one check until it passes again. */
 const reasonsMax = 8;
+/** Characters of a reason that is stored. */
+const reasonLength = 256;
 
 /** Receives the results of checks. */
 export interface CheckListener {
-  /** The combined verdict has changed. */
+  /** The combined verdict or its reason has changed. */
   changed(): void;
   /** A check has started to fail, or fails for a new reason. */
   failed(check: string, verdict: Verdict, why: unknown): void;
@@ -22,8 +24,10 @@ export class Checks {
   readonly #listener: CheckListener;
   readonly #over = new AbortController();
   readonly #verdicts: Verdict[];
+  readonly #reasons: string[];
   readonly #signs: { readonly at: number; readonly check: SignOfLife; timer: unknown }[] = [];
   #verdict: Verdict;
+  #reported: string | undefined;
   #hasPassed: boolean;
 
   constructor(checks: readonly ReadyCheck[], address: string, clock: RecipeClock, listener: CheckListener) {
@@ -32,7 +36,9 @@ export class Checks {
     this.#listener = listener;
     // Registering counts as the first heartbeat.
     this.#verdicts = checks.map((check) => ('ttlMs' in check ? 'passing' : 'critical'));
+    this.#reasons = checks.map(() => 'a check has no result yet');
     this.#verdict = worst(this.#verdicts);
+    this.#reported = this.reason;
     this.#hasPassed = this.#verdict !== 'critical';
     for (const [at, check] of checks.entries()) {
       if ('ttlMs' in check) this.#signs.push({ at, check, timer: undefined });
@@ -43,6 +49,11 @@ export class Checks {
 
   get verdict(): Verdict {
     return this.#verdict;
+  }
+
+  /** The last reported failure of the worst check. */
+  get reason(): string | undefined {
+    return this.#verdict === 'passing' ? undefined : this.#reasons[this.#verdicts.indexOf(this.#verdict)];
   }
 
   /** Whether the combined verdict has ever been `passing` or `warning`. */
@@ -57,7 +68,7 @@ export class Checks {
       this.#clock.clearInterval(sign.timer);
       sign.timer = this.#clock.setInterval(() => {
         this.#clock.clearInterval(sign.timer);
-        this.#listener.failed('ttl', 'critical', `setStatus('passing') was not called within ${sign.check.ttlMs} ms`);
+        this.#fail(sign.at, 'ttl', 'critical', `setStatus('passing') was not called within ${sign.check.ttlMs} ms`);
         this.#set(sign.at, 'critical');
       }, sign.check.ttlMs);
       (sign.timer as { unref?: () => void } | undefined)?.unref?.();
@@ -84,19 +95,26 @@ export class Checks {
       if (health.verdict === 'passing') reasons.clear();
       else if (answer.verdict === health.verdict && (isNew || isNewReason)) {
         if (check.how.type !== 'fn' && reasons.size < reasonsMax) reasons.add(answer.why);
-        this.#listener.failed(check.how.type, answer.verdict, answer.why);
+        this.#fail(at, check.how.type, answer.verdict, answer.why);
       }
       this.#set(at, health.verdict);
       await sleep(check.intervalMs, this.#clock, signal);
     }
   }
 
+  #fail(at: number, check: string, verdict: Verdict, why: unknown): void {
+    const text = why instanceof Error ? why.message : why;
+    this.#reasons[at] = `${check} check: ${typeof text === 'string' ? text : 'it failed'}`.slice(0, reasonLength);
+    this.#listener.failed(check, verdict, why);
+  }
+
   #set(at: number, verdict: Verdict): void {
     this.#verdicts[at] = verdict;
-    const all = worst(this.#verdicts);
-    if (all === this.#verdict) return;
-    this.#verdict = all;
-    this.#hasPassed ||= all !== 'critical';
+    const before = this.#verdict;
+    this.#verdict = worst(this.#verdicts);
+    if (this.#verdict === before && this.reason === this.#reported) return;
+    this.#reported = this.reason;
+    this.#hasPassed ||= this.#verdict !== 'critical';
     this.#listener.changed();
   }
 }
