@@ -42,6 +42,9 @@ export interface RosterMember {
   readonly started: boolean;
   /** Empty if the member has no gateway. For a member that does not respond, its last known URLs. */
   readonly clientUrls: readonly string[];
+  /** Its release, and the size of its keys and values. Unknown unless it answered the poll and runs 0.4.0 or later. */
+  readonly version?: string | undefined;
+  readonly liveBytes?: number | undefined;
 }
 
 /** The members and the Raft state, as the responding member sees them. */

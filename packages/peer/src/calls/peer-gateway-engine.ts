@@ -3,7 +3,7 @@ import type { CallControl, EngineStream, RangeRequest, RawBatch, RawLease } from
 import { onlyKey, type WriteRequest, type WriteResult } from '@coterie/kv/commands';
 import type { ProgressWatch } from '@coterie/mvcc';
 import type { GatewayEngine, Position, Positioned, ProgressRequest, Roster } from '../api/gateway-engine.js';
-import type { ClientUrls } from '../network/client-urls.js';
+import type { ClientUrls, SelfReport } from '../network/client-urls.js';
 import type { Replica } from '../replica/replica.js';
 import { deferredStream } from './deferred-stream.js';
 import type { PeerEngine } from './peer-engine.js';
@@ -84,11 +84,13 @@ export class PeerGatewayEngine implements GatewayEngine {
     const { clientUrls, view } = this.#engine.network;
     const answerOf = request.poll ? await this.#pollClientUrls() : undefined;
     const { conf, leader, commit, id: self } = node.status();
+    const reportOf = (id: number): SelfReport | undefined => (id === self ? clientUrls.self : answerOf?.(id));
     const members = view.directory.members.map((member) => ({
       ...{ id: member.id, name: member.name, url: view.directory.urlOf(member) },
       voter: conf.voters.includes(member.id) || conf.votersOutgoing.includes(member.id),
       started: member.incarnation !== '',
-      clientUrls: member.id === self ? clientUrls.own : (answerOf?.(member.id) ?? clientUrls.lastOf(member)),
+      clientUrls: reportOf(member.id)?.urls ?? clientUrls.lastOf(member),
+      ...{ version: reportOf(member.id)?.version, liveBytes: reportOf(member.id)?.liveBytes },
     }));
     const { liveBytes } = machine;
     const result = { members, leader, commitIndex: commit, appliedIndex: node.appliedIndex, liveBytes };

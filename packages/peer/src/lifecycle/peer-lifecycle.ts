@@ -73,6 +73,7 @@ export class PeerLifecycle {
       read: () => this.#identity.value?.clientUrls ?? [],
       write: (clientUrls) => this.#identity.note({ clientUrls }),
     };
+    transport.clientUrls.liveBytes = () => this.#stage.replica?.machine.liveBytes;
     directory.onLinks = () => {
       view.problems.sync();
       transport.syncLinks();

@@ -2,6 +2,7 @@ import type { NodeId } from '@coterie/raft';
 import type { UrlsByName } from '../data-dir/identity.js';
 import type { LinkDirectory } from './link-directory.js';
 import type { Member } from './member-record.js';
+import { coterieVersion } from './version.js';
 
 /** The first byte of this channel's messages. Releases that do not know it ignore them. */
 export const clientUrlsKind = 4;
@@ -9,8 +10,14 @@ export const clientUrlsKind = 4;
 /** Larger messages are dropped unread. */
 const messageBytesMax = 64 * 1024;
 
-interface Report {
+/** What a member reports about itself. Release 0.3.0 sends only `urls`. */
+export interface SelfReport {
   readonly urls: readonly string[];
+  readonly version?: string | undefined;
+  readonly liveBytes?: number | undefined;
+}
+
+interface Report extends SelfReport {
   readonly ask: boolean;
   /** The sender's stored URLs of other members. Release 0.3.0 does not send them. */
   readonly known: UrlsByName;
@@ -26,15 +33,21 @@ export class ClientUrls {
   store: { read(): UrlsByName; write(urls: UrlsByName): void } = { read: () => [], write: () => undefined };
   /** This member's URLs. */
   own: readonly string[] = [];
+  /** The size of this member's keys and values. The owner of the replica replaces this. */
+  liveBytes: () => number | undefined = () => undefined;
   readonly #directory: LinkDirectory;
   readonly #send: (link: NodeId, bytes: Uint8Array) => void;
   /** `seenAt` is the value of `#received` after the link's last message. */
-  readonly #byLink = new Map<NodeId, { readonly urls: readonly string[]; readonly seenAt: number }>();
+  readonly #byLink = new Map<NodeId, SelfReport & { readonly seenAt: number }>();
   #received = 0;
 
   constructor(directory: LinkDirectory, send: (link: NodeId, bytes: Uint8Array) => void) {
     this.#directory = directory;
     this.#send = send;
+  }
+
+  get self(): SelfReport {
+    return { urls: this.own, version: coterieVersion, liveBytes: this.liveBytes() };
   }
 
   /** The last URLs that a member is known to have served. */
@@ -47,21 +60,21 @@ export class ClientUrls {
    *
    * @returns a function that returns a member's answer, once it has arrived
    */
-  poll(): (member: NodeId) => readonly string[] | undefined {
+  poll(): (member: NodeId) => SelfReport | undefined {
     const links = this.#directory.others.map(({ id }) => id);
     for (const link of this.#byLink.keys()) if (!links.includes(link)) this.#byLink.delete(link);
     const askedAt = this.#received;
     for (const link of links) this.#report(link, true);
     return (member) => {
       const last = this.#byLink.get(this.#directory.linkOfMember(member) ?? 0);
-      return last !== undefined && last.seenAt > askedAt ? last.urls : undefined;
+      return last !== undefined && last.seenAt > askedAt ? last : undefined;
     };
   }
 
   receive(link: NodeId, bytes: Uint8Array): void {
     const message = bytes.length > messageBytesMax ? undefined : decode(bytes);
     if (message === undefined) return;
-    this.#byLink.set(link, { urls: message.urls, seenAt: ++this.#received });
+    this.#byLink.set(link, { ...message, seenAt: ++this.#received });
     if (message.ask) this.#report(link, false);
     this.#remember(this.#directory.nameOfLink(link), message);
   }
@@ -81,7 +94,7 @@ export class ClientUrls {
 
   #report(link: NodeId, ask: boolean): void {
     const encode = (known: UrlsByName): Uint8Array =>
-      Buffer.from(String.fromCharCode(clientUrlsKind) + JSON.stringify({ urls: this.own, ask, known }));
+      Buffer.from(String.fromCharCode(clientUrlsKind) + JSON.stringify({ ...this.self, ask, known }));
     const whole = encode(this.store.read());
     this.#send(link, whole.length > messageBytesMax ? encode([]) : whole);
   }
@@ -97,9 +110,16 @@ function isEntry(value: unknown): value is UrlsByName[number] {
 
 function decode(bytes: Uint8Array): Report | undefined {
   try {
-    const { urls, ask, known } = JSON.parse(Buffer.from(bytes).toString('utf8', 1)) as Record<string, unknown>;
+    const { urls, ask, known, version, liveBytes } = JSON.parse(Buffer.from(bytes).toString('utf8', 1)) as Record<
+      string,
+      unknown
+    >;
     if (!isUrls(urls)) return undefined;
-    return { urls, ask: ask === true, known: Array.isArray(known) ? known.filter(isEntry) : [] };
+    return {
+      ...{ urls, ask: ask === true, known: Array.isArray(known) ? known.filter(isEntry) : [] },
+      version: typeof version === 'string' ? version : undefined,
+      liveBytes: typeof liveBytes === 'number' ? liveBytes : undefined,
+    };
   } catch {
     return undefined;
   }
