@@ -1,7 +1,7 @@
 // Bundles the console's browser code into a module of strings. The page then needs no files at run time, so it also
 // works from an application's own bundle.
 import fs from 'node:fs';
-import { createRequire } from 'node:module';
+import { createRequire, isBuiltin } from 'node:module';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { rolldown } from 'rolldown';
@@ -16,6 +16,36 @@ const readText = (...parts) => fs.readFileSync(path.join(...parts), 'utf8');
 /** @param {string} name */
 const libraryFolder = (name) =>
   path.dirname(createRequire(path.join(folder, 'package.json')).resolve(`${name}/package.json`));
+
+/** The recipes' reader and writer of configuration files, for the browser. They use none of their Node imports. */
+async function formatsFile() {
+  const recipes = path.join(folder, '..', 'recipes');
+  const bundle = await rolldown({
+    input: path.join(recipes, 'build', 'config', 'formats', 'config-file.js'),
+    platform: 'browser',
+    resolve: { conditionNames: ['@coterie/modules', 'browser', 'import', 'default'] },
+    treeshake: { moduleSideEffects: false },
+    shimMissingExports: true,
+    onLog: (level, log, handle) => (log.code === 'SHIMMED_EXPORT' ? undefined : handle(level, log)),
+    plugins: [
+      {
+        name: 'without-node',
+        resolveId: (id) => (isBuiltin(id) ? '\0empty' : null),
+        load: (id) => (id === '\0empty' ? 'export {}' : null),
+      },
+    ],
+  });
+  const { output } = await bundle.generate({ format: 'esm', minify: true, codeSplitting: false });
+  await bundle.close();
+  const searched = createRequire(path.join(recipes, 'package.json')).resolve.paths('yaml') ?? [];
+  const licenses = ['yaml', 'dotenv', 'properties-file'].map((name) => {
+    const modules = searched.find((each) => fs.existsSync(path.join(each, name))) ?? '';
+    return `/*! ${name}\n${readText(modules, name, 'LICENSE')}*/\n`;
+  });
+  // This package has no license file.
+  licenses.push('/*! @humanwhocodes/momoa, by Nicholas C. Zakas: https://www.apache.org/licenses/LICENSE-2.0 */\n');
+  return licenses.join('') + output[0].code;
+}
 
 /** The files of the page, by name. @returns {Promise<Record<string, string>>} */
 async function pageFiles() {
@@ -33,6 +63,7 @@ async function pageFiles() {
     'index.html': readText(ui, 'index.html'),
     'console.svg': readText(ui, 'console.svg'),
     'console.js': licenses.join('') + output[0].code,
+    'console-formats.js': await formatsFile(),
     'console.css': [readText(libraryFolder('uplot'), 'dist', 'uPlot.min.css'), ...styles].join('\n'),
   };
 }

@@ -14,6 +14,8 @@ export const limits = Object.freeze({
   valueBytes: 2 * 1024 * 1024,
   /** Bytes of values that one request reads for previews and history. */
   previewReadBytes: 4 * 1024 * 1024,
+  /** The time for which one page of locks reads leases. */
+  leasesMs: 1_000,
   historyVersions: 20,
   /** Changes in one response of the live watch. */
   watchChanges: 100,

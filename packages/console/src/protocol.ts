@@ -45,6 +45,17 @@ export interface Member {
   readonly joining: boolean;
   readonly lag?: number | undefined;
   readonly zone?: string | undefined;
+  /** Unknown for a member that does not answer, or runs a release before 0.4.0. */
+  readonly version?: string | undefined;
+  /** The size of its keys and values. Only for a user who may read all keys. */
+  readonly liveBytes?: number | undefined;
+}
+
+export interface Quota {
+  readonly prefix: string;
+  readonly bytes: number;
+  readonly used: number;
+  readonly counting: boolean;
 }
 
 export interface Problem {
@@ -82,6 +93,7 @@ export interface Sample {
 export interface Cluster extends Status {
   readonly now: number;
   readonly members: readonly Member[];
+  readonly quotas: readonly Quota[];
   readonly problems: readonly Problem[];
   readonly leaders: readonly LeaderChange[];
   readonly samples: readonly Sample[];
@@ -124,6 +136,10 @@ export interface QueuePlace {
   readonly token: number;
   /** The mode, the number of permits or the published value. */
   readonly detail?: string | undefined;
+  /** The time since it was requested. Unknown if its process runs a release before 0.4.0. */
+  readonly ageMs?: number | undefined;
+  /** Only for holders. */
+  readonly lease?: KeyDetail['lease'];
 }
 
 /** A lock or an election. The lists have only their first entries. */
@@ -160,6 +176,9 @@ export interface ServiceInstance {
   readonly id: string;
   readonly url: string;
   readonly status: string;
+  readonly reason: string;
+  /** Whether an operator has put it into maintenance. Absent if its process does not support that. */
+  readonly held?: boolean | undefined;
   readonly weight: number;
   readonly zone?: string | undefined;
   readonly version?: string | undefined;
@@ -262,18 +281,23 @@ type OfGray = Commented & { readonly name: string; readonly version: number };
 /** `saved.at` and `expect` make sure that what is published is what was reviewed. */
 export type DraftInput = InNamespace & {
   readonly edits: readonly Edit[];
+  /** The items of an imported file, as a JSON object. Without `merge`, all other items but secrets are deleted. */
+  readonly file?: { readonly json: string; readonly merge: boolean } | undefined;
   readonly saved?: Pick<SavedDraft, 'name' | 'at'> | undefined;
 };
+type OfInstance = Scoped & { readonly service: string; readonly name: string };
+/** `hide` leaves out the keys of recipes and configuration, unless the prefix selects them. */
+type Browsing = { readonly prefix: KeyText; readonly hide?: boolean };
 type Reviewed = DraftInput & Commented & { readonly expect: number };
 
 /** The calls that change nothing, each as `[input, result]`. */
 export interface Reads {
   status: [object, Status];
   cluster: [object, Cluster];
-  keys: [Paged & { readonly prefix: KeyText }, Page<KeyRow> & { readonly readable: boolean }];
+  keys: [Paged & Browsing, Page<KeyRow> & { readonly readable: boolean; readonly hidden: boolean }];
   key: [{ readonly key: KeyText }, { readonly entry?: KeyDetail | undefined; readonly writable: boolean }];
   changes: [
-    { readonly prefix: KeyText; readonly after?: number | undefined },
+    Browsing & { readonly after?: number | undefined },
     { readonly changes: readonly Change[]; readonly revision: number; readonly skipped: boolean },
   ];
   locks: [Listing, Page<Queue>];
@@ -281,10 +305,17 @@ export interface Reads {
   jobs: [Listing, Page<Job>];
   job: [Scoped & { readonly name: string }, Pick<Job, 'runs'>];
   services: [Listing, Page<{ readonly name: string; readonly health: Tally }>];
-  instances: [Scoped & Paged & { readonly service: string; readonly status: string }, Page<ServiceInstance>];
+  instances: [
+    Scoped & Paged & { readonly service: string; readonly status: string },
+    Page<ServiceInstance> & { readonly writable: boolean },
+  ];
   namespaces: [Listing, Page<Namespace & { readonly name: string }>];
   namespace: [InNamespace, Namespace];
   items: [InNamespace & Listing, Page<Item>];
+  export: [
+    InNamespace,
+    { readonly version: number; readonly items: Record<string, unknown>; readonly secrets: readonly string[] },
+  ];
   releases: [InNamespace & Paged, Page<ReleaseSummary>];
   diff: [InNamespace & { readonly before: number; readonly after: number }, readonly ItemChange[]];
   preview: [
@@ -305,6 +336,9 @@ export interface Actions {
   put: { readonly key: KeyText; readonly text: string; readonly hex: boolean; readonly ifRevision: number };
   delete: { readonly key: KeyText; readonly ifRevision: number };
   release: Scoped & { readonly name: string; readonly token: number };
+  maintenance: OfInstance;
+  resume: OfInstance;
+  deregister: OfInstance;
   publish: Reviewed;
   'save-draft': DraftInput & { readonly name: string };
   'discard-draft': InNamespace & { readonly name: string };

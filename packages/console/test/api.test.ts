@@ -1,10 +1,14 @@
+import fs from 'node:fs';
 import { openPeer, type Peer } from '@coterie/peer';
-import { createConfig } from '@coterie/recipes';
+import { createConfig, createLocks, createRegistry } from '@coterie/recipes';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { valueOf } from '../src/api/bytes-as-text.js';
 import { latencyOf } from '../src/api/recorder.js';
 import { visit, type Visitor } from './served-console.js';
 
+const manifest = JSON.parse(fs.readFileSync(new URL('../package.json', import.meta.url), 'utf8')) as {
+  version: string;
+};
 let peer: Peer;
 let page: Visitor;
 beforeEach(async () => {
@@ -77,6 +81,72 @@ describe('keys', () => {
   });
 });
 
+it('hides the keys of recipes unless the prefix selects them', async () => {
+  const keys = ['a', '~config/n', '~other/x', '~recipes/x', 'team/~recipes/x'];
+  await peer.txn({ success: keys.map((key) => peer.op.put(key, '')) });
+  const shown = async (prefix: string) => (await page.read('keys', { prefix, hide: true })).items.map(({ key }) => key);
+  expect(await Promise.all(['', 'team/', '~recipes/'].map(shown))).toEqual([
+    ['a', 'team/', '~other/'],
+    [],
+    ['~recipes/x'],
+  ]);
+  expect((await page.read('changes', { after: 0, hide: true })).changes.map(({ key }) => key)).toEqual([
+    'a',
+    '~other/x',
+  ]);
+});
+
+it("shows a member's version, and its data size and quotas to those who may read them", async () => {
+  await peer.put('a/k', 'v');
+  await Promise.all([peer.quotas.set({ prefix: 'a/', bytes: 1_000 }), peer.quotas.set({ prefix: 'b/', bytes: 1_000 })]);
+  expect((await page.read('cluster')).members).toMatchObject([{ version: manifest.version, liveBytes: 68 }]);
+  const limited = await visit(peer, { authenticate: () => ({ name: 'ann', roles: { 'a/': 'read' } }) });
+  const { members, quotas } = await limited.read('cluster');
+  expect([members[0]?.liveBytes, quotas]).toMatchObject([undefined, [{ prefix: 'a/', bytes: 1_000 }]]);
+});
+
+it("shows a lock's age and TTL, and no age for the ticket of an older release", async () => {
+  await createLocks(peer, { ttlMs: 60_000 }).mutex('new').acquire();
+  await peer.put('~recipes/mutex/old/1.1', '{"member":"b"}', { ttlMs: 30_000 });
+  const [current, older] = (await page.read('locks')).items.map(({ holders }) => holders[0]);
+  expect([current?.lease?.ttlMs, older?.lease?.ttlMs, older?.ageMs]).toEqual([60_000, 30_000, undefined]);
+  expect(current?.ageMs).toBeLessThan(60_000);
+});
+
+describe('services', () => {
+  const instance = { name: 'pay', id: 'a/1', address: '127.0.0.1', port: 80 };
+  const target = { service: 'pay', name: 'a/1' };
+  const shown = () => expect.poll(async () => (await page.read('instances', target)).items, { timeout: 20_000 });
+
+  it('show why an instance is critical', async () => {
+    const fn = () => Promise.reject(new Error('the database is down'));
+    await createRegistry(peer).register({ ...instance, checks: [{ type: 'fn', fn }] });
+    await shown().toMatchObject([{ status: 'critical', reason: 'fn check: the database is down' }]);
+  });
+
+  it('keep an instance in maintenance through its heartbeats, and deregister it for good', async () => {
+    const registration = await createRegistry(peer).register(instance);
+    await page.act('maintenance', target);
+    await expect.poll(() => registration.status, { timeout: 20_000 }).toBe('maintenance');
+    await registration.setStatus('passing');
+    await shown().toMatchObject([{ status: 'maintenance', held: true, reason: 'set by anonymous' }]);
+    await page.act('resume', target);
+    await shown().toMatchObject([{ status: 'passing', held: false, reason: '' }]);
+    await page.act('deregister', target);
+    await shown().toEqual([]);
+    await expect(registration.setStatus('passing')).rejects.toMatchObject({ code: 'ERR_CLOSED' });
+  });
+
+  it('can only delete the instance of an older release, and need write access', async () => {
+    await peer.put('~recipes/service/pay/a%2F1', '{"id":"a/1","status":"critical"}');
+    await expect(page.act('maintenance', target)).rejects.toThrow(/409.*older release/);
+    const viewer = await visit(peer, { authenticate: () => ({ name: 'ann', roles: { '': 'read' } }) });
+    await expect(viewer.act('deregister', target)).rejects.toThrow('403');
+    await page.act('deregister', target);
+    await shown().toEqual([]);
+  });
+});
+
 it('lists recipes whose records were damaged by hand', async () => {
   await peer.put('~recipes/service/s/1', '{"id":{},"address":7}');
   await peer.put('~recipes/service/s/2', 'not JSON');
@@ -96,7 +166,7 @@ describe('configuration', () => {
     const editor = await visit(peer, { open: true, config: { cipher } });
     const draft = { ...place, edits: [{ key: 'token', secret: 'hunter2' }] };
     const replies = [await editor.call('preview', draft), await editor.call('publish', draft)];
-    for (const name of ['namespace', 'items', 'releases', 'diff', 'audit'])
+    for (const name of ['namespace', 'items', 'export', 'releases', 'diff', 'audit'])
       replies.push(await editor.call(name, { ...place, before: 0, after: 1 }));
     expect(replies.filter(({ status, body }) => status !== 200 || body.includes('hunter2'))).toEqual([]);
     expect((await createConfig(peer, { cipher }).namespace('pay').current())?.items['token']).toBe('hunter2');
@@ -115,6 +185,20 @@ describe('configuration', () => {
     );
     await bob.act('publish', { ...place, edits: [], saved: { name, at } });
     await expect(page.act('publish', draft)).rejects.toThrow(/409.*is at release 1/);
+  });
+
+  it('previews a file as the command line imports it', async () => {
+    const cipher = { keyId: 'k', keys: { k: Buffer.alloc(32, 1) } };
+    const draft = await createConfig(peer, { cipher }).namespace('pay').draft();
+    await draft.set('a', 1).set('b', 2).setSecret('token', 'x').publish({ author: 'ann' });
+    const preview = (json: string, merge: boolean) =>
+      page.read('preview', { ...place, edits: [], file: { json, merge } });
+    expect(await preview('{"a":"1"}', false)).toMatchObject({
+      changes: [{ key: 'a' }, { key: 'b', type: 'deleted' }],
+      warnings: ["'a' changes from number to string"],
+    });
+    expect((await preview('{"c":1}', true)).changes).toMatchObject([{ key: 'c', type: 'added' }]);
+    await expect(preview('{"token":"y"}', true)).rejects.toThrow('is a secret');
   });
 
   it('refuses a number that JSON would round', async () => {

@@ -147,7 +147,8 @@ describe.skipIf(lacks({ chromium: chromiumPath !== undefined }))(
       await ofLeader.signIn('viewer', secrets.viewer);
       await ofLeader.sees('3 of 3');
       await kill('c');
-      await tab.row('zone-c', 'unreachable').waitFor();
+      await tab.row('zone-c', 'unreachable', 'unknown').waitFor();
+      await tab.row('zone-b', /\d+\.\d+\.\d+.*\d KiB/).waitFor();
       await tab.sees(/^[ab] leads in term/);
       await tab.sees('c led in term');
       await tab.sees("start 'c'", tab.card('Problems'));
@@ -173,7 +174,7 @@ describe.skipIf(lacks({ chromium: chromiumPath !== undefined }))(
       await using second = await createRegistry(client).register({ ...instance, id: 'second' });
 
       const tab = await signedIn('admin', 'coordination');
-      await tab.row(html, /token.*token/).waitFor();
+      await tab.row(html, /token.*requested .* ago, TTL 60 s.*token/).waitFor();
       await tab.checkAccessibility();
       await tab.button(`Release: orders/${html}, token ${held.token}`).click();
       await tab.confirm('Release');
@@ -198,7 +199,23 @@ describe.skipIf(lacks({ chromium: chromiumPath !== undefined }))(
       await tab.row('first', 'passing').waitFor();
       await tab.page.getByRole('combobox', { name: 'Health' }).selectOption('maintenance');
       await expect.poll(() => tab.row().allInnerTexts(), patiently).toEqual([expect.stringContaining('second')]);
+      await tab.page.getByRole('combobox', { name: 'Health' }).selectOption('');
+      const checks = [{ type: 'fn', fn: () => Promise.reject(new Error(html)) }] as const;
+      const third = await createRegistry(client).register({ ...instance, id: 'third', checks });
+      await tab.row('third', 'critical', html).waitFor();
       await tab.checkAccessibility();
+      await tab.button('Start maintenance: third').click();
+      await tab.confirm('Start maintenance');
+      await tab.row('third', 'set by admin').waitFor();
+      await expect.poll(() => third.status, patiently).toBe('maintenance');
+      await tab.button('Deregister: third').click();
+      await tab.confirm('Deregister');
+      await tab.row('third').waitFor({ state: 'detached' });
+      await tab.follow('Keys');
+      await tab.row('logo').waitFor();
+      expect(await tab.row('~recipes/').count()).toBe(0);
+      await tab.page.getByLabel('Show recipe').check();
+      await tab.row('~recipes/').waitFor();
     });
 
     test('publishes, rolls out and rolls back configuration', async () => {
@@ -283,11 +300,51 @@ describe.skipIf(lacks({ chromium: chromiumPath !== undefined }))(
       await tab.checkAccessibility();
     });
 
+    test('imports files as people save them, and exports one', async () => {
+      const namespace = createConfig(client).namespace('files');
+      const tab = await signedIn('admin', 'config?namespace=files');
+      const upload = async (name: string, buffer: Buffer, others: string): Promise<void> => {
+        await tab.button('Import').click();
+        await tab.page.locator('[name=file]').setInputFiles({ name, buffer, mimeType: 'text/plain' });
+        await tab.page.locator('[name=others]').selectOption(others);
+        await tab.submit('Add to draft');
+      };
+      await upload('a.json', Buffer.from('{\n"a": 1,\n"a": 2}'), 'keep');
+      await tab.sees('duplicate key "a", first defined on line 2');
+      await tab.checkAccessibility();
+      await tab.confirm('Cancel');
+      for (const [name, buffer, others, items] of [
+        ['a.json', Buffer.from('\ufeff{"old": 1}\r\n'), 'delete', { old: 1 }],
+        ['A.YML', Buffer.from('\ufeffa: [1, ü]\r\n', 'utf16le'), 'delete', { a: [1, 'ü'] }],
+        ['.env.local', Buffer.from('\ufeffB="x y"\r\n'), 'keep', { a: [1, 'ü'], B: 'x y' }],
+        ['a.properties', Buffer.from('c=é\r\n', 'latin1'), 'delete', { c: 'é' }],
+      ] as const) {
+        await upload(name, buffer, others);
+        if (name === 'a.properties') {
+          await tab.sees('read as ISO 8859-1');
+          await tab.confirm('Close');
+        }
+        await tab.button('Review and publish').click();
+        await tab.confirm('Publish');
+        expect((await namespace.current())?.items).toEqual(items);
+      }
+      await tab.button('Export').click();
+      const [download] = await Promise.all([tab.page.waitForEvent('download'), tab.confirm('Download')]);
+      expect(download.suggestedFilename()).toBe('files-v4.yaml');
+      expect(fs.readFileSync(await download.path(), 'utf8')).toBe('c: "é"\n');
+    });
+
     test('offers no action to a read-only user', async () => {
       await createLocks(client).mutex('held').acquire();
       const tab = await signedIn('viewer', 'cluster');
       const views = {
-        ...{ cluster: 'zone-a', 'keys?key=logo': 'ff 00 01', coordination: 'held', config: 'pay/prod' },
+        ...{
+          cluster: 'zone-a',
+          'keys?key=logo': 'ff 00 01',
+          coordination: 'held',
+          'services?service=pay': 'first',
+          config: 'pay/prod',
+        },
         ...{ 'config?namespace=pay/prod': 'timeoutMs', 'config?namespace=pay/prod&tab=releases': 'restores v2' },
       };
       for (const [route, text] of Object.entries(views)) {
@@ -295,7 +352,7 @@ describe.skipIf(lacks({ chromium: chromiumPath !== undefined }))(
         await tab.page.locator('.card').getByText(text, { exact: true }).waitFor();
         const labels = await tab.page.locator('main button').allInnerTexts();
         expect(
-          labels.filter((label) => !['Go', 'Changes'].includes(label)),
+          labels.filter((label) => !['Go', 'Changes', 'Export'].includes(label)),
           route,
         ).toEqual([]);
       }

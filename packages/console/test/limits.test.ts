@@ -3,7 +3,9 @@ import { request, type ClientRequest, type IncomingMessage } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { createConsole } from '@coterie/console';
 import { openPeer, type Peer } from '@coterie/peer';
+import { configKeysOf } from '@coterie/recipes/layout';
 import { afterEach, beforeEach, expect, it, onTestFinished } from 'vitest';
+import type { Reads } from '../src/protocol.js';
 import { listen, Visitor } from './served-console.js';
 
 let peer: Peer;
@@ -93,6 +95,18 @@ it('stops counting large records at the limit of bytes, and shows deeply nested 
   for (let at = 0; at < 8; at++) await peer.put(`~recipes/service/large/${at}`, record);
   await peer.put('~recipes/service/nested/1', `{"status":${'['.repeat(100_000)}${']'.repeat(100_000)}}`);
   expect((await page.read('services')).items.map(({ health }) => health.partial)).toEqual([true, false]);
+});
+
+it('pages through large audit entries without losing one', async () => {
+  for (let sequence = 1; sequence <= 8; sequence++)
+    await peer.put(configKeysOf('n').audits + String(sequence), JSON.stringify({ sequence, comment: 'x'.repeat(1e5) }));
+  const sequences: number[] = [];
+  for (let from: string | undefined = ''; from !== undefined;) {
+    const { items, next }: Reads['audit'][1] = await page.read('audit', { namespace: 'n', from });
+    sequences.push(...items.map(({ sequence }) => sequence));
+    from = next;
+  }
+  expect(sequences).toEqual([8, 7, 6, 5, 4, 3, 2, 1]);
 });
 
 it("shows a lease's TTL only to a user who may read all its keys", async () => {

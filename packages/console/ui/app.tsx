@@ -11,12 +11,14 @@ import { setEditor } from './views/config/items.js';
 import { ConfigView } from './views/config/namespaces.js';
 import { CoordinationView } from './views/coordination.js';
 import { KeysView } from './views/keys.js';
+import { ServicesView } from './views/services.js';
 import { SignIn } from './views/sign-in.js';
 
 const views = [
   { name: 'cluster', title: 'Cluster', View: ClusterView },
   { name: 'keys', title: 'Keys', View: KeysView },
   { name: 'coordination', title: 'Coordination', View: CoordinationView },
+  { name: 'services', title: 'Services', View: ServicesView },
   { name: 'config', title: 'Configuration', View: ConfigView },
 ] as const;
 
@@ -54,7 +56,9 @@ export function App(): VNode {
 function Shell({ user, signsOut }: { user: SessionUser; signsOut: boolean }): VNode {
   const route = useRoute();
   const status = useRead('status', {}, { everyMs: 500, timeoutMs: 3_000, paced: false });
-  const current = views.find(({ name }) => name === route.view) ?? views[0];
+  // Services were a tab of Coordination, and bookmarks keep working.
+  const view = route.param('tab') === 'services' ? 'services' : route.view;
+  const current = views.find(({ name }) => name === view) ?? views[0];
   const cluster = status.data?.clusterId ?? '';
   useEffect(
     () => void (document.title = [current.title, cluster, 'Coterie'].filter(Boolean).join(' · ')),

@@ -3,8 +3,12 @@ import type { GrayRule } from '../src/protocol.js';
 export const count = (n: number): string => n.toLocaleString('en');
 export const plural = (n: number, noun: string): string => `${count(n)} ${noun}${n === 1 ? '' : 's'}`;
 
-export const size = (bytes: number): string =>
-  bytes < 1024 ? plural(bytes, 'byte') : `${count(Math.round(bytes / 102.4) / 10)} KiB`;
+export function size(bytes: number): string {
+  const power = Math.min(3, Math.floor(Math.log2(bytes || 1) / 10));
+  return power === 0
+    ? plural(bytes, 'byte')
+    : `${count(Math.round((10 * bytes) / 1024 ** power) / 10)} ${'KMG'.charAt(power - 1)}iB`;
+}
 
 export function duration(ms: number): string {
   const units = [

@@ -22,11 +22,25 @@ import { coordinationActions, coordinationReads } from './coordination.js';
 import { keyActions, keyReads } from './keys.js';
 import { fieldText } from './listing.js';
 import { Recorder } from './recorder.js';
+import { serviceActions, serviceReads } from './services.js';
 
 type Route = (input: never, call: Call) => Promise<unknown>;
 
-const allReads: ReadRoutes = { ...clusterReads, ...keyReads, ...coordinationReads, ...configReads, ...draftReads };
-const allActions: ActionRoutes = { ...clusterActions, ...keyActions, ...coordinationActions, ...configActions };
+const allReads: ReadRoutes = {
+  ...clusterReads,
+  ...keyReads,
+  ...coordinationReads,
+  ...serviceReads,
+  ...configReads,
+  ...draftReads,
+};
+const allActions: ActionRoutes = {
+  ...clusterActions,
+  ...keyActions,
+  ...coordinationActions,
+  ...serviceActions,
+  ...configActions,
+};
 const reads = new Map<string, Route>(Object.entries(allReads));
 const actions = new Map<string, Route>(Object.entries(allActions));
 /** The fields that name what an action has changed. */

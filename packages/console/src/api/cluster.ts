@@ -22,12 +22,16 @@ export const clusterReads: Pick<ReadRoutes, 'status' | 'cluster'> = {
   async cluster(_, call) {
     const { peer, recorder, user } = call;
     const asking = peer.members.list({ timeoutMs: leaderReportMs }).catch(() => undefined);
-    const [listed] = await Promise.all([asking, recorder.sample()]);
+    const [listed, roster] = await Promise.all([asking, recorder.roster(call.engine), recorder.sample()]);
     const status = peer.status();
-    const members = (listed ?? status.members).map(memberOf);
-    const problems = problemsOf(status, members, (prefix) => user.rights?.sees(prefix) !== false);
+    const sees = (prefix: string): boolean => user.rights?.sees(prefix) !== false;
+    const members = (listed ?? status.members).map((member): Member => {
+      const { version, liveBytes } = roster.find(({ name }) => name === member.name) ?? {};
+      return { ...memberOf(member), version, liveBytes: sees('') ? liveBytes : undefined };
+    });
+    const [problems, quotas] = [problemsOf(status, members, sees), status.quotas.filter(({ prefix }) => sees(prefix))];
     const { leaders, samples } = recorder;
-    return { ...statusOf(call), now: wallNow(), members, problems, leaders, samples };
+    return { ...statusOf(call), now: wallNow(), members, quotas, problems, leaders, samples };
   },
 };
 

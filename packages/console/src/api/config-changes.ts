@@ -1,4 +1,5 @@
 import { invalid } from '@coterie/errors';
+import { isPlainObject } from '@coterie/kv';
 import { createConfig, type ConfigNamespace, type Draft, type Gray, type GrayRule } from '@coterie/recipes';
 import { exactNumber } from '@coterie/recipes/layout';
 import { HttpError } from '../http/http-error.js';
@@ -34,6 +35,8 @@ const authorship = (input: Input<{ comment: string }>, { user }: Call) => ({
   comment: input.text('comment'),
 });
 
+const typeOf = (value: unknown): string => (value === null ? 'null' : Array.isArray(value) ? 'array' : typeof value);
+
 export const draftReads: Pick<ReadRoutes, 'preview'> = {
   async preview(input, call) {
     const namespace = handleOf(input, call);
@@ -45,7 +48,11 @@ export const draftReads: Pick<ReadRoutes, 'preview'> = {
       warnings.push(
         `the draft and this diff are based on v${baseVersion}; its edits will be applied on top of v${expect}`,
       );
-    return { expect, changes: draft.diff().map(changeOf), warnings };
+    const changes = draft.diff();
+    const retyped = changes.filter(({ type, from, to }) => type === 'changed' && typeOf(from) !== typeOf(to));
+    for (const { key, from, to } of input.has('file') ? retyped.slice(0, limits.pageRows) : [])
+      warnings.push(`'${key}' changes from ${typeOf(from)} to ${typeOf(to)}`);
+    return { expect, changes: changes.map(changeOf), warnings };
   },
 };
 
@@ -98,6 +105,7 @@ async function draftOf(namespace: ConfigNamespace, input: Input<DraftInput>, { u
   const author = user.name;
   const draft = await (input.has('saved') ? openSaved(namespace, input, author) : namespace.draft({ author }));
   const budget = { values: 0, secrets: 0 };
+  if (input.has('file')) applyFile(draft, input.object('file'), budget);
   for (const [at, each] of input.list('edits').entries()) {
     const edit = new Input<Edit>(each);
     const key = edit.text('key');
@@ -110,6 +118,15 @@ async function draftOf(namespace: ConfigNamespace, input: Input<DraftInput>, { u
     if (at % editsPerStep === 0) await user.charge(0);
   }
   return draft;
+}
+
+/** Has the effect of `coterie config import`. The page has parsed the file. */
+function applyFile(draft: Draft, file: Input<NonNullable<DraftInput['file']>>, budget: { values: number }): void {
+  const items = parseJson('the file', file.text('json', limits.bodyBytes), budget);
+  if (!isPlainObject(items)) throw invalid('the file', 'must be a JSON object');
+  const secret = draft.secrets.find((key) => Object.hasOwn(items, key));
+  if (secret !== undefined) throw invalid(`'${secret}'`, 'is a secret, which a file cannot set');
+  draft.replace(file.flag('merge') ? { ...draft.items, ...items } : items);
 }
 
 async function openSaved(namespace: ConfigNamespace, input: Input<DraftInput>, author: string): Promise<Draft> {

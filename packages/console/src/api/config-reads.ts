@@ -11,7 +11,7 @@ import { fieldText, rangeFrom, recordOf, Scanner } from './listing.js';
 import { pageOfNamed } from './named-things.js';
 
 type Located = Input<{ scope: string; namespace: string }>;
-type Names = 'namespaces' | 'namespace' | 'items' | 'releases' | 'diff' | 'rollout' | 'followers' | 'audit';
+type Names = 'namespaces' | 'namespace' | 'items' | 'export' | 'releases' | 'diff' | 'rollout' | 'followers' | 'audit';
 
 /** A handle without a cipher, so that no view can contain a secret. */
 const readerOf = (user: User, scope: string, name: string): ConfigNamespace =>
@@ -45,6 +45,11 @@ export const configReads: Pick<ReadRoutes, Names> = {
     return { items: rows, next: keys[limits.pageRows] };
   },
 
+  async export(input, { user }) {
+    const { version = 0, items = {}, secrets = [] } = (await namespaceOf(input, user).current()) ?? {};
+    return { version, items, secrets };
+  },
+
   async releases(input, { user }) {
     const from = Number(input.text('from')) || Infinity;
     const items: ReleaseSummary[] = [];
@@ -71,14 +76,14 @@ export const configReads: Pick<ReadRoutes, Names> = {
   async audit(input, { user }) {
     const prefix = prefixOf(input, 'audits');
     const from = input.text('from');
-    const range = from === '' ? prefixRange(prefix) : { start: prefix, end: `${prefix}${binaryOf(from)}\0` };
-    const { entries } = await user.read(range, { reverse: true, limit: limits.pageRows + 1 });
-    const records = entries.slice(0, limits.pageRows).flatMap((each) => recordOf<AuditEntry>(each)?.value ?? []);
+    const range = from === '' ? prefixRange(prefix) : { start: prefix, end: prefix + binaryOf(from) };
+    const { entries, more } = await user.read(range, { reverse: true, limit: limits.pageRows });
+    const records = entries.flatMap((each) => recordOf<AuditEntry>(each)?.value ?? []);
     const items = (records as AuditEntry[]).map(({ sequence, at, actor, action, comment, keys, changed, ...rest }) => ({
       ...{ sequence, at, actor, action, comment, changed, keys: Array.isArray(keys) ? keys.slice(0, 5) : [] },
       ...{ from: rest.from, to: rest.to, gray: rest.gray, draft: rest.draft, rules: rest.rules },
     }));
-    return { items, next: entries[limits.pageRows]?.key.slice(prefix.length) };
+    return { items, next: more ? entries.at(-1)?.key.slice(prefix.length) : undefined };
   },
 };
 

@@ -1,45 +1,29 @@
 import type { Entry } from '@coterie/kv';
 import { keyAlone, prefixRange } from '@coterie/kv/commands';
 import { createLocks } from '@coterie/recipes';
-import { alone, areaOf, instancesOf, keyOf, limitOf, permits, placeOfJob } from '@coterie/recipes/layout';
-import { queueStateOf, readersOrWriter, timesOf, urlOf } from '@coterie/recipes/layout';
-import type { InstanceRecord, JobState, RunRecord, Ticket } from '@coterie/recipes/layout';
-import { wallNow } from '@coterie/system';
+import { alone, areaOf, keyOf, limitOf, permits, placeOfJob } from '@coterie/recipes/layout';
+import { queueStateOf, readersOrWriter, timesOf } from '@coterie/recipes/layout';
+import type { JobState, RunRecord, Ticket } from '@coterie/recipes/layout';
+import { monotonicNow, wallNow } from '@coterie/system';
 import type { User } from '../access/user.js';
 import { HttpError } from '../http/http-error.js';
 import { limits } from '../limits.js';
-import type { Job, Page, Queue, QueuePlace, Reads, ServiceInstance } from '../protocol.js';
-import { binaryOf, parseKey } from './bytes-as-text.js';
-import type { ActionRoutes, Input, ReadRoutes } from './call.js';
-import { fieldText, rangeFrom, recordOf, Scanner } from './listing.js';
+import type { Job, Page, Queue, QueuePlace, Reads } from '../protocol.js';
+import { binaryOf } from './bytes-as-text.js';
+import type { ActionRoutes, Call, Input, ReadRoutes } from './call.js';
+import { leaseOf } from './leases.js';
+import { fieldText, recordOf, Scanner } from './listing.js';
 import { pageOfNamed, type Named } from './named-things.js';
 
 const lockKinds = ['mutex', 'rw', 'semaphore'] as const;
 const rules = { mutex: alone, rw: readersOrWriter, semaphore: permits, election: alone };
 
-export const coordinationReads: Pick<ReadRoutes, 'locks' | 'elections' | 'jobs' | 'job' | 'services' | 'instances'> = {
-  locks: (input, { user }) => queues(user, input, lockKinds),
-  elections: (input, { user }) => queues(user, input, ['election']),
+export const coordinationReads: Pick<ReadRoutes, 'locks' | 'elections' | 'jobs' | 'job'> = {
+  locks: (input, call) => queues(call, input, lockKinds),
+  elections: (input, call) => queues(call, input, ['election']),
   jobs: (input, { user }) =>
     pageOfNamed(user, input, [areaOf('cron')], ({ name }) => jobOf(user, input.text('scope'), name)),
   job: async (input, { user }) => (await jobOf(user, input.text('scope'), input.text('name'))) ?? { runs: [] },
-
-  services(input, { user }) {
-    const scanner = new Scanner(user);
-    return pageOfNamed(user, input, [areaOf('service')], async ({ name, key }) => ({
-      name,
-      health: await scanner.tally<InstanceRecord>(prefixRange(key), ({ status }) => fieldText(status)),
-    }));
-  },
-
-  async instances(input, { user }) {
-    const prefix = binaryOf(input.text('scope') + instancesOf(input.text('service')));
-    const wanted = input.text('status');
-    return new Scanner(user).page<InstanceRecord, ServiceInstance>(
-      rangeFrom(prefix, parseKey('from', input.text('from'))),
-      (record) => (wanted === '' || record.status === wanted ? instanceOf(record) : undefined),
-    );
-  },
 };
 
 export const coordinationActions: Pick<ActionRoutes, 'release'> = {
@@ -59,13 +43,29 @@ export const coordinationActions: Pick<ActionRoutes, 'release'> = {
   },
 };
 
-function queues(user: User, input: Input<Reads['locks'][0]>, kinds: readonly Queue['kind'][]): Promise<Page<Queue>> {
-  const scanner = new Scanner(user);
-  const kindOf = ({ area }: Named): Queue['kind'] => kinds.find((kind) => areaOf(kind) === area)!;
-  return pageOfNamed(user, input, kinds.map(areaOf), (thing) => queueOf(user, scanner, thing, kindOf(thing)));
+/** What the queues of one page share. Many locks have the same session, whose lease is read once. */
+interface Reader {
+  readonly user: User;
+  readonly scanner: Scanner;
+  readonly leaseOf: (id: number) => Promise<QueuePlace['lease']>;
 }
 
-async function queueOf(user: User, scanner: Scanner, { name, key }: Named, kind: Queue['kind']): Promise<Queue> {
+function queues(call: Call, input: Input<Reads['locks'][0]>, kinds: readonly Queue['kind'][]): Promise<Page<Queue>> {
+  const { user } = call;
+  const leases = new Map<number, QueuePlace['lease']>();
+  const untilMs = monotonicNow() + limits.leasesMs;
+  const reader: Reader = {
+    ...{ user, scanner: new Scanner(user) },
+    async leaseOf(id) {
+      if (!leases.has(id) && monotonicNow() < untilMs) leases.set(id, await leaseOf(call, id));
+      return id === 0 ? undefined : (leases.get(id) ?? { id });
+    },
+  };
+  const kindOf = ({ area }: Named): Queue['kind'] => kinds.find((kind) => areaOf(kind) === area)!;
+  return pageOfNamed(user, input, kinds.map(areaOf), (thing) => queueOf(reader, thing, kindOf(thing)));
+}
+
+async function queueOf({ user, scanner, leaseOf }: Reader, { name, key }: Named, kind: Queue['kind']): Promise<Queue> {
   const stored: Entry<string, Ticket>[] = [];
   const rest = await scanner.scan<Ticket>(prefixRange(key), (record) =>
     stored.push({ ...record, value: record.value as Ticket, modRevision: record.createRevision, version: 1 }),
@@ -77,10 +77,16 @@ async function queueOf(user: User, scanner: Scanner, { name, key }: Named, kind:
     state.entries.slice(from, Math.min(to, from + limits.pageGroups)).map(({ revision, ticket }) => ({
       ...{ member: fieldText(ticket.member), token: revision },
       detail: detailOf(kind, ticket),
+      ageMs: typeof ticket.at === 'number' ? Math.max(0, wallNow() - ticket.at) : undefined,
     }));
+  const holders: QueuePlace[] = [];
+  for (const [at, place] of places(0, holderCount).entries()) {
+    const id = stored.find((entry) => entry.key === state.entries[at]!.key)?.lease;
+    holders.push({ ...place, lease: await leaseOf(id ?? 0) });
+  }
   return {
     ...{ name, kind, partial, holderCount, waiterCount: state.entries.length - holderCount },
-    ...{ holders: places(0, holderCount), waiters: places(holderCount, Infinity) },
+    ...{ holders, waiters: places(holderCount, Infinity) },
     limit: kind === 'semaphore' ? limitOf(state) : undefined,
     writable: user.may('write', prefixRange(key)),
   };
@@ -107,22 +113,5 @@ async function jobOf(user: User, scope: string, name: string): Promise<Job | und
     ...{ name, expression, tz, nextAt: times?.next(wallNow()) },
     running: running.slice(0, limits.pageGroups).map(runOf),
     runs: runs.map((run) => ({ ...runOf(run), ok: run.ok === true, error: fieldText(run.error) })),
-  };
-}
-
-function instanceOf({
-  id,
-  protocol,
-  address,
-  port,
-  status,
-  weight,
-  zone,
-  version,
-}: Partial<InstanceRecord>): ServiceInstance {
-  return {
-    ...{ id: fieldText(id), status: fieldText(status), weight: Number(weight) },
-    ...{ zone: fieldText(zone), version: fieldText(version) },
-    url: urlOf({ protocol: fieldText(protocol), address: fieldText(address), port: Number(port) }),
   };
 }

@@ -21,11 +21,19 @@ function keyOf(input: Input<{ key: string }>): BinaryKey {
   return key;
 }
 
+/** Whether a key is left out, because it is in a folder of recipes or configuration that the prefix does not select. */
+function hiderOf(input: Input<{ hide?: boolean }>, prefix: BinaryKey): (key: BinaryKey) => boolean {
+  const hides = input.flag('hide') && !/(?:^|\/)~/.test(prefix);
+  return (key) => hides && /(?:^|\/)~(?:recipes|config|config-instances)\//.test(key);
+}
+
 export const keyReads: Pick<ReadRoutes, 'keys' | 'key' | 'changes'> = {
   async keys(input, { user }) {
     const prefix = parseKey('prefix', input.text('prefix'));
     const found = await childrenOf(user, prefix, parseKey('from', input.text('from')), limits.pageRows + 1);
-    const { items: children, next } = pageOf(found, limits.pageRows);
+    const { items: all, next } = pageOf(found, limits.pageRows);
+    const hides = hiderOf(input, prefix);
+    const children = all.filter(({ key }) => !hides(key));
     const parent = prefix.lastIndexOf('/') + 1;
     const items: KeyRow[] = [];
     let bytes = 0;
@@ -39,7 +47,7 @@ export const keyReads: Pick<ReadRoutes, 'keys' | 'key' | 'changes'> = {
         value: value && valueOf(value, limits.previewBytes),
       });
     }
-    return { items, next, readable: user.may('read', prefixRange(prefix)) };
+    return { items, next, hidden: children.length < all.length, readable: user.may('read', prefixRange(prefix)) };
   },
 
   async key(input, call) {
@@ -58,7 +66,7 @@ export const keyReads: Pick<ReadRoutes, 'keys' | 'key' | 'changes'> = {
     const { revision } = await call.user.read(prefixRange(prefix), { limit: 1, keysOnly: true });
     if (!input.has('after')) return { changes: [], revision, skipped: false };
     const after = input.integer('after');
-    const result = await changesAfter(call, prefix, after);
+    const result = await changesAfter(call, prefix, after, hiderOf(input, prefix));
     // A page that cannot keep up continues at the present.
     return { ...result, revision: result.skipped ? Math.max(revision, result.revision) : result.revision };
   },
@@ -124,7 +132,12 @@ function ignoreCompaction(error: unknown): void {
 }
 
 /** The caller has authorized the prefix. The watch ends with the request, so any member can serve the next one. */
-async function changesAfter({ peer, user }: Call, prefix: BinaryKey, after: number): Promise<Reads['changes'][1]> {
+async function changesAfter(
+  { peer, user }: Call,
+  prefix: BinaryKey,
+  after: number,
+  hides: (key: BinaryKey) => boolean,
+): Promise<Reads['changes'][1]> {
   const range = prefix === '' ? { all: true as const } : { prefix: bytesOf(prefix) };
   const options = { fromRevision: after + 1, signal: timeoutSignal(watchMs), progress: true };
   const changes: Change[] = [];
@@ -133,8 +146,10 @@ async function changesAfter({ peer, user }: Call, prefix: BinaryKey, after: numb
     for await (const batch of peer.withEncoding(asBytes).watch(range, options)) {
       ({ revision } = batch);
       for (const event of batch.events) {
+        const binary = Buffer.from(event.entry.key).toString('latin1');
+        if (hides(binary)) continue;
         if (changes.length === limits.watchChanges) return { changes, revision, skipped: true };
-        const key = keyTextOf(Buffer.from(event.entry.key).toString('latin1'));
+        const key = keyTextOf(binary);
         await user.charge(key.length + (event.type === 'put' ? event.entry.value.length : 0));
         if (event.type === 'delete') changes.push({ revision, key, type: event.reason });
         else changes.push({ revision, key, type: 'put', value: valueOf(event.entry.value, limits.previewBytes) });

@@ -63,14 +63,17 @@ function folderOf(key: BinaryKey, prefix: BinaryKey): BinaryKey | undefined {
 export interface StoredRecord<T> {
   readonly key: BinaryKey;
   readonly createRevision: number;
+  readonly lease?: number;
   readonly value: Partial<T>;
 }
 
 /** Undefined unless the value is a JSON object. */
-export function recordOf<T>({ key, createRevision, value: bytes }: RawEntry): StoredRecord<T> | undefined {
+export function recordOf<T>({ key, createRevision, lease, value: bytes }: RawEntry): StoredRecord<T> | undefined {
   try {
     const value: unknown = JSON.parse(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString());
-    return isPlainObject(value) ? { key, createRevision, value: value as Partial<T> } : undefined;
+    return isPlainObject(value)
+      ? { key, createRevision, ...(lease ? { lease } : {}), value: value as Partial<T> }
+      : undefined;
   } catch {
     return undefined;
   }

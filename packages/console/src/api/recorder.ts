@@ -1,5 +1,6 @@
 import type { HistogramValue } from '@coterie/kv';
 import type { Peer, PeerMetrics } from '@coterie/peer';
+import type { GatewayEngine, RosterMember } from '@coterie/peer/gateway';
 import { clearInterval, monotonicNow, setInterval, wallNow } from '@coterie/system';
 import { limits } from '../limits.js';
 import type { LeaderChange, Sample } from '../protocol.js';
@@ -7,6 +8,8 @@ import type { LeaderChange, Sample } from '../protocol.js';
 /** The time between samples while no page is open, and the least time while one is. */
 const idleSampleMs = 5_000;
 const sampleMs = 1_000;
+/** The least time between two polls of the members. */
+const pollMs = 2_000;
 
 interface Reading {
   readonly atMs: number;
@@ -20,6 +23,9 @@ export class Recorder {
   readonly leaders: LeaderChange[] = [];
   readonly samples: Sample[] = [];
   clusterId = '';
+  #roster: readonly RosterMember[] = [];
+  #polledAtMs = -Infinity;
+  #polling: Promise<void> = Promise.resolve();
   readonly #peer: Peer;
   #last: Reading | undefined;
   #sampledAtMs = -Infinity;
@@ -43,6 +49,19 @@ export class Recorder {
       () => undefined,
     );
     return this.#sampling;
+  }
+
+  /** What the members report about themselves. Only a page that has just opened waits for the answers. */
+  async roster(engine: GatewayEngine): Promise<readonly RosterMember[]> {
+    const ageMs = monotonicNow() - this.#polledAtMs;
+    if (ageMs >= pollMs) {
+      this.#polledAtMs = monotonicNow();
+      const asking = engine.roster({ consistency: 'any', poll: true }, { timeoutMs: sampleMs });
+      const polling = asking.then(({ result }) => void (this.#roster = result.members)).catch(() => undefined);
+      if (ageMs > idleSampleMs) this.#polling = polling;
+    }
+    await this.#polling;
+    return this.#roster;
   }
 
   #record({ clusterId, metrics }: PeerMetrics): void {

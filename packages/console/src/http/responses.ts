@@ -29,6 +29,7 @@ export const securityHeaders = {
 export const assetTypes: ReadonlyMap<string, string> = new Map([
   ['index.html', 'text/html; charset=utf-8'],
   ['console.js', 'text/javascript; charset=utf-8'],
+  ['console-formats.js', 'text/javascript; charset=utf-8'],
   ['console.css', 'text/css; charset=utf-8'],
   ['console.svg', 'image/svg+xml'],
 ]);

@@ -1,7 +1,7 @@
 import type { VNode } from 'preact';
-import type { Cluster, Member, SessionUser } from '../../src/protocol.js';
+import type { Cluster, Member, Quota, SessionUser } from '../../src/protocol.js';
 import { act, useRead } from '../api.js';
-import { count, duration, sentence, time } from '../format.js';
+import { count, duration, sentence, size, time } from '../format.js';
 import { Chart } from '../parts/chart.js';
 import { ask } from '../parts/dialog.js';
 import { Card, Facts, Heading } from '../parts/layout.js';
@@ -19,13 +19,13 @@ export function ClusterView({ user }: { user: SessionUser }): VNode {
           </a>
         )}
       </Heading>
-      <Loaded live={live}>{(cluster) => <Overview cluster={cluster} manages={user.manages} />}</Loaded>
+      <Loaded live={live}>{(cluster) => <Overview cluster={cluster} user={user} />}</Loaded>
     </>
   );
 }
 
-function Overview({ cluster, manages }: { cluster: Cluster; manages: boolean }): VNode {
-  const { leader, members, term, revision, problems, samples } = cluster;
+function Overview({ cluster, user }: { cluster: Cluster; user: SessionUser }): VNode {
+  const { leader, members, term, revision, quotas, problems, samples } = cluster;
   const voters = members.filter(({ role }) => role !== 'learner');
   const healthy = `${voters.filter((each) => each.healthy).length} of ${voters.length}`;
   return (
@@ -38,11 +38,16 @@ function Overview({ cluster, manages }: { cluster: Cluster; manages: boolean }):
       <Card title="Members">
         <Table
           rows={members}
-          columns={memberColumns(cluster, manages)}
+          columns={memberColumns(cluster, user)}
           idOf={({ name, url }) => name + url}
           empty="No members yet: the cluster has not formed."
         />
       </Card>
+      {quotas.length > 0 && (
+        <Card title="Quotas">
+          <Table rows={quotas} columns={quotaColumns} idOf={({ prefix }) => prefix} empty="" />
+        </Card>
+      )}
       <div class="columns">
         <Card title="Leader changes">
           <Timeline cluster={cluster} />
@@ -70,11 +75,26 @@ function Overview({ cluster, manages }: { cluster: Cluster; manages: boolean }):
   );
 }
 
-function memberColumns(cluster: Cluster, manages: boolean): Columns<Member> {
+const unknown = (): VNode => (
+  <span class="muted" title="The member does not answer, or runs a release before 0.4.0.">
+    unknown
+  </span>
+);
+const share = (used: number, bytes: number): string => `${Math.floor((100 * used) / Math.max(1, bytes))} %`;
+
+const quotaColumns: Columns<Quota> = {
+  Prefix: ({ prefix }) => (prefix === '' ? 'The whole store' : <code>{prefix}</code>),
+  Used: ({ used, bytes, counting }) => `${size(used)} (${counting ? 'still counting' : share(used, bytes)})`,
+  Limit: ({ bytes }) => size(bytes),
+};
+
+function memberColumns(cluster: Cluster, { manages, readsAll }: SessionUser): Columns<Member> {
+  const quota = cluster.quotas.find(({ prefix }) => prefix === '');
   return {
-    Name: ({ name }) => (
+    Name: ({ name, url }) => (
       <>
         <strong>{name}</strong> {name === cluster.name && <span class="muted">(serves this page)</span>}
+        <code class="detail">{url}</code>
       </>
     ),
     Role: ({ role }) => <Badge tone={role === 'leader' ? 'accent' : 'plain'}>{role}</Badge>,
@@ -87,7 +107,18 @@ function memberColumns(cluster: Cluster, manages: boolean): Columns<Member> {
     // A new leader counts the whole log for a member that it has not heard from.
     Lag: ({ lag, healthy }) =>
       lag === undefined || !healthy ? '–' : `${count(lag)} ${lag === 1 ? 'entry' : 'entries'}`,
-    Address: ({ url }) => <code>{url || '–'}</code>,
+    Version: ({ version }) => version ?? unknown(),
+    ...(readsAll && {
+      Data: ({ liveBytes }: Member) =>
+        liveBytes === undefined ? (
+          unknown()
+        ) : (
+          <>
+            {size(liveBytes)}
+            {quota && <small class="detail">{share(liveBytes, quota.bytes)} of quota</small>}
+          </>
+        ),
+    }),
     ...(manages &&
       cluster.members.length > 1 && {
         Actions: (member: Member) => <MemberActions member={member} self={cluster.name} />,

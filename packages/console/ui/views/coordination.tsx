@@ -1,24 +1,22 @@
 import type { ComponentChildren, VNode } from 'preact';
-import { useState } from 'preact/hooks';
-import type { Job, Queue, QueuePlace, ServiceInstance, SessionUser, Tally } from '../../src/protocol.js';
+import type { Job, Queue, QueuePlace, SessionUser } from '../../src/protocol.js';
 import { act, useRead } from '../api.js';
-import { count, plural, time } from '../format.js';
+import { count, duration, time } from '../format.js';
 import { ask } from '../parts/dialog.js';
-import { Card, Choice, Heading, Search, Tabs } from '../parts/layout.js';
-import { Badge, Loaded, TallyBadges, type Tone } from '../parts/states.js';
+import { Card, Heading, Search, Tabs } from '../parts/layout.js';
+import { Badge, Loaded } from '../parts/states.js';
 import { PagedTable, Table, usePages, type Columns } from '../parts/table.js';
 import { go, href, type Route } from '../route.js';
 import { ScopeField } from './scope.js';
 
-const tabs = { locks: 'Locks', elections: 'Elections', jobs: 'Cron jobs', services: 'Services' };
-const lists = { locks: Locks, elections: Elections, jobs: Jobs, services: Services };
+const tabs = { locks: 'Locks', elections: 'Elections', jobs: 'Cron jobs' };
+const lists = { locks: Locks, elections: Elections, jobs: Jobs };
 
 type Listing = { scope: string; filter: string };
 
 export function CoordinationView({ route, user }: { route: Route; user: SessionUser }): VNode {
   const tab = (Object.keys(tabs).find((each) => each === route.param('tab')) ?? 'locks') as keyof typeof tabs;
-  const [scope, filter, service] = [route.param('scope'), route.param('filter'), route.param('service')];
-  const job = route.param('job');
+  const [scope, filter, job] = [route.param('scope'), route.param('filter'), route.param('job')];
   const List = lists[tab];
   const search = (
     <Search
@@ -35,12 +33,10 @@ export function CoordinationView({ route, user }: { route: Route; user: SessionU
       <Tabs tabs={tabs} current={tab} hrefOf={(each) => href('coordination', { tab: each, scope })} />
       {job !== '' ? (
         <Runs scope={scope} job={job} />
-      ) : service === '' ? (
+      ) : (
         <Card title={tabs[tab]} actions={search}>
           <List scope={scope} filter={filter} />
         </Card>
-      ) : (
-        <Instances scope={scope} service={service} />
       )}
     </>
   );
@@ -50,6 +46,13 @@ const emptyText = ({ filter }: Listing, text: string): string =>
   filter === '' ? text : 'No name starts with this text.';
 const nameCell = ({ name }: { name: string }): VNode => <strong>{name}</strong>;
 const kindNames = { mutex: 'mutex', rw: 'read-write', semaphore: 'semaphore', election: 'election' };
+
+function timesOf({ ageMs, lease }: QueuePlace): string {
+  const age = ageMs === undefined ? 'age unknown' : `requested ${duration(ageMs)} ago`;
+  if (lease === undefined) return age;
+  const { ttlMs, remainingMs = 0 } = lease;
+  return `${age}, TTL ${ttlMs === undefined ? 'unknown' : `${duration(ttlMs)} (${duration(remainingMs)} left)`}`;
+}
 
 function Places({
   places,
@@ -71,6 +74,7 @@ function Places({
               token {place.token}
               {place.detail && `, ${place.detail}`}
             </span>
+            <small class="detail">{timesOf(place)}</small>
           </span>
           {action?.(place)}
         </li>
@@ -209,65 +213,5 @@ function Jobs(listing: Listing): VNode {
       idOf={({ name }) => name}
       empty={emptyText(listing, 'No cron job is scheduled.')}
     />
-  );
-}
-
-const healthTones = new Map<string, Tone>([
-  ['passing', 'good'],
-  ['warning', 'warn'],
-  ['critical', 'bad'],
-  ['draining', 'plain'],
-  ['maintenance', 'plain'],
-]);
-const toneOf = (status: string): Tone => healthTones.get(status) ?? 'plain';
-
-function Services(listing: Listing): VNode {
-  const columns: Columns<{ name: string; health: Tally }> = {
-    Name: ({ name }) => (
-      <a href={href('coordination', { tab: 'services', scope: listing.scope, service: name })}>
-        <strong>{name}</strong>
-      </a>
-    ),
-    Instances: ({ health }) =>
-      (health.partial ? 'over ' : '') +
-      plural(
-        health.counts.reduce((sum, [, n]) => sum + n, 0),
-        'instance',
-      ),
-    Health: ({ health }) => <TallyBadges tally={health} toneOf={toneOf} />,
-  };
-  return (
-    <PagedTable
-      paging={usePages('services', listing)}
-      columns={columns}
-      idOf={({ name }) => name}
-      empty={emptyText(listing, 'No service has a registered instance.')}
-    />
-  );
-}
-
-const instanceColumns: Columns<ServiceInstance> = {
-  Instance: ({ id }) => <strong>{id}</strong>,
-  Health: ({ status }) => <Badge tone={toneOf(status)}>{status}</Badge>,
-  Address: ({ url }) => <code>{url}</code>,
-  Zone: ({ zone }) => zone || '–',
-  Version: ({ version }) => version || '–',
-  Weight: ({ weight }) => weight,
-};
-
-function Instances({ scope, service }: { scope: string; service: string }): VNode {
-  const [status, setStatus] = useState('');
-  return (
-    <Card
-      title={`Instances of ${service}`}
-      actions={<Choice label="Health" value={status} options={[...healthTones.keys()]} onChange={setStatus} />}
-    >
-      <PagedTable
-        paging={usePages('instances', { scope, service, status })}
-        columns={instanceColumns}
-        idOf={({ id }) => id}
-        empty={status === '' ? 'This service has no instances.' : 'No instance has this health.'}
-      />
-    </Card>
   );
 }

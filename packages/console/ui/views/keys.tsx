@@ -68,26 +68,40 @@ const keyColumns: Columns<KeyRow> = {
   Revision: ({ modRevision }) => modRevision && count(modRevision),
 };
 
+/** The user's last choice, which outlasts the view. */
+let hidesRecipes = true;
+
 function Browser({ prefix }: { prefix: string }): VNode {
-  const paging = usePages('keys', { prefix });
+  const [hide, setHide] = useState(hidesRecipes);
+  const paging = usePages('keys', { prefix, hide });
   const [watching, setWatching] = useState(false);
   const readable = paging.live.data?.readable;
   const watch = readable !== false && (
     <button onClick={() => setWatching(!watching)}>{watching ? 'Stop watching' : 'Watch changes'}</button>
   );
+  const actions = (
+    <>
+      <label class="check">
+        <input type="checkbox" checked={!hide} onChange={() => setHide((hidesRecipes = !hide))} /> Show recipe and
+        configuration keys
+      </label>
+      {watch}
+    </>
+  );
+  const empty = prefix === '' ? 'The store has no keys yet.' : 'No key has this prefix.';
   return (
     <div class={watching ? 'columns watching' : undefined}>
-      <Card title={prefix === '' ? 'All keys' : 'Keys with this prefix'} actions={watch}>
+      <Card title={prefix === '' ? 'All keys' : 'Keys with this prefix'} actions={actions}>
         {readable === false && <Notice tone="plain">Your account can read only the prefixes below.</Notice>}
         <PagedTable
           kind="keys"
           paging={paging}
           columns={keyColumns}
           idOf={({ key }) => key}
-          empty={prefix === '' ? 'The store has no keys yet.' : 'No key has this prefix.'}
+          empty={paging.live.data?.hidden === true ? 'Only hidden recipe and configuration keys are here.' : empty}
         />
       </Card>
-      {watching && <Watch key={prefix} prefix={prefix} />}
+      {watching && <Watch key={`${String(hide)} ${prefix}`} prefix={prefix} hide={hide} />}
     </div>
   );
 }
@@ -112,13 +126,13 @@ const changeColumns: Columns<Change> = {
   Revision: ({ revision }) => count(revision),
 };
 
-function Watch({ prefix }: { prefix: string }): VNode {
+function Watch({ prefix, hide }: { prefix: string; hide: boolean }): VNode {
   const [state, setState] = useState<{ changes: readonly Change[]; skipped?: boolean; error?: string }>();
   useEffect(() => {
     let [stopped, after] = [false, undefined as number | undefined];
     const poll = async (): Promise<void> => {
       try {
-        const { changes, revision, skipped } = await read('changes', { prefix, after });
+        const { changes, revision, skipped } = await read('changes', { prefix, hide, after });
         after = revision;
         setState((last) => ({
           changes: [...changes.toReversed(), ...(last?.changes ?? [])].slice(0, changesShown),

@@ -13,5 +13,12 @@ export function ScopeField({
   onChange: (scope: string) => void;
 }): VNode {
   const scopes = new Set(user.prefixes.map((prefix) => prefix.replace(/~(recipes|config).*/s, '')).filter(Boolean));
-  return <Search label="Key prefix" value={scope} options={[...scopes]} onSubmit={onChange} />;
+  return (
+    <div class="scope">
+      <Search label="Key prefix" value={scope} options={[...scopes]} onSubmit={onChange} />
+      <small class="detail">
+        If the application uses <code>peer.namespace('billing/')</code>, enter <code>billing/</code>.
+      </small>
+    </div>
+  );
 }

@@ -5,9 +5,10 @@ import { act } from '../../api.js';
 import { plural, time } from '../../format.js';
 import { ask } from '../../parts/dialog.js';
 import { Card, Field, Search, type Fields } from '../../parts/layout.js';
-import { Badge } from '../../parts/states.js';
+import { Badge, Empty } from '../../parts/states.js';
 import { PagedTable, Table, usePages, type Columns } from '../../parts/table.js';
 import { mask, type Place, type TabProps } from './changes.js';
+import { askToExport, askToImport } from './files.js';
 import { DraftButtons } from './review.js';
 
 /** The unsaved edits of each namespace. They survive navigation, and never enter the browser's storage. */
@@ -34,6 +35,8 @@ function useEdits(place: Place): [readonly Edit[], (edits: readonly Edit[]) => v
   };
   return [unsaved.get(id) ?? [], setEdits];
 }
+
+const editsShown = 100;
 
 const deletes = ({ json, secret }: Edit): boolean => json === undefined && secret === undefined;
 
@@ -91,6 +94,8 @@ export function Items({ place, info }: TabProps): VNode {
   const actions = (
     <>
       <Search label="Key contains" value={filter} onSubmit={setFilter} />
+      {info.current && <button onClick={() => askToExport(place)}>Export</button>}
+      {info.writable && <button onClick={() => askToImport(place, edits, setEdits)}>Import</button>}
       {info.writable && <button onClick={() => edit()}>Add item</button>}
     </>
   );
@@ -99,9 +104,15 @@ export function Items({ place, info }: TabProps): VNode {
       {edits.length > 0 && (
         <Card
           title={`Your draft: ${plural(edits.length, 'edit')}`}
-          actions={<DraftButtons input={{ ...place, edits }} onDone={() => setEdits([])} />}
+          actions={
+            <>
+              <button onClick={() => setEdits([])}>Undo all</button>
+              <DraftButtons input={{ ...place, edits }} onDone={() => setEdits([])} />
+            </>
+          }
         >
-          <Table kind="items" rows={edits} columns={editColumns} idOf={({ key }) => key} empty="" />
+          <Table kind="items" rows={edits.slice(-editsShown)} columns={editColumns} idOf={({ key }) => key} empty="" />
+          {edits.length > editsShown && <Empty>and {plural(edits.length - editsShown, 'earlier edit')}</Empty>}
         </Card>
       )}
       <Card title={info.current ? `Items of v${info.current.version}` : 'Items'} actions={actions}>

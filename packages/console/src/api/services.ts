@@ -1,0 +1,65 @@
+import { keyAlone, prefixRange } from '@coterie/kv/commands';
+import { areaOf, instanceKeys, instancesOf, urlOf, type InstanceRecord } from '@coterie/recipes/layout';
+import { HttpError } from '../http/http-error.js';
+import type { ServiceInstance } from '../protocol.js';
+import { binaryOf, parseKey } from './bytes-as-text.js';
+import type { ActionRoutes, ReadRoutes } from './call.js';
+import { fieldText, rangeFrom, recordOf, Scanner } from './listing.js';
+import { pageOfNamed } from './named-things.js';
+
+type Order = NonNullable<InstanceRecord['order']>;
+
+export const serviceReads: Pick<ReadRoutes, 'services' | 'instances'> = {
+  services(input, { user }) {
+    const scanner = new Scanner(user);
+    return pageOfNamed(user, input, [areaOf('service')], async ({ name, key }) => ({
+      name,
+      health: await scanner.tally<InstanceRecord>(prefixRange(key), ({ status }) => fieldText(status)),
+    }));
+  },
+
+  async instances(input, { user }) {
+    const prefix = binaryOf(input.text('scope') + instancesOf(input.text('service')));
+    const wanted = input.text('status');
+    const page = await new Scanner(user).page<InstanceRecord, ServiceInstance>(
+      rangeFrom(prefix, parseKey('from', input.text('from'))),
+      (record) => (wanted === '' || record.status === wanted ? instanceOf(record) : undefined),
+    );
+    return { ...page, writable: user.may('write', prefixRange(prefix)) };
+  },
+};
+
+/** A registration restores its key after a deletion, so the order goes into the record, which its process watches. */
+const give =
+  (order: Order): ActionRoutes[Order] =>
+  async (input, { user }) => {
+    const key = input.text('scope') + instanceKeys(input.text('service'), input.text('name')).instance;
+    const [entry] = (await user.read(keyAlone(binaryOf(key)))).entries;
+    if (entry === undefined) throw new HttpError(409, 'this instance is not registered');
+    const record = recordOf<InstanceRecord>(entry)?.value;
+    const obeys = record?.held !== undefined;
+    if (order !== 'deregister' && !obeys)
+      throw new HttpError(409, "this instance runs an older release: call setStatus('maintenance') in its process");
+    if (order !== 'deregister' && record?.status === 'draining') throw new HttpError(409, 'this instance is draining');
+    // The status takes the instance out of rotation even if its process hangs.
+    const stop = { status: 'maintenance', held: true, reason: `set by ${fieldText(user.name)}` };
+    const value = JSON.stringify({ ...record, ...(order !== 'resume' && stop), order });
+    const [kv, ifRevision] = [user.kv(), entry.modRevision];
+    const { ok } = await (obeys ? kv.put(key, value, { ifRevision, lease: 'keep' }) : kv.delete(key, { ifRevision }));
+    if (!ok) throw new HttpError(409, 'the instance has just changed: try again');
+  };
+
+export const serviceActions: Pick<ActionRoutes, Order> = {
+  maintenance: give('maintenance'),
+  resume: give('resume'),
+  deregister: give('deregister'),
+};
+
+function instanceOf(record: Partial<InstanceRecord>): ServiceInstance {
+  const { id, protocol, address, port, status, reason, held, weight, zone, version } = record;
+  return {
+    ...{ id: fieldText(id), status: fieldText(status), reason: fieldText(reason), weight: Number(weight) },
+    ...{ zone: fieldText(zone), version: fieldText(version), held: typeof held === 'boolean' ? held : undefined },
+    url: urlOf({ protocol: fieldText(protocol), address: fieldText(address), port: Number(port) }),
+  };
+}
