@@ -147,6 +147,13 @@ describe('a connection', () => {
     expect(raw.session.remoteSettings.initialWindowSize).toBe(2 << 20);
   });
 
+  it('is closed if it pipelines too many requests', async () => {
+    const socket = connect((await serve()).gateway.port, '127.0.0.1').on('error', () => undefined);
+    socket.write('GET /health HTTP/1.1\r\nhost: a\r\n\r\n'.repeat(100));
+    await new Promise((resolve) => socket.resume().once('close', resolve));
+    expect(socket.bytesRead).toBe(0);
+  });
+
   it('that has not authenticated makes way for a new one', async () => {
     const { gateway, client } = await serve({ limits: { connections: 3 } }, { clients });
     await (await client.login('one', secret)).call('KV/Put', { key: 'a' });

@@ -14,6 +14,9 @@ interface Account {
   readonly secrets: readonly string[];
 }
 
+/** How many verified tokens are remembered. Checking a signature on every call is slow. */
+const verifiedMax = 1_000;
+
 /**
  * Identifies callers by token or client certificate.
  *
@@ -26,6 +29,7 @@ export class Authenticator {
   readonly #open: boolean;
   readonly #acceptsPasswords: boolean;
   readonly #tokenTtlMs: number;
+  readonly #verified = new Map<string, { readonly user: User; readonly expiresMs: number }>();
   readonly #certified = new WeakMap<PeerCertificate, User | undefined>();
 
   /** @throws CoterieError ERR_INVALID_ARGUMENT if no client could use the gateway */
@@ -76,6 +80,8 @@ export class Authenticator {
   }
 
   #ofToken(token: string): User {
+    const known = this.#verified.get(token);
+    if (known !== undefined && known.expiresMs > wallNow()) return known.user;
     const [, claim = '', name = '', expiresMs, signature = ''] =
       /^((.{1,128})\.(\d{1,17}))\.([\w-]{43})$/.exec(token) ?? [];
     const account = this.#accounts.get(name);
@@ -83,6 +89,8 @@ export class Authenticator {
       timingSafeEqual(Buffer.from(sign(claim, each)), Buffer.from(signature)),
     );
     if (account === undefined || signed !== true || Number(expiresMs) <= wallNow()) throw etcdError('invalidToken');
+    if (this.#verified.size >= verifiedMax) this.#verified.clear();
+    this.#verified.set(token, { user: account.user, expiresMs: Number(expiresMs) });
     return account.user;
   }
 

@@ -130,7 +130,13 @@ export class Allowance {
 
   /** Runs an engine call that returns up to `bytes`, once the account's earlier ones leave space for that. */
   fetch<T>(lane: keyof Share['lanes'], bytes: number, work: () => Promise<T>): Promise<T> {
-    return this.#share.lanes[lane].run(bytes, () => (this.abandoned ? Promise.reject(etcdError('timeout')) : work()));
+    return this.#share.lanes[lane].run(bytes, () => {
+      if (this.abandoned) throw etcdError('timeout');
+      // Thousands of results that are read only to be refused would outrun garbage collection.
+      const busy = this.#connection.heldBytes - this.#bytes > guaranteedBytes;
+      if (busy && !this.#fits(Math.min(bytes, this.#budget.bytesMax / 16), false)) throw this.#exhausted();
+      return work();
+    });
   }
 
   close(): void {

@@ -108,7 +108,7 @@ export class KvService {
     const readOnly = steps.every((step) => step.kind === 'range');
     if (!readOnly && !steps.some(needsPreview)) {
       const { result, position } = await propose(operation, call);
-      return txnResponse(headerOf(position, result.revision), plan, result as Done<'txn'>);
+      return txnResponse(call, headerOf(position, result.revision), plan, result as Done<'txn'>);
     }
     await call.user().authorize(operation);
     if (readOnly) {
@@ -116,10 +116,10 @@ export class KvService {
       const ops = [...request.success, ...request.failure];
       const serializable = ops.length > 0 && ops.every((op) => op.request_range?.serializable === true);
       const { result: preview, position } = await this.#preview(plan, true, serializable, call);
-      return txnResponse(headerOf(position), plan, undefined, preview);
+      return txnResponse(call, headerOf(position), plan, undefined, preview);
     }
     const { result, position } = await this.#previewAndWrite(plan, call);
-    return txnResponse(headerOf(position, result.revision), plan, result.txn, result.preview);
+    return txnResponse(call, headerOf(position, result.revision), plan, result.txn, result.preview);
   }
 
   async compact(request: { readonly revision: Int64; readonly physical: boolean }, user: User): Promise<object> {

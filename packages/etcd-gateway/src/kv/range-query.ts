@@ -42,6 +42,8 @@ const orders: readonly (Order | undefined)[] = [
 ];
 const byValue = 4;
 const descend = 2;
+/** A range up to this size is encoded with the rest of its response. */
+const unpagedBytes = 4 << 10;
 
 /** @throws StatusError */
 export function queryOf(request: RangeRequest): RangeQuery {
@@ -98,6 +100,11 @@ export class Selection {
     return this.#entries.reduce((sum, entry) => sum + sizeOf(entry), 0);
   }
 
+  /** Whether the entries should be encoded in pages. */
+  get large(): boolean {
+    return this.bytes > unpagedBytes;
+  }
+
   /** @param page in the query's key order */
   add(page: readonly RawEntry[]): void {
     const { filter, order } = this.#query;
@@ -119,7 +126,7 @@ export class Selection {
   }
 
   /** @param count the number of keys in the range, regardless of filters and the limit */
-  body(count: number): RangeBody {
-    return { kvs: this.take(Infinity), more: this.#more, count };
+  body(count: number, pages: readonly Uint8Array[]): RangeBody {
+    return { kvs: this.take(Infinity), more: this.#more, count, ...(pages.length > 0 && { pages }) };
   }
 }

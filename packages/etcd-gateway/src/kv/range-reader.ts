@@ -4,6 +4,7 @@ import type { GatewayEngine, Positioned } from '@coterie/peer/gateway';
 import { defaultControl } from '../access/user.js';
 import type { Call } from '../call.js';
 import type { EtcdLimits } from '../options.js';
+import { lengthOf } from '../wire/codec.js';
 import { gatewayError, hasCode } from '../wire/status.js';
 import { Selection, type RangeBody, type RangeQuery } from './range-query.js';
 
@@ -29,8 +30,6 @@ export interface Reply {
 const pageEntries = 10_000;
 /** A page ends at this size, but has at least one entry. */
 const pageBytes = 256 << 10;
-/** A range up to this size is encoded with the rest of its response. */
-const unpagedBytes = 4 << 10;
 /** The objects of an entry that is not encoded yet. */
 const entryHeapBytes = 192;
 /** Paged listings whose counts are remembered. */
@@ -47,6 +46,16 @@ export async function despiteCompaction<T>(read: () => Promise<T>): Promise<T> {
       if (attempt === attemptsMax || !hasCode(error, 'ERR_COMPACTED')) throw error;
     }
   }
+}
+
+/** Empties a selection into encoded pages, which take a fraction of the memory. */
+export async function encodePages(selection: Selection, call: Call): Promise<Uint8Array[]> {
+  const pages: Uint8Array[] = [];
+  while (selection.size > 0) {
+    await call.memory.turn();
+    pages.push(call.encodePage(selection.take(pageBytes)));
+  }
+  return pages;
 }
 
 /** Reads ranges of any size in pages of one revision. The caller has authorized the read. */
@@ -90,13 +99,10 @@ export class RangeReader {
     };
     const encode = async (): Promise<void> => {
       reply.bytes -= selection.bytes;
-      while (selection.size > 0) {
-        await memory.turn();
-        const page = reply.call.encodePage(selection.take(pageBytes));
-        account();
-        memory.hold(page.length);
-        pages.push(page);
-      }
+      const encoded = await encodePages(selection, reply.call);
+      account();
+      memory.hold(lengthOf(encoded));
+      pages.push(...encoded);
     };
     let page!: Page;
     const request = { range, revision, consistency, limit, reverse, keysOnly: !query.needsValues };
@@ -108,10 +114,10 @@ export class RangeReader {
       if (selection.complete) break;
       if (page.result.more && query.order === undefined) await encode();
     }
-    if (pages.length > 0 || selection.bytes > unpagedBytes) await encode();
+    if (pages.length > 0 || selection.large) await encode();
     else reply.bytes -= selection.bytes;
     const count = page.result.more ? await this.#total(range, page) : seen;
-    const body = pages.length > 0 ? { ...selection.body(count), pages } : selection.body(count);
+    const body = selection.body(count, pages);
     return { result: { revision: page.result.revision, body }, position: page.position };
   }
 

@@ -29,19 +29,26 @@ export function startsLikeGo(head: Buffer): boolean {
  * @param idle stops waiting for a request
  */
 export function repairOpening(head: Buffer, idle: boolean): Buffer | undefined {
-  const parts = [head.subarray(0, prefaceBytes)];
+  // This runs for every chunk until it succeeds, so it only notes where the two frames are.
+  const edits: { readonly at: number; readonly end: number; readonly edit: (frame: Buffer) => Buffer }[] = [];
   let [at, acknowledged, active] = [prefaceBytes, false, false];
   while (at + frameHeadBytes <= head.length && !(acknowledged && active)) {
     const end = at + frameHeadBytes + head.readUIntBE(at, 3);
     if (end > head.length) break;
-    const frame = head.subarray(at, end);
-    const type = frame[3];
-    if (type === frameTypes.settings && frame[4] === flags.ack && !acknowledged) acknowledged = true;
-    else parts.push(type === frameTypes.headers && !active ? withValidAuthority(frame) : frame);
+    const type = head[at + 3];
+    if (type === frameTypes.settings && head[at + 4] === flags.ack && !acknowledged) {
+      acknowledged = true;
+      edits.push({ at, end, edit: () => Buffer.of() });
+    } else if (type === frameTypes.headers && !active) edits.push({ at, end, edit: withValidAuthority });
     active ||= type !== frameTypes.settings && type !== frameTypes.windowUpdate;
     at = end;
   }
-  return acknowledged && (active || idle) ? Buffer.concat([...parts, head.subarray(at)]) : undefined;
+  if (!acknowledged || !(active || idle)) return undefined;
+  return edits.reduceRight(
+    (bytes, { at: start, end, edit }) =>
+      Buffer.concat([bytes.subarray(0, start), edit(bytes.subarray(start, end)), bytes.subarray(end)]),
+    head,
+  );
 }
 
 /**

@@ -29,6 +29,8 @@ const resetsPerMs = 30 / 1_000;
 
 const encodings = ['identity', 'deflate', 'gzip'];
 const responseHeaders = { ':status': 200, 'content-type': 'application/grpc' };
+/** Node would add a date to each response. Its types lack the option. */
+const withTrailers = { waitForTrailers: true, sendDate: false };
 const ok = { 'grpc-status': '0' };
 const ignore = (): void => undefined;
 
@@ -113,7 +115,7 @@ class GrpcChannel implements Channel {
   }
 
   begin(): void {
-    if (this.#isOpen() && !this.sink.headersSent) this.sink.respond(responseHeaders, { waitForTrailers: true });
+    if (this.#isOpen() && !this.sink.headersSent) this.sink.respond(responseHeaders, withTrailers);
   }
 
   end(error: StatusError | undefined): void {

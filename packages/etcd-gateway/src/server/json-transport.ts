@@ -1,6 +1,7 @@
 import { createServer, STATUS_CODES, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
-import { clearTimeout, setImmediate, setTimeout } from '@coterie/system';
+import { clearTimeout, setTimeout } from '@coterie/system';
+import { Pacer } from '../budget/pacer.js';
 import type { Connection } from '../call.js';
 import type { Settings } from '../options.js';
 import type { HealthService } from '../services/health-service.js';
@@ -29,6 +30,8 @@ const firstRequestMs = 10_000;
 const idleMs = 300_000;
 /** Requests that a client may send ahead of their responses. */
 const pipelinedMax = 32;
+/** Starts the requests of all gateways. */
+const pacer = new Pacer();
 const apiPath = /^\/v3(?:alpha|beta)?\/(.*)$/;
 const contentType = { 'content-type': 'application/json' };
 
@@ -79,6 +82,11 @@ export class JsonTransport {
   }
 
   async #serve(request: IncomingMessage, response: ServerResponse, connection: Connection): Promise<void> {
+    await pacer.turn();
+    if (request.socket.destroyed) return;
+    // Only pipelining can reach this limit.
+    if (this.#connections.get(request.socket)!.calls.size > this.#settings.limits.streams)
+      throw etcdError('tooManyRequests');
     const [, path = '', query = ''] = /^([^?]*)\??(.*)$/.exec(request.url ?? '') ?? [];
     const name = apiPath.exec(path)?.[1];
     if (name === undefined && path !== '/version' && path !== '/health') {
@@ -96,9 +104,11 @@ export class JsonTransport {
   #track(socket: Socket, response: ServerResponse): Connection | undefined {
     const client = this.#connections.get(socket);
     if (client === undefined || socket.destroyed) return undefined;
-    if (client.calls.size >= Math.min(pipelinedMax, this.#settings.limits.streams)) {
+    if (client.calls.size >= pipelinedMax) {
       socket.destroy();
-      this.#pauseAll();
+      // Node would still build thousands of requests from what it has read. Only this undocumented result stops it.
+      const { parser } = socket as { parser?: { onIncoming: unknown } | null };
+      if (parser) parser.onIncoming = () => 2;
       return undefined;
     }
     clearTimeout(client.idle);
@@ -110,15 +120,6 @@ export class JsonTransport {
       else client.idle = setTimeout(() => socket.destroy(), idleMs);
     });
     return client.connection;
-  }
-
-  /** Node still parses the thousands of requests that it has read. One such flood is enough for an iteration. */
-  #pauseAll(): void {
-    const flowing = [...this.#connections.keys()].filter((socket) => !socket.isPaused());
-    for (const socket of flowing) socket.pause();
-    setImmediate(() => {
-      for (const socket of flowing) socket.resume();
-    });
   }
 
   /** Applies the origin rules. @returns whether the request was a CORS preflight, which is now answered */

@@ -8,23 +8,34 @@ const http2Preface = 'PRI ';
 const undecidedMs = 10_000;
 /** Above what flow control lets a client send before it has the server's settings. */
 const headBytesMax = 256 * 1024;
+/** While all undecided connections of the process hold more than this, each may hold only `smallHeadBytes`. */
+const heldBytesMax = 8 << 20;
+const smallHeadBytes = 4 << 10;
+
+let heldBytes = 0;
 
 /** Reads the first bytes of a connection to find its protocol, and puts them back. The socket is then paused. */
 export function sniff(socket: Socket, decided: (protocol: 'http1' | 'http2') => void): void {
   let head: Buffer = Buffer.alloc(0);
   let repairing = false;
-  const pass = (protocol: 'http1' | 'http2', bytes: Buffer): void => {
+  const release = (): void => {
     clearTimeout(timer);
+    heldBytes -= head.length;
+    head = Buffer.alloc(0);
+  };
+  const pass = (protocol: 'http1' | 'http2', bytes: Buffer): void => {
+    release();
     socket.off('data', onData).pause().unshift(bytes);
     decided(protocol);
   };
   const repair = (idle: boolean): void => {
     const repaired = repairing ? repairOpening(head, idle) : undefined;
     if (repaired !== undefined) pass('http2', repaired);
-    else if (idle || head.length > headBytesMax) socket.destroy();
+    else if (idle || head.length > (heldBytes > heldBytesMax ? smallHeadBytes : headBytesMax)) socket.destroy();
   };
   const onData = (chunk: Buffer): void => {
     head = Buffer.concat([head, chunk]);
+    heldBytes += chunk.length;
     if (!http2Preface.startsWith(head.toString('latin1', 0, http2Preface.length))) pass('http1', head);
     else if (head.length < openingBytes) return;
     else if (!startsLikeGo(head)) pass('http2', head);
@@ -37,5 +48,5 @@ export function sniff(socket: Socket, decided: (protocol: 'http1' | 'http2') => 
   const timer = setTimeout(() => repair(true), undecidedMs);
   // A reset is followed by 'close'. Without a listener it would crash the application.
   socket.on('error', () => undefined);
-  socket.once('close', () => clearTimeout(timer)).on('data', onData);
+  socket.once('close', release).on('data', onData);
 }
