@@ -15,9 +15,10 @@
  * ```
  */
 export { startInterval, timerMsMax } from './long-timers.js';
+export { limitPipelining } from './pipelining.js';
 export { inRootContext } from './root-context.js';
 export { isBusy, retryWhileBusy, retryWhileBusySync } from './system-busy-files.js';
-export { SystemClock, systemRandom, systemTurns, systemWall } from './system-ports.js';
+export { heapLimitBytes, SystemClock, systemRandom, systemTurns, systemWall } from './system-ports.js';
 export { onStopRequest, stopSignals } from './system-stop-requests.js';
 export {
   clearInterval,

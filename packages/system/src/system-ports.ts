@@ -1,5 +1,9 @@
 import { randomInt } from 'node:crypto';
+import { getHeapStatistics } from 'node:v8';
 import { clearInterval, monotonicNow, setImmediate, setInterval, wallNow } from './system-timers.js';
+
+/** The size at which this thread's heap is exhausted. */
+export const heapLimitBytes = (): number => getHeapStatistics().heap_size_limit;
 
 /**
  * The machine's monotonic time and its timers. One for each node, so that `unref` lets the process end over this node's

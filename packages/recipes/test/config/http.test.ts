@@ -168,12 +168,22 @@ test('waitersMax refuses further requests until a connection closes, also with p
   expect((await request(path)).status).toBe(200);
 });
 
+test('one connection cannot fill waitersMax by pipelining', async () => {
+  const { request, waiting, port } = await serve({ waitersMax: 100 });
+  const socket = connect(port, '127.0.0.1').on('error', () => undefined);
+  socket.write(`GET ${path}?version=1&wait=1m HTTP/1.1\r\nHost: localhost\r\n\r\n`.repeat(100));
+  await new Promise((resolve) => socket.resume().once('close', resolve));
+  await waiting(0);
+  expect((await request(path)).status).toBe(200);
+}, 10_000);
+
 test('namespacesMax drops idle namespaces, but none that is in use', async () => {
   const { request, open, waiting, gateway } = await serve({ namespacesMax: 1 });
   expect((await request('/v1/config/other')).status).toBe(404);
   await waiting(0);
   await open(`${path}/stream`);
-  expect((await request('/v1/config/other')).status).toBe(503);
+  const message = 'namespacesMax (1) is reached';
+  expect(await request('/v1/config/other')).toMatchObject({ status: 503, body: { message } });
   // Each followed namespace has one timer.
   expect(gateway.clock.timers.size).toBe(1);
 });

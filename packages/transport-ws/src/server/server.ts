@@ -1,9 +1,10 @@
-import type { IncomingMessage } from 'node:http';
+import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { AddressInfo, DropArgument, Server as TcpServer, Socket } from 'node:net';
 import type { SecureContextOptions, TLSSocket } from 'node:tls';
 import type { Duplex } from 'node:stream';
 import { CoterieError } from '@coterie/errors';
 import type { LinkFault, TransportPeer } from '@coterie/raft';
+import { limitPipelining } from '@coterie/system';
 import type { RawData, ServerOptions, WebSocket, WebSocketServer } from 'ws';
 import { ws as library } from '#libraries';
 import { isLoopback } from '../address.js';
@@ -174,7 +175,8 @@ export class PeerServer {
       http: { headersTimeout: helloTimeoutMs, requestTimeout: helloTimeoutMs, maxHeaderSize: 8 << 10 },
     });
     for (const server of port.servers) {
-      server.on('request', (_request, response) => {
+      server.on('request', (request: IncomingMessage, response: ServerResponse) => {
+        if (!limitPipelining(request, response)) return;
         response
           .writeHead(426, { 'content-type': 'text/plain', connection: 'close' })
           .end('a WebSocket upgrade is expected here');

@@ -1,6 +1,6 @@
 import { CoterieError } from '@coterie/errors';
 import type { Logger } from '@coterie/kv';
-import { clearInterval, setInterval } from '@coterie/system';
+import { clearInterval, limitPipelining, setInterval } from '@coterie/system';
 import { Credentials, type CertificateFiles } from '@coterie/transport-ws';
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
@@ -39,26 +39,44 @@ function dispatch(handlers: readonly HttpHandler[], request: IncomingMessage, re
   else handler(request, response, () => dispatch(rest, request, response));
 }
 
+/** A TCP socket and the TLS socket on top of it have the same key. */
+const keyOf = ({ remoteAddress, remotePort, localAddress }: Socket): string =>
+  `${remoteAddress} ${remotePort} ${localAddress}`;
+
 /** The server on an `--http` address. It binds before the member opens, so that a taken port changes nothing. */
 export class HttpListener {
   readonly #server: Server;
   readonly #scheme: string;
   readonly #handlers: HttpHandler[] = [];
   /** `closeAllConnections` would miss those that are still in the TLS handshake. */
-  readonly #sockets = new Set<Socket>();
+  readonly #connections = new Map<string, { readonly socket: Socket; response?: ServerResponse }>();
 
   private constructor(tls: ListenerTls | undefined) {
     this.#scheme = tls === undefined ? 'http' : 'https';
     this.#server = tls === undefined ? createServer() : tlsServer(tls);
-    this.#server.on('connection', (socket) =>
-      this.#sockets.add(socket.once('close', () => this.#sockets.delete(socket))),
-    );
+    this.#server.on('connection', (socket: Socket) => this.#accept(socket));
     this.#server.on('request', (request, response) => {
+      if (!limitPipelining(request, response)) return;
+      const connection = this.#connections.get(keyOf(request.socket));
+      if (connection !== undefined) connection.response = response;
       if (this.#handlers.length > 0) dispatch(this.#handlers, request, response);
       // Replaying a long log must not look like a dead process to a liveness probe.
       else response.writeHead(/^\/livez\b/.test(request.url ?? '') ? 200 : 503).end('starting\n');
     });
-    this.#server.maxConnections = connectionsMax;
+  }
+
+  /** At the limit, closes the oldest connection that awaits no response, so that idle ones cannot lock out a probe. */
+  #accept(socket: Socket): void {
+    const key = keyOf(socket);
+    this.#connections.get(key)?.socket.destroy();
+    this.#connections.set(key, { socket });
+    socket.once('close', () => this.#connections.get(key)?.socket === socket && this.#connections.delete(key));
+    for (const [oldest, { socket: other, response }] of this.#connections) {
+      if (this.#connections.size <= connectionsMax) return;
+      if (response?.req.complete === true && !response.writableEnded) continue;
+      this.#connections.delete(oldest);
+      other.destroy();
+    }
   }
 
   /** @throws CoterieError ERR_LISTEN */
@@ -91,7 +109,7 @@ export class HttpListener {
 
   async close(): Promise<void> {
     const closed = once(this.#server.close(), 'close');
-    for (const socket of this.#sockets) socket.destroy();
+    for (const { socket } of this.#connections.values()) socket.destroy();
     await closed;
   }
 }

@@ -1,6 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { CoterieError, invalid } from '@coterie/errors';
 import { guardedLogger, type Closable, type Logger } from '@coterie/kv';
+import { limitPipelining } from '@coterie/system';
 import { checkFlag, checkFunction, checkObject, optionsOf } from '../../kernel/arguments.js';
 import { report } from '../../kernel/report.js';
 import { systemClock, type RecipeClock } from '../../kernel/system-clock.js';
@@ -77,6 +78,7 @@ export function createConfigHandler(config: ConfigCentre, opts?: ConfigHandlerOp
       next();
       return;
     }
+    if (!limitPipelining(request, response)) return;
     const exchange = new Exchange(request, response, clock);
     if (!matches) {
       exchange.fail(404, undefined, `the path must start with ${prefix}`);
@@ -108,6 +110,7 @@ export function createConfigHandler(config: ConfigCentre, opts?: ConfigHandlerOp
       report(logger, 'a configuration request failed', error);
       // The message stays in the log: it can name members and addresses.
       if (!(error instanceof CoterieError)) exchange.fail(500, undefined, 'the request failed');
+      else if (error.message.startsWith('namespacesMax')) exchange.fail(503, error.code, error.message);
       else exchange.fail(error.code === 'ERR_PERMISSION' ? 403 : 503, error.code, 'the namespace cannot be read');
     });
   }
