@@ -1,7 +1,8 @@
 import { CoterieError, toPlainError, toPlainErrorWithCause, type PlainError } from '@coterie/errors';
 import { throwIfAborted } from '../api/options/call-control.js';
 import { systemScheduler } from '../api/runtime/system-time.js';
-import { inParts } from './answer-parts.js';
+import type { RawEntry } from '../command/operation.js';
+import { hasEntries, inParts } from './answer-parts.js';
 import type { CallControl, EngineStream, KvEngine } from './engine.js';
 import { forPort, type FromEngine, type ToEngine } from './port-messages.js';
 import {
@@ -20,6 +21,8 @@ export interface ServeOptions<E> {
   readonly limits?: Partial<PortLimits> | undefined;
   /** Whether errors cross unchanged, with their `cause`. Set it only for a port within this process. Default false. */
   readonly causes?: boolean | undefined;
+  /** Called with the message that opens a call or stream. It throws to refuse, or returns what to call at the end. */
+  readonly hold?: ((message: unknown) => () => void) | undefined;
 }
 
 /** An engine at work on a port. */
@@ -30,9 +33,24 @@ export interface EngineServer {
   close(): void;
 }
 
-type Call = (request: unknown, control: CallControl) => Promise<unknown>;
+/** `part` sends the first entries of an answer ahead of it, and resolves when the port has room for more. */
+type Control = CallControl & { readonly part: (entries: readonly RawEntry[]) => Promise<void> };
+type Call = (request: unknown, control: Control) => Promise<unknown>;
 type Notice = (request: unknown) => void;
 type Open = (request: unknown) => EngineStream<unknown>;
+
+/** The longest timeout of a read that is left to end by itself when its port closes, in ms. */
+const lingerMsMax = 60_000;
+/** Shared, because creating an error for each of thousands of calls would stall the event loop. */
+const cancelled = new CoterieError('ERR_ABORTED', { message: 'the call was cancelled' });
+
+interface OpenStream {
+  readonly stream: EngineStream<unknown>;
+  /** Whether its items wait for room in the port. One change may be due to thousands of watches. */
+  readonly paced: boolean;
+  readonly release: (() => void) | undefined;
+  pulled: boolean;
+}
 
 class Server implements EngineServer {
   readonly #engine: Readonly<Record<string, unknown>>;
@@ -41,14 +59,21 @@ class Server implements EngineServer {
   readonly #limits: PortLimits;
   /** Ids of open calls; a controller for those that may be cancelled. */
   readonly #calls = new Map<number, AbortController | undefined>();
-  readonly #streams = new Map<number, EngineStream<unknown>>();
-  /** The open watches, and whether their items wait for room in the port. One change may be due to thousands. */
-  readonly #watches = new Map<number, boolean>();
+  readonly #streams = new Map<number, OpenStream>();
+  readonly #hold: ServeOptions<unknown>['hold'];
   readonly #plain: (error: unknown) => PlainError;
   readonly #inProcess: boolean;
   #closed = false;
 
-  constructor(engine: object, surface: object, port: EnginePort, limits: PortLimits, causes: boolean) {
+  constructor(
+    engine: object,
+    surface: object,
+    port: EnginePort,
+    limits: PortLimits,
+    options: Omit<ServeOptions<unknown>, 'surface'>,
+  ) {
+    const { causes = false, hold } = options;
+    this.#hold = hold;
     this.#plain = causes ? toPlainErrorWithCause : toPlainError;
     this.#inProcess = causes;
     this.#engine = engine as Readonly<Record<string, unknown>>;
@@ -66,6 +91,12 @@ class Server implements EngineServer {
 
   #receive(message: ToEngine): void {
     if (this.#closed) return;
+    const opens = message.kind === 'call' || message.kind === 'open';
+    // The earlier call or stream with this id would escape every limit, and never be closed.
+    if (opens && (this.#calls.has(message.id) || this.#streams.has(message.id))) {
+      this.close();
+      return;
+    }
     switch (message.kind) {
       case 'call':
         void this.#call(message);
@@ -77,13 +108,13 @@ class Server implements EngineServer {
         if (this.#kindOf(message.method) === 'notice') (this.#engine[message.method] as Notice)(message.request);
         break;
       case 'cancel':
-        this.#calls.get(message.id)?.abort();
+        this.#calls.get(message.id)?.abort(cancelled);
         break;
       case 'pull':
         void this.#pull(message.id);
         break;
       case 'close':
-        this.#streams.get(message.id)?.close();
+        this.#streams.get(message.id)?.stream.close();
         this.#forget(message.id);
         break;
     }
@@ -96,7 +127,8 @@ class Server implements EngineServer {
       : undefined;
   }
 
-  async #call({ id, method, request, timeoutMs, cancellable }: Extract<ToEngine, { kind: 'call' }>): Promise<void> {
+  async #call(message: Extract<ToEngine, { kind: 'call' }>): Promise<void> {
+    const { id, method, request, timeoutMs, cancellable } = message;
     const kind = this.#kindOf(method);
     if (kind !== 'read' && kind !== 'write') {
       this.#fail(id, notServed(method));
@@ -106,38 +138,42 @@ class Server implements EngineServer {
       this.#fail(id, overloaded('portCalls', this.#limits));
       return;
     }
-    const controller = cancellable ? new AbortController() : undefined;
+    // A read that may wait for long must not keep what it holds after the port has closed.
+    const lingers = this.#hold !== undefined && kind === 'read' && !(timeoutMs! > 0 && timeoutMs! <= lingerMsMax);
+    const controller = cancellable || lingers ? new AbortController() : undefined;
+    const part: Control['part'] = (entries) => this.#sendParts(id, inParts(entries), controller?.signal);
     this.#calls.set(id, controller);
+    let release: (() => void) | undefined;
     try {
+      release = this.#hold?.(message);
       // Called before the first await: the engine sees calls in the order in which they were made.
-      const value = await (this.#engine[method] as Call)(request, { timeoutMs, signal: controller?.signal });
-      const parts = inParts(value);
-      if (parts === undefined) this.#post({ kind: 'result', id, value: forPort(this.#port, value) });
-      else await this.#answerInParts(id, parts, controller?.signal);
+      const value = await (this.#engine[method] as Call)(request, { timeoutMs, signal: controller?.signal, part });
+      const parts = hasEntries(value) ? inParts(value.entries) : [];
+      if (parts.length > 1) await this.#sendParts(id, parts.slice(0, -1), controller?.signal);
+      const last = parts.length > 1 ? { ...(value as object), entries: parts.at(-1) } : value;
+      this.#post({ kind: 'result', id, value: forPort(this.#port, last) });
     } catch (error) {
       const unchanged = kind === 'read' || (this.#inProcess && error instanceof CoterieError);
       this.#fail(id, unchanged ? this.#plain(error) : ofWrite(this.#plain(error)));
     } finally {
       this.#calls.delete(id);
+      release?.();
     }
   }
 
-  /** One in a turn of the event loop: the application has work of its own. */
-  async #answerInParts(
-    id: number,
-    { first, last }: NonNullable<ReturnType<typeof inParts>>,
-    signal: AbortSignal | undefined,
-  ): Promise<void> {
-    for (const entries of first) {
+  /** At most one in a turn of the event loop: the application has work of its own. */
+  async #sendParts(id: number, parts: readonly (readonly RawEntry[])[], signal?: AbortSignal): Promise<void> {
+    for (const entries of parts) {
+      // A read goes on after its call has timed out, unless this ends it.
+      if (this.#closed || !this.#calls.has(id)) throw cancelled;
       this.#post({ kind: 'part', id, entries: forPort(this.#port, entries) as typeof entries });
-      await new Promise<void>((resolve) => systemScheduler.defer(resolve));
-      if (this.#closed) return;
+      await (this.#port.room?.() ?? new Promise<void>((resolve) => systemScheduler.defer(resolve)));
       throwIfAborted(signal);
     }
-    this.#post({ kind: 'result', id, value: forPort(this.#port, last) });
   }
 
-  #open({ id, method, request }: Extract<ToEngine, { kind: 'open' }>): void {
+  #open(message: Extract<ToEngine, { kind: 'open' }>): void {
+    const { id, method, request } = message;
     if (this.#kindOf(method) !== 'stream') {
       this.#fail(id, notServed(method));
       return;
@@ -146,42 +182,47 @@ class Server implements EngineServer {
       this.#fail(id, overloaded('portStreams', this.#limits));
       return;
     }
+    let release: (() => void) | undefined;
     try {
-      this.#streams.set(id, (this.#engine[method] as Open)(request));
-      if (method === 'watch' && this.#port.pace !== undefined) this.#watches.set(id, false);
+      release = this.#hold?.(message);
+      const paced = method === 'watch' && this.#port.pace !== undefined;
+      this.#streams.set(id, { stream: (this.#engine[method] as Open)(request), paced, release, pulled: false });
     } catch (error) {
+      release?.();
       this.#fail(id, this.#plain(error));
     }
   }
 
   async #pull(id: number): Promise<void> {
-    const stream = this.#streams.get(id);
-    // Its error or its end has been told already.
-    if (stream === undefined || this.#watches.get(id) === true) return;
+    const open = this.#streams.get(id);
+    // Its error or its end has been told already, or a pull is under way.
+    if (open === undefined || open.pulled) return;
+    open.pulled = true;
     try {
-      const items = await stream.next();
-      if (items === undefined) this.#forget(id);
-      const post = (): void => this.#post({ kind: 'items', id, items: forPort(this.#port, items) as typeof items });
-      if (!this.#watches.has(id)) {
-        post();
-        return;
-      }
-      this.#watches.set(id, true);
-      this.#port.pace!(() => {
-        if (!this.#watches.has(id)) return;
-        this.#watches.set(id, false);
-        post();
-      });
+      // A watch that is behind reads history for each pull. That must not pile up in front of a full port.
+      if (open.paced) await new Promise<void>((resolve) => this.#port.pace!(resolve));
+      const items = await open.stream.next();
+      const post = (): void => {
+        open.pulled = false;
+        this.#post({ kind: 'items', id, items: forPort(this.#port, items) as typeof items });
+      };
+      if (items === undefined) this.#forget(id, open);
+      if (open.paced && items !== undefined)
+        this.#port.pace!(() => {
+          if (this.#streams.has(id)) post();
+        });
+      else post();
     } catch (error) {
-      this.#forget(id);
-      stream.close();
+      this.#forget(id, open);
+      open.stream.close();
       this.#fail(id, this.#plain(error));
     }
   }
 
-  #forget(id: number): void {
+  #forget(id: number, open = this.#streams.get(id)): void {
+    if (open !== this.#streams.get(id)) return;
+    open?.release?.();
     this.#streams.delete(id);
-    this.#watches.delete(id);
   }
 
   #fail(id: number, error: PlainError): void {
@@ -205,9 +246,11 @@ class Server implements EngineServer {
   #release(): void {
     if (this.#closed) return;
     this.#closed = true;
-    for (const controller of this.#calls.values()) controller?.abort();
-    for (const stream of this.#streams.values()) stream.close();
-    this.#streams.clear();
+    for (const controller of this.#calls.values()) controller?.abort(cancelled);
+    for (const [id, { stream }] of this.#streams) {
+      stream.close();
+      this.#forget(id);
+    }
   }
 }
 
@@ -248,5 +291,5 @@ export function serveEngine<E extends object = KvEngine>(
   options: ServeOptions<E> = {},
 ): EngineServer {
   const limits = { ...defaultPortLimits, ...options.limits };
-  return new Server(engine, options.surface ?? kvSurface, port, limits, options.causes === true);
+  return new Server(engine, options.surface ?? kvSurface, port, limits, options);
 }

@@ -39,6 +39,8 @@ export interface EnginePort {
   postMessage(message: unknown): void;
   /** Calls `post`, now or later, when the port has room for a message that may be large and may be overtaken. */
   pace?(post: () => void): void;
+  /** Returns a promise while so much is unsent that no further response should be prepared. */
+  room?(): Promise<void> | undefined;
   on(event: 'message' | 'messageerror', listener: (message: unknown) => void): unknown;
   on(event: 'close', listener: () => void): unknown;
   close(): void;

@@ -10,11 +10,14 @@ import { ReadPacer } from './read-pacer.js';
 import { ViewQueue } from './view-queue.js';
 
 /** A range read of this replica. The caller has already ensured its consistency. */
-export type LocalRange = Omit<RangeRequest, 'consistency' | 'minRevision'>;
+export type LocalRange = Omit<RangeRequest, 'consistency' | 'minRevision'> & {
+  /** Takes the entries page by page, and the result has only the rest. The read continues when it resolves. */
+  readonly part?: ((entries: readonly RawEntry[]) => Promise<void>) | undefined;
+};
 
 const pageBytes = 256 * 1024;
 /** Keys of one request that are read at the same time. */
-const concurrentKeys = 64;
+const concurrentKeys = 16;
 /** The most events in a page of a key's history. Each may need a disk read. */
 const pageVersions = 256;
 /** How often such a page is read before repeated compactions fail it. */
@@ -179,11 +182,12 @@ export class Reads {
   }
 
   /** Reads the keys that the request lists. */
-  async #pick(view: StoreView, { keys = [], keysOnly }: LocalRange): Promise<RawRange> {
+  async #pick(view: StoreView, { keys = [], keysOnly, part }: LocalRange): Promise<RawRange> {
     const { rangeEntries, rangeBytes } = this.#limits;
     if (keys.length > rangeEntries) throw tooLarge(`more than ${rangeEntries} entries`, rangeEntries);
     const entries: RawEntry[] = [];
     let bytes = 0;
+    let sentBytes = 0;
     const get = async (key: BinaryKey): Promise<void> => {
       const turn = this.#pacer.take();
       if (turn !== undefined) await turn;
@@ -196,6 +200,9 @@ export class Reads {
     for (let at = 0; at < keys.length; at += concurrentKeys) {
       await Promise.all(keys.slice(at, at + concurrentKeys).map(get));
       if (bytes > rangeBytes) throw tooLarge(`more than ${rangeBytes} bytes`, rangeBytes);
+      if (part === undefined || bytes - sentBytes < pageBytes) continue;
+      sentBytes = bytes;
+      await part(entries.splice(0));
     }
     return { entries, more: false, byKeys: true };
   }
@@ -205,18 +212,23 @@ export class Reads {
     const { rangeEntries, rangeBytes } = this.#limits;
     const entries: RawEntry[] = [];
     let bytes = 0;
+    let sent = { entries: 0, bytes: 0 };
     // One extra record shows whether there are more.
     const pageRecords = limit > 0 ? limit + 1 : undefined;
     for await (const page of view.scan({ range, reverse, pageBytes, pageRecords })) {
       for (const { key, record } of page) {
-        if (limit > 0 && entries.length >= limit) return { entries, more: true };
-        if (limit === 0 && entries.length >= rangeEntries)
-          throw tooLarge(`more than ${rangeEntries} entries`, rangeEntries);
+        if (request.part !== undefined && bytes - sent.bytes >= pageBytes) {
+          sent = { entries: sent.entries + entries.length, bytes };
+          await request.part(entries.splice(0));
+        }
+        const found = sent.entries + entries.length;
+        if (limit > 0 && found >= limit) return { entries, more: true };
+        if (limit === 0 && found >= rangeEntries) throw tooLarge(`more than ${rangeEntries} entries`, rangeEntries);
         const entry = rawEntry(key, keysOnly ? { ...record, value: emptyValue } : record);
         bytes += entryBytes(key, entry);
         if (bytes > rangeBytes || (limit > 0 && bytes > bytesMax)) {
           // A paged read gets a shorter page, but never an empty one: the next would start at the same key.
-          if (limit > 0 && entries.length > 0) return { entries, more: true };
+          if (limit > 0 && found > 0) return { entries, more: true };
           if (limit === 0) throw tooLarge(`more than ${rangeBytes} bytes`, rangeBytes);
         }
         entries.push(entry);

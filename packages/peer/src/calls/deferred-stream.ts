@@ -24,8 +24,9 @@ export function deferredStream<T>(open: (signal: AbortSignal) => Promise<EngineS
     // Once open, the inner stream handles reads and its own closing.
     next: () => stream?.next() ?? first(),
     close: () => {
-      abort.abort();
-      stream?.close();
+      // Aborting creates an exception, which is slow when a connection closes thousands of streams.
+      if (stream === undefined) abort.abort();
+      else stream.close();
     },
   };
 }

@@ -38,6 +38,13 @@ import { ReadGate, type Freshness } from './read-gate.js';
 import { remaining, resumingWatch } from './rejoin.js';
 import { handoverAnswer } from './trace-calls.js';
 
+/** Runs a read of the store, which must not throw, in its turn. Returns a function that withdraws it. */
+export type ReadTurn = <T>(
+  read: () => Promise<T>,
+  resolve: (value: T) => void,
+  reject: (error: unknown) => void,
+) => () => void;
+
 /**
  * Serves the calls of one peer. They wait for the first replica, and are refused while the current stage of the
  * {@link PeerLifecycle} cannot serve.
@@ -150,25 +157,30 @@ export class PeerEngine implements Engine {
   async get(
     request: GetRequest,
     control: CallControl,
+    turn?: ReadTurn,
   ): Promise<{ readonly revision: number; readonly entry?: RawEntry }> {
     if (this.calls !== undefined && request.handover !== true) this.calls.gets[request.consistency]++;
     const begunMs = this.#begin(control);
     const replica = await this.fresh('a get', request, control);
     if (request.handover === true) return handoverAnswer(replica, request.key);
-    return this.#readWithin('a get', control, begunMs, () => replica.machine.get(request.key, request.revision));
+    return this.#readWithin('a get', control, begunMs, () => replica.machine.get(request.key, request.revision), turn);
   }
 
-  async range(request: RangeRequest, control: CallControl): Promise<{ readonly revision: number } & RawRange> {
+  async range(
+    request: RangeRequest,
+    control: CallControl,
+    turn?: ReadTurn,
+  ): Promise<{ readonly revision: number } & RawRange> {
     if (this.calls !== undefined) this.calls.ranges[request.consistency]++;
     const begunMs = this.#begin(control);
     const replica = await this.fresh('a range', request, control);
-    return this.#readWithin('a range', control, begunMs, () => replica.machine.range(request));
+    return this.#readWithin('a range', control, begunMs, () => replica.machine.range(request), turn);
   }
 
-  async versions(request: VersionsRequest, control: CallControl): Promise<VersionsPage> {
+  async versions(request: VersionsRequest, control: CallControl, turn?: ReadTurn): Promise<VersionsPage> {
     const begunMs = this.#begin(control);
     const replica = await this.fresh('a history read', request, control);
-    return this.#readWithin('a history read', control, begunMs, () => replica.machine.versions(request));
+    return this.#readWithin('a history read', control, begunMs, () => replica.machine.versions(request), turn);
   }
 
   /** The start of a read, if its caller has set a timeout or a signal. */
@@ -177,9 +189,17 @@ export class PeerEngine implements Engine {
   }
 
   /** The caller's own timeout and signal also end the wait for the disk. The default timeout does not. */
-  #readWithin<T>(what: string, control: CallControl, begunMs: number | undefined, read: () => Promise<T>): Promise<T> {
-    if (begunMs === undefined) return read();
-    return this.#deadlines.race(what, control.timeoutMs ? this.#remaining(control, begunMs) : control, 0, read);
+  #readWithin<T>(
+    what: string,
+    control: CallControl,
+    begunMs: number | undefined,
+    read: () => Promise<T>,
+    turn?: ReadTurn,
+  ): Promise<T> {
+    if (begunMs === undefined && turn === undefined) return read();
+    const left = control.timeoutMs ? this.#remaining(control, begunMs!) : control;
+    if (turn === undefined) return this.#deadlines.race(what, left, 0, read);
+    return this.#deadlines.run<T>(what, left, 0, (resolve, reject) => turn(read, resolve, reject));
   }
 
   iterate(request: IterateRequest): EngineStream<RawEntry> {

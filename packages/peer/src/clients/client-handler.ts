@@ -45,11 +45,15 @@ import type { PeerStatus } from '../api/engine.js';
 import { backupPieces } from './backup-pieces.js';
 import { checkRead } from './check-read.js';
 import { ClientManagement } from './client-management.js';
+import { AccountLoad, ClientReads } from './client-reads.js';
 import type { PassesAsPeer } from './self-admission.js';
 import type { SessionSubscriber } from '../replica/client-sessions.js';
 import { leasesOf, needsOf, type Rights } from './rights.js';
 
 const everything: KeyRange = { start: '' };
+/** The most that any release of the client submits at once. Decoded, a command can be 50 times as large. */
+const submitCommands = 1_024;
+const submitBytes = 2 << 20;
 
 type Write = Extract<Command, { kind: 'write' }>;
 
@@ -57,6 +61,7 @@ type Write = Extract<Command, { kind: 'write' }>;
 export class ClientHandler extends ClientManagement implements MemberEngine {
   readonly #engine: PeerEngine;
   readonly #rights: Rights | undefined;
+  readonly #reads: ClientReads;
   #subscriber: SessionSubscriber | undefined;
   /** Resolves when the first session subscription has succeeded or failed. */
   #subscribing: Promise<unknown> | undefined;
@@ -69,10 +74,11 @@ export class ClientHandler extends ClientManagement implements MemberEngine {
   #backup: EngineStream<Uint8Array> | undefined;
 
   /** @param rights default: full client access */
-  constructor(engine: PeerEngine, rights?: Rights, passesAsPeer?: PassesAsPeer) {
+  constructor(engine: PeerEngine, rights?: Rights, passesAsPeer?: PassesAsPeer, reads?: ClientReads) {
     super(engine, rights, passesAsPeer);
     this.#engine = engine;
     this.#rights = rights;
+    this.#reads = reads ?? new ClientReads(new AccountLoad(Infinity), { whyClosed: undefined });
   }
 
   // ------------------------------------------------------------------------------------------------------------- reads
@@ -83,19 +89,25 @@ export class ClientHandler extends ClientManagement implements MemberEngine {
   ): Promise<{ readonly revision: number; readonly entry?: RawEntry }> {
     checkRead('get', request);
     this.#authorizeRead([keyAlone(request.key)]);
-    return this.#engine.get(request, control);
+    return this.#engine.get(request, control, this.#reads.turns.get);
   }
 
-  async range(request: RangeRequest, control: CallControl): Promise<{ readonly revision: number } & RawRange> {
+  async range(
+    request: RangeRequest,
+    control: CallControl & { readonly part?: unknown },
+  ): Promise<{ readonly revision: number } & RawRange> {
     checkRead('range', request);
     this.#authorizeRead(request.keys?.map(keyAlone) ?? [request.range]);
-    return this.#engine.range(request, control);
+    // Pages are sent as they are read, so that the member never holds a whole large range.
+    const paged = { ...request, part: control.part };
+    const kind = request.keys === undefined ? 'scan' : request.keys.length > 1 ? 'keys' : 'get';
+    return this.#engine.range(paged, control, this.#reads.turns[kind]);
   }
 
   async versions(request: VersionsRequest, control: CallControl): Promise<VersionsPage> {
     checkRead('versions', request);
     this.#authorizeRead([keyAlone(request.key)]);
-    return this.#engine.versions(request, control);
+    return this.#engine.versions(request, control, this.#reads.turns.scan);
   }
 
   iterate(request: IterateRequest): EngineStream<IteratePage> {
@@ -111,7 +123,7 @@ export class ClientHandler extends ClientManagement implements MemberEngine {
       );
       // Each page carries the revision, so that the client can resume on another member.
       const revision = request.revision ?? replica.machine.revision;
-      const stream = this.#engine.iterateOn(replica, { ...request, revision });
+      const stream = this.#reads.pages(this.#engine.iterateOn(replica, { ...request, revision }));
       return {
         next: async () => {
           const entries = await stream.next();
@@ -139,7 +151,8 @@ export class ClientHandler extends ClientManagement implements MemberEngine {
         const message = `the cluster is at revision ${revision} but was at ${minRevision}: it restarted without its data`;
         if (revision < minRevision) throw new CoterieError('ERR_FUTURE_REVISION', { message, revision });
       }
-      return this.#engine.watch({ ...watch, remote: true });
+      const stream = this.#engine.watch({ ...watch, remote: true });
+      return watch.initial ? this.#reads.pages(stream, ({ kind }) => kind === 'synced') : stream;
     });
   }
 
@@ -193,6 +206,10 @@ export class ClientHandler extends ClientManagement implements MemberEngine {
 
   async #submit({ commands, traces }: Parameters<MemberEngine['submit']>[0]): Promise<void> {
     checkRead('submit', { commands });
+    if (commands.length > submitCommands || commands.reduce((sum, { length }) => sum + length, 0) > submitBytes) {
+      const message = `a message has more than ${submitCommands} commands or ${submitBytes} bytes (limit submitBytes)`;
+      throw new CoterieError('ERR_TOO_LARGE', { message, limit: submitBytes });
+    }
     if (this.#subscriber === undefined && this.#subscribing !== undefined && !this.#early) {
       this.#early = true;
       await this.#subscribing;
@@ -219,7 +236,7 @@ export class ClientHandler extends ClientManagement implements MemberEngine {
   recall({ request, kept }: Parameters<MemberEngine['recall']>[0]): Promise<WriteResult> {
     checkRequest(request);
     this.#rights?.check(needsOf(request));
-    return this.#replica.machine.recall(request, kept);
+    return this.#reads.scan(async () => this.#replica.machine.recall(request, kept));
   }
 
   async deleteCompacted({ revision }: { readonly revision: number }): Promise<null> {

@@ -1,14 +1,17 @@
 import { serveEngine, type Logger } from '@coterie/kv';
 import { memberPortLimits, memberSurface, type MemberEngine } from '@coterie/session';
+import { heapLimitBytes } from '@coterie/system';
 import type { ClientPort, ClientService, RemoteClient } from '@coterie/transport-ws';
 import type { PeerEngine } from '../calls/peer-engine.js';
 import type { ClientAccount } from '../options/client-accounts.js';
 import { ClientHandler } from './client-handler.js';
+import { AccountLoad, ClientReads } from './client-reads.js';
 import { Rights } from './rights.js';
 
 /** Accepts the remote clients of one peer, and gives each connection a {@link ClientHandler}. */
 export class ClientServer implements ClientService {
   readonly #accounts: ReadonlyMap<string, ClientAccount>;
+  readonly #loads = new Map<string, AccountLoad>();
   readonly #logger: Logger;
   readonly #peersProveSecret: boolean;
   #engine: PeerEngine | undefined;
@@ -39,8 +42,11 @@ export class ClientServer implements ClientService {
     }
     const account = this.#accounts.get(name);
     const passesAsPeer = this.#peersProveSecret ? undefined : isCertifiedFor;
-    const handler = new ClientHandler(engine, account && new Rights(name, account), passesAsPeer);
-    serveEngine<MemberEngine>(handler, port, { surface: memberSurface, limits: memberPortLimits });
+    const load = this.#loads.get(name) ?? new AccountLoad(heapLimitBytes());
+    this.#loads.set(name, load);
+    const reads = new ClientReads(load, port);
+    const handler = new ClientHandler(engine, account && new Rights(name, account), passesAsPeer, reads);
+    serveEngine<MemberEngine>(handler, port, { surface: memberSurface, limits: memberPortLimits, hold: load.hold });
     this.#logger.debug({ client: name, remote: address }, 'client connected');
     port.on('close', () => this.#logger.debug({ client: name, remote: address, why: port.whyClosed }, 'client gone'));
   }

@@ -5,6 +5,8 @@ export interface ClientPort {
   on(event: 'message' | 'messageerror' | 'close', listener: (message: unknown) => void): unknown;
   /** @throws if the message cannot be serialized, such as a function or symbol */
   postMessage(message: unknown): void;
+  /** Returns a promise while so much is unsent that no further response should be prepared. */
+  room?(): Promise<void> | undefined;
   /** Closes the port after sending the messages already posted. */
   close(): void;
   ref(): void;

@@ -5,6 +5,7 @@ import type { Handshake } from '../auth/handshake.js';
 import type { Keepalive } from '../connection/keepalive.js';
 import { closeCodes, type Hello } from '../wire/hello.js';
 import type { ClientGate, ClientRefusal } from './client-gate.js';
+import { ClientShare } from './client-share.js';
 import { SocketPort } from './socket-port.js';
 
 /** A client is disconnected when its send backlog exceeds this. It holds several of the largest responses. */
@@ -16,6 +17,8 @@ export class ClientPorts {
   readonly #keepalive: Keepalive;
   readonly #max: number;
   readonly #open = new Set<SocketPort>();
+  /** By the name of the account. */
+  readonly #shares = new Map<string, ClientShare>();
 
   constructor(gate: ClientGate, keepalive: Keepalive, max: number) {
     this.#gate = gate;
@@ -39,7 +42,9 @@ export class ClientPorts {
       socket.ws.close(refusal.code, refusal.reason);
       return;
     }
-    const port = new SocketPort(socket, { backlogBytesMax, keepalive: this.#keepalive });
+    const share = this.#shares.get(name) ?? new ClientShare();
+    this.#shares.set(name, share);
+    const port = new SocketPort(socket, { backlogBytesMax, keepalive: this.#keepalive, share });
     this.#open.add(port);
     port.on('close', () => this.#open.delete(port));
     const tcp = socket.socket;

@@ -3,7 +3,9 @@ import { msgpackr } from '#libraries';
 import { Connection, type OpenSocket } from '../connection/connection.js';
 import { closeCodes } from '../wire/hello.js';
 import type { Keepalive } from '../connection/keepalive.js';
+import { checkFrame } from './check-frame.js';
 import type { ClientPort } from './client-port.js';
+import type { ClientShare } from './client-share.js';
 
 type Listener = (message: unknown) => void;
 
@@ -13,6 +15,12 @@ const array32 = 0xdd;
 const frameBytes = 1 << 20;
 /** Paced messages wait while this many bytes of them are unsent. */
 const pacedBytesMax = 1 << 20;
+/** A connection has room for further responses while fewer bytes are unsent. Paced messages alone do not fill it. */
+const roomBytes = 2 * pacedBytesMax;
+/** A connection that holds less than this is read even if its account holds too much. */
+const smallFrameBytes = 16 << 10;
+/** The header of a client's ping or pong. */
+const controlFrameBytes = 6;
 /** The most waiting messages. Each watch has at most one, so only a client that has stopped reading gets there. */
 const pacedMax = 65_536;
 /** Incoming data is confirmed once this many bytes have arrived, and this many ms have passed, since the last time. */
@@ -25,6 +33,8 @@ export interface PortOptions {
   readonly backlogBytesMax: number;
   /** Detects a dead connection. */
   readonly keepalive: Keepalive;
+  /** At a member, the limits of the client's account. */
+  readonly share?: ClientShare;
 }
 
 /**
@@ -36,6 +46,7 @@ export class SocketPort implements ClientPort {
   readonly packs = true;
   readonly #connection: Connection;
   readonly #socket: OpenSocket['socket'];
+  readonly #ws: OpenSocket['ws'];
   readonly #options: PortOptions;
   readonly #packr = new (msgpackr().Packr)({ useRecords: false, moreTypes: false, copyBuffers: true });
   readonly #listeners: Readonly<Record<'message' | 'messageerror' | 'close', Set<Listener>>> = {
@@ -48,11 +59,20 @@ export class SocketPort implements ClientPort {
   readonly #paced = new Set<() => void>();
   /** The bytes of paced messages in the outbox, and in the socket's backlog. */
   readonly #pacedBytes = { outbox: 0, backlog: 0 };
+  /** The bytes of all messages in the outbox and in the socket's backlog. */
+  #unsent = 0;
+  #room: Promise<void> | undefined;
+  #onRoom: (() => void) | undefined;
+  /** The bytes of the frame that is arriving, and of whole frames that wait for their account's turn. */
+  readonly #received = { partial: 0, queued: 0 };
   #why: string | undefined;
+  /** Set after a malformed frame. Those behind it are dropped. */
+  #refused = false;
   #confirmed = { bytes: 0, atMs: 0 };
 
   constructor(socket: OpenSocket, options: PortOptions) {
     this.#socket = socket.socket;
+    this.#ws = socket.ws;
     this.#options = options;
     this.#connection = new Connection(socket, options.keepalive, {
       message: (data) => this.#receive(data),
@@ -65,6 +85,14 @@ export class SocketPort implements ClientPort {
       this.#confirmed = { bytes: this.bytesRead, atMs: monotonicNow() };
       socket.ws.pong();
     });
+    if (options.share === undefined) return;
+    const received = this.#received;
+    const control = ({ length }: Buffer): void => {
+      received.partial = Math.max(0, received.partial - length - controlFrameBytes);
+    };
+    socket.ws.on('ping', control).on('pong', control);
+    this.#socket.prependListener('data', ({ length }: Buffer) => (received.partial += length));
+    this.#socket.on('data', this.#adjustReading);
   }
 
   /** Undefined while it is open. */
@@ -91,7 +119,15 @@ export class SocketPort implements ClientPort {
   postMessage(message: unknown): void {
     if (this.#why !== undefined) return;
     // Copied, because the packer reuses its buffer.
-    if (this.#outbox.push(Buffer.from(this.#packr.pack(message))) === 1) setImmediate(() => this.#flush());
+    const packed = Buffer.from(this.#packr.pack(message));
+    if (this.#outbox.push(packed) === 1) setImmediate(() => this.#flush());
+    this.#unsent += packed.length;
+    if (packed.length >= smallFrameBytes) this.#options.share?.posted(packed.length);
+  }
+
+  room(): Promise<void> | undefined {
+    if (this.#why !== undefined || (this.#unsent < roomBytes && this.#accountHasRoom())) return undefined;
+    return (this.#room ??= new Promise((resolve) => (this.#onRoom = resolve)));
   }
 
   pace(post: () => void): void {
@@ -120,10 +156,42 @@ export class SocketPort implements ClientPort {
     this.#socket.unref();
   }
 
+  #reportUnsent(): void {
+    const { outbox, backlog } = this.#pacedBytes;
+    this.#options.share?.sending(this, this.#why === undefined ? this.#unsent : 0, outbox + backlog);
+  }
+
+  #accountHasRoom(): boolean {
+    const { share } = this.#options;
+    if (share?.hasRoom !== false) return true;
+    share.wait(this.#resumeSending);
+    return false;
+  }
+
+  readonly #resumeSending = (): void => {
+    if (this.#onRoom !== undefined && this.room() === undefined) {
+      this.#onRoom();
+      this.#room = this.#onRoom = undefined;
+    }
+    this.#postPaced();
+  };
+
+  /** Unread data waits in the kernel. A connection that is paused for long misses its pings, and is closed. */
+  readonly #adjustReading = (): void => {
+    const { share } = this.#options;
+    if (share === undefined || this.#why !== undefined) return;
+    const { partial, queued } = this.#received;
+    const fits = share.receiving(this, partial + queued < smallFrameBytes ? 0 : partial + queued);
+    const waits = !fits && partial >= smallFrameBytes;
+    if (waits) share.wait(this.#adjustReading);
+    if (waits || queued > 0) this.#ws.pause();
+    else if (this.#ws.isPaused) this.#ws.resume();
+  };
+
   #postPaced(): void {
     const bytes = this.#pacedBytes;
     for (const post of this.#paced) {
-      if (bytes.outbox + bytes.backlog >= pacedBytesMax) return;
+      if (bytes.outbox + bytes.backlog >= pacedBytesMax || !this.#accountHasRoom()) return;
       this.#paced.delete(post);
       const at = this.#outbox.length;
       post();
@@ -137,9 +205,12 @@ export class SocketPort implements ClientPort {
     const paced = this.#pacedBytes.outbox;
     this.#pacedBytes.outbox = 0;
     this.#pacedBytes.backlog += paced;
+    const total = packed.reduce((sum, { length }) => sum + length, 0);
     const sent = (): void => {
       this.#pacedBytes.backlog -= paced;
-      this.#postPaced();
+      this.#unsent -= total;
+      this.#reportUnsent();
+      this.#resumeSending();
     };
     for (let from = 0, to = 0; from < packed.length; from = to) {
       // One iteration's messages may exceed the remote frame limit.
@@ -147,22 +218,47 @@ export class SocketPort implements ClientPort {
       const head = Buffer.alloc(5);
       head[0] = array32;
       head.writeUInt32BE(to - from, 1);
-      this.#connection.send(
-        Buffer.concat([head, ...packed.slice(from, to)]),
-        paced > 0 && to === packed.length ? sent : undefined,
-      );
+      this.#connection.send(Buffer.concat([head, ...packed.slice(from, to)]), to === packed.length ? sent : undefined);
     }
     if (this.#connection.backlogBytes > this.#options.backlogBytesMax)
       this.#connection.terminate('the far end does not take what it has asked for');
+    this.#reportUnsent();
+    if (this.#options.share?.overdrawn === true && this.#unsent - total - this.#pacedBytes.backlog > roomBytes)
+      this.#connection.terminate('the account does not read its responses (limit unsentBytes)');
   }
 
   #receive(data: Buffer): void {
+    const { share } = this.#options;
+    this.#received.partial = 0;
+    this.#received.queued += data.length;
+    const steps = this.#handle(data);
+    if (share !== undefined) share.handle(steps);
+    else while (steps.next().done !== true);
+  }
+
+  *#handle(data: Buffer): Generator<number, void> {
+    const fromClient = this.#options.share !== undefined;
+    const dropped = (): boolean => this.#refused || this.#why !== undefined;
     try {
+      if (dropped()) return;
+      if (fromClient) checkFrame(data);
       const messages = this.#packr.unpack(data) as readonly unknown[];
-      for (const message of messages) for (const listener of this.#listeners.message) listener(message);
+      yield 1 + (data.length >> 10);
+      for (const message of messages) {
+        if (dropped()) return;
+        for (const listener of this.#listeners.message) listener(message);
+        yield 1;
+      }
     } catch (error) {
       // A malformed or unexpected frame must never throw into the application.
-      this.#connection.terminate(`a frame that cannot be read: ${String(error)}`);
+      const reason = `a frame that cannot be read: ${error instanceof Error ? error.message : String(error)}`;
+      this.#refused = true;
+      // The reason of a close frame has at most 123 bytes.
+      if (fromClient) this.#connection.close(closeCodes.malformed, reason.replace(/[^ -~]/g, '?').slice(0, 123));
+      else this.#connection.terminate(reason);
+    } finally {
+      this.#received.queued -= data.length;
+      if (this.#ws.isPaused) this.#adjustReading();
     }
   }
 
@@ -170,6 +266,9 @@ export class SocketPort implements ClientPort {
     this.#why = why;
     this.#paced.clear();
     this.#outbox = [];
+    this.#reportUnsent();
+    this.#options.share?.receiving(this, 0);
+    this.#resumeSending();
     for (const listener of this.#listeners.close) listener(undefined);
   }
 }

@@ -1,0 +1,183 @@
+import { CoterieError } from '@coterie/errors';
+import type { EngineStream } from '@coterie/kv';
+import type { ClientPort } from '@coterie/transport-ws';
+import { isUint8Array } from 'node:util/types';
+import type { ReadTurn } from '../calls/peer-engine.js';
+
+/**
+ * The reads that are in the store at once. A get holds a value, a scan a page, and a list of keys 16 values. Each kind
+ * has its own queue, so that a get does not wait for a long scan.
+ */
+const readsPerAccount = { get: 16, scan: 32, keys: 4 } as const;
+const readsPerConnection = { get: 8, scan: 8, keys: 2 } as const;
+/** Those figures fit a heap of 256 MiB. A larger heap multiplies them up to this. Pages also cost CPU time. */
+const scaleMax = { get: 8, scan: 2, keys: 8 } as const;
+/** The memory of an open call or stream, without its request. */
+const openBytes = 4_096;
+
+type Kind = keyof typeof readsPerConnection;
+type Port = Pick<ClientPort, 'room' | 'whyClosed'>;
+
+const byKind = <T>(make: (kind: Kind) => T): Record<Kind, T> => ({
+  get: make('get'),
+  scan: make('scan'),
+  keys: make('keys'),
+});
+
+/** The reads of one kind on one connection. */
+interface Queue {
+  readonly port: Port;
+  readonly waiting: Set<() => void>;
+  free: number;
+  /** Whether it is in the lane's line, or waits for room in its port. */
+  lined: boolean;
+}
+
+/** Starts an account's reads of one kind. Its connections take turns, and one with unsent responses waits. */
+class Lane {
+  readonly #ready: Queue[] = [];
+  readonly #perConnection: number;
+  #free: number;
+
+  constructor(kind: Kind, heapBytes: number) {
+    const scale = Math.min(scaleMax[kind], Math.max(1, Math.floor(heapBytes / 2 ** 28)));
+    this.#free = scale * readsPerAccount[kind];
+    this.#perConnection = scale * readsPerConnection[kind];
+  }
+
+  turns(port: Port): ReadTurn {
+    const waiting = new Set<() => void>();
+    const queue: Queue = { port, waiting, free: this.#perConnection, lined: false };
+    let gone: CoterieError | undefined;
+    const leave = <T>(settle: (result: T) => void, result: T): void => {
+      settle(result);
+      queue.free++;
+      this.#free++;
+      this.#offer(queue);
+    };
+    const refuse = (): Promise<never> =>
+      Promise.reject((gone ??= new CoterieError('ERR_CLOSED', { message: 'the client has disconnected' })));
+    return (read, resolve, reject) => {
+      const start = (): void =>
+        void (port.whyClosed === undefined ? read() : refuse()).then(
+          (value) => leave(resolve, value),
+          (error: unknown) => leave(reject, error),
+        );
+      waiting.add(start);
+      this.#offer(queue);
+      return () => waiting.delete(start);
+    };
+  }
+
+  #offer(offered: Queue): void {
+    this.#line(offered);
+    while (this.#free > 0 && this.#ready.length > 0) {
+      const queue = this.#ready.shift()!;
+      const room = queue.port.room?.();
+      if (room !== undefined) {
+        void room.then(() => {
+          queue.lined = false;
+          this.#offer(queue);
+        });
+        continue;
+      }
+      queue.lined = false;
+      const [start] = queue.waiting;
+      if (start === undefined) continue;
+      queue.waiting.delete(start);
+      queue.free--;
+      this.#free--;
+      this.#line(queue);
+      start();
+    }
+  }
+
+  #line(queue: Queue): void {
+    if (queue.lined || queue.free === 0 || queue.waiting.size === 0) return;
+    queue.lined = true;
+    this.#ready.push(queue);
+  }
+}
+
+/** What the connections of one account share: slots for reads, and memory for open requests. */
+export class AccountLoad {
+  readonly lanes: Readonly<Record<Kind, Lane>>;
+  readonly #bytesMax: number;
+  #bytes = 0;
+  #refusal: CoterieError | undefined;
+
+  constructor(heapBytes: number) {
+    this.lanes = byKind((kind) => new Lane(kind, heapBytes));
+    this.#bytesMax = Math.floor(heapBytes / 4);
+  }
+
+  /**
+   * Counts data that stays in memory for a client.
+   *
+   * @returns the function that releases it
+   * @throws CoterieError ERR_OVERLOADED
+   */
+  readonly hold = (data: unknown): (() => void) => {
+    const bytes = openBytes + sizeOf(data);
+    if (this.#bytes + bytes > this.#bytesMax) {
+      const message = `this account's open requests would exceed ${this.#bytesMax} bytes (limit accountBytes)`;
+      // One error serves a whole flood: a stack trace costs more than a request.
+      throw (this.#refusal ??= new CoterieError('ERR_OVERLOADED', { message, outcome: 'not-applied' }));
+    }
+    this.#bytes += bytes;
+    return () => (this.#bytes -= bytes);
+  };
+}
+
+/** Paces the reads of one connection, so that responses are read from the store no faster than they are sent. */
+export class ClientReads {
+  readonly #account: AccountLoad;
+  readonly turns: Readonly<Record<Kind, ReadTurn>>;
+
+  constructor(account: AccountLoad, port: Port) {
+    this.#account = account;
+    this.turns = byKind((kind) => account.lanes[kind].turns(port));
+  }
+
+  scan<T>(read: () => Promise<T>): Promise<T> {
+    return new Promise((resolve, reject) => void this.turns.scan(read, resolve, reject));
+  }
+
+  /**
+   * Paces a stream that scans the store. The scan keeps its last page until the next one is read.
+   *
+   * @param endsScan whether an item is the last that comes from the scan
+   */
+  pages<T>(stream: EngineStream<T>, endsScan?: (item: T) => boolean): EngineStream<T> {
+    let scanning = true;
+    let release: (() => void) | undefined;
+    const page = async (): Promise<readonly T[] | undefined> => {
+      const items = await stream.next();
+      release?.();
+      release = undefined;
+      if (items === undefined || (endsScan !== undefined && items.some(endsScan))) scanning = false;
+      if (scanning) release = this.#account.hold(items);
+      return items;
+    };
+    return {
+      next: () => (scanning ? this.scan(page) : stream.next()),
+      close: () => {
+        scanning = false;
+        release?.();
+        release = undefined;
+        stream.close();
+      },
+    };
+  }
+}
+
+/** About the memory that plain data takes. */
+function sizeOf(data: unknown): number {
+  if (typeof data === 'string') return 16 + data.length;
+  if (typeof data !== 'object' || data === null) return 8;
+  if (isUint8Array(data)) return 100 + data.length;
+  let bytes = 56;
+  if (Array.isArray(data)) for (const item of data) bytes += sizeOf(item);
+  else for (const name in data) bytes += name.length + sizeOf((data as Record<string, unknown>)[name]);
+  return bytes;
+}
