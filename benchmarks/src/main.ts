@@ -33,6 +33,7 @@ const suites: Readonly<Record<string, () => Promise<Suite>>> = {
   eventloop: async () => (await import('./eventloop/eventloop-suite.js')).eventloopSuite,
   failover: async () => (await import('./failover/failover-suite.js')).failoverSuite,
   footprint: async () => (await import('./footprint/footprint-suite.js')).footprintSuite,
+  hostile: async () => (await import('./hostile/hostile-suite.js')).hostileSuite,
   'raft-micro': async () => (await import('./micro/raft-suite.js')).raftSuite,
   watch: async () => (await import('./micro/watch-suite.js')).watchSuite,
 };
