@@ -215,7 +215,8 @@ export class StoreInstance {
         continue;
       }
       this.#deletions.delete(waiter);
-      this.past.endBefore(waiter.revision);
+      // The wait covers all files that the checkpoint has freed, also those of a later compaction.
+      this.past.endBefore(this.checkpoint.state.compactRevision);
       this.history.swept(() => waiter.done(undefined));
     }
     if (needsCheckpoint && this.postponed === undefined) this.startCheckpoint();

@@ -135,3 +135,50 @@ test("a key's history reads only the files that can have its changes", async () 
   expect(await revisions('old')).toEqual({ revisions: [second, first] });
   expect(await revisions('new', 1)).toEqual({ revisions: [second], next: second - 1 });
 });
+
+test('deleted keys that exceed the memory limit do not make other reads scan their files', async () => {
+  const { world, store, model, write, churn, scan, files, until } = await open({
+    undoBytes: 160_000,
+    sliceBytes: 1 << 20,
+  });
+  const long = (prefix: string, at: number): string => `${prefix}/${at}`.padEnd(60, '.');
+  const batch = (prefix: string) => Array.from({ length: 300 }, (_, at) => long(prefix, at));
+  await write(...batch('a').map((key): [string, string] => [key, 'v']));
+  const revision = await write(['m', 'old']);
+  for (let round = 0; round < 4; round++) {
+    const keys = [...batch('a'), ...batch('z')];
+    if (round > 0) await write(...keys.map((key): [string, string] => [key, 'v']));
+    await write(...keys.map((key): [string, undefined] => [key, undefined]));
+  }
+  await churn(40);
+  const view = await store.viewAt(revision);
+  expect(await until(scan(view))).toEqual(show(model.range(revision, { start: '' })));
+  for (const path of files()) world.disk.files.unlink(path);
+  expect(await until(view.count!({ start: 'm' }))).toBe(1);
+  expect(await until(view.get('absent'))).toBeUndefined();
+});
+
+test('a hot key is found at every revision, beside keys that change rarely', async () => {
+  const limits = { checkpointBytes: 1 << 24, checkpointOperations: 1e6, sliceBytes: 1 << 19, recentBytes: 1 << 21 };
+  const { store, write, until } = await open(limits);
+  const versions = new Map<number, string>();
+  for (let at = 0, value = ''; at < 120; at++) {
+    const isHot = at % 40 < 25;
+    if (isHot) value = `${at}`;
+    versions.set(await write(isHot ? ['hot', value] : [`cold/${at % 3}`, 'v']), value);
+  }
+  for (const [revision, value] of versions)
+    expect(text((await until((await store.viewAt(revision)).get('hot')))?.value)).toBe(value);
+});
+
+test('a physical compaction does not wait for a view that a later compaction has passed', async () => {
+  const { writer, store, churn, until } = await open();
+  await churn(40);
+  const { revision } = writer;
+  await churn(40);
+  const view = await store.viewAt(revision);
+  writer.compact(writer.revision);
+  store.logDurable(writer.index);
+  await until(store.deleteCompacted(revision - 1));
+  await expect(until(view.get('other/0'))).rejects.toMatchObject({ code: 'ERR_COMPACTED' });
+});

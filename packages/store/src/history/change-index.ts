@@ -1,4 +1,5 @@
 import { hashOf } from '../memory/record-index.js';
+import { partitionPoint } from './change-run.js';
 import { DeletedKeys } from './deleted-keys.js';
 import type { Replacement } from './event-codec.js';
 
@@ -12,6 +13,8 @@ export interface ChangePlace {
 /** The words of an entry. `link` is the previous entry of the same bucket plus one, or 0. */
 const [hashWord, positionWord, bytesWord, linkWord, entryWords] = [0, 1, 2, 3, 4];
 const firstCapacity = 32;
+/** A longer chain probably belongs to a hot key. */
+const shortChain = 8;
 
 /**
  * Finds the changes of a key in one history file, or in one run of recent changes.
@@ -20,12 +23,13 @@ const firstCapacity = 32;
  * instead of keys, so the caller must compare the key of each change that it reads.
  */
 export class ChangeIndex {
-  readonly deleted = new DeletedKeys();
   #words = new Uint32Array(0);
   #revisions = new Float64Array(0);
   /** The newest entry of each bucket plus one, or 0. */
   #buckets = new Uint32Array(1);
   #count = 0;
+
+  constructor(readonly deleted = new DeletedKeys()) {}
 
   get bytes(): number {
     return this.#words.byteLength + this.#revisions.byteLength + this.#buckets.byteLength + this.deleted.bytes;
@@ -49,13 +53,25 @@ export class ChangeIndex {
     this.deleted.pack();
   }
 
+  /** This sealed index with only a summary of its deleted keys, which can take as much memory as the file. */
+  reduced(): ChangeIndex {
+    const index = new ChangeIndex(this.deleted.summary());
+    [index.#words, index.#revisions, index.#buckets] = [this.#words, this.#revisions, this.#buckets];
+    index.#count = this.#count;
+    return index;
+  }
+
   /** The first change with this hash that is after both a revision and a position. */
   first(hash: number, revision: number, position: number): ChangePlace | undefined {
     const words = this.#words;
-    let found = -1;
+    let [found, steps, ahead] = [-1, 0, 0];
     for (let entry = this.#newest(hash); entry >= 0; entry = words[entry * entryWords + linkWord]! - 1) {
-      if (this.#revisions[entry]! <= revision || words[entry * entryWords + positionWord]! <= position) break;
+      if (this.#precedes(entry, revision, position)) break;
       if (words[entry * entryWords + hashWord] === hash >>> 0) found = entry;
+      if (++steps < shortChain) continue;
+      // A hot key is found sooner among all changes from the start, so both searches take turns.
+      if (steps === shortChain) ahead = partitionPoint(0, entry, (at) => this.#precedes(at, revision, position));
+      if (words[ahead++ * entryWords + hashWord] === hash >>> 0) return this.#place(ahead - 1);
     }
     return found < 0 ? undefined : this.#place(found);
   }
@@ -70,6 +86,10 @@ export class ChangeIndex {
         found.push(entry);
     }
     for (const entry of found) yield this.#place(entry);
+  }
+
+  #precedes(entry: number, revision: number, position: number): boolean {
+    return this.#revisions[entry]! <= revision || this.#words[entry * entryWords + positionWord]! <= position;
   }
 
   #place(entry: number): ChangePlace {

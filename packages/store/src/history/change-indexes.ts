@@ -56,7 +56,7 @@ export class ChangeIndexes {
     return this.#runs.has(chunk) ? this.#indexRun(chunk) : undefined;
   }
 
-  /** @throws CoterieError ERR_CORRUPT, ERR_STORAGE */
+  /** Builds the complete index of a chunk. @throws CoterieError ERR_CORRUPT, ERR_STORAGE */
   async load(chunk: Chunk): Promise<ChangeIndex> {
     if (!isSegment(chunk)) {
       const index = this.#indexRun(chunk);
@@ -105,10 +105,21 @@ export class ChangeIndexes {
     return built;
   }
 
-  /** Keeps the newest files' indexes, which every read needs. With LRU, one long search would evict them all. */
+  /**
+   * Above the limit, the indexes that were built first lose their deleted keys. If that is not enough, the newest files
+   * keep their indexes, which every read needs. With LRU, one long search would evict them all.
+   */
   #keep(segment: HistorySegment, index: ChangeIndex): void {
+    this.#segments.delete(segment);
     this.#segments.set(segment, index);
-    let bytes = 0;
+    let bytes = [...this.#segments.values()].reduce((sum, kept) => sum + kept.bytes, 0);
+    for (const [each, kept] of this.#segments) {
+      if (bytes <= this.#bytesMax) return;
+      const reduced = kept.reduced();
+      this.#segments.set(each, reduced);
+      bytes -= kept.bytes - reduced.bytes;
+    }
+    bytes = 0;
     for (const [each, kept] of [...this.#segments].sort(([a], [b]) => b.lastRevision - a.lastRevision))
       if ((bytes += kept.bytes) > this.#bytesMax) this.#segments.delete(each);
   }

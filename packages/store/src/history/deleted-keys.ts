@@ -8,8 +8,18 @@ interface Lifetime {
   readonly deleted: number;
 }
 
+/** Neighboring deleted keys, from `first` to `last`, and the earliest revision at which one of them existed. */
+interface Span {
+  readonly first: BinaryKey;
+  readonly last: BinaryKey;
+  readonly created: number;
+}
+
 /** A search sorts the new keys in first if there are more than this. */
 const unsortedMax = 256;
+/** The most spans in a summary. */
+const spansMax = 64;
+const spanBytes = 100;
 
 /** The keys that some changes deleted, in key order. They are packed, because a queue deletes as many as it creates. */
 export class DeletedKeys {
@@ -18,10 +28,35 @@ export class DeletedKeys {
   /** `created` and `deleted` of each packed key. */
   #revisions = new Float64Array(0);
   #unsorted: Lifetime[] = [];
+  /** Only in a summary, which has no keys. */
+  #spans: readonly Span[] = [];
 
-  /** The memory of the packed keys. */
+  /** The memory of the packed keys or the spans. */
   get bytes(): number {
-    return this.#keys.length + this.#ends.byteLength + this.#revisions.byteLength;
+    const spans = this.#spans.reduce((sum, { first, last }) => sum + spanBytes + first.length + last.length, 0);
+    return spans + this.#keys.length + this.#ends.byteLength + this.#revisions.byteLength;
+  }
+
+  /** Replaces packed keys with spans, which still answer the searches that do not touch them. */
+  summary(): DeletedKeys {
+    const count = this.#ends.length;
+    if (count <= spansMax) return this;
+    const keys = Array.from(this.#ends, (_, at) => this.#key(at));
+    // Neighbors with a short common prefix belong to different uses, and other ranges lie between them.
+    const shared = keys.map((key, at) => (at === 0 ? -1 : commonPrefixLength(keys[at - 1]!, key)));
+    const starts = [...keys.keys()].sort((a, b) => shared[a]! - shared[b]!).slice(0, spansMax);
+    // A slice of a string would keep all keys in memory.
+    const copy = (at: number): BinaryKey => Buffer.from(keys[at]!, 'latin1').toString('latin1');
+    const summary = new DeletedKeys();
+    summary.#spans = starts
+      .sort((a, b) => a - b)
+      .map((from, at) => {
+        const to = starts[at + 1] ?? count;
+        let created = Infinity;
+        for (let each = from; each < to; each++) created = Math.min(created, this.#revisions[2 * each]!);
+        return { first: copy(from), last: copy(to - 1), created };
+      });
+    return summary;
   }
 
   add(lifetime: Lifetime): void {
@@ -39,8 +74,14 @@ export class DeletedKeys {
     this.#unsorted = [];
   }
 
-  /** The first `limit` keys of a range that existed at a revision, and possibly some later ones, in any order. */
-  aliveAt(revision: number, { start, end }: KeyRange, reverse: boolean, limit: number): BinaryKey[] {
+  /**
+   * The first `limit` keys of a range that existed at a revision, and possibly some later ones, in any order.
+   *
+   * @returns undefined if this is a summary, and there may be some
+   */
+  aliveAt(revision: number, { start, end }: KeyRange, reverse: boolean, limit: number): BinaryKey[] | undefined {
+    for (const { first, last, created } of this.#spans)
+      if (created <= revision && last >= start && (end === undefined || first < end)) return undefined;
     if (this.#unsorted.length > unsortedMax) this.pack();
     const found: BinaryKey[] = [];
     const count = this.#ends.length;
@@ -63,4 +104,10 @@ export class DeletedKeys {
   #lifetime(at: number): Lifetime {
     return { key: this.#key(at), created: this.#revisions[2 * at]!, deleted: this.#revisions[2 * at + 1]! };
   }
+}
+
+function commonPrefixLength(a: BinaryKey, b: BinaryKey): number {
+  let length = 0;
+  while (length < a.length && a.charCodeAt(length) === b.charCodeAt(length)) length++;
+  return length;
 }

@@ -85,8 +85,9 @@ export class LaterChanges {
     let found: BinaryKey[] = [];
     let rest = range;
     for (let chunk = 0; chunk < this.#chunks.length; chunk++) {
-      const index = this.#peek(chunk) ?? (await this.#load(chunk));
-      const more = index.deleted.aliveAt(this.#revision, rest, reverse, limit);
+      const more =
+        this.#peek(chunk)?.deleted.aliveAt(this.#revision, rest, reverse, limit) ??
+        (await this.#load(chunk)).deleted.aliveAt(this.#revision, rest, reverse, limit)!;
       if (more.length === 0) continue;
       const sorted = [...new Set([...found, ...more])].sort();
       found = (reverse ? sorted.reverse() : sorted).slice(0, limit);
