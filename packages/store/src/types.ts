@@ -71,8 +71,16 @@ export type FrozenState = Omit<StoreState, 'leases'> & { readonly leases: Uint8A
 /** The keys and ranges that an entry will read. */
 export interface Wanted {
   readonly keys: readonly BinaryKey[];
-  /** `limit` is the maximum number of records needed from the range. */
-  readonly ranges: readonly { readonly range: KeyRange; readonly limit: number }[];
+  readonly ranges: readonly WantedRange[];
+}
+
+/** A range that an entry will read. */
+export interface WantedRange {
+  readonly range: KeyRange;
+  /** The maximum number of records that are needed. */
+  readonly limit: number;
+  /** Records beyond so many bytes are probably not needed. Only their keys are loaded; the rest is read on access. */
+  readonly bytes?: number;
 }
 
 /** The range and direction of a scan. */
@@ -92,8 +100,8 @@ export interface StoreView {
   readonly revision: number;
   get(key: BinaryKey): Promise<KeyRecord | undefined>;
   /**
-   * Records in order, in pages of about `pageBytes` and at most `pageRecords`, so that a short read stays cheap. Yields
-   * to the event loop between pages.
+   * Records in order, in pages of about `pageBytes`. The first has at most `pageRecords`, so that a short read stays
+   * cheap. Yields to the event loop between pages.
    * @throws CoterieError ERR_CORRUPT when a record fails its checksum
    */
   scan(what: ViewRange & PageSize): AsyncIterableIterator<readonly KeyedRecord[]>;

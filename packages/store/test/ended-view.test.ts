@@ -1,5 +1,6 @@
 import { CoterieError } from '@coterie/errors';
 import { expect, it } from 'vitest';
+import { DeletedRuns } from '../src/images/deleted-runs.js';
 import { LiveView, type ViewSource } from '../src/read/live-view.js';
 
 it('tells why a view has ended to whoever reads it, not what its disk says then', async () => {
@@ -8,6 +9,7 @@ it('tells why a view has ended to whoever reads it, not what its disk says then'
   const memory = { openView: nothing, closeView: nothing };
   const source = {
     image: {
+      deletedRuns: new DeletedRuns(),
       hold: nothing,
       release: nothing,
       iterate: () => ({ next: () => new Promise((_, reject) => (answer = reject)), close: nothing }),

@@ -57,3 +57,18 @@ test('a store all of whose keys are in memory knows what is absent; one that let
   expect(known('absent')).toBe(false);
   expect(writer.store.lookup('key-0')).toBeDefined();
 });
+
+test('a prefetch keeps no values beyond the wanted bytes, and reads them on access', async () => {
+  const world = new World(1);
+  const writer = new Writer(await world.open({ checkpointBytes: 1 << 24, prefetchBytes: 1 << 24 }));
+  const keys = Array.from({ length: 20 }, (_, at) => `k${at + 10}`);
+  writer.apply(keys.map((key) => [key, bytes(key.repeat(1000))]));
+  writer.store.logDurable(writer.index);
+  await world.schedule.until(writer.store.checkpointNow());
+  const range = { start: 'k' };
+  const wanted = { keys: [], ranges: [{ range, limit: 100, bytes: 10_000 }] };
+  await world.schedule.until(new Promise<void>((ready) => writer.store.prefetch(wanted, ready)));
+  const found = writer.store.scan(range, 100)!;
+  expect(found.filter((entry) => 'value' in Object.getOwnPropertyDescriptor(entry, 'record')!)).toHaveLength(4);
+  expect(found.map(({ record }) => text(record.value))).toEqual(keys.map((key) => key.repeat(1000)));
+});

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { resolveStoreLimits } from '../src/store-limits.js';
-import type { StoreView } from '../src/types.js';
+import type { StoreView, ViewRange } from '../src/types.js';
 import { World, Writer, bytes, settled, text, tinyLimits } from './fixture.js';
 
 async function keysOf(view: StoreView, reverse = false): Promise<string[]> {
@@ -109,30 +109,65 @@ test('limits are positive integers', () => {
   expect(resolveStoreLimits({ views: 5 }).views).toBe(5);
 });
 
-test.each([false, true])('the head of a queue costs the same after many pops (reverse: %s)', async (reverse) => {
+test.each([
+  { reverse: false, stuck: 0 },
+  { reverse: true, stuck: 0 },
+  { reverse: false, stuck: 1 },
+  { reverse: true, stuck: 1 },
+])('the head of a queue costs the same after many pops (%o)', async ({ reverse, stuck }) => {
   const world = new World(6);
   const writer = new Writer(await world.open({ checkpointBytes: 1 << 24 }));
   const keys = Array.from({ length: 3000 }, (_, at) => `q${String(reverse ? 3000 - at : at).padStart(4, '0')}`);
   writer.apply(keys.map((key) => [key, bytes('v')]));
   writer.store.logDurable(writer.index);
   await world.schedule.until(writer.store.checkpointNow());
+  let reads = 0;
   const head = async (view = writer.store.view()): Promise<[string | undefined, number]> => {
-    let page: Promise<IteratorResult<readonly { key: string }[]>> | undefined;
-    const first = view.scan({ range: { start: 'q', end: 'r' }, reverse, pageBytes: 1 << 18, pageRecords: 2 }).next();
-    void first.then(() => (page = first));
-    let steps = 0;
-    for (; page === undefined; await settled()) steps += Number(world.schedule.step());
+    // The far bound moves with each read.
+    const range = reverse ? { start: `p${reads++}`, end: 'r' } : { start: 'q', end: `r${reads++}` };
+    const [found, steps] = await withSteps(world, firstKeys(view, { range, reverse }, stuck + 1));
     await view.close();
-    return [(await page).value[0].key, steps];
+    return [found[stuck], steps];
   };
   const [, atFirst] = await head();
   const before = writer.store.view();
-  writer.apply(keys.slice(0, 2000).map((key) => [key, undefined]));
+  writer.apply(keys.slice(stuck, 2000).map((key) => [key, undefined]));
   const [key, passing] = await head();
   expect(key).toBe(keys[2000]);
   expect(passing).toBeLessThan(20 * atFirst);
-  expect(await head()).toEqual([keys[2000], atFirst]);
-  expect((await head(before))[0]).toBe(keys[0]);
+  const [again, steps] = await head();
+  expect(again).toBe(keys[2000]);
+  expect(steps).toBeLessThanOrEqual(atFirst + 2 * stuck);
+  expect((await head(before))[0]).toBe(keys[stuck]);
   writer.apply([[keys[5]!, bytes('again')]]);
   expect((await head())[0]).toBe(keys[5]);
 });
+
+test.each([false, true])('an old read passes newer keys in few steps (on disk: %s)', async (onDisk) => {
+  const world = new World(7);
+  const writer = new Writer(await world.open({ checkpointBytes: 1 << 24, sliceBytes: 1 << 20 }));
+  const { revision } = writer.apply([['q', bytes('v')]])!;
+  writer.apply(Array.from({ length: 3000 }, (_, at) => [`q${at}`, bytes('v')]));
+  writer.store.logDurable(writer.index);
+  if (onDisk) await world.schedule.until(writer.store.checkpointNow());
+  const view = await writer.store.viewAt(revision);
+  const [found, steps] = await withSteps(world, firstKeys(view, { range: { start: 'q' }, reverse: true }, 1));
+  expect(found).toEqual(['q']);
+  expect(steps).toBeLessThan(50);
+});
+
+async function firstKeys(view: StoreView, what: ViewRange, count: number): Promise<string[]> {
+  const keys: string[] = [];
+  for await (const page of view.scan({ ...what, pageBytes: 1 << 18, pageRecords: 2 }))
+    if (keys.push(...page.map(({ key }) => key)) >= count) break;
+  return keys;
+}
+
+/** Counts the disk operations and event-loop iterations until a result. */
+async function withSteps<T>(world: World, work: Promise<T>): Promise<[T, number]> {
+  const ended: unknown[] = [];
+  work.then(ended.push.bind(ended), ended.push.bind(ended));
+  let steps = 0;
+  for (; ended.length === 0; await settled()) steps += Number(world.schedule.step());
+  return [await work, steps];
+}

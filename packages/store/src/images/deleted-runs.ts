@@ -4,7 +4,7 @@ import type { BinaryKey, KeyRange } from '@coterie/kv/commands';
 const runsMax = 1024;
 
 /**
- * Remembers that a scan of an image began with keys that are deleted in memory. Without this, each read of a queue's
+ * Remembers where scans of an image met keys that are deleted in memory. Without this, each read of a queue's
  * head would pass all keys that were popped since the last checkpoint.
  *
  * A run stays valid when one of its keys is created again, because scans find created keys in the memtables.
@@ -14,13 +14,13 @@ export class DeletedRuns {
 
   /** The part of a range that a scan at a revision must read from the image. */
   rest(range: KeyRange, reverse: boolean, revision: number): KeyRange {
-    const run = this.#runs.get(rangeId(range, reverse));
+    const run = this.#runs.get(origin(range, reverse));
     return run === undefined || run.revision > revision ? range : behind(range, run.last, reverse);
   }
 
-  /** Records that the keys from the beginning of a scan up to `last` were all deleted at a revision. */
+  /** Records that the keys from the beginning of a range up to `last` were all deleted at a revision. */
   remember(range: KeyRange, reverse: boolean, last: BinaryKey, revision: number): void {
-    const id = rangeId(range, reverse);
+    const id = origin(range, reverse);
     if (revision < (this.#runs.get(id)?.revision ?? 0)) return;
     if (this.#runs.size >= runsMax) this.#runs.clear();
     this.#runs.set(id, { last, revision });
@@ -33,7 +33,8 @@ export function behind(range: KeyRange, key: BinaryKey, reverse: boolean): KeyRa
   return { ...range, start: `${key}\0` };
 }
 
-/** Keys have no characters above U+00FF, so the separators are unambiguous. */
-export function rangeId({ start, end = '\u0101' }: KeyRange, reverse = false): string {
-  return `${start}${reverse ? '\u0102' : '\u0100'}${end}`;
+/** Identifies where a scan begins. Its other bound may move, as for "the jobs that are due by now". */
+function origin({ start, end }: KeyRange, reverse: boolean): string {
+  if (!reverse) return `>${start}`;
+  return end === undefined ? '' : `<${end}`;
 }

@@ -14,6 +14,11 @@ export interface PageReader {
 
 type Attempt = (read: () => Promise<readonly OrderedEntry[]>) => Promise<readonly OrderedEntry[]>;
 
+/** A reader that continues has filtered records out. Each page opens an iterator, so small ones would be slow. */
+export function nextPageRecords(pageRecords: number | undefined): number | undefined {
+  return pageRecords && 4 * pageRecords;
+}
+
 /**
  * A cursor that checks each page for skipped blocks before returning it. Neither an application nor apply could notice
  * that a range lacks keys.
@@ -50,8 +55,8 @@ export class CheckedCursor implements OrderedCursor {
       const page = await reader.read();
       await reader.check();
       const last = page.at(-1)?.[0];
-      if (last !== undefined)
-        this.#rest = this.#rest.reverse ? { ...this.#rest, end: last } : { ...this.#rest, start: `${last}\0` };
+      const rest = { ...this.#rest, pageRecords: nextPageRecords(this.#rest.pageRecords) };
+      if (last !== undefined) this.#rest = rest.reverse ? { ...rest, end: last } : { ...rest, start: `${last}\0` };
       return page;
     } finally {
       reader.close();

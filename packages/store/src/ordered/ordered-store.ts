@@ -21,7 +21,7 @@ export interface OrderedRange {
   readonly reverse: boolean;
   /** The approximate size of a page. A page has at least one record. */
   readonly pageBytes: number;
-  /** The maximum number of records per page. The default depends on the store. */
+  /** The maximum number of records of the first page. The default depends on the store. */
   readonly pageRecords?: number | undefined;
   /** Without it, each page shows the contents at the time it is read. */
   readonly snapshot?: OrderedSnapshot | undefined;

@@ -3,6 +3,7 @@ import { nextTurn, type Defer } from '../completion.js';
 import { behind } from '../images/deleted-runs.js';
 import type { DiskImage, RecordCursor } from '../images/disk-image.js';
 import { mergeOrdered, type MemtableStack } from '../memory/memtable-stack.js';
+import { nextPageRecords } from '../ordered/checked-cursor.js';
 import type { PointReads } from './point-reads.js';
 import type { BinaryKey, KeyRange } from '@coterie/kv/commands';
 import type { KeyedRecord, KeyRecord, PageSize, StoreView, ViewRange } from '../types.js';
@@ -56,51 +57,33 @@ export class LiveView implements StoreView {
 
   async *scan(what: ViewRange & PageSize): AsyncGenerator<readonly KeyedRecord[], undefined, undefined> {
     this.#check();
-    const { memtables, image, defer } = this.#source;
-    const { range, reverse } = what;
+    const { memtables, defer } = this.#source;
+    const { reverse } = what;
     let { pageRecords } = what;
-    let cursor = this.#iterate(image.deletedRuns.rest(range, reverse, this.revision), what, pageRecords);
-    let allDeleted = true;
+    const storedPages = this.#storedPages(what);
     let rest = what.range;
     let stored: readonly KeyedRecord[] = [];
     let more = true;
     try {
       for (;;) {
         if (stored.length === 0 && more) {
-          const page = await this.#read(cursor.next());
+          stored = (await storedPages.next()).value ?? [];
           this.#check();
-          more = page.length > 0;
-          stored = [...memtables.visible(page, this.revision)];
-          const lastDeleted =
-            page[stored.length === 0 ? page.length - 1 : page.findIndex(({ key }) => key === stored[0]!.key) - 1];
-          if (allDeleted && lastDeleted) image.deletedRuns.remember(range, reverse, lastDeleted.key, this.revision);
-          allDeleted &&= stored.length === 0;
-          if (more && stored.length === 0) {
-            // Each page opens an iterator, so small ones are slow behind many deleted keys.
-            this.#release(cursor);
-            cursor = this.#iterate(
-              behind(range, lastDeleted!.key, reverse),
-              what,
-              (pageRecords &&= Math.min(4 * pageRecords, what.pageBytes)),
-            );
-            continue;
-          }
+          more = stored.length > 0;
         }
         const remembered = memtables.created(rest, reverse, this.revision);
-        const page = fillPage(stored, more, remembered, what);
+        const page = fillPage(stored, more, remembered, { ...what, pageRecords });
         const last = page.at(-1);
-        if (last === undefined) {
-          if (!more) return;
-          continue;
-        }
+        if (last === undefined) return;
         stored = stored.slice(page.reduce((count, entry) => (entry === stored[count] ? count + 1 : count), 0));
         rest = behind(rest, last.key, reverse);
+        pageRecords = nextPageRecords(pageRecords);
         yield page;
         await nextTurn(defer);
         this.#check();
       }
     } finally {
-      this.#release(cursor);
+      await storedPages.return();
     }
   }
 
@@ -121,15 +104,33 @@ export class LiveView implements StoreView {
     this.#source.closed(this, error);
   }
 
-  #iterate(range: KeyRange, { reverse, pageBytes }: ViewRange & PageSize, pageRecords?: number): RecordCursor {
-    const cursor = this.#source.image.iterate(range, reverse, pageBytes, pageRecords);
-    this.#cursors.add(cursor);
-    return cursor;
-  }
-
-  #release(cursor: RecordCursor): void {
-    this.#cursors.delete(cursor);
-    cursor.close();
+  /** The records on disk with the memtables' changes, in pages that are not empty. Skips known runs of deleted keys. */
+  async *#storedPages(what: ViewRange & PageSize): AsyncGenerator<readonly KeyedRecord[], void> {
+    const { memtables, image, revision } = this.#source;
+    const { range, reverse, pageBytes, pageRecords } = what;
+    // What follows the last live record.
+    let gap = range;
+    for (;;) {
+      const cursor = image.iterate(image.deletedRuns.rest(gap, reverse, revision), reverse, pageBytes, pageRecords);
+      this.#cursors.add(cursor);
+      try {
+        for (let skips = false; !skips;) {
+          const page = await this.#read(cursor.next());
+          this.#check();
+          if (page.length === 0) return;
+          const live = [...memtables.visible(page, revision)];
+          const deleted = live.length === 0 ? page.length : page.findIndex(({ key }) => key === live[0]!.key);
+          if (deleted > 0) image.deletedRuns.remember(gap, reverse, page[deleted - 1]!.key, revision);
+          if (live.length === 0) continue;
+          gap = behind(range, live.at(-1)!.key, reverse);
+          yield live;
+          skips = image.deletedRuns.rest(gap, reverse, revision) !== gap;
+        }
+      } finally {
+        this.#cursors.delete(cursor);
+        cursor.close();
+      }
+    }
   }
 
   /** Ending a view can make its pending reads fail. They then report why the view ended. */

@@ -1,11 +1,10 @@
 import { InvariantError } from '@coterie/errors';
-import { rangeId } from '../images/deleted-runs.js';
 import type { DiskImage, RecordCursor } from '../images/disk-image.js';
 import type { Layers } from '../memory/layers.js';
 import { mergeOrdered, newest } from '../memory/memtable-stack.js';
 import type { StoreLimits } from '../store-limits.js';
 import type { BinaryKey, KeyRange } from '@coterie/kv/commands';
-import type { KeyedRecord, Wanted } from '../types.js';
+import type { KeyedRecord, KeyRecord, Wanted, WantedRange } from '../types.js';
 import { readAndCache } from './point-reads.js';
 
 /** The records of a range on disk, without those that were deleted in memory. */
@@ -137,10 +136,10 @@ export class Prefetch {
         this.#steps++;
       }
       let bytes = 0;
-      for (const { range, limit } of ranges) {
+      for (const wanted of ranges) {
         // The applier requests the rest next. A checkpoint may invalidate all of this before then.
         if (bytes > this.#limits.prefetchBytes) break;
-        bytes += await this.#loadRange(image, range, limit, needed);
+        bytes += await this.#loadRange(image, wanted, needed);
       }
     } catch (error) {
       // Nothing is kept of an old image, so the loss of its before-images must not stop apply.
@@ -151,10 +150,11 @@ export class Prefetch {
     }
   }
 
-  async #loadRange(image: DiskImage, range: KeyRange, limit: number, needed: ReadonlySet<string>): Promise<number> {
+  async #loadRange(image: DiskImage, wanted: WantedRange, needed: ReadonlySet<string>): Promise<number> {
+    const { range } = wanted;
     const cursor = image.iterate(image.deletedRuns.rest(range, false, newest), false, this.#limits.sliceBytes);
     try {
-      const loaded = await this.#collect(image, cursor, range, limit);
+      const loaded = await this.#collect(image, cursor, wanted);
       this.#keep(rangeId(range), loaded, needed);
       return loaded.bytes;
     } finally {
@@ -163,7 +163,8 @@ export class Prefetch {
   }
 
   /** Reads whole pages until it has `limit` records that are not deleted in memory. */
-  async #collect(image: DiskImage, cursor: RecordCursor, range: KeyRange, limit: number): Promise<LoadedRange> {
+  async #collect(image: DiskImage, cursor: RecordCursor, wanted: WantedRange): Promise<LoadedRange> {
+    const { range, limit, bytes: bytesMax = Infinity } = wanted;
     const records: KeyedRecord[] = [];
     // An empty range takes memory too.
     let bytes = recordBytes + range.start.length + (range.end?.length ?? 0);
@@ -173,8 +174,9 @@ export class Prefetch {
       for (const entry of page) {
         const version = this.#layers.memtables.find(entry.key);
         if (version !== undefined && version.record === undefined) continue;
-        records.push(entry);
-        bytes += recordBytes + entry.key.length + entry.record.value.length;
+        const whole = bytes <= bytesMax;
+        records.push(whole ? entry : readOnAccess(image, entry.key));
+        bytes += recordBytes + entry.key.length + (whole ? entry.record.value.length : 0);
       }
       const last = page.at(-1);
       if (last === undefined) return { image, records, bytes, coveredTo: undefined };
@@ -204,4 +206,19 @@ export class Prefetch {
     this.#ranges.delete(id);
     this.#bytes -= old.bytes;
   }
+}
+
+/** Valid while the image is current and the memtables have no version of the key, as it is in a scan's result. */
+function readOnAccess(image: DiskImage, key: BinaryKey): KeyedRecord {
+  return {
+    key,
+    get record(): KeyRecord {
+      return image.getSync(key)!;
+    },
+  };
+}
+
+/** Keys have no characters above U+00FF, so the separators are unambiguous. */
+function rangeId(range: KeyRange): string {
+  return `${range.start}\u0100${range.end ?? '\u0101'}`;
 }

@@ -31,7 +31,7 @@ const surplusMax =
  */
 export class ReadSet {
   readonly #keys: BinaryKey[] = [];
-  readonly #ranges: { readonly range: KeyRange; readonly limit: number }[] = [];
+  readonly #ranges: Wanted['ranges'][number][] = [];
   readonly #keyDeletes: BinaryKey[] = [];
   readonly #rangeDeletes: KeyRange[] = [];
   #leasesEnd = false;
@@ -98,15 +98,16 @@ export class ReadSet {
   }
 
   #delete(range: KeyRange): void {
-    this.#read(range, replicatedLimits.changesPerRevision + 1);
+    // A delete is refused at the first record beyond the revision's size, and 10,000 values could take gigabytes.
+    this.#read(range, replicatedLimits.changesPerRevision + 1, { bytes: replicatedLimits.revisionBytes });
     const key = onlyKey(range);
     if (key === undefined) this.#rangeDeletes.push(range);
     else this.#keyDeletes.push(key);
   }
 
-  #read(range: KeyRange, limit: number): void {
+  #read(range: KeyRange, limit: number, size?: { readonly bytes: number }): void {
     const key = onlyKey(range);
-    if (key === undefined) this.#ranges.push({ range, limit: limit + this.#surplus(range) });
+    if (key === undefined) this.#ranges.push({ range, limit: limit + this.#surplus(range), ...size });
     else this.#keys.push(key);
   }
 }
