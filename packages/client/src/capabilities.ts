@@ -17,6 +17,6 @@ export async function requireCapability(engine: MemberEngine, name: keyof typeof
     announced.set(engine, news.capabilities ?? []);
   }
   if (announced.get(engine)!.includes(name)) return;
-  const message = `the connected member does not support ${name}: upgrade all members to release ${memberCapabilities[name]} or newer`;
+  const message = `the connected member does not support ${name}, which needs release ${memberCapabilities[name]} or newer`;
   throw new CoterieError('ERR_FEATURE_LEVEL', { message });
 }

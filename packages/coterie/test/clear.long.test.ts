@@ -93,6 +93,17 @@ test('an abort keeps the remaining keys, and a second call deletes them despite 
   expect(await clear(kv, { prefix: 'k/' })).toMatchObject({ deleted: 10_500 });
 });
 
+test('a compaction after a burst of new keys does not end the call', async () => {
+  const peer = await solo();
+  await fill(peer, 'k/', 10_500);
+  let listings = 0;
+  const kv = beforeListing(peer, async () => {
+    if (++listings === 2) await fill(peer, `k/${name(999)}/`, 3_000);
+    await peer.compact((await peer.put('other', 'v')).revision);
+  });
+  expect(await clear(kv, { prefix: 'k/' })).toMatchObject({ deleted: 13_500 });
+});
+
 test('bad input deletes nothing', async () => {
   const peer = await solo();
   await peer.put('k', 'v');

@@ -32,3 +32,11 @@ test('splitDeletes splits a large delete, but not with prev_kv or in a transacti
   });
   expect((await peer.range({ all: true })).entries).toMatchObject([{ key: 'k0' }]);
 });
+
+test('a delete whose previous values are too large names that limit', async () => {
+  const { client, peer } = await serve();
+  for (let at = 0; at < 18; at++) await peer.put(`k/${at}`, 'v'.repeat(1_000_000));
+  await expect(client.call('KV/DeleteRange', { ...range, prev_kv: true })).rejects.toMatchObject({
+    details: expect.stringMatching(/16777216.*omit prev_kv$/) as unknown,
+  });
+});

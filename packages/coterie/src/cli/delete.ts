@@ -39,10 +39,14 @@ async function deleteRange(kv: Kv<Bytes, Bytes>, keys: KeyRange, keepRecipes: bo
     line = `deleted ${deleted} so far`;
     if (process.stderr.isTTY) process.stderr.write(`\r${line}`);
   };
+  const deleting = keepRecipes ? deleteExceptRecipes(kv, keys, onProgress) : clear(kv, keys, { onProgress });
   try {
-    return await (keepRecipes ? deleteExceptRecipes(kv, keys, onProgress) : clear(kv, keys, { onProgress }));
-  } finally {
-    if (line !== '' && process.stderr.isTTY) process.stderr.write(`\r${' '.repeat(line.length)}\r`);
+    return await deleting.finally(() => {
+      if (line !== '' && process.stderr.isTTY) process.stderr.write(`\r${' '.repeat(line.length)}\r`);
+    });
+  } catch (error) {
+    if (line !== '') printError(`${line}; run the command again to delete the rest`);
+    throw error;
   }
 }
 

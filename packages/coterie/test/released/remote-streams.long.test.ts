@@ -50,7 +50,7 @@ describe.each(releasesWithClients)('release %s', (release) => {
     await client.put('a', '1');
     await client.put('b', '2');
     await client.put('a', '3');
-    const message = expect.stringContaining('upgrade all members to release 0.4.0') as string;
+    const message = expect.stringContaining('needs release 0.4.0') as string;
     await expect(client.history('a').next()).rejects.toMatchObject({ code: 'ERR_FEATURE_LEVEL', message });
     expect(await client.getMany(['b', 'none', 'a'])).toMatchObject([{ value: '2' }, undefined, { value: '3' }]);
     await a.peer.close();

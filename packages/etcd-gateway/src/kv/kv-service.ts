@@ -1,5 +1,6 @@
-import type { BinaryKey, KeyRange, Operation, WriteRequest, WriteResult } from '@coterie/kv/commands';
-import { deleteInSlices, unlessTooLarge, type ListKeys } from '@coterie/kv/parts';
+import { replicatedLimits, type BinaryKey, type KeyRange } from '@coterie/kv/commands';
+import type { Operation, WriteRequest, WriteResult } from '@coterie/kv/commands';
+import { deleteInSlices, type ListKeys } from '@coterie/kv/parts';
 import type { GatewayEngine, Position, Positioned } from '@coterie/peer/gateway';
 import { setTimeout, systemRandom } from '@coterie/system';
 import { defaultControl, type User } from '../access/user.js';
@@ -23,6 +24,13 @@ const previewsMax = 100;
 const largeDeleteRemedy =
   "delete more than 10,000 keys or 64 MiB with 'coterie del', or enable the gateway's option splitDeletes " +
   '(coterie serve --split-deletes), which does not apply with prev_kv or in a transaction';
+
+/** Adds the remedy to the error of a request that deletes. */
+function withRemedy(error: unknown): unknown {
+  if (!hasCode(error, 'ERR_TOO_LARGE')) return error;
+  const remedy = error.limit === replicatedLimits.resultBytes ? 'return less, or omit prev_kv' : largeDeleteRemedy;
+  return gatewayError('InvalidArgument', `${error.message}; ${remedy}`);
+}
 
 /** The KV service. */
 export class KvService {
@@ -70,11 +78,13 @@ export class KvService {
   async deleteRange(request: DeleteRangeRequest, call: Call): Promise<object> {
     const operation = deleteOperation(request);
     checkWrite(operation);
-    const whole = await unlessTooLarge(propose(operation, call));
-    if (whole !== undefined)
-      return deleteResponse(headerOf(whole.position, whole.result.revision), whole.result as Done<'delete'>);
-    if (this.#splitDeletes && !operation.prev) return this.#deleteInSlices(operation.range, call.user());
-    throw gatewayError('InvalidArgument', `the range is too large for one request; ${largeDeleteRemedy}`);
+    try {
+      const { position, result } = await propose(operation, call);
+      return deleteResponse(headerOf(position, result.revision), result as Done<'delete'>);
+    } catch (error) {
+      if (!hasCode(error, 'ERR_TOO_LARGE') || !this.#splitDeletes || operation.prev) throw withRemedy(error);
+      return this.#deleteInSlices(operation.range, call.user());
+    }
   }
 
   async #deleteInSlices(whole: KeyRange, user: User): Promise<object> {
@@ -96,8 +106,7 @@ export class KvService {
   async txn(request: TxnRequest, call: Call): Promise<object> {
     const plan = planOf(request);
     return this.#txn(request, plan, call).catch((error: unknown) => {
-      if (!hasCode(error, 'ERR_TOO_LARGE') || ![...leavesOf([plan])].some(({ kind }) => kind === 'delete')) throw error;
-      throw gatewayError('InvalidArgument', `${error.message}; ${largeDeleteRemedy}`);
+      throw [...leavesOf([plan])].some(({ kind }) => kind === 'delete') ? withRemedy(error) : error;
     });
   }
 

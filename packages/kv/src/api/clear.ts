@@ -1,4 +1,4 @@
-import { CoterieError, invalid } from '@coterie/errors';
+import { CoterieError, invalid, type ErrorCode } from '@coterie/errors';
 import type { Kv } from './kv.js';
 import { checkMethods, isPlainObject, kindOf } from './options/arguments.js';
 import type { CallOptions } from './options/call-options.js';
@@ -31,7 +31,10 @@ interface KeyPage<K> {
 }
 
 /** A tenth of what one revision may change, so that other writes wait only briefly behind a slice. */
-const sliceKeys = 1_000;
+const slice = { limit: 1_000, keysOnly: true } as const;
+
+const hasCode = (error: unknown, code: ErrorCode): error is CoterieError =>
+  error instanceof CoterieError && error.code === code;
 
 /**
  * Deletes a range of any size. A range that fits in one revision (10,000 keys and 64 MiB) is deleted atomically.
@@ -70,7 +73,7 @@ export function rangeAfter<K>(range: Range<K>, gt: K | undefined): Range<K> {
 /** Resolves to `undefined` if the write exceeds a limit. Such a write has changed nothing. */
 export function unlessTooLarge<T>(write: Promise<T>): Promise<T | undefined> {
   return write.catch((error: unknown) => {
-    if (error instanceof CoterieError && error.code === 'ERR_TOO_LARGE') return undefined;
+    if (hasCode(error, 'ERR_TOO_LARGE')) return undefined;
     throw error;
   });
 }
@@ -80,14 +83,19 @@ export function unlessTooLarge<T>(write: Promise<T>): Promise<T | undefined> {
  *
  * Pages are read at the current revision, which needs no history and is cheap on members of every release. Writers
  * could prolong that without end. So while most of the listed keys are newer than the first page, pages are read at its
- * revision. At most twice the original number of keys, plus a page, are listed.
+ * revision. At most twice the original number of keys, plus a page, are listed. If that revision is compacted, the next
+ * page counts as the first.
  */
 export async function* keyPages<K>(list: ListKeys<K>): AsyncGenerator<{ keys: K[]; revision: number }> {
   let after: K | undefined;
   let start: number | undefined;
   for (let newSurplus = 0, more = true; more;) {
     const at = newSurplus > 0 ? { revision: start! } : {};
-    const page: KeyPage<K> = await list(after, { limit: sliceKeys, keysOnly: true, ...at });
+    const page: KeyPage<K> = await list(after, { ...slice, ...at }).catch((error: unknown) => {
+      if (!hasCode(error, 'ERR_COMPACTED')) throw error;
+      [start, newSurplus] = [undefined, 0];
+      return list(after, slice);
+    });
     start ??= page.revision;
     for (const { createRevision } of page.entries) newSurplus += createRevision > start ? 1 : -1;
     const keys = page.entries.map(({ key }) => key);

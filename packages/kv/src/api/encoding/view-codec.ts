@@ -101,7 +101,9 @@ export function tooLarge(what: string, name: keyof KvLimits, limit: number): Cot
 
 function undecodable(part: string, key: BinaryKey, revision: number, cause: unknown): CoterieError<'ERR_DECODING'> {
   return new CoterieError('ERR_DECODING', {
-    message: `the ${part} of an entry at revision ${revision} cannot be decoded with this view's encoding`,
+    message:
+      `the ${part} of an entry at revision ${revision} cannot be decoded with this view's encoding; ` +
+      `withEncoding({ ${part}: 'bytes' }) accepts any ${part}`,
     key: keyToBytes(key),
     revision,
     cause,
