@@ -1,6 +1,6 @@
 import { createServer, STATUS_CODES, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
-import { clearTimeout, setTimeout } from '@coterie/system';
+import { clearTimeout, limitPipelining, setTimeout } from '@coterie/system';
 import { Pacer } from '../budget/pacer.js';
 import type { Connection } from '../call.js';
 import type { Settings } from '../options.js';
@@ -28,8 +28,6 @@ const versions = { etcdserver: etcdVersion, etcdcluster: etcdVersion.replace(/\d
 /** The time for the headers of a connection's first request, and for those of each later one. */
 const firstRequestMs = 10_000;
 const idleMs = 300_000;
-/** Requests that a client may send ahead of their responses. */
-const pipelinedMax = 32;
 /** Starts the requests of all gateways. */
 const pacer = new Pacer();
 const apiPath = /^\/v3(?:alpha|beta)?\/(.*)$/;
@@ -103,14 +101,7 @@ export class JsonTransport {
   /** Returns undefined if the connection is closed. */
   #track(socket: Socket, response: ServerResponse): Connection | undefined {
     const client = this.#connections.get(socket);
-    if (client === undefined || socket.destroyed) return undefined;
-    if (client.calls.size >= pipelinedMax) {
-      socket.destroy();
-      // Node would still build thousands of requests from what it has read. Only this undocumented result stops it.
-      const { parser } = socket as { parser?: { onIncoming: unknown } | null };
-      if (parser) parser.onIncoming = () => 2;
-      return undefined;
-    }
+    if (client === undefined || socket.destroyed || !limitPipelining(response.req, response)) return undefined;
     clearTimeout(client.idle);
     client.calls.add(response);
     response.once('close', () => {

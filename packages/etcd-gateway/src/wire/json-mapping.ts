@@ -72,7 +72,11 @@ function invalid(path: string, claim: string): StatusError {
 type OnPages = (pages: readonly Uint8Array[]) => unknown;
 
 /** Converts a response to etcd's JSON: base64 for bytes, strings for integers, names for enums, and no zero values. */
-export function toJson(type: Type, message: { readonly pages?: readonly Uint8Array[] }, onPages?: OnPages): object {
+export function toJson(
+  type: Type,
+  message: object & { readonly pages?: readonly Uint8Array[] },
+  onPages?: OnPages,
+): object {
   const json: Record<string, unknown> = {};
   for (const field of type.fieldsArray) {
     if (field.name === 'kvs' && message.pages !== undefined) json['kvs'] = [onPages?.(message.pages)];

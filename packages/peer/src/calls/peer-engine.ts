@@ -199,7 +199,9 @@ export class PeerEngine implements Engine {
     if (begunMs === undefined && turn === undefined) return read();
     const left = control.timeoutMs ? this.#remaining(control, begunMs!) : control;
     if (turn === undefined) return this.#deadlines.race(what, left, 0, read);
-    return this.#deadlines.run<T>(what, left, 0, (resolve, reject) => turn(read, resolve, reject));
+    return this.#deadlines.run<T>(what, left, 0, (resolve, reject) =>
+      turn(read, resolve, (error) => reject(error as Error)),
+    );
   }
 
   iterate(request: IterateRequest): EngineStream<RawEntry> {

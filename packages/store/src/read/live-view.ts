@@ -5,7 +5,7 @@ import type { DiskImage, RecordCursor } from '../images/disk-image.js';
 import { mergeOrdered, type MemtableStack } from '../memory/memtable-stack.js';
 import { nextPageRecords } from '../ordered/checked-cursor.js';
 import type { PointReads } from './point-reads.js';
-import type { BinaryKey, KeyRange } from '@coterie/kv/commands';
+import type { BinaryKey } from '@coterie/kv/commands';
 import type { KeyedRecord, KeyRecord, PageSize, StoreView, ViewRange } from '../types.js';
 
 /** What a view reads from, as it was when the view was opened. */
