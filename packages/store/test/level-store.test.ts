@@ -68,7 +68,13 @@ test('a prefetch keeps no values beyond the wanted bytes, and reads them on acce
   const range = { start: 'k' };
   const wanted = { keys: [], ranges: [{ range, limit: 100, bytes: 10_000 }] };
   await world.schedule.until(new Promise<void>((ready) => writer.store.prefetch(wanted, ready)));
-  const found = writer.store.scan(range, 100)!;
-  expect(found.filter((entry) => 'value' in Object.getOwnPropertyDescriptor(entry, 'record')!)).toHaveLength(4);
-  expect(found.map(({ record }) => text(record.value))).toEqual(keys.map((key) => key.repeat(1000)));
+  const found = () => writer.store.scan(range, 100)!;
+  const loaded = () => found().filter((entry) => 'value' in Object.getOwnPropertyDescriptor(entry, 'record')!);
+  expect(writer.store.prefetch(wanted, () => undefined)).toBe(true);
+  expect(loaded()).toHaveLength(4);
+  expect(found().map(({ record }) => text(record.value))).toEqual(keys.map((key) => key.repeat(1000)));
+  // A later entry that needs all records must not read them one by one in apply.
+  expect(writer.store.prefetch({ keys: [], ranges: [{ range, limit: 100 }] }, () => undefined)).toBe(false);
+  await world.schedule.drain();
+  expect(loaded()).toHaveLength(20);
 });

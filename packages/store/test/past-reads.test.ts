@@ -42,7 +42,7 @@ test('every revision is readable, even if no index fits in memory', async () => 
 
 test('keys with the same hash keep their own versions', async () => {
   const seen = new Map<number, string>();
-  let key = '';
+  let key: string;
   for (let at = 0; !seen.has(hashOf((key = (at * 2654435761).toString(36)))); at++) seen.set(hashOf(key), key);
   const twin = seen.get(hashOf(key))!;
   const { store, model, write, churn, scan, until } = await open();
@@ -156,6 +156,22 @@ test('deleted keys that exceed the memory limit do not make other reads scan the
   for (const path of files()) world.disk.files.unlink(path);
   expect(await until(view.count!({ start: 'm' }))).toBe(1);
   expect(await until(view.get('absent'))).toBeUndefined();
+});
+
+test('deleted keys slightly above the memory limit make a read scan only some files again', async () => {
+  const { world, store, write, churn, files, until } = await open({ undoBytes: 310_000, sliceBytes: 1 << 20 });
+  const batches = Array.from({ length: 6 }, (_, first) =>
+    Array.from({ length: 400 }, (_, at) => `k/${6 * at + first}`.padEnd(60, '.')),
+  );
+  let revision = 0;
+  for (const keys of batches) revision = await write(...keys.map((key): [string, string] => [key, 'v']));
+  const older = files().length;
+  for (const keys of batches) await write(...keys.map((key): [string, undefined] => [key, undefined]));
+  await churn(40);
+  const view = await store.viewAt(revision);
+  expect(await until(view.count!({ start: 'k', end: 'l' }))).toBe(2400);
+  for (const path of files().slice(older + 4)) world.disk.files.unlink(path);
+  for (let again = 0; again < 2; again++) expect(await until(view.count!({ start: 'k', end: 'l' }))).toBe(2400);
 });
 
 test('a hot key is found at every revision, beside keys that change rarely', async () => {

@@ -67,7 +67,7 @@ function checkArguments(kv: unknown, range: unknown, opts: unknown): void {
 
 /** The part of a range that follows one of its keys. */
 export function rangeAfter<K>(range: Range<K>, gt: K | undefined): Range<K> {
-  return gt === undefined ? range : ({ ...range, all: undefined, gte: undefined, gt } as Range<K>);
+  return gt === undefined ? range : { ...range, all: undefined, gte: undefined, gt };
 }
 
 /** Resolves to `undefined` if the write exceeds a limit. Such a write has changed nothing. */
@@ -112,15 +112,18 @@ export async function deleteInSlices<K>(
   onProgress?: (deleted: number) => void,
 ): Promise<Cleared> {
   let [deleted, revision] = [0, 0];
+  let size: number = slice.limit;
   for await (const { keys, revision: listed } of keyPages(list)) {
     revision = Math.max(revision, listed);
-    for (let size = keys.length; keys.length > 0;) {
-      const write = remove(keys[0]!, keys[Math.min(size, keys.length) - 1]!);
+    // A refused delete reads its whole range, so the size that has worked grows only slowly.
+    for (size = Math.min(2 * size, slice.limit); keys.length > 0;) {
+      const count = Math.min(size, keys.length);
+      const write = remove(keys[0]!, keys[count - 1]!);
       // The values are large, or keys were added in between. A single key always fits.
-      const done = await (size > 1 ? unlessTooLarge(write) : write);
-      if (done === undefined) size >>= 1;
+      const done = await (count > 1 ? unlessTooLarge(write) : write);
+      if (done === undefined) size = count >> 1;
       else {
-        keys.splice(0, size);
+        keys.splice(0, count);
         deleted += done.deleted;
         revision = done.revision;
         onProgress?.(deleted);

@@ -106,22 +106,25 @@ export class ChangeIndexes {
   }
 
   /**
-   * Above the limit, the indexes that were built first lose their deleted keys. If that is not enough, the newest files
-   * keep their indexes, which every read needs. With LRU, one long search would evict them all.
+   * Above the limit, the oldest files lose their deleted keys, and then their indexes: every read needs the newest
+   * ones. With LRU, one long search would evict them all. The new index stays complete for a listing's next page.
    */
   #keep(segment: HistorySegment, index: ChangeIndex): void {
-    this.#segments.delete(segment);
     this.#segments.set(segment, index);
-    let bytes = [...this.#segments.values()].reduce((sum, kept) => sum + kept.bytes, 0);
-    for (const [each, kept] of this.#segments) {
-      if (bytes <= this.#bytesMax) return;
+    const oldestFirst = [...this.#segments.keys()].sort((a, b) => a.lastRevision - b.lastRevision);
+    let excess = [...this.#segments.values()].reduce((sum, { bytes }) => sum + bytes, -this.#bytesMax);
+    for (const each of [...oldestFirst.filter((other) => other !== segment), segment]) {
+      if (excess <= 0) return;
+      const kept = this.#segments.get(each)!;
       const reduced = kept.reduced();
       this.#segments.set(each, reduced);
-      bytes -= kept.bytes - reduced.bytes;
+      excess -= kept.bytes - reduced.bytes;
     }
-    bytes = 0;
-    for (const [each, kept] of [...this.#segments].sort(([a], [b]) => b.lastRevision - a.lastRevision))
-      if ((bytes += kept.bytes) > this.#bytesMax) this.#segments.delete(each);
+    for (const each of oldestFirst) {
+      if (excess <= 0) return;
+      excess -= this.#segments.get(each)!.bytes;
+      this.#segments.delete(each);
+    }
   }
 
   #indexRun(run: ChangeRun): ChangeIndex {

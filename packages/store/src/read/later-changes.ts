@@ -12,6 +12,9 @@ export interface Candidate {
   readonly place: ChangePlace;
 }
 
+/** How much of a key's history is read at once. Concurrent reads of a file open it only once. */
+const batch = { changes: 32, bytes: 256 * 1024 };
+
 /** Searches the changes after a revision. The first change of a key has the record that the key had until then. */
 export class LaterChanges {
   readonly #revision: number;
@@ -114,12 +117,14 @@ export class LaterChanges {
       const first = isSegment(chunk) ? chunk.firstRevision : chunk.revisionAt(0);
       if (first > ceiling) continue;
       const index = this.#peek(number) ?? (await this.#load(number));
-      for (const place of index.between(hashOf(key), this.#revision, ceiling)) {
-        const event = await this.#read(number, place);
-        if (event.key !== key) continue;
-        yield { ...event, revision: place.revision };
-        // The key did not change while the replaced record was current.
-        ceiling = event.before!.modRevision;
+      for (const places of batchesOf(index.between(hashOf(key), this.#revision, ceiling))) {
+        const events = await Promise.all(places.map((place) => this.#read(number, place)));
+        for (const [at, event] of events.entries()) {
+          if (event.key !== key) continue;
+          yield { ...event, revision: places[at]!.revision };
+          // The key did not change while the replaced record was current.
+          ceiling = event.before!.modRevision;
+        }
       }
       ceiling = Math.min(ceiling, first - 1);
     }
@@ -147,4 +152,15 @@ export class LaterChanges {
       this.check();
     }
   }
+}
+
+function* batchesOf(places: Iterable<ChangePlace>): Generator<readonly ChangePlace[], void> {
+  let [taken, bytes]: [ChangePlace[], number] = [[], 0];
+  for (const place of places) {
+    bytes += place.bytes;
+    if (taken.push(place) < batch.changes && bytes < batch.bytes) continue;
+    yield taken;
+    [taken, bytes] = [[], 0];
+  }
+  yield taken;
 }

@@ -14,6 +14,8 @@ interface LoadedRange {
   /** The exclusive end of the loaded part; undefined if the whole range is loaded. */
   readonly coveredTo: BinaryKey | undefined;
   readonly bytes: number;
+  /** Some records are read only on access. */
+  readonly partial: boolean;
 }
 
 /** Keys per disk read. */
@@ -40,6 +42,8 @@ export class Prefetch {
   /** Keys that the next microtask reads together. */
   #gathered: BinaryKey[] | undefined;
   #gatheredLoad = Promise.resolve();
+  /** The ranges of the entry that is applied next. */
+  #wanted: Wanted['ranges'] | undefined;
   #bytes = 0;
   #loads = 0;
   #steps = 0;
@@ -62,6 +66,12 @@ export class Prefetch {
   /** @see Store.prefetch */
   prefetch(wanted: Wanted, ready: () => void): boolean {
     const keys = this.#onDisk(wanted.keys);
+    if (wanted.ranges !== this.#wanted && wanted.ranges.length > 0) {
+      this.#wanted = wanted.ranges;
+      // This entry may need the records that an earlier one left on the disk, and must not read them in apply.
+      for (const id of wanted.ranges.map(({ range }) => rangeId(range)))
+        if (this.#ranges.get(id)?.partial === true) this.#drop(id);
+    }
     const ranges = wanted.ranges.filter(
       ({ range, limit }) => !this.#isWhole(range) && this.scan(range, limit) === undefined,
     );
@@ -166,6 +176,7 @@ export class Prefetch {
   async #collect(image: DiskImage, cursor: RecordCursor, wanted: WantedRange): Promise<LoadedRange> {
     const { range, limit, bytes: bytesMax = Infinity } = wanted;
     const records: KeyedRecord[] = [];
+    let partial = false;
     // An empty range takes memory too.
     let bytes = recordBytes + range.start.length + (range.end?.length ?? 0);
     for (;;) {
@@ -174,16 +185,16 @@ export class Prefetch {
       for (const entry of page) {
         const version = this.#layers.memtables.find(entry.key);
         if (version !== undefined && version.record === undefined) continue;
-        const whole = bytes <= bytesMax;
-        records.push(whole ? entry : readOnAccess(image, entry.key));
-        bytes += recordBytes + entry.key.length + (whole ? entry.record.value.length : 0);
+        partial = bytes > bytesMax;
+        records.push(partial ? readOnAccess(image, entry.key) : entry);
+        bytes += recordBytes + entry.key.length + (partial ? 0 : entry.record.value.length);
       }
       const last = page.at(-1);
-      if (last === undefined) return { image, records, bytes, coveredTo: undefined };
+      if (last === undefined) return { image, records, bytes, partial, coveredTo: undefined };
       const coveredTo = `${last.key}\0`;
       if (records.length === 0 && image === this.#layers.image)
         image.deletedRuns.remember(range, false, last.key, this.#layers.revision);
-      if (records.length >= limit) return { image, records, bytes, coveredTo };
+      if (records.length >= limit) return { image, records, bytes, partial, coveredTo };
     }
   }
 
