@@ -24,7 +24,7 @@ export const secretOf = (name: string): string => `the secret of the account ${n
 const data = { 'small/': { keys: 48_000, bytes: 256 }, 'large/': { keys: 200, bytes: 1_000_000 } };
 const names = ['a', 'b', 'c'];
 const program = fileURLToPath(new URL('../../../packages/coterie/dist/cli/main.js', import.meta.url));
-const probe = new URL('../../dist/hostile/probe.js', import.meta.url).href;
+const probe = new URL('../../dist/hostile-probe.js', import.meta.url).href;
 const readyMs = 60_000;
 
 /** Three `coterie serve` processes on loopback. The inputs go to the leader, which has a heap of 256 MiB. */

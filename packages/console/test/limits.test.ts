@@ -18,7 +18,9 @@ const post = (name: string, body: string) => page.send('POST', `/console-api/${n
 beforeEach(async () => {
   logged = [];
   const ignore = (): void => undefined;
-  const info = (fields: object, message: string): void => void (message === 'console action' && logged.push(fields));
+  const info = (fields: object, message: string): void => {
+    if (message === 'console action') logged.push(fields);
+  };
   const logger = { debug: ignore, info, warn: ignore, error: ignore };
   peer = await openPeer({ name: 'a', cluster: { id: 'test', solo: true }, logger });
   const authenticate = ({ headers }: IncomingMessage) => {

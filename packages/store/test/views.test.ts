@@ -168,6 +168,9 @@ async function withSteps<T>(world: World, work: Promise<T>): Promise<[T, number]
   const ended: unknown[] = [];
   work.then(ended.push.bind(ended), ended.push.bind(ended));
   let steps = 0;
-  for (; ended.length === 0; await settled()) steps += Number(world.schedule.step());
+  while (ended.length === 0) {
+    steps += Number(world.schedule.step());
+    await settled();
+  }
   return [await work, steps];
 }

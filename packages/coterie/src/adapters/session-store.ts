@@ -96,7 +96,9 @@ export class CoterieStore extends session.Store {
 
   /** Deletes all sessions. */
   override clear(callback?: SessionCallback<void>): void {
-    settle(callback, async () => void (await clear(this.#kv, { all: true })));
+    settle(callback, async () => {
+      await clear(this.#kv, { all: true });
+    });
   }
 }
 

@@ -47,7 +47,9 @@ export function coterieDriver(kv: AnyKv, options: CoterieDriverOptions = {}): Dr
       for await (const page of keysWith(view, base)) keys.push(...page);
       return keys;
     },
-    clear: async (base = '') => void (await clear(view, rangeOf(base))),
+    async clear(base?: string) {
+      await clear(view, rangeOf(base ?? ''));
+    },
     async watch(callback) {
       const watch = view.watch({ all: true });
       await watch.ready;

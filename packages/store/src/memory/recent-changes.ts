@@ -97,7 +97,10 @@ export class RecentChanges {
   /** The runs with changes after a revision. They stay readable until `release`, even if they are dropped. */
   hold(after: number): { readonly runs: readonly ChangeRun[]; readonly release: () => void } {
     this.#holders++;
-    return { runs: this.#runs.slice(this.#runOf(after + 1)), release: () => void this.#holders-- };
+    const release = (): void => {
+      this.#holders--;
+    };
+    return { runs: this.#runs.slice(this.#runOf(after + 1)), release };
   }
 
   /** Drops the oldest runs up to revision `through`, as long as `keepBytes` remain. */

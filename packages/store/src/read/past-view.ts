@@ -103,13 +103,14 @@ export class PastView implements StoreView {
     { reverse, pageRecords = Infinity }: ViewRange & PageSize,
   ): AsyncGenerator<readonly Member[], void> {
     const limit = Math.min(pageRecords, deletedKeysMax);
-    for (let [left, rest] = [live, range]; ; await nextTurn(this.defer)) {
+    for (let [left, rest] = [live, range]; ;) {
       const deleted = await this.changes.deleted(rest, reverse, limit);
       const last = deleted.length < limit ? undefined : deleted.at(-1);
       const batch = last === undefined ? left : left.filter(({ key }) => (reverse ? key >= last : key <= last));
       yield deleted.length === 0 ? batch : [...mergeOrdered<Member>(batch.values(), deleted.values(), reverse)];
       if (last === undefined) return;
       [left, rest] = [left.slice(batch.length), behind(rest, last, reverse)];
+      await nextTurn(this.defer);
     }
   }
 

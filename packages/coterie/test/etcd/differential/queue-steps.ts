@@ -53,7 +53,10 @@ export class QueueSteps {
     void answer.then(() => (answered = true));
     const isQueued = async (): Promise<boolean> => (await this.#etcd.kv.range({ key })).kvs.length > 0;
     await until('the key of a waiting call', async () => answered || (await isQueued()));
-    if (!(await isQueued())) return this.#record(method, request, await answer);
+    if (!(await isQueued())) {
+      this.#record(method, request, await answer);
+      return;
+    }
     if (make.chance(0.4)) {
       await this.#queue(name);
       cancel();

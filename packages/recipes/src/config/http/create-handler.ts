@@ -54,16 +54,11 @@ export function createConfigHandler(config: ConfigCentre, opts?: ConfigHandlerOp
   let closed = false;
 
   async function serve(request: IncomingMessage, exchange: Exchange, query: ConfigQuery): Promise<void> {
-    const allows = async (hook: boolean | ConfigRequestHook): Promise<boolean> => {
-      // A hook in plain JavaScript can return anything, such as an error message.
-      const answer: unknown = typeof hook === 'function' ? await hook(request, query.namespace) : hook;
-      return answer === true;
-    };
-    if (!(await allows(authenticate ?? true))) {
+    if (!(await allows(authenticate ?? true, request, query))) {
       exchange.fail(401, 'ERR_UNAUTHENTICATED', 'the request is not allowed to read this namespace');
       return;
     }
-    const withSecrets = await allows(allowSecrets);
+    const withSecrets = await allows(allowSecrets, request, query);
     const view = exchange.open ? await views.acquire(query.namespace, exchange) : undefined;
     if (view === undefined || !exchange.open) return;
     const delivery = { exchange, view, query, withSecrets };
@@ -126,6 +121,16 @@ export function createConfigHandler(config: ConfigCentre, opts?: ConfigHandlerOp
   }
 
   return Object.assign(handle, { close, [Symbol.asyncDispose]: close });
+}
+
+async function allows(
+  hook: boolean | ConfigRequestHook,
+  request: IncomingMessage,
+  query: ConfigQuery,
+): Promise<boolean> {
+  // A hook in plain JavaScript can return anything, such as an error message.
+  const answer: unknown = typeof hook === 'function' ? await hook(request, query.namespace) : hook;
+  return answer === true;
 }
 
 function refuseAsClosed(exchange: Exchange): void {
