@@ -1,6 +1,6 @@
 // Loaded into the measured `coterie serve` with --import. Each message ends one measurement and starts the next.
 import { monitorEventLoopDelay } from 'node:perf_hooks';
-import type { Strain } from './served-cluster.js';
+import type { Strain } from './hostile/served-cluster.js';
 
 /** The heap limit does not cover buffers, and a fault must not exhaust the machine. */
 const rssBytesMax = 1.5 * 2 ** 30;
