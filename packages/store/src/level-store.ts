@@ -127,6 +127,7 @@ export class LevelStore implements Store {
     const activity = backlog.tick(layers.memtables.active, sessions.length + leases.length, layers.keys);
     recent.tick();
     layers.cache.tick();
+    this.#current.history.tick();
     if (activity === 'due') this.checkpointSoon();
     if (activity !== 'idle' || running !== undefined) return;
     recent.trim(revision, this.#ports.limits.recentBytes * idleRecentShare);

@@ -198,3 +198,27 @@ test('a physical compaction does not wait for a view that a later compaction has
   await until(store.deleteCompacted(revision - 1));
   await expect(until(view.get('other/0'))).rejects.toMatchObject({ code: 'ERR_COMPACTED' });
 });
+
+test('old reads keep their files open until the next tick or their deletion', async () => {
+  const { world, writer, store, write, churn, until } = await open();
+  const revision = await write(['a', 'old'], ['b', 'old']);
+  await write(['a', 'new'], ['b', 'new']);
+  await churn(60);
+  const idle = world.disk.openFiles;
+  const read = async (key: string): Promise<number> => {
+    const view = await store.viewAt(revision);
+    expect(text((await until(view.get(key)))?.value)).toBe('old');
+    await view.close();
+    return world.disk.openFiles - idle;
+  };
+  expect(await read('a')).toBe(1);
+  store.look();
+  await world.schedule.drain();
+  expect(world.disk.openFiles).toBeLessThanOrEqual(idle);
+  await read('b');
+  const withKept = world.disk.openFiles;
+  writer.compact(writer.revision);
+  store.logDurable(writer.index);
+  await until(store.deleteCompacted(writer.revision));
+  expect(world.disk.openFiles).toBeLessThan(withKept);
+});

@@ -34,7 +34,6 @@ interface Place {
  * that. A segment is deleted once a durable checkpoint has dropped it and no reader holds it.
  */
 export class History {
-  readonly #files: BackgroundFiles;
   readonly #segmentFiles: SegmentFiles;
   readonly #writer: HistoryWriter;
   readonly #failed: (error: Error) => void;
@@ -59,7 +58,6 @@ export class History {
     limits: StoreLimits,
     failed: (error: Error) => void,
   ) {
-    this.#files = files;
     this.#segmentFiles = new SegmentFiles(files, directory, limits.sliceBytes);
     this.#checkpointed = manifest;
     this.#manifest = manifest;
@@ -205,7 +203,13 @@ export class History {
     }
   }
 
+  /** Called about once a second. */
+  tick(): void {
+    void this.#segmentFiles.closeIdle();
+  }
+
   async close(): Promise<void> {
+    await this.#segmentFiles.close();
     await this.#writer.close();
   }
 
@@ -222,7 +226,7 @@ export class History {
       if (held.has(ordinal)) continue;
       this.#unreferenced.delete(ordinal);
       this.#unlinking++;
-      this.#files.unlink(this.#segmentFiles.path(ordinal), (error) => {
+      this.#segmentFiles.unlink(ordinal, (error) => {
         this.#unlinking--;
         if (isBusy(error)) this.#busy.add(ordinal);
         else if (error !== undefined && systemErrorCode(error) !== 'ENOENT')

@@ -4,12 +4,21 @@ import type { ChangeAssembler } from './change-assembler.js';
 import { corruptHistory } from './event-codec.js';
 import { segmentName, type HistorySegment } from './manifest.js';
 
-/** Reads history files. Concurrent reads of a file share one descriptor, and no descriptor outlives its reads. */
+interface OpenFile {
+  readonly file: Promise<FileHandle>;
+  readers: number;
+}
+
+/** How many files stay open between reads of single changes. Opening and closing cost twice as much as such a read. */
+const keptFilesMax = 128;
+
+/** Reads history files. Reads of a file share one descriptor. */
 export class SegmentFiles {
   readonly #files: BackgroundFiles;
   readonly #directory: string;
   readonly #sliceBytes: number;
-  readonly #open = new Map<number, { readonly file: Promise<FileHandle>; readers: number }>();
+  readonly #open = new Map<number, OpenFile>();
+  #closed = false;
 
   constructor(files: BackgroundFiles, directory: string, sliceBytes: number) {
     this.#files = files;
@@ -17,12 +26,27 @@ export class SegmentFiles {
     this.#sliceBytes = sliceBytes;
   }
 
-  path(ordinal: number): string {
-    return `${this.#directory}/${segmentName(ordinal)}`;
+  read(segment: HistorySegment, offset: number, bytes: number): Promise<Buffer> {
+    return this.#withFile(segment, true, (file) => this.#read(file, segment, offset, Buffer.allocUnsafe(bytes)));
   }
 
-  read(segment: HistorySegment, offset: number, bytes: number): Promise<Buffer> {
-    return this.#withFile(segment, (file) => this.#read(file, segment, offset, Buffer.allocUnsafe(bytes)));
+  /** Closes the files that are not being read. Never rejects: a file that was only read loses nothing. */
+  async closeIdle(): Promise<void> {
+    const idle = [...this.#open].filter(([, { readers }]) => readers === 0);
+    await Promise.allSettled(idle.map(([ordinal]) => this.#close(ordinal)));
+  }
+
+  /** Reads in progress close their own files. */
+  close(): Promise<void> {
+    this.#closed = true;
+    return this.closeIdle();
+  }
+
+  /** Deletes a file that is not being read. Some file systems cannot delete an open one. */
+  unlink(ordinal: number, done: (error: Error | undefined) => void): void {
+    const unlink = (): void => this.#files.unlink(this.#path(ordinal), done);
+    if (this.#open.has(ordinal)) this.#close(ordinal).then(unlink, unlink);
+    else unlink();
   }
 
   /**
@@ -31,7 +55,7 @@ export class SegmentFiles {
    * @returns the offset of the first unread frame
    */
   scan(segment: HistorySegment, offset: number, assembler: ChangeAssembler, maxBytes: number): Promise<number> {
-    return this.#withFile(segment, async (file) => {
+    return this.#withFile(segment, false, async (file) => {
       let at = offset;
       let need = 0;
       let space = Buffer.alloc(0);
@@ -56,21 +80,31 @@ export class SegmentFiles {
     throw corruptHistory(`file ${segmentName(segment.ordinal)} ends at ${at + got} of ${segment.bytes}`);
   }
 
-  async #withFile<T>({ ordinal }: HistorySegment, read: (file: FileHandle) => Promise<T>): Promise<T> {
+  async #withFile<T>({ ordinal }: HistorySegment, keep: boolean, read: (file: FileHandle) => Promise<T>): Promise<T> {
     const shared = this.#open.get(ordinal) ?? {
-      file: completion<FileHandle>((done) => this.#files.open(this.path(ordinal), 'read', done)),
+      file: completion<FileHandle>((done) => this.#files.open(this.#path(ordinal), 'read', done)),
       readers: 0,
     };
     this.#open.set(ordinal, shared);
     shared.readers++;
+    let kept = false;
     try {
-      return await read(await shared.file);
+      const result = await read(await shared.file);
+      kept = keep && !this.#closed && this.#open.size <= keptFilesMax;
+      return result;
     } finally {
-      if (--shared.readers === 0) {
-        this.#open.delete(ordinal);
-        const file = await shared.file;
-        await completion<undefined>((done) => this.#files.close(file, done));
-      }
+      if (--shared.readers === 0 && !kept) await this.#close(ordinal);
     }
+  }
+
+  async #close(ordinal: number): Promise<void> {
+    const opening = this.#open.get(ordinal)!.file;
+    this.#open.delete(ordinal);
+    const file = await opening;
+    await completion<undefined>((done) => this.#files.close(file, done));
+  }
+
+  #path(ordinal: number): string {
+    return `${this.#directory}/${segmentName(ordinal)}`;
   }
 }

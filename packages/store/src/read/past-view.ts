@@ -13,6 +13,8 @@ type Member = KeyedRecord | BinaryKey;
 
 /** The most deleted keys that one search of the history returns. */
 const deletedKeysMax = 1024;
+/** Changes that one page reads at once. More would fill the thread pool. */
+const concurrentReads = 16;
 const countPageBytes = 256 * 1024;
 
 /** The state at an earlier revision: a later view, and the history for those of its keys that have changed. */
@@ -117,17 +119,16 @@ export class PastView implements StoreView {
   async #records(page: readonly Member[], candidates: ReadonlyMap<BinaryKey, Candidate>): Promise<KeyedRecord[]> {
     const { changes } = this;
     const records = new Map<BinaryKey, KeyRecord | undefined>();
-    const uncached: Candidate[][] = [];
+    const uncached: Candidate[] = [];
     for (const member of page) {
       const candidate = candidates.get(keyOf(member));
       if (candidate === undefined) continue;
       const cached = changes.cached(candidate.key, candidate.place.revision);
-      if (cached === undefined) (uncached[candidate.chunk] ??= []).push(candidate);
+      if (cached === undefined) uncached.push(candidate);
       else records.set(candidate.key, cached);
     }
-    // File by file, so that a page needs one descriptor and does not fill the thread pool.
-    for (const ofChunk of Object.values(uncached))
-      await Promise.all(ofChunk.map(async (each) => records.set(each.key, await changes.replaced(each))));
+    const read = async (each: Candidate): Promise<unknown> => records.set(each.key, await changes.replaced(each));
+    while (uncached.length > 0) await Promise.all(uncached.splice(0, concurrentReads).map(read));
     return page.map((member) => {
       if (typeof member !== 'string' && this.#isCurrent(member.record)) return member;
       const [key, record] = [keyOf(member), records.get(keyOf(member))];
