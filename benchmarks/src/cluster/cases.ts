@@ -18,9 +18,11 @@ const inFlightMax = 4_000;
 const checkpointSeconds = 12;
 /** For cases with only a few operations per second. */
 const slowSeconds = 3;
-const old = { ...base, later: { overwrites: 50_000, unrelated: 0 } };
+/** Old reads fill a cache and may meet the checkpoint of their history, which would dominate a short round. */
+const oldSeconds = 4;
+const old = { ...base, seconds: oldSeconds, later: { overwrites: 50_000, unrelated: 0 } };
 /** Ten times the later changes. The additional ones go to keys that are not read. */
-const older = { ...base, later: { overwrites: 50_000, unrelated: 450_000 } };
+const older = { ...old, later: { overwrites: 50_000, unrelated: 450_000 } };
 
 /**
  * In the order of measurement. Consecutive cells with the same `members` and `keys` share a cluster, so the cells that
@@ -46,7 +48,7 @@ export const cells: readonly ClusterCell[] = [
   ),
   { ...old, case: 'get-old', workload: 'get-old' },
   { ...old, case: 'range-old', workload: 'range-old' },
-  { ...base, case: 'get-old-hot', workload: 'get-old-hot', later: { overwrites: 100_000, unrelated: 0 } },
+  { ...old, case: 'get-old-hot', workload: 'get-old-hot', later: { overwrites: 100_000, unrelated: 0 } },
   { ...older, case: 'get-older', workload: 'get-old' },
   { ...older, case: 'range-older', workload: 'range-old' },
   { ...small, case: 'members' },
