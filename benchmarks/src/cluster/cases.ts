@@ -5,6 +5,8 @@ export interface ClusterCell extends Cell {
   readonly members: number;
   /** The length of a round, if the default is too short. */
   readonly seconds?: number;
+  /** The warm-up, if the default is too short. */
+  readonly warmUpSeconds?: number;
   /** Also measured by `overview`, and through the etcd gateway. */
   readonly main?: boolean;
 }
@@ -23,6 +25,8 @@ const oldSeconds = 4;
 const old = { ...base, seconds: oldSeconds, later: { overwrites: 50_000, unrelated: 0 } };
 /** Ten times the later changes. The additional ones go to keys that are not read. */
 const older = { ...old, later: { overwrites: 50_000, unrelated: 450_000 } };
+/** Random gets reach a steady rate only when most keys have been read once. A range reads 100 at a time. */
+const oldGets = { workload: 'get-old', warmUpSeconds: 15 } as const;
 
 /**
  * In the order of measurement. Consecutive cells with the same `members` and `keys` share a cluster, so the cells that
@@ -46,10 +50,10 @@ export const cells: readonly ClusterCell[] = [
     (watchers) =>
       ({ ...base, case: 'watch', workload: 'watch', clients: 1, watchers, main: watchers === 100 }) as const,
   ),
-  { ...old, case: 'get-old', workload: 'get-old' },
+  { ...old, ...oldGets, case: 'get-old' },
   { ...old, case: 'range-old', workload: 'range-old' },
   { ...old, case: 'get-old-hot', workload: 'get-old-hot', later: { overwrites: 100_000, unrelated: 0 } },
-  { ...older, case: 'get-older', workload: 'get-old' },
+  { ...older, ...oldGets, case: 'get-older' },
   { ...older, case: 'range-older', workload: 'range-old' },
   { ...small, case: 'members' },
   ...[16, 4 << 10, 256 << 10].map((valueBytes) => ({ ...small, case: 'values', valueBytes })),

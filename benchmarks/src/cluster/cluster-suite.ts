@@ -172,9 +172,10 @@ class ClusterRun {
     const usual = (system === floor ? undefined : cell.seconds) ?? this.#shortSeconds;
     const ms = 1000 * (asked ?? (quick ? seconds.quick : usual));
     const cold = first && system !== floor;
+    const firstMs = cell.warmUpSeconds === undefined ? firstWarmUpMs : 1000 * cell.warmUpSeconds;
     // Very short rows only show that a case works.
     return {
-      warmUpMs: ms < 1000 ? Math.min(ms, warmUpMs) : cold ? firstWarmUpMs : warmUpMs,
+      warmUpMs: ms < 1000 ? Math.min(ms, warmUpMs) : cold ? firstMs : warmUpMs,
       minMs: ms,
       maxMs: ms,
       minCheckpoints: 0,

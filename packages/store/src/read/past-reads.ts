@@ -2,6 +2,7 @@ import { CoterieError } from '@coterie/errors';
 import type { BinaryKey } from '@coterie/kv/commands';
 import type { Defer } from '../completion.js';
 import { ChangeIndexes, type IndexSources } from '../history/change-indexes.js';
+import { partitionPoint } from '../history/change-run.js';
 import type { Layers } from '../memory/layers.js';
 import type { RecentChanges } from '../memory/recent-changes.js';
 import { RecordCache } from '../memory/record-cache.js';
@@ -114,10 +115,10 @@ export class PastReads {
       releaseRuns();
     });
     this.#open.set(later, revision);
-    const inMemory = recent.firstRevision;
-    const segments = history.segments.filter(
-      ({ firstRevision, lastRevision }) => lastRevision > revision && Math.max(firstRevision, revision + 1) < inMemory,
-    );
+    const [all, inMemory] = [history.segments, recent.firstRevision];
+    const from = partitionPoint(0, all.length, (at) => all[at]!.lastRevision <= revision);
+    const to = partitionPoint(from, all.length, (at) => Math.max(all[at]!.firstRevision, revision + 1) < inMemory);
+    const segments = all.slice(from, to);
     const releaseFiles = history.holdSegments(segments);
     const { runs, release: releaseRuns } = recent.hold(revision);
     const changes = new LaterChanges(revision, [...segments, ...runs], this.#indexes, this.#cache);
