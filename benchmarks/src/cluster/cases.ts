@@ -53,7 +53,8 @@ export const cells: readonly ClusterCell[] = [
   { ...old, ...oldGets, case: 'get-old' },
   { ...old, case: 'range-old', workload: 'range-old' },
   { ...old, case: 'get-old-hot', workload: 'get-old-hot', later: { overwrites: 100_000, unrelated: 0 } },
-  { ...older, ...oldGets, case: 'get-older' },
+  // Twice the keys would exceed the record cache, which slows every get, whatever its revision.
+  { ...older, ...oldGets, case: 'get-older', later: { ...older.later, unrelatedKeys: 10_000 } },
   { ...older, case: 'range-older', workload: 'range-old' },
   { ...small, case: 'members' },
   ...[16, 4 << 10, 256 << 10].map((valueBytes) => ({ ...small, case: 'values', valueBytes })),
@@ -65,7 +66,7 @@ export function supports(system: string, cell: Cell): boolean {
   if (system === 'floor') return cell.case === 'put';
   // A user's cluster may compact the revision that an old read needs.
   if (system === 'urls') return cell.case !== 'members' && cell.later === undefined;
-  if (cell.later === older.later) return system === 'coterie';
+  if (cell.later?.unrelated === older.later.unrelated) return system === 'coterie';
   // etcd's API has no such consistency level.
   return cell.case !== 'get-lease' || system === 'coterie' || system === 'coterie-remote';
 }

@@ -26,7 +26,7 @@ export interface LoadOptions {
   /** For the workload `watch`. */
   readonly watchers?: number | undefined;
   /** For the old reads: the puts that follow the revision which is read, on the keys that are read and on others. */
-  readonly later?: { readonly overwrites: number; readonly unrelated: number } | undefined;
+  readonly later?: Readonly<{ overwrites: number; unrelated: number; unrelatedKeys?: number }> | undefined;
   /** Closed loops: each client waits for its answer before it asks again. In an open loop, how many may be open. */
   readonly clients: number;
   readonly keys: number;

@@ -71,15 +71,15 @@ function oldReader(kv: Kv, revision: number): (key: string) => Promise<void> {
 
 /** Writes the later changes, one revision each, with the overwrites spread evenly. @returns the revision before them */
 async function writeHistory(kv: Kv, { keys, valueBytes, later }: LoadOptions): Promise<number> {
-  const { overwrites, unrelated } = later!;
+  const { overwrites, unrelated, unrelatedKeys = keys } = later!;
   const total = overwrites + unrelated;
   const values = randomValues(valueBytes);
   const { revision } = await kv.range({ all: true }, { limit: 1 });
   let next = 0;
   const writer = async (): Promise<void> => {
     for (let n = next++; n < total; n = next++) {
-      const key =
-        ((n * overwrites) % total < overwrites ? '' : 'unrelated/') + keyName(Math.floor(Math.random() * keys));
+      const [prefix, count] = (n * overwrites) % total < overwrites ? ['', keys] : ['unrelated/', unrelatedKeys];
+      const key = prefix + keyName(Math.floor(Math.random() * count));
       await patiently(() => kv.put(key, values[n % values.length]!));
     }
   };
