@@ -12,6 +12,7 @@ export interface Candidate {
   readonly place: ChangePlace;
 }
 
+const revisionBytes = 8;
 /** How much of a key's history is read at once. Concurrent reads of a file open it only once. */
 const batch = { changes: 32, bytes: 256 * 1024 };
 
@@ -25,7 +26,7 @@ export class LaterChanges {
 
   /**
    * @param chunks oldest first; neighbors may overlap. They must stay readable until {@link end}
-   * @param cache replaced records, by the revision that replaced them and their key
+   * @param cache one replaced record per key. Its value is preceded by the revision that replaced it
    */
   constructor(revision: number, chunks: readonly Chunk[], indexes: ChangeIndexes, cache: RecordCache) {
     this.#revision = revision;
@@ -63,10 +64,13 @@ export class LaterChanges {
     return found;
   }
 
-  /** The record that a later revision replaced, if it is in the cache and the key had it at this search's revision. */
-  cached(key: BinaryKey, replacedAt: number): KeyRecord | undefined {
-    const record = this.#cache.get(`${replacedAt} ${key}`);
-    return record !== 'unknown' && record!.modRevision <= this.#revision ? record : undefined;
+  /** The record that a key had at the revision, if a later one replaced it and it is in the cache. */
+  cached(key: BinaryKey): KeyRecord | undefined {
+    const entry = this.#cache.get(key);
+    if (entry === 'unknown' || entry!.modRevision > this.#revision) return undefined;
+    const { value } = entry!;
+    if (new DataView(value.buffer, value.byteOffset).getFloat64(0, true) <= this.#revision) return undefined;
+    return { ...entry!, value: value.subarray(revisionBytes) };
   }
 
   /** The record that the key's first change replaced. Undefined if all candidates belong to other keys. */
@@ -74,10 +78,12 @@ export class LaterChanges {
     const { key, chunk, place } = candidate;
     const event = await this.#read(chunk, place);
     if (event.key === key) {
-      // The value is part of its frame, which would stay in memory with it.
-      const record = { ...event.before!, value: Uint8Array.prototype.slice.call(event.before!.value) };
-      this.#cache.put(`${place.revision} ${key}`, record);
-      return record;
+      // Copied, because the value is part of its frame, which would stay in memory with it.
+      const value = new Uint8Array(revisionBytes + event.before!.value.length);
+      new DataView(value.buffer).setFloat64(0, place.revision, true);
+      value.set(event.before!.value, revisionBytes);
+      this.#cache.put(key, { ...event.before!, value });
+      return { ...event.before!, value: value.subarray(revisionBytes) };
     }
     const next = (await this.locate([key], candidate)).get(key);
     return next === undefined ? undefined : this.replaced(next);

@@ -33,11 +33,10 @@ export class PastView implements StoreView {
     const known = this.layers.peek(key);
     const newest = known === 'on-disk' ? await later.get(key) : known;
     if (this.#isCurrent(newest)) return newest;
-    const cached = newest && changes.cached(key, newest.modRevision);
+    const cached = changes.cached(key);
     if (cached !== undefined) return cached;
     const candidate = (await changes.locate([key])).get(key);
-    const replaced =
-      candidate && (changes.cached(key, candidate.place.revision) ?? (await changes.replaced(candidate)));
+    const replaced = candidate && (await changes.replaced(candidate));
     // `peek` may have seen a change that is newer than this view's history.
     const record = replaced ?? (known === 'on-disk' ? undefined : await later.get(key));
     return this.#isCurrent(record) ? record : undefined;
@@ -79,11 +78,10 @@ export class PastView implements StoreView {
     return record !== undefined && record.modRevision <= this.revision;
   }
 
-  /** Most keys have changed only once, so their newest record names the cache entry, and no index is needed. */
   #withCachedRecord(member: Member): Member {
-    if (typeof member === 'string' || this.#isCurrent(member.record)) return member;
-    const record = this.changes.cached(member.key, member.record.modRevision);
-    return record === undefined ? member : { key: member.key, record };
+    if (typeof member !== 'string' && this.#isCurrent(member.record)) return member;
+    const record = this.changes.cached(keyOf(member));
+    return record === undefined ? member : { key: keyOf(member), record };
   }
 
   /** The keys that existed at the revision, in batches. No old value is read for them. */
@@ -119,14 +117,7 @@ export class PastView implements StoreView {
   async #records(page: readonly Member[], candidates: ReadonlyMap<BinaryKey, Candidate>): Promise<KeyedRecord[]> {
     const { changes } = this;
     const records = new Map<BinaryKey, KeyRecord | undefined>();
-    const uncached: Candidate[] = [];
-    for (const member of page) {
-      const candidate = candidates.get(keyOf(member));
-      if (candidate === undefined) continue;
-      const cached = changes.cached(candidate.key, candidate.place.revision);
-      if (cached === undefined) uncached.push(candidate);
-      else records.set(candidate.key, cached);
-    }
+    const uncached = page.flatMap((member) => candidates.get(keyOf(member)) ?? []);
     const read = async (each: Candidate): Promise<unknown> => records.set(each.key, await changes.replaced(each));
     while (uncached.length > 0) await Promise.all(uncached.splice(0, concurrentReads).map(read));
     return page.map((member) => {
