@@ -134,7 +134,7 @@ export class RemoteEngine implements KvEngine {
     return this.#state('a history read', request, control, async (engine, left) => {
       await requireCapability(engine, 'history');
       const { epoch } = this.pool.history;
-      if (earlier !== undefined && earlier !== epoch) throw this.pool.history.streamError(request.revision!);
+      if (earlier !== undefined && earlier !== epoch) throw this.pool.history.streamError(request.minRevision!);
       return { epoch, ...(await engine.versions!(this.#after(request), left)) };
     });
   }

@@ -104,6 +104,19 @@ test('a compaction after a burst of new keys does not end the call', async () =>
   expect(await clear(kv, { prefix: 'k/' })).toMatchObject({ deleted: 13_500 });
 });
 
+test('slices keep to the range, whether or not the view can decode its keys and encode them again', async () => {
+  const peer = await solo();
+  await fill(peer, '0', 10_100);
+  await peer.withEncoding({ key: 'bytes' }).put(Buffer.from('0005000\xff', 'latin1'), 'v');
+  await Promise.all([peer.put('15', 'kept'), peer.put('42', 'kept')]);
+  const text = {
+    encode: (key: number) => Buffer.from(String(key)),
+    decode: (bytes: Uint8Array) => Number(Buffer.from(bytes)),
+  };
+  expect(await clear(peer.withEncoding({ key: text }), { prefix: 0 })).toMatchObject({ deleted: 10_101 });
+  expect(await keysOf(peer)).toEqual(['15', '42']);
+});
+
 test('bad input deletes nothing', async () => {
   const peer = await solo();
   await peer.put('k', 'v');

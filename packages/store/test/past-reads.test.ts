@@ -1,9 +1,9 @@
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { initialState } from '../src/checkpoint/checkpoint-record.js';
 import { hashOf } from '../src/memory/record-index.js';
 import type { StoreLimits } from '../src/store-limits.js';
 import type { KeyedRecord, StoreView } from '../src/types.js';
-import { World, Writer, bytes, text, tinyLimits } from './fixture.js';
+import { World, Writer, bytes, settled, text, tinyLimits } from './fixture.js';
 import { NaiveModel, show } from './naive-model.js';
 
 async function open(limits: Partial<StoreLimits> = {}) {
@@ -221,4 +221,28 @@ test('old reads keep their files open until the next tick or their deletion', as
   store.logDurable(writer.index);
   await until(store.deleteCompacted(writer.revision));
   expect(world.disk.openFiles).toBeLessThan(withKept);
+});
+
+test('concurrent old reads of large changes read only a few at a time', async () => {
+  const { world, store, write, churn, until } = await open({ undoBytes: 80_000, sliceBytes: 1 << 20 });
+  const keys = Array.from({ length: 12 }, (_, at) => `k${at}`);
+  const revision = await write(...keys.map((key): [string, string] => [key, 'old']));
+  await write(...keys.map((key): [string, string] => [key, 'x'.repeat(9_000)]));
+  await churn(40);
+  const view = await store.viewAt(revision);
+  await until(view.count!({ start: '' }));
+  const allocations = vi.spyOn(Buffer, 'allocUnsafe');
+  onTestFinished(() => allocations.mockRestore());
+  const reads = Promise.all(keys.map((key) => view.get(key)));
+  const ended: unknown[] = [];
+  reads.then(ended.push.bind(ended), ended.push.bind(ended));
+  let most = 0;
+  while (ended.length === 0) {
+    world.schedule.step();
+    allocations.mockClear();
+    await settled();
+    most = Math.max(most, allocations.mock.calls.filter(([size]) => size > 9_000).length);
+  }
+  expect((await reads).map((record) => text(record?.value))).toEqual(keys.map(() => 'old'));
+  expect(most).toBe(3);
 });

@@ -103,5 +103,5 @@ test("a client's history never continues in a cluster that was bootstrapped agai
   await first.close();
   await using second = await serve(port);
   await manyVersions(second, 'k');
-  expect(await all(events)).toHaveLength(255);
+  await expect(all(events)).rejects.toMatchObject({ code: 'ERR_COMPACTED' });
 });

@@ -1,4 +1,5 @@
 import { CoterieError, invalid, type ErrorCode } from '@coterie/errors';
+import { storedKeysSymbol } from './encoding/stored-keys.js';
 import type { Kv } from './kv.js';
 import { checkMethods, isPlainObject, kindOf } from './options/arguments.js';
 import type { CallOptions } from './options/call-options.js';
@@ -52,8 +53,10 @@ export async function clear<K, V>(kv: Kv<K, V>, range: Range<K>, opts: ClearOpti
   const whole: Range<K> = { ...range };
   const done = await unlessTooLarge(kv.delete(whole, call));
   if (done !== undefined) return { deleted: done.deleted, revision: done.revision };
-  const list: ListKeys<K> = (after, read) => kv.range(rangeAfter(whole, after), { ...call, ...read });
-  return deleteInSlices(list, (gte, lte) => kv.delete({ gte, lte } as Range<K>, call), onProgress);
+  // A key that is decoded and encoded again may be another one, outside the range.
+  const view = (kv as { [storedKeysSymbol]?: () => Kv<K, V> })[storedKeysSymbol]?.() ?? kv;
+  const list: ListKeys<K> = (after, read) => view.range(rangeAfter(whole, after), { ...call, ...read });
+  return deleteInSlices(list, (gte, lte) => view.delete({ gte, lte } as Range<K>, call), onProgress);
 }
 
 function checkArguments(kv: unknown, range: unknown, opts: unknown): void {

@@ -44,16 +44,13 @@ async function* readPages(context: IterateContext, first: () => VersionsRequest,
     }
     if (revision === undefined) return;
     // Earlier revisions never change, so any replica that has applied them can continue, even without a quorum.
-    const rest: VersionsRequest = {
-      key: request.key,
-      limit,
-      revision,
-      minRevision: revision,
-      consistency: 'serializable',
-    };
-    page = await read(epoch === undefined ? rest : { ...rest, epoch }).catch((error: unknown) => {
-      if (error instanceof CoterieError && error.code === 'ERR_COMPACTED') return undefined;
-      throw error;
+    const rest: VersionsRequest = { key: request.key, limit, minRevision: revision, consistency: 'serializable' };
+    const same: VersionsRequest = epoch === undefined ? rest : { ...rest, epoch };
+    page = await read({ ...same, revision }).catch(async (error: unknown) => {
+      if (!(error instanceof CoterieError) || error.code !== 'ERR_COMPACTED') throw error;
+      // A history that was replaced has the same code, but also fails a read of the present.
+      await read({ ...same, limit: 1 });
+      return undefined;
     });
   }
 }

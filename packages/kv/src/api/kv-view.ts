@@ -30,6 +30,7 @@ import { TxnCompiler, type TxnPlan } from './txn/txn-request.js';
 import { expireWith } from './update/expire-key.js';
 import { deadline, updateKey, type UpdateCall } from './update/update-key.js';
 import { updateChoice } from './update/update-loop.js';
+import { storedKeysSymbol, withStoredKeys } from './encoding/stored-keys.js';
 import { ViewCodec } from './encoding/view-codec.js';
 import { WatchHandle } from './watch/watch-handle.js';
 import type { Watch, WatchOptions } from './watch/watch.js';
@@ -68,6 +69,10 @@ export class KvView implements Placed {
   get [placeSymbol](): Place {
     const { store, namespace } = this.#codec;
     return { store, namespace, member: this.#core.member };
+  }
+
+  [storedKeysSymbol](): KvView {
+    return new KvView(this.#core, this.#codec.withKeys(withStoredKeys(this.#codec.keys)));
   }
 
   [handoverSymbol](key: string): Promise<unknown> {

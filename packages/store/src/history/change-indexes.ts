@@ -1,5 +1,6 @@
 import { nextTurn, type Defer } from '../completion.js';
 import type { KeyEvent } from '../types.js';
+import { ByteQueue } from './byte-queue.js';
 import { ChangeAssembler } from './change-assembler.js';
 import { ChangeIndex, type ChangePlace } from './change-index.js';
 import type { ChangeRun } from './change-run.js';
@@ -37,6 +38,8 @@ export class ChangeIndexes {
   readonly #sources: IndexSources;
   readonly #bytesMax: number;
   readonly #defer: Defer;
+  /** A frame has the new value too, so it can be far larger than the answer. */
+  readonly #frameReads: ByteQueue;
   /** A segment that grows is a new object. */
   readonly #segments = new Map<HistorySegment, ChangeIndex>();
   readonly #building = new Map<HistorySegment, Promise<ChangeIndex>>();
@@ -48,6 +51,7 @@ export class ChangeIndexes {
     this.#sources = sources;
     this.#bytesMax = bytesMax;
     this.#defer = defer;
+    this.#frameReads = new ByteQueue(bytesMax / 3);
   }
 
   /** The index of a chunk, if that takes little or no work. */
@@ -68,18 +72,26 @@ export class ChangeIndexes {
     return building;
   }
 
-  /** Reads a change that the chunk's index has found. @throws CoterieError ERR_CORRUPT, ERR_STORAGE */
+  /**
+   * Reads a change that the chunk's index has found. Its new value must not be used.
+   *
+   * @throws CoterieError ERR_CORRUPT, ERR_STORAGE
+   */
   async read(chunk: Chunk, { revision, position, bytes }: ChangePlace): Promise<KeyEvent> {
     const decode = (frame: Uint8Array): KeyEvent => {
       const found = peekFrame(frame, 0);
       if ('need' in found || found.revision !== revision) throw corruptHistory(`revision ${revision} is not in place`);
       return readEvent(frame, 0);
     };
-    if (isSegment(chunk))
-      return this.#sources.history.reading(chunk, async (files) => decode(await files.read(chunk, position, bytes)));
+    if (isSegment(chunk)) {
+      return this.#sources.history.reading(chunk, (files) =>
+        this.#frameReads.run(bytes, async () => decode(await files.read(chunk, position, bytes))),
+      );
+    }
     if (!(chunk instanceof FrameRun)) return this.#runs.get(chunk)!.events[position]!;
+    const event = this.#inMemory(() => decode(chunk.space.target.bytes.subarray(position, position + bytes)));
     // Copied, because the space will be reused.
-    return this.#inMemory(() => decode(Buffer.from(chunk.space.target.bytes.subarray(position, position + bytes))));
+    return { ...event, before: { ...event.before!, value: new Uint8Array(event.before!.value) } };
   }
 
   /** Frees the indexes of files that are deleted or have grown. */
