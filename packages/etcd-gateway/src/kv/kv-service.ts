@@ -1,4 +1,4 @@
-import { replicatedLimits, type BinaryKey, type KeyRange } from '@coterie/kv/commands';
+import { onlyKey, replicatedLimits, type BinaryKey, type KeyRange } from '@coterie/kv/commands';
 import type { Operation, WriteRequest, WriteResult } from '@coterie/kv/commands';
 import { deleteInSlices, type ListKeys } from '@coterie/kv/parts';
 import type { GatewayEngine, Position, Positioned } from '@coterie/peer/gateway';
@@ -106,7 +106,10 @@ export class KvService {
   async txn(request: TxnRequest, call: Call): Promise<object> {
     const plan = planOf(request);
     return this.#txn(request, plan, call).catch((error: unknown) => {
-      throw [...leavesOf([plan])].some(({ kind }) => kind === 'delete') ? withRemedy(error) : error;
+      const deletesRange = [...leavesOf([plan])].some(
+        (step) => step.kind === 'delete' && onlyKey(step.operation.range) === undefined,
+      );
+      throw deletesRange ? withRemedy(error) : error;
     });
   }
 
