@@ -1,3 +1,4 @@
+import type { KeyRange } from '@coterie/kv/commands';
 import { expect, test } from 'vitest';
 import { World, Writer, bytes, text, tinyLimits } from './fixture.js';
 
@@ -60,7 +61,7 @@ test('a store all of whose keys are in memory knows what is absent; one that let
 
 test('a prefetch keeps no values beyond the wanted bytes, and reads them on access', async () => {
   const world = new World(1);
-  const writer = new Writer(await world.open({ checkpointBytes: 1 << 24, prefetchBytes: 1 << 24 }));
+  const writer = new Writer(await world.open({ checkpointBytes: 1 << 24, prefetchBytes: 1 }));
   const keys = Array.from({ length: 20 }, (_, at) => `k${at + 10}`);
   writer.apply(keys.map((key) => [key, bytes(key.repeat(1000))]));
   writer.store.logDurable(writer.index);
@@ -68,8 +69,9 @@ test('a prefetch keeps no values beyond the wanted bytes, and reads them on acce
   const range = { start: 'k' };
   const wanted = { keys: [], ranges: [{ range, limit: 100, bytes: 10_000 }] };
   await world.schedule.until(new Promise<void>((ready) => writer.store.prefetch(wanted, ready)));
-  const found = () => writer.store.scan(range, 100)!;
-  const loaded = () => found().filter((entry) => 'value' in Object.getOwnPropertyDescriptor(entry, 'record')!);
+  const found = (of: KeyRange = range) => writer.store.scan(of, 100)!;
+  const loaded = (of?: KeyRange) =>
+    found(of).filter((entry) => 'value' in Object.getOwnPropertyDescriptor(entry, 'record')!);
   expect(writer.store.prefetch(wanted, () => undefined)).toBe(true);
   expect(loaded()).toHaveLength(4);
   expect(found().map(({ record }) => text(record.value))).toEqual(keys.map((key) => key.repeat(1000)));
@@ -77,4 +79,11 @@ test('a prefetch keeps no values beyond the wanted bytes, and reads them on acce
   expect(writer.store.prefetch({ keys: [], ranges: [{ range, limit: 100 }] }, () => undefined)).toBe(false);
   await world.schedule.drain();
   expect(loaded()).toHaveLength(20);
+  // The ranges of one entry share the bytes, except for the records that one of them needs.
+  const [first, second] = [{ start: 'k1', end: 'k2' }, { start: 'k2' }];
+  const ranges = [first, second].map((each) => ({ range: each, limit: 100, bytes: 10_000 }));
+  const entry = { keys: [], ranges: [{ range: second, limit: 2 }, ...ranges] };
+  while (!writer.store.prefetch(entry, () => undefined)) await world.schedule.drain();
+  expect(loaded(first).length + loaded(second).length).toBeLessThanOrEqual(6);
+  expect(loaded(second).length).toBeGreaterThanOrEqual(2);
 });

@@ -48,6 +48,9 @@ export async function reconstructResult(
       kept: kept.revision,
     });
     return outcome;
+  } catch (error) {
+    // A compaction can end the view.
+    throw error instanceof CoterieError && error.code === 'ERR_COMPACTED' ? gone(revision, error) : error;
   } finally {
     await view.close();
   }

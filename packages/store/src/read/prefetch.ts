@@ -18,6 +18,9 @@ interface LoadedRange {
   readonly partial: boolean;
 }
 
+/** The ranges of one entry by id, each with the number of records that must be loaded whole. */
+type Needed = ReadonlyMap<string, number>;
+
 /** Keys per disk read. */
 const readKeys = 1_000;
 /** A shared read accepts no more entries once it has this many keys, because its first entry waits for all. */
@@ -118,7 +121,11 @@ export class Prefetch {
 
   async #load(keys: readonly BinaryKey[], ranges: Wanted['ranges'], wanted: Wanted): Promise<void> {
     // An entry needs all its ranges at once. If they evicted each other, it would never be ready.
-    const needed = new Set(wanted.ranges.map(({ range }) => rangeId(range)));
+    const needed = new Map<string, number>();
+    for (const { range, limit, bytes } of wanted.ranges) {
+      const id = rangeId(range);
+      needed.set(id, Math.max(needed.get(id) ?? 0, bytes === undefined ? limit : 0));
+    }
     let { image } = this.#layers;
     await this.#loadFrom(image, keys, ranges, needed);
     // If a checkpoint began or ended meanwhile, the keys were not cached. The applier requests ranges again itself.
@@ -132,7 +139,7 @@ export class Prefetch {
     image: DiskImage,
     keys: readonly BinaryKey[],
     ranges: Wanted['ranges'],
-    needed: ReadonlySet<string>,
+    needed: Needed,
   ): Promise<void> {
     image.hold();
     this.#loads++;
@@ -160,12 +167,16 @@ export class Prefetch {
     }
   }
 
-  async #loadRange(image: DiskImage, wanted: WantedRange, needed: ReadonlySet<string>): Promise<number> {
-    const { range } = wanted;
+  async #loadRange(image: DiskImage, wanted: WantedRange, needed: Needed): Promise<number> {
+    const { range, bytes = Infinity } = wanted;
+    const id = rangeId(range);
+    this.#evict(needed);
+    // What remains above the limit belongs to this entry, whose ranges share their bytes.
+    const bytesLeft = bytes - Math.max(0, this.#bytes - this.#limits.prefetchBytes);
     const cursor = image.iterate(image.deletedRuns.rest(range, false, newest), false, this.#limits.sliceBytes);
     try {
-      const loaded = await this.#collect(image, cursor, wanted);
-      this.#keep(rangeId(range), loaded, needed);
+      const loaded = await this.#collect(image, cursor, { ...wanted, bytes: bytesLeft }, needed.get(id)!);
+      this.#keep(id, loaded, needed);
       return loaded.bytes;
     } finally {
       cursor.close();
@@ -173,8 +184,13 @@ export class Prefetch {
   }
 
   /** Reads whole pages until it has `limit` records that are not deleted in memory. */
-  async #collect(image: DiskImage, cursor: RecordCursor, wanted: WantedRange): Promise<LoadedRange> {
-    const { range, limit, bytes: bytesMax = Infinity } = wanted;
+  async #collect(
+    image: DiskImage,
+    cursor: RecordCursor,
+    wanted: Required<WantedRange>,
+    whole: number,
+  ): Promise<LoadedRange> {
+    const { range, limit, bytes: bytesMax } = wanted;
     const records: KeyedRecord[] = [];
     let partial = false;
     // An empty range takes memory too.
@@ -185,7 +201,7 @@ export class Prefetch {
       for (const entry of page) {
         const version = this.#layers.memtables.find(entry.key);
         if (version !== undefined && version.record === undefined) continue;
-        partial = bytes > bytesMax;
+        partial = bytes > bytesMax && records.length >= whole;
         records.push(partial ? readOnAccess(image, entry.key) : entry);
         bytes += recordBytes + entry.key.length + (partial ? 0 : entry.record.value.length);
       }
@@ -198,13 +214,17 @@ export class Prefetch {
     }
   }
 
-  #keep(id: string, loaded: LoadedRange, needed: ReadonlySet<string>): void {
+  #keep(id: string, loaded: LoadedRange, needed: Needed): void {
     if (loaded.image !== this.#layers.image) return;
     this.#drop(id);
     this.#ranges.set(id, loaded);
     this.#bytes += loaded.bytes;
+    this.#evict(needed);
+  }
+
+  #evict(needed: Needed): void {
     for (const [oldest, { image }] of this.#ranges) {
-      const outdated = image !== loaded.image;
+      const outdated = image !== this.#layers.image;
       // Ranges are in load order, so no later one is outdated.
       if (!outdated && this.#bytes <= this.#limits.prefetchBytes) return;
       if (outdated || !needed.has(oldest)) this.#drop(oldest);
