@@ -14,6 +14,10 @@ const readsPerConnection = { get: 8, scan: 8, keys: 2 } as const;
 const scaleMax = { get: 8, scan: 2, keys: 8 } as const;
 /** The memory of an open call or stream, without its request. */
 const openBytes = 4_096;
+/** A client needs these to connect, write and renew its leases, so a few small ones per connection are not counted. */
+const control = { methods: new Set(['news', 'session', 'status']), open: 8, messageBytes: 1_024 } as const;
+/** Watches stay open for long, so they leave a part of the account's memory to reads. */
+const watchShare = 7 / 8;
 
 type Kind = keyof typeof readsPerConnection;
 type Port = Pick<ClientPort, 'room' | 'whyClosed'>;
@@ -114,30 +118,42 @@ export class AccountLoad {
   /**
    * Counts data that stays in memory for a client.
    *
+   * @param share the part of the account's memory that may be in use afterwards
    * @returns the function that releases it
    * @throws CoterieError ERR_OVERLOADED
    */
-  readonly hold = (data: unknown): (() => void) => {
+  hold(data: unknown, share = 1): () => void {
     const bytes = openBytes + sizeOf(data);
-    if (this.#bytes + bytes > this.#bytesMax) {
-      const message = `this account's open requests would exceed ${this.#bytesMax} bytes (limit accountBytes)`;
+    if (this.#bytes + bytes > share * this.#bytesMax) {
+      const message = `this account's open requests have used their share of ${this.#bytesMax} bytes (limit accountBytes)`;
       // One error serves a whole flood: a stack trace costs more than a request.
       throw (this.#refusal ??= new CoterieError('ERR_OVERLOADED', { message, outcome: 'not-applied' }));
     }
     this.#bytes += bytes;
     return () => (this.#bytes -= bytes);
-  };
+  }
 }
 
 /** Paces the reads of one connection, so that responses are read from the store no faster than they are sent. */
 export class ClientReads {
   readonly #account: AccountLoad;
   readonly turns: Readonly<Record<Kind, ReadTurn>>;
+  #controls = 0;
 
   constructor(account: AccountLoad, port: Port) {
     this.#account = account;
     this.turns = byKind((kind) => account.lanes[kind].turns(port));
   }
+
+  /** Counts the message that opens a call or stream, as {@link AccountLoad.hold} does. */
+  readonly hold = (message: unknown): (() => void) => {
+    const { method } = message as { readonly method: string };
+    const exempt =
+      control.methods.has(method) && this.#controls < control.open && sizeOf(message) <= control.messageBytes;
+    if (!exempt) return this.#account.hold(message, method === 'watch' ? watchShare : 1);
+    this.#controls++;
+    return () => this.#controls--;
+  };
 
   scan<T>(read: () => Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => void this.turns.scan(read, resolve, reject));

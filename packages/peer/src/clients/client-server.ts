@@ -46,7 +46,7 @@ export class ClientServer implements ClientService {
     this.#loads.set(name, load);
     const reads = new ClientReads(load, port);
     const handler = new ClientHandler(engine, account && new Rights(name, account), passesAsPeer, reads);
-    serveEngine<MemberEngine>(handler, port, { surface: memberSurface, limits: memberPortLimits, hold: load.hold });
+    serveEngine<MemberEngine>(handler, port, { surface: memberSurface, limits: memberPortLimits, hold: reads.hold });
     this.#logger.debug({ client: name, remote: address }, 'client connected');
     port.on('close', () => this.#logger.debug({ client: name, remote: address, why: port.whyClosed }, 'client gone'));
   }

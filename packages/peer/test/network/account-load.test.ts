@@ -1,0 +1,31 @@
+import { expect, it } from 'vitest';
+import { AccountLoad, ClientReads } from '../../src/clients/client-reads.js';
+
+const connectionOf = (account: AccountLoad): ClientReads => new ClientReads(account, { whyClosed: undefined });
+const message = (method: string, request: unknown = null) => ({ kind: 'open', id: 1, method, request });
+
+/** Opens requests until one is refused. @returns the functions that release them */
+function fill(connection: ClientReads, method: string): (() => void)[] {
+  const releases: (() => void)[] = [];
+  expect(() => {
+    while (releases.length < 1_000) releases.push(connection.hold(message(method)));
+  }).toThrow('limit accountBytes');
+  return releases;
+}
+
+it('leaves room for reads when an account has opened all the watches that it can', () => {
+  const connection = connectionOf(new AccountLoad(4 << 20));
+  expect(fill(connection, 'watch').length).toBeGreaterThan(200);
+  expect(fill(connection, 'get').length).toBeGreaterThan(20);
+});
+
+it.each(['news', 'session', 'status'])('admits a few small %s requests per connection of a full account', (method) => {
+  const account = new AccountLoad(4 << 20);
+  const [first, second] = [connectionOf(account), connectionOf(account)];
+  fill(first, 'get');
+  expect(() => first.hold(message(method, 'x'.repeat(2_000)))).toThrow('limit accountBytes');
+  const releases = fill(first, method);
+  expect([releases.length, fill(second, method).length]).toEqual([8, 8]);
+  releases[0]!();
+  expect(fill(first, method)).toHaveLength(1);
+});
