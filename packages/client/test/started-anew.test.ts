@@ -3,6 +3,7 @@ import os from 'node:os';
 import path from 'node:path';
 import { freePort } from '@coterie/examples/free-ports';
 import { openPeer, type Peer } from '@coterie/peer';
+import { createRegistry } from '@coterie/recipes';
 import { expect, it } from 'vitest';
 import { connect } from '../src/index.js';
 
@@ -72,3 +73,26 @@ it('a watch ends, and reads go on, when a cluster in memory was started anew', a
     await after.close();
   }
 });
+
+it("a registration obeys an operator's order after the cluster's revisions went back", async () => {
+  const port = await freePort();
+  const url = `ws://127.0.0.1:${port}`;
+  const open = (): Promise<Peer> =>
+    openPeer({ name: 'a', listen: { port }, cluster: { id: 'anew', peers: { a: url } } });
+  let peer = await open();
+  for (let at = 0; at < 30; at++) await peer.put('k', 'v');
+  const client = await connect({ urls: [url], cluster: { id: 'anew' } });
+  try {
+    const instance = { name: 'pay', id: 'one', address: '127.0.0.1', port: 80 };
+    const registration = await createRegistry(client, { ttlMs: 3_000 }).register(instance);
+    await peer.close();
+    peer = await open();
+    const key = '~recipes/service/pay/one';
+    await expect.poll(() => peer.get(key), { timeout: 20_000 }).toBeDefined();
+    await peer.put(key, JSON.stringify({ ...instance, order: 'maintenance' }), { lease: 'keep' });
+    await expect.poll(() => registration.status, { timeout: 10_000 }).toBe('maintenance');
+  } finally {
+    await client.close();
+    await peer.close();
+  }
+}, 60_000);

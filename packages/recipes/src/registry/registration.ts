@@ -126,6 +126,8 @@ export class StoredRegistration implements Registration, SessionDependent {
   #written: Written | undefined;
   /** The stored record may differ from the last write: a later one has failed, or an operator has changed it. */
   #uncertain = false;
+  /** Orders up to this revision were meant for a predecessor. It goes back when the cluster's revisions do. */
+  #ordersAfter = Infinity;
   #epoch = 0;
   /** The leases of its sessions. An entry with any other lease belongs to a successor. */
   readonly #leases = new Set<number>();
@@ -259,6 +261,8 @@ export class StoredRegistration implements Registration, SessionDependent {
     const { instance, leaving } = this.#keys;
     const { lease } = session;
     if (!same) this.#epoch++;
+    // The new session may belong to a cluster with lower revisions.
+    if (!same) this.#missingAt.clear();
     session.enter(this.#dependentId, this);
     this.#leases.add(lease.id);
     const record = { ...this.#what.record, id: this.id, epoch: this.#epoch, ...state, reason };
@@ -289,6 +293,7 @@ export class StoredRegistration implements Registration, SessionDependent {
       return;
     }
     this.#written = { session, status, text, revision };
+    this.#ordersAfter = Math.min(this.#ordersAfter, revision);
     if (deleted) this.#log('was registered again', 'its key was deleted; use close() or drain() to remove an instance');
     if (written === undefined) void this.#watchKeys();
   }
@@ -307,9 +312,8 @@ export class StoredRegistration implements Registration, SessionDependent {
       this.#missingAt.set(key, revision);
       this.#change();
     };
-    const since = this.#written!.revision;
     const written = ({ value, modRevision }: Entry<string, RegistryRecord>): void => {
-      if (modRevision > since) this.#obey(value as Partial<InstanceRecord> | null);
+      if (modRevision > this.#ordersAfter) this.#obey(value as Partial<InstanceRecord> | null);
     };
     const own = { kv: this.#kv, keys: this.#keys, clock: this.#sessions.clock, isForeign, written, missing };
     if (!(await watchUntilReplaced(own, this.#over.signal))) return;
