@@ -3,6 +3,7 @@ import { request, type ClientRequest, type IncomingMessage } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { createConsole } from '@coterie/console';
 import { openPeer, type Peer } from '@coterie/peer';
+import { createConfig } from '@coterie/recipes';
 import { configKeysOf } from '@coterie/recipes/layout';
 import { afterEach, beforeEach, expect, it, onTestFinished } from 'vitest';
 import type { Reads } from '../src/protocol.js';
@@ -57,6 +58,14 @@ it('serves every account while one has many unfinished bodies', async () => {
   expect([refusal.statusCode, await text(refusal)]).toEqual([429, expect.stringContaining('limit of 8')]);
   await page.act('put', { key: 'k', text: 'x'.repeat(500_000), ifRevision: 0 });
   expect((await page.call('status', {}, headersOf('eve'))).status).toBe(200);
+});
+
+it('refuses a list of namespaces that it has no capacity to read, and does not show them as empty', async () => {
+  const draft = await createConfig(peer).namespace('app').draft({ author: 'ann' });
+  draft.set('a', 'v'.repeat(100_000));
+  await draft.publish({ author: 'ann', comment: 'large' });
+  await Promise.any(Array.from({ length: 20 }, () => once(unfinished('eve', 100_000), 'response')));
+  expect((await page.call('namespaces', {}, headersOf('eve'))).status).toBe(429);
 });
 
 it('limits the requests in progress for each account', async () => {

@@ -3,6 +3,7 @@ import { createConfig, type AuditEntry, type ConfigChange, type ConfigNamespace 
 import type { ConfigInstance as Report, ReleaseInfo } from '@coterie/recipes';
 import { configArea, configKeysOf } from '@coterie/recipes/layout';
 import type { User } from '../access/user.js';
+import { HttpError } from '../http/http-error.js';
 import { limits } from '../limits.js';
 import type { ConfigInstance, Item, ItemChange, Namespace, ReleaseSummary } from '../protocol.js';
 import { binaryOf, parseKey } from './bytes-as-text.js';
@@ -28,8 +29,7 @@ export const configReads: Pick<ReadRoutes, Names> = {
   namespaces: (input, call) =>
     pageOfNamed(call.user, input, [configArea], async ({ name }) => ({
       name,
-      // One damaged namespace must not hide the others. Its own view reports the error.
-      ...(await overviewOf(call, input.text('scope'), name).catch(() => unreadable)),
+      ...(await overviewOf(call, input.text('scope'), name).catch(unreadable)),
     })),
 
   namespace: async (input, call) => overviewOf(call, input.text('scope'), input.text('namespace')),
@@ -87,7 +87,11 @@ export const configReads: Pick<ReadRoutes, Names> = {
   },
 };
 
-const unreadable: Namespace = { grays: [], drafts: [], writable: false, setsSecrets: false };
+/** One damaged namespace must not hide the others. Its own view reports the error. A refused request is not damage. */
+function unreadable(error: unknown): Namespace {
+  if (error instanceof HttpError) throw error;
+  return { grays: [], drafts: [], writable: false, setsSecrets: false };
+}
 
 async function overviewOf({ user, settings }: Call, scope: string, name: string): Promise<Namespace> {
   const namespace = readerOf(user, scope, name);

@@ -1,3 +1,4 @@
+import { HttpError } from '../http/http-error.js';
 import type { KeyDetail } from '../protocol.js';
 import type { Call } from './call.js';
 
@@ -14,7 +15,8 @@ export async function leaseOf({ engine, peer, user }: Call, id: number | undefin
     await user.charge(lease.keys.reduce((sum, key) => sum + key.length, 0));
     user.rights?.checkLease({ id, use: 'see' }, () => lease.keys);
     return { id, ttlMs: lease.ttlMs, remainingMs: lease.remainingMs };
-  } catch {
+  } catch (error) {
+    if (error instanceof HttpError) throw error;
     return { id };
   }
 }
