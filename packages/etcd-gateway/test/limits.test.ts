@@ -98,7 +98,15 @@ describe('the budget', () => {
     expect(await calls[0]!.status).toMatchObject(naming('memoryBytes'));
   });
 
-  it('counts a response until the client has read it, and refuses a write before it applies', async () => {
+  it('admits writes whose largest possible result exceeds it', async () => {
+    const { client, peer } = await serve({ limits: { memoryBytes: 4 << 20 } });
+    await fill(peer, 2, 10);
+    const success = [{ request_put: { key: 'k2' } }, { request_range: { ...all, limit: 1 } }];
+    await Promise.all([1, 2, 3].map(() => client.call('KV/Txn', { success })));
+    expect(await client.call('KV/DeleteRange', { ...all, prev_kv: true })).toMatchObject({ deleted: 3 });
+  });
+
+  it('counts a response until the client has read it', async () => {
     const { gateway, client, peer } = await serve({ limits: { memoryBytes: 4 << 20 } });
     await fill(peer, 12, 100_000);
     const raw = new RawClient(gateway.port, { initialWindowSize: 0 });
@@ -106,7 +114,6 @@ describe('the budget', () => {
     stream.end(framed(encoded('KV/Range', { key: Buffer.from('k'), range_end: Buffer.from('l') })));
     await once(stream, 'response');
     await expect(client.call('KV/Range', all)).rejects.toMatchObject({ code: 8, ...naming('memoryBytes') });
-    await expect(client.call('KV/DeleteRange', { key: 'k100', prev_kv: true })).rejects.toMatchObject({ code: 8 });
     stream.close(constants.NGHTTP2_CANCEL);
     const count = () => client.call('KV/Range', all).catch(() => undefined);
     await expect.poll(count, { timeout: 20_000 }).toMatchObject({ count: 12 });

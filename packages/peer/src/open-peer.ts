@@ -55,6 +55,7 @@ async function openPeerHandle(options: PeerOptions | ReplicaOptions): Promise<Pe
     secrets: [options.cluster.secret ?? []].flat(),
     url: options.advertise ?? options.cluster.peers?.[peer.name] ?? '',
     logger,
+    requestTimeoutMs: options.requestTimeoutMs,
   });
 }
 

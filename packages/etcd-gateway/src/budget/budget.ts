@@ -1,4 +1,5 @@
-import { setTimeout } from '@coterie/system';
+import type { CallControl } from '@coterie/kv';
+import { clearTimeout, monotonicNow, setTimeout } from '@coterie/system';
 import { etcdError, gatewayError, type StatusError } from '../wire/status.js';
 import { Lane } from './lane.js';
 import { Pacer } from './pacer.js';
@@ -11,8 +12,8 @@ export interface Holder {
 /** The state that all calls of one account share. */
 interface Share extends Holder {
   readonly pacer: Pacer;
-  /** Calls that need a quorum have their own lane, so that they never block local reads. */
-  readonly lanes: { readonly quorum: Lane; readonly local: Lane };
+  /** Separate, so that a read never waits for a write, and a local read never waits for a quorum. */
+  readonly lanes: Readonly<Record<'write' | 'quorum' | 'local', Lane>>;
   /** How many calls refer to each shared object. */
   readonly pins: Map<object, number>;
   /** Only for callers without credentials: how to end each call, oldest first. */
@@ -23,8 +24,10 @@ interface Share extends Holder {
 export const guaranteedBytes = 32 << 10;
 /** Up to this size, a call has priority over larger ones. */
 const smallCallBytes = 64 << 10;
-/** How often a stream that waits for memory tries again. */
+/** How often a call that waits for memory tries again. */
 const retryMs = 100;
+/** How long a call waits for its lane and its memory, unless the peer has a `requestTimeoutMs`. */
+const defaultWaitMs = 10_000;
 
 /**
  * The memory of one gateway's requests and responses. An account may hold as much as remains free, so one account gets
@@ -32,10 +35,12 @@ const retryMs = 100;
  */
 export class Budget implements Holder {
   readonly bytesMax: number;
+  readonly waitMs: number;
   heldBytes = 0;
   readonly #shares = new Map<object | undefined, Share>();
 
-  constructor(bytesMax: number) {
+  constructor(bytesMax: number, requestTimeoutMs = defaultWaitMs) {
+    this.waitMs = requestTimeoutMs > 0 ? requestTimeoutMs : defaultWaitMs;
     this.bytesMax = bytesMax;
   }
 
@@ -46,7 +51,8 @@ export class Budget implements Holder {
   open(account: object | undefined, connection: Holder, evict: (error: StatusError) => void): Allowance {
     let share = this.#shares.get(account);
     if (share === undefined) {
-      const lanes = { quorum: new Lane(this.bytesMax / 4), local: new Lane(this.bytesMax / 8) };
+      const lane = (parts: number): Lane => new Lane(this.bytesMax / parts);
+      const lanes = { write: lane(4), quorum: lane(4), local: lane(8) };
       share = { heldBytes: 0, pacer: new Pacer(), lanes, pins: new Map(), evictable: account ? undefined : new Map() };
       this.#shares.set(account, share);
     }
@@ -58,13 +64,13 @@ export class Budget implements Holder {
 
 /** One call's use of the budget. */
 export class Allowance {
-  /** Set when the client has gone. The call's memory counts until its work has stopped too. */
-  abandoned = false;
   readonly #budget: Budget;
   readonly #share: Share;
   readonly #connection: Holder;
   #bytes = 0;
   #closed = false;
+  #abandoned = false;
+  #leaveLane: ((error: Error) => void) | undefined;
 
   constructor(budget: Budget, share: Share, connection: Holder) {
     this.#budget = budget;
@@ -87,7 +93,7 @@ export class Allowance {
   async wait(bytes: number): Promise<void> {
     while (!this.#fits(bytes, true)) {
       // Events that wait to be sent can take half the budget, and only a sixth is certain to become free beside them.
-      if (this.abandoned || bytes > this.#budget.bytesMax / 6) throw this.#exhausted();
+      if (this.#abandoned || bytes > this.#budget.bytesMax / 6) throw this.#exhausted();
       await new Promise((resolve) => setTimeout(resolve, retryMs));
     }
     this.add(bytes);
@@ -128,21 +134,94 @@ export class Allowance {
     return this.#share.pacer.turn();
   }
 
-  /** Runs an engine call that returns up to `bytes`, once the account's earlier ones leave space for that. */
-  fetch<T>(lane: keyof Share['lanes'], bytes: number, work: () => Promise<T>): Promise<T> {
-    return this.#share.lanes[lane].run(bytes, () => {
-      if (this.abandoned) throw etcdError('timeout');
+  /** Runs a read that returns up to `bytes`, once the account's earlier ones leave space for that. */
+  fetch<T>(lane: 'quorum' | 'local', bytes: number, work: (time: CallControl) => Promise<T>): Promise<T> {
+    return this.#inLane(lane, bytes, (deadlineMs) => {
       // Thousands of results that are read only to be refused would outrun garbage collection.
       const busy = this.#connection.heldBytes - this.#bytes > guaranteedBytes;
       if (busy && !this.#fits(Math.min(bytes, this.#budget.bytesMax / 16), false)) throw this.#exhausted();
-      return work();
+      return work(this.#timeUntil(deadlineMs));
     });
+  }
+
+  /**
+   * Runs a write that returns up to `bytes`, once there is memory for its response. The reservation is capped so that
+   * an account can get it, and ends with `work`, which must then count the actual result.
+   */
+  write<T>(bytes: number, responseBytes: number, work: (time: CallControl) => Promise<T>): Promise<T> {
+    const reserved = Math.min(responseBytes, Math.floor(this.#budget.bytesMax / 8));
+    return this.#inLane('write', bytes, async (deadlineMs) => {
+      const take = (): boolean => this.#take(reserved);
+      const waits = !take();
+      const untilMs = deadlineMs ?? monotonicNow() + this.#budget.waitMs;
+      if (waits) await this.#retry(take, untilMs);
+      try {
+        return await work(this.#timeUntil(waits ? untilMs : deadlineMs));
+      } finally {
+        this.add(-reserved);
+      }
+    });
+  }
+
+  /** Ends the call's waits, because the client has gone. Its memory counts until its work has stopped too. */
+  abandon(): void {
+    this.#abandoned = true;
+    this.#leaveLane?.(etcdError('timeout'));
   }
 
   close(): void {
     this.add(-this.#bytes);
     this.#closed = true;
     this.#share.evictable?.delete(this);
+  }
+
+  /** @param work receives the call's deadline if it had to wait */
+  async #inLane<T>(
+    lane: keyof Share['lanes'],
+    bytes: number,
+    work: (deadlineMs: number | undefined) => Promise<T>,
+  ): Promise<T> {
+    if (this.#abandoned) throw etcdError('timeout');
+    const { waitMs } = this.#budget;
+    let deadlineMs: number | undefined;
+    let timer: NodeJS.Timeout | undefined;
+    const onWait = (leave: (error: Error) => void): void => {
+      deadlineMs = monotonicNow() + waitMs;
+      this.#leaveLane = leave;
+      timer = setTimeout(() => {
+        leave(gatewayError('Unavailable', `the call waited ${waitMs} ms behind earlier ones (limit memoryBytes)`));
+      }, waitMs);
+    };
+    const start = (): Promise<T> => {
+      this.#leaveLane = undefined;
+      clearTimeout(timer);
+      return work(deadlineMs);
+    };
+    try {
+      return await this.#share.lanes[lane].run(bytes, start, onWait);
+    } finally {
+      clearTimeout(timer);
+    }
+  }
+
+  /** At least a quarter of the timeout: in a long queue, every call would otherwise start too late to succeed. */
+  #timeUntil(deadlineMs: number | undefined): CallControl {
+    if (deadlineMs === undefined) return {};
+    return { timeoutMs: Math.ceil(Math.max(deadlineMs - monotonicNow(), this.#budget.waitMs / 4)) };
+  }
+
+  /** Repeats an attempt that has failed until it succeeds. @throws StatusError ResourceExhausted */
+  async #retry(attempt: () => boolean, deadlineMs: number): Promise<void> {
+    do {
+      await new Promise((resolve) => setTimeout(resolve, retryMs));
+      if (this.#abandoned || monotonicNow() > deadlineMs) throw this.#exhausted();
+    } while (!attempt());
+  }
+
+  #take(bytes: number): boolean {
+    const fits = this.#fits(bytes, true);
+    if (fits) this.add(bytes);
+    return fits;
   }
 
   #addShared(bytes: number): void {

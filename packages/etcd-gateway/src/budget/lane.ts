@@ -1,21 +1,38 @@
 /** Limits the bytes that engine calls in progress may return. Further calls wait in order. One call always runs. */
 export class Lane {
   readonly #bytesMax: number;
-  readonly #waiting: { readonly bytes: number; readonly start: () => void }[] = [];
+  readonly #waiting = new Set<{ readonly bytes: number; readonly start: () => void }>();
   #bytes = 0;
 
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax;
   }
 
-  async run<T>(bytes: number, work: () => Promise<T>): Promise<T> {
-    if (this.#waiting.length > 0 || !this.#enter(bytes))
-      await new Promise<void>((start) => this.#waiting.push({ bytes, start }));
+  /** @param onWait called if the call must wait, with a function that rejects it unless it has started */
+  async run<T>(bytes: number, work: () => Promise<T>, onWait?: (leave: (error: Error) => void) => void): Promise<T> {
+    if (this.#waiting.size > 0 || !this.#enter(bytes)) {
+      await new Promise<void>((start, reject) => {
+        const waiter = { bytes, start };
+        this.#waiting.add(waiter);
+        onWait?.((error) => {
+          if (this.#waiting.delete(waiter)) reject(error);
+          this.#advance();
+        });
+      });
+    }
     try {
       return await work();
     } finally {
       this.#bytes -= bytes;
-      while (this.#waiting[0] !== undefined && this.#enter(this.#waiting[0].bytes)) this.#waiting.shift()!.start();
+      this.#advance();
+    }
+  }
+
+  #advance(): void {
+    for (const waiter of this.#waiting) {
+      if (!this.#enter(waiter.bytes)) return;
+      this.#waiting.delete(waiter);
+      waiter.start();
     }
   }
 

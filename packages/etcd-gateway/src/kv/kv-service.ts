@@ -12,7 +12,7 @@ import { etcdError, gatewayError, hasCode } from '../wire/status.js';
 import { queryOf } from './range-query.js';
 import { despiteCompaction, RangeReader } from './range-reader.js';
 import { checkWrite, deleteOperation, leavesOf, needsPreview, planOf, putStep, txnOperation } from './txn-plan.js';
-import { resultBytesOf, type TxnPlan } from './txn-plan.js';
+import { responseBytesOf, resultBytesOf, type TxnPlan } from './txn-plan.js';
 import { TxnPreview } from './txn-preview.js';
 import { deleteResponse, putResponse, returnedBytesOf, txnResponse, type TxnResult } from './txn-response.js';
 
@@ -119,7 +119,7 @@ export class KvService {
     const steps = [...leavesOf([plan])];
     const readOnly = steps.every((step) => step.kind === 'range');
     if (!readOnly && !steps.some(needsPreview)) {
-      const { result, position } = await propose(operation, call);
+      const { result, position } = await propose(operation, call, plan);
       return txnResponse(call, headerOf(position, result.revision), plan, result as Done<'txn'>);
     }
     await call.user().authorize(operation);
@@ -163,7 +163,7 @@ export class KvService {
   ): Promise<Positioned<{ readonly revision: number; readonly txn: TxnResult; readonly preview: TxnPreview }>> {
     for (let attempt = 0; attempt < previewsMax; attempt++) {
       const { result: preview } = await this.#preview(plan, false, false, call);
-      const { result, position } = await propose(preview.guarded(plan), call);
+      const { result, position } = await propose(preview.guarded(plan), call, plan);
       const { succeeded, results, revision } = result as Done<'txn'>;
       if (succeeded) return { result: { revision, txn: results[0] as TxnResult, preview }, position };
       // Random pauses separate writers that would otherwise collide again.
@@ -173,15 +173,16 @@ export class KvService {
   }
 }
 
-/** Holds memory for the largest possible result first, so that a write which was applied is not refused afterwards. */
-function propose(operation: Operation & WriteRequest, call: Call): Promise<Positioned<WriteResult>> {
+/** Waits for memory for the response first, so that a write which was applied is not refused afterwards. */
+function propose(operation: Operation & WriteRequest, call: Call, plan?: TxnPlan): Promise<Positioned<WriteResult>> {
   // Base64 and the names of JSON fields add up to a half.
   const bytes = resultBytesOf(operation) * 1.5;
   if (bytes === 0) return call.user().write(operation);
-  return call.memory.fetch('quorum', bytes, async () => {
-    call.memory.hold(bytes);
-    const written = await call.user().write(operation);
-    call.memory.add(returnedBytesOf(written.result as Done<'put' | 'delete' | 'txn'>) * 1.5 - bytes);
+  const responseBytes = Math.min(bytes, plan === undefined ? bytes : responseBytesOf(plan) * 1.5);
+  return call.memory.write(bytes, responseBytes, async (time) => {
+    const user = call.user();
+    const written = await user.write(operation, { ...user.control, ...time });
+    call.memory.add(returnedBytesOf(written.result as Done<'put' | 'delete' | 'txn'>) * 1.5);
     return written;
   });
 }

@@ -127,8 +127,8 @@ export class RangeReader {
       const at = revision === undefined ? undefined : { revision };
       const request = { range, consistency, countOnly: false, bytesMax: pageBytes, ...shape, ...at };
       const lane = consistency === 'serializable' ? 'local' : 'quorum';
-      const page = await call.memory.fetch(lane, replicatedLimits.valueBytes, async () => {
-        const result = await this.#engine.range(request, defaultControl);
+      const page = await call.memory.fetch(lane, replicatedLimits.valueBytes, async (time) => {
+        const result = await this.#engine.range(request, time);
         await call.memory.turn();
         return result;
       });

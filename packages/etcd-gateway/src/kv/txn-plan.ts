@@ -133,6 +133,15 @@ export function resultBytesOf(operation: Operation): number {
   return operation.kind === 'put' && operation.prev ? entryBytes : 0;
 }
 
+/** An upper bound for the entries that remain for the response after the gateway has applied each range's limit. */
+export function responseBytesOf(step: Step): number {
+  const ofAll = (steps: readonly Step[]): number => steps.reduce((sum, each) => sum + responseBytesOf(each), 0);
+  if (step.kind === 'txn') return Math.max(ofAll(step.success), ofAll(step.failure));
+  const entries = step.kind === 'range' ? step.query.limit : Infinity;
+  const { valueBytes, keyBytes } = replicatedLimits;
+  return Math.min(resultBytesOf(operationOf(step)), entries * (valueBytes + keyBytes));
+}
+
 /** Runs the engine's checks of a write, so that a size limit is reported with etcd's text. */
 export function checkWrite(request: WriteRequest): void {
   try {

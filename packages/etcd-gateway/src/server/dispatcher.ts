@@ -1,5 +1,6 @@
 import type { Logger } from '@coterie/kv';
 import type { Peer } from '@coterie/peer';
+import type { GatewayHost } from '@coterie/peer/gateway';
 import { clearTimeout, setTimeout } from '@coterie/system';
 import type { Authenticator } from '../access/authenticator.js';
 import type { User } from '../access/user.js';
@@ -27,13 +28,13 @@ export class Dispatcher implements ExchangeHost {
   readonly #logger: Logger;
   readonly #closing = new AbortController();
 
-  constructor(peer: Peer, authenticator: Authenticator, { origins, limits }: Settings, logger: Logger) {
-    this.budget = new Budget(limits.memoryBytes);
+  constructor(peer: Peer, authenticator: Authenticator, { origins, limits }: Settings, host: GatewayHost) {
+    this.budget = new Budget(limits.memoryBytes, host.requestTimeoutMs);
     this.#peer = peer;
     this.#authenticator = authenticator;
     this.#origins = origins;
     this.#limit = { bytes: limits.requestBytes, name: 'requestBytes' };
-    this.#logger = logger;
+    this.#logger = host.logger;
     this.#followLeader().catch(() => undefined);
   }
 

@@ -166,7 +166,8 @@ export class Exchange implements Call {
   /** @returns whether the call was still open */
   #stop(): boolean {
     if (this.#ended) return false;
-    this.#ended = this.memory.abandoned = true;
+    this.#ended = true;
+    this.memory.abandon();
     clearTimeout(this.#deadline);
     clearTimeout(this.#arrival);
     this.#host.streams.delete(this);

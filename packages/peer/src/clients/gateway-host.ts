@@ -17,6 +17,8 @@ export interface GatewayHost {
   /** The address that other peers dial. Empty for a solo peer. */
   readonly url: string;
   readonly logger: Logger;
+  /** The peer's `requestTimeoutMs` option, if it was given. */
+  readonly requestTimeoutMs?: number | undefined;
 }
 
 // Registered, so that a gateway also works with a peer from another copy of this package.
