@@ -25,6 +25,17 @@ describe('a write', () => {
   });
 });
 
+it('serves an open stream while small calls fill the share', async () => {
+  const [budget, user] = [new Budget(bytesMax), {}];
+  const stream = budget.open(user, { heldBytes: bytesMax }, () => undefined);
+  budget.open(user, { heldBytes: 0 }, () => undefined).add((bytesMax * 2) / 3);
+  expect(() => stream.hold(100)).toThrow('memoryBytes');
+  stream.holdForStream(100);
+  const send = vi.fn(() => stream.waitToSend(10_000));
+  await stream.pinEvents([{}], () => 10_000, send);
+  expect(send).toHaveResolved();
+});
+
 describe('a call in a lane', () => {
   it('fails at its deadline', async () => {
     const open = account(10);

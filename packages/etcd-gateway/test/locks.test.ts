@@ -123,7 +123,7 @@ describe('Election', () => {
     await peer.put('q/1', 'x'.repeat(1_000_000));
     const refusal = { code: 8, details: expect.stringContaining('limit memoryBytes') };
     await expect(client.call(election('Leader'), { name })).rejects.toMatchObject(refusal);
-    await expect(client.stream(election('Observe')).ask({ name })).rejects.toMatchObject(refusal);
+    await expect(client.stream(election('Observe')).ask({ name })).rejects.toMatchObject({ ...refusal, code: 14 });
   });
 
   it('reports each leader and each proclaimed value, and refuses a former leader', async () => {

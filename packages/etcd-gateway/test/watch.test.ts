@@ -7,6 +7,20 @@ const progress = { progress_request: {} };
 const refusal = (cancel_reason: unknown): Message => ({ watch_id: -1, created: true, canceled: true, cancel_reason });
 
 describe('Watch', () => {
+  it('delivers revisions larger than the budget to every watch, once and before later progress', async () => {
+    const { client, peer } = await serve({ limits: { memoryBytes: 1 << 20 } });
+    for (const key of ['a', 'b', 'c']) await peer.put(key, 'x'.repeat(900_000));
+    const stream = client.stream();
+    for (const key of ['a', 'b', 'c']) await stream.ask(create({ key, prev_kv: true }));
+    await client.call('KV/DeleteRange', { key: 'a', range_end: 'd' });
+    await peer.put('c', 'again');
+    stream.call.write(progress);
+    const revisions: number[][] = [[], [], []];
+    for (let response = await stream.next(); response['watch_id'] !== -1; response = await stream.next())
+      for (const { kv } of response['events']) revisions[response['watch_id'] ?? 0]!.push(kv.mod_revision);
+    expect(revisions).toEqual([[5], [5], [5, 6]]);
+  });
+
   it('delivers history and later changes with previous values, until it is canceled', async () => {
     const { client, peer } = await serve();
     await peer.put('a', '1');

@@ -1,6 +1,6 @@
 import type { CallControl } from '@coterie/kv';
 import { clearTimeout, monotonicNow, setTimeout } from '@coterie/system';
-import { etcdError, gatewayError, type StatusError } from '../wire/status.js';
+import { etcdError, gatewayError, StatusError } from '../wire/status.js';
 import { Lane } from './lane.js';
 import { Pacer } from './pacer.js';
 
@@ -16,6 +16,9 @@ interface Share extends Holder {
   readonly lanes: Readonly<Record<'write' | 'quorum' | 'local', Lane>>;
   /** How many calls refer to each shared object. */
   readonly pins: Map<object, number>;
+  /** The parts of `heldBytes` that are pinned, and that are responses of streams. */
+  pinnedBytes: number;
+  sendingBytes: number;
   /** Only for callers without credentials: how to end each call, oldest first. */
   readonly evictable: Map<Allowance, (error: StatusError) => void> | undefined;
 }
@@ -28,6 +31,17 @@ const smallCallBytes = 64 << 10;
 const retryMs = 100;
 /** How long a call waits for its lane and its memory, unless the peer has a `requestTimeoutMs`. */
 const defaultWaitMs = 10_000;
+/** How long a stream waits for memory. */
+const streamWaitMs = 60_000;
+/** Below this part of the budget, an account's pinned events and its stream responses may each exceed its share. */
+const streamReserve = 1 / 16;
+/** How many times the free memory an account may hold, by what it asks for. */
+const priorities = { large: 1, small: 2, streamRequest: 3 } as const;
+
+const priorityOf = (bytes: number): number => (bytes <= smallCallBytes ? priorities.small : priorities.large);
+
+/** The budget's refusal. */
+export class ExhaustedError extends StatusError {}
 
 /**
  * The memory of one gateway's requests and responses. An account may hold as much as remains free, so one account gets
@@ -53,7 +67,8 @@ export class Budget implements Holder {
     if (share === undefined) {
       const lane = (parts: number): Lane => new Lane(this.bytesMax / parts);
       const lanes = { write: lane(4), quorum: lane(4), local: lane(8) };
-      share = { heldBytes: 0, pacer: new Pacer(), lanes, pins: new Map(), evictable: account ? undefined : new Map() };
+      const counts = { heldBytes: 0, pinnedBytes: 0, sendingBytes: 0 };
+      share = { ...counts, pacer: new Pacer(), lanes, pins: new Map(), evictable: account ? undefined : new Map() };
       this.#shares.set(account, share);
     }
     const allowance = new Allowance(this, share, connection);
@@ -68,6 +83,7 @@ export class Allowance {
   readonly #share: Share;
   readonly #connection: Holder;
   #bytes = 0;
+  #sendingBytes = 0;
   #closed = false;
   #abandoned = false;
   #leaveLane: ((error: Error) => void) | undefined;
@@ -80,7 +96,7 @@ export class Allowance {
 
   /** @throws StatusError ResourceExhausted */
   hold(bytes: number): void {
-    if (!this.#fits(bytes, this.#bytes + bytes <= smallCallBytes)) throw this.#exhausted();
+    if (!this.#fits(bytes, priorityOf(this.#bytes + bytes))) throw this.#exhausted();
     this.add(bytes);
   }
 
@@ -89,13 +105,35 @@ export class Allowance {
     this.hold(bytes - this.#bytes);
   }
 
-  /** Waits until a stream can hold `bytes`. @throws StatusError if that may never happen */
+  /** Holds memory for a request of an open stream, which must not end because other calls are busy. @throws StatusError */
+  holdForStream(bytes: number): void {
+    if (!this.#fits(bytes, bytes <= smallCallBytes ? priorities.streamRequest : priorities.small))
+      throw this.#exhausted();
+    this.add(bytes);
+  }
+
+  /** Waits until a stream can hold `bytes`. @throws StatusError */
   async wait(bytes: number): Promise<void> {
-    while (!this.#fits(bytes, true)) {
-      // Events that wait to be sent can take half the budget, and only a sixth is certain to become free beside them.
-      if (this.#abandoned || bytes > this.#budget.bytesMax / 6) throw this.#exhausted();
-      await new Promise((resolve) => setTimeout(resolve, retryMs));
-    }
+    if (!this.#take(bytes)) await this.#retry(() => this.#take(bytes));
+  }
+
+  /** Waits until a stream may build a response of any size, and counts it with `addSending`. @throws StatusError */
+  async waitToSend(bytes: number): Promise<void> {
+    const take = (): boolean => {
+      // Pinned events are released only by sending them, so they must not be able to prevent that.
+      const reserved = this.#share.sendingBytes < this.#budget.bytesMax * streamReserve;
+      if (!reserved && !this.#fits(bytes, priorities.small)) return false;
+      this.addSending(bytes);
+      return true;
+    };
+    if (!take()) await this.#retry(take);
+  }
+
+  /** Like `add`, for the responses of a stream. */
+  addSending(bytes: number): void {
+    if (this.#closed) return;
+    this.#sendingBytes += bytes;
+    this.#share.sendingBytes += bytes;
     this.add(bytes);
   }
 
@@ -113,20 +151,27 @@ export class Allowance {
     size: (item: T) => number,
     work: () => Promise<void>,
   ): Promise<void> {
-    const { pins } = this.#share;
-    const bytes = items.reduce((sum, item) => sum + (pins.has(item) ? 0 : size(item)), 0);
-    if (!this.#fits(bytes, false)) throw this.#exhausted();
-    this.#addShared(bytes);
-    for (const item of items) pins.set(item, (pins.get(item) ?? 0) + 1);
-    try {
-      await work();
-    } finally {
-      for (const item of items) {
-        const count = pins.get(item)! - 1;
-        if (count > 0) pins.set(item, count);
-        else if (pins.delete(item)) this.#addShared(-size(item));
-      }
-    }
+    if (!this.#fits(this.#unpinnedBytes(items, size), priorities.large)) throw this.#exhausted();
+    await this.#pin(items, size, work);
+  }
+
+  /** Like `pin`, for events of any size that `work` sends with `waitToSend`. @returns undefined if they must wait */
+  pinEvents<T extends object>(
+    items: readonly T[],
+    size: (item: T) => number,
+    work: () => Promise<void>,
+  ): Promise<void> | undefined {
+    const bytes = this.#unpinnedBytes(items, size);
+    const { bytesMax, heldBytes } = this.#budget;
+    const reserved = this.#share.pinnedBytes < bytesMax * streamReserve && heldBytes < bytesMax;
+    return reserved || this.#fits(bytes, priorityOf(bytes)) ? this.#pin(items, size, work) : undefined;
+  }
+
+  /** Waits until `bytes` of events can be pinned, and reserves them while `read` runs. @throws StatusError */
+  async waitForEvents(bytes: number, canceled: () => boolean, read: () => Promise<void>): Promise<void> {
+    let reading: Promise<void> | undefined;
+    await this.#retry(() => canceled() || (reading = this.pinEvents([{}], () => bytes, read)) !== undefined);
+    await reading;
   }
 
   /** Await this before each piece of work. It defers the call once its account has used up an event-loop iteration. */
@@ -139,7 +184,7 @@ export class Allowance {
     return this.#inLane(lane, bytes, (deadlineMs) => {
       // Thousands of results that are read only to be refused would outrun garbage collection.
       const busy = this.#connection.heldBytes - this.#bytes > guaranteedBytes;
-      if (busy && !this.#fits(Math.min(bytes, this.#budget.bytesMax / 16), false)) throw this.#exhausted();
+      if (busy && !this.#fits(Math.min(bytes, this.#budget.bytesMax / 16), priorities.large)) throw this.#exhausted();
       return work(this.#timeUntil(deadlineMs));
     });
   }
@@ -170,6 +215,7 @@ export class Allowance {
   }
 
   close(): void {
+    this.addSending(-this.#sendingBytes);
     this.add(-this.#bytes);
     this.#closed = true;
     this.#share.evictable?.delete(this);
@@ -211,7 +257,7 @@ export class Allowance {
   }
 
   /** Repeats an attempt that has failed until it succeeds. @throws StatusError ResourceExhausted */
-  async #retry(attempt: () => boolean, deadlineMs: number): Promise<void> {
+  async #retry(attempt: () => boolean, deadlineMs = monotonicNow() + streamWaitMs): Promise<void> {
     do {
       await new Promise((resolve) => setTimeout(resolve, retryMs));
       if (this.#abandoned || monotonicNow() > deadlineMs) throw this.#exhausted();
@@ -219,9 +265,37 @@ export class Allowance {
   }
 
   #take(bytes: number): boolean {
-    const fits = this.#fits(bytes, true);
+    const fits = this.#fits(bytes, priorities.small);
     if (fits) this.add(bytes);
     return fits;
+  }
+
+  #unpinnedBytes<T extends object>(items: readonly T[], size: (item: T) => number): number {
+    return items.reduce((sum, item) => sum + (this.#share.pins.has(item) ? 0 : size(item)), 0);
+  }
+
+  async #pin<T extends object>(
+    items: readonly T[],
+    size: (item: T) => number,
+    work: () => Promise<void>,
+  ): Promise<void> {
+    const { pins } = this.#share;
+    this.#addPinned(this.#unpinnedBytes(items, size));
+    for (const item of items) pins.set(item, (pins.get(item) ?? 0) + 1);
+    try {
+      await work();
+    } finally {
+      for (const item of items) {
+        const count = pins.get(item)! - 1;
+        if (count > 0) pins.set(item, count);
+        else if (pins.delete(item)) this.#addPinned(-size(item));
+      }
+    }
+  }
+
+  #addPinned(bytes: number): void {
+    this.#share.pinnedBytes += bytes;
+    this.#addShared(bytes);
   }
 
   #addShared(bytes: number): void {
@@ -229,12 +303,12 @@ export class Allowance {
     this.#budget.heldBytes += bytes;
   }
 
-  #fits(bytes: number, priority: boolean): boolean {
+  #fits(bytes: number, priority: number): boolean {
     if (bytes <= 0) return true;
     const [share, { bytesMax, heldBytes }] = [this.#share, this.#budget];
     const guaranteed = this.#connection.heldBytes + bytes <= guaranteedBytes;
     if (share.evictable === undefined)
-      return guaranteed || share.heldBytes + bytes <= (bytesMax - heldBytes - bytes) * (priority ? 2 : 1);
+      return guaranteed || share.heldBytes + bytes <= (bytesMax - heldBytes - bytes) * priority;
     // Callers without credentials cannot be told apart. Refusing the newest would let idle calls prevent every login.
     for (const [oldest, evict] of share.evictable) {
       if (share.heldBytes + bytes <= bytesMax / 8) break;
@@ -249,6 +323,6 @@ export class Allowance {
   #exhausted(): StatusError {
     const whose = this.#share.evictable === undefined ? "the account's calls" : 'calls without credentials';
     const text = `${whose} exceed their share of ${this.#budget.bytesMax} bytes (limit memoryBytes)`;
-    return gatewayError('ResourceExhausted', `${text}: retry later, or read in pages`);
+    return new ExhaustedError('ResourceExhausted', `coterie: ${text}: retry later, or read in pages`);
   }
 }

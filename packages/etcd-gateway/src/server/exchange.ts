@@ -1,7 +1,7 @@
 import type { Readable, Writable } from 'node:stream';
 import { clearTimeout, setTimeout } from '@coterie/system';
 import type { User } from '../access/user.js';
-import type { Allowance, Budget } from '../budget/budget.js';
+import { ExhaustedError, type Allowance, type Budget } from '../budget/budget.js';
 import type { Call, Connection, Method } from '../call.js';
 import { lengthOf, type Codec, type SizeLimit } from '../wire/codec.js';
 import type { KeyValue } from '../wire/messages.js';
@@ -111,7 +111,11 @@ export class Exchange implements Call {
 
   /** Ends the call with an error, or with success for undefined. Later outcomes are ignored. */
   end(error: unknown): void {
-    if (this.#stop()) this.channel.end(error === undefined ? undefined : this.#host.statusOf(error));
+    if (!this.#stop()) return;
+    // Go's client resumes a stream after Unavailable, but not after ResourceExhausted.
+    if (error instanceof ExhaustedError && 'stream' in this.#route)
+      this.channel.end(new StatusError('Unavailable', error.message));
+    else this.channel.end(error === undefined ? undefined : this.#host.statusOf(error));
   }
 
   #receive(chunk: Buffer): void {

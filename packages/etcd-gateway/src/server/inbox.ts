@@ -2,6 +2,8 @@ import type { Allowance } from '../budget/budget.js';
 import type { Parser } from '../wire/codec.js';
 
 const empty: Buffer = Buffer.alloc(0);
+/** An open stream can always hold this much of requests, even while a large revision overdraws the budget. */
+const guaranteedRequestBytes = 8 << 10;
 
 /**
  * Collects the requests of one call. It never pauses the sender, because a paused stream buffers bytes that the budget
@@ -15,6 +17,8 @@ export class Inbox {
   #start = 0;
   #end = 0;
   #ended = false;
+  #streaming = false;
+  #heldBytes = 0;
   #wake: (() => void) | undefined;
 
   constructor(parse: Parser, memory: Allowance) {
@@ -33,7 +37,7 @@ export class Inbox {
     if (this.#end + chunk.length > this.#buffer.length) {
       const pending = this.#buffer.subarray(this.#start, this.#end);
       const capacity = Math.ceil(pending.length * 1.5) + chunk.length;
-      this.#memory.hold(capacity - this.#buffer.length);
+      this.#hold(capacity - this.#buffer.length);
       this.#buffer = Buffer.allocUnsafe(capacity);
       [this.#start, this.#end] = [0, pending.copy(this.#buffer)];
     }
@@ -61,7 +65,7 @@ export class Inbox {
         const parsed = this.#parse(this.#buffer.subarray(this.#start, this.#end), this.#ended);
         if (parsed !== undefined) {
           this.#start += parsed.length;
-          this.#memory.hold(parsed.heapBytes);
+          this.#hold(parsed.heapBytes);
           return parsed;
         }
       }
@@ -73,14 +77,23 @@ export class Inbox {
   /** The requests of a stream. Each counts until the next one is asked for. */
   async *[Symbol.asyncIterator](): AsyncGenerator<object, void> {
     for (let parsed = await this.next(); parsed !== undefined; parsed = await this.next()) {
+      this.#streaming = true;
       yield parsed.message;
-      this.#memory.add(-parsed.heapBytes);
+      this.#hold(-parsed.heapBytes);
       if (this.#start === this.#end) this.#release();
     }
   }
 
+  /** A negative number releases bytes. */
+  #hold(bytes: number): void {
+    if (!this.#streaming) this.#memory.hold(bytes);
+    else if (this.#heldBytes + bytes <= guaranteedRequestBytes) this.#memory.add(bytes);
+    else this.#memory.holdForStream(bytes);
+    this.#heldBytes += bytes;
+  }
+
   #release(): void {
-    this.#memory.add(-this.#buffer.length);
+    this.#hold(-this.#buffer.length);
     [this.#buffer, this.#start, this.#end] = [empty, 0, 0];
   }
 }

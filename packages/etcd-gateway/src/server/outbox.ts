@@ -65,18 +65,18 @@ export class Outbox {
     for (const each of responses) {
       const { bytes, build } = isDeferred(each) ? each : { bytes: 0, build: () => [each] };
       const reserved = bytes > smallBytes ? bytes : 0;
-      if (reserved > 0) await this.#memory.wait(reserved);
+      if (reserved > 0) await this.#memory.waitToSend(reserved);
       for (const response of build()) {
         await this.#memory.turn();
         if (this.#closed) return;
         const parts = joined(this.#encode(response));
         for (const part of parts) {
           const { length } = part;
-          this.#memory.add(length);
-          this.#full = !this.#sink.write(part, () => this.#memory.add(-length));
+          this.#memory.addSending(length);
+          this.#full = !this.#sink.write(part, () => this.#memory.addSending(-length));
         }
       }
-      this.#memory.add(-reserved);
+      this.#memory.addSending(-reserved);
     }
   }
 

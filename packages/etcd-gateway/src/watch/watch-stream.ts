@@ -13,9 +13,9 @@ import {
   type WatchCreateRequest,
   type WatchRequest,
 } from '../wire/messages.js';
-import { hasCode, statusOf } from '../wire/status.js';
+import { gatewayError, hasCode, statusOf } from '../wire/status.js';
 import { batchBytes, fragmentsOf, type EventGroup } from './watch-responses.js';
-import { Watcher } from './watcher.js';
+import { Watcher, type WatcherParts } from './watcher.js';
 
 /** The id in a refusal, and in progress that applies to the whole stream. */
 const noWatchId = -1;
@@ -27,9 +27,6 @@ const compactedMax = 1_000;
 
 /** The objects of an idle watch, here and in the engine. */
 const watchBytes = 4 << 10;
-
-/** Unique in the process, because several gateways may share an engine. */
-let lastEngineId = 0;
 
 export interface WatchParts {
   readonly engine: GatewayEngine;
@@ -124,7 +121,7 @@ export class WatchStream {
     if (refusal !== undefined) return refuse(refusal);
     const watcher = this.#open(request, range, numberOf(request.start_revision) || revision + 1);
     try {
-      const first = await watcher.parts.batches.next();
+      const first = await watcher.batches.next();
       await this.#send(revision, watcher.parts.id, { created: true });
       watcher.run(first ?? []).catch((error: unknown) => this.#onWatchError(watcher, error));
     } catch (error) {
@@ -171,16 +168,16 @@ export class WatchStream {
       while (this.#isTaken(id));
     }
     const [puts, deletes] = [!request.filters.includes(noPut), !request.filters.includes(noDelete)];
-    const engineId = ++lastEngineId;
-    const batches = this.#parts.engine.watch({
-      ...{ id: engineId, ranges: [range], fromRevision, prev: request.prev_kv },
-      ...{ initial: false, progress: false, overflow: 'resume' },
-      ...(puts && deletes ? undefined : { only: puts ? 'put' : 'delete' }),
-    });
     // The request itself would keep the buffer alive in which it arrived.
-    const { fragment, progress_notify } = request;
+    const { fragment, progress_notify, prev_kv: prev } = request;
+    const open: WatcherParts['open'] = (engineId, revision) =>
+      this.#parts.engine.watch({
+        ...{ id: engineId, ranges: [range], fromRevision: revision, prev },
+        ...{ initial: false, progress: false, overflow: 'resume' },
+        ...(puts && deletes ? undefined : { only: puts ? 'put' : 'delete' }),
+      });
     const watcher = new Watcher({
-      ...{ id, engineId, fromRevision, request: { progress_notify }, batches, muted: !puts && !deletes },
+      ...{ id, fromRevision, request: { progress_notify }, open, muted: !puts && !deletes },
       ...{ memory: this.#call.memory, heldBytes: heldBytesOf(range) },
       send: (group) => this.#sendEvents(id, group, fragment),
     });
@@ -200,7 +197,8 @@ export class WatchStream {
   #onWatchError(watcher: Watcher, error: unknown): void {
     if (watcher.closed) return;
     if (!hasCode(error, 'ERR_COMPACTED')) {
-      this.#fail(error);
+      // Reopening can meet the engine's limit of watches. Clients resume only after Unavailable.
+      this.#fail(hasCode(error, 'ERR_OVERLOADED') ? gatewayError('Unavailable', error.message) : error);
       return;
     }
     const { id } = watcher.parts;
@@ -260,18 +258,16 @@ export class WatchStream {
     all: boolean,
     report: (paused: readonly Watcher[], revision: number) => void,
   ): Promise<void> {
-    const pauses = new Map(
-      watchers.map((watcher) => [watcher.parts.engineId, { watcher, ...watcher.pauseAtProgress() }]),
-    );
+    const pauses = new Map(watchers.map((watcher) => [watcher.engineId, { watcher, ...watcher.pauseAtProgress() }]));
     try {
       const request = { watches: [...pauses.keys()], all };
       const { result, position } = await this.#parts.engine.requestProgress(request, defaultControl);
       const marked = result.map((id) => pauses.get(id)!);
-      await Promise.all(marked.map(({ reached }) => reached));
+      const caughtUp = await Promise.all(marked.map(({ reached }) => reached));
       this.#position = position;
       if (!this.#stream.signal.aborted)
         report(
-          marked.map(({ watcher }) => watcher),
+          marked.filter((_, at) => caughtUp[at]).map(({ watcher }) => watcher),
           position.revision,
         );
     } finally {

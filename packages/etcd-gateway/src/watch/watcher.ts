@@ -7,7 +7,6 @@ import { batchBytes, groupsOf, type EventGroup } from './watch-responses.js';
 export interface WatcherParts {
   /** The id that the client knows. */
   readonly id: Int64;
-  readonly engineId: number;
   readonly fromRevision: number;
   readonly request: Pick<WatchCreateRequest, 'progress_notify'>;
   readonly memory: Allowance;
@@ -15,27 +14,35 @@ export interface WatcherParts {
   readonly heldBytes: number;
   /** True if the client filters out both puts and deletes. */
   readonly muted: boolean;
-  readonly batches: EngineStream<RawBatch>;
+  readonly open: (engineId: number, fromRevision: number) => EngineStream<RawBatch>;
   readonly send: (group: EventGroup) => Promise<void>;
 }
 
 /** Makes a watcher pause at its next progress batch. */
 export interface Pause {
-  /** Resolves when every earlier event is sent, or the watch has ended. */
-  readonly reached: Promise<void>;
+  /** Resolves to true when every earlier event is sent or the watch has ended, and to false if it has fallen behind. */
+  readonly reached: Promise<boolean>;
   readonly resume: () => void;
 }
+
+/** Unique in the process, because several gateways may share an engine. */
+let lastEngineId = 0;
 
 /** Forwards the events of one watch, at the pace of the connection. */
 export class Watcher {
   readonly parts: WatcherParts;
   /** Whether no event was sent since the stream last reset this flag. */
   quiet = true;
+  engineId = ++lastEngineId;
+  batches: EngineStream<RawBatch>;
   #closed = false;
-  #pause: { readonly reach: () => void; readonly resumed: Promise<void> } | undefined;
+  /** Events that were dropped for lack of memory. The engine's watch is closed until they can be read again. */
+  #dropped: { readonly revision: number; readonly bytes: number } | undefined;
+  #pause: { readonly reach: (caughtUp: boolean) => void; readonly resumed: Promise<void> } | undefined;
 
   constructor(parts: WatcherParts) {
     this.parts = parts;
+    this.batches = parts.open(this.engineId, parts.fromRevision);
   }
 
   get closed(): boolean {
@@ -46,22 +53,39 @@ export class Watcher {
   async run(first: readonly RawBatch[]): Promise<void> {
     // An idle watch must not keep its last batches in a variable.
     let more = await this.#deliver(first);
-    while (more && !this.#closed) more = await this.parts.batches.next().then((batches) => this.#deliver(batches));
+    while (more && !this.#closed) more = await this.#next().then((batches) => this.#deliver(batches));
     // The replica is gone. After this error, clients resume their watches on another member.
     if (!this.#closed) throw etcdError('stopped');
   }
 
   pauseAtProgress(): Pause {
-    let [reach, resume] = [(): void => undefined, (): void => undefined];
-    const reached = new Promise<void>((resolve) => (reach = resolve));
+    let reach!: (caughtUp: boolean) => void;
+    let resume!: () => void;
+    const reached = new Promise<boolean>((resolve) => (reach = resolve));
+    if (this.#dropped !== undefined) reach(false);
     this.#pause = { reach, resumed: new Promise<void>((resolve) => (resume = resolve)) };
     return { reached, resume };
   }
 
   close(): void {
     this.#closed = true;
-    this.#pause?.reach();
-    this.parts.batches.close();
+    this.#pause?.reach(true);
+    this.batches.close();
+  }
+
+  async #next(): Promise<readonly RawBatch[] | undefined> {
+    if (this.#dropped === undefined) return this.batches.next();
+    const { revision, bytes } = this.#dropped;
+    let batches: readonly RawBatch[] | undefined;
+    const readAgain = async (): Promise<void> => {
+      this.#dropped = undefined;
+      this.engineId = ++lastEngineId;
+      this.batches = this.parts.open(this.engineId, revision);
+      do batches = await this.batches.next();
+      while (batches?.every(({ kind }) => kind === 'opened') === true);
+    };
+    await this.parts.memory.waitForEvents(bytes, () => this.#closed, readAgain);
+    return batches;
   }
 
   /** @returns false at the end of the engine's stream */
@@ -70,8 +94,9 @@ export class Watcher {
     const progressAt = batches.findIndex(({ kind }) => kind === 'progress');
     if (progressAt >= 0) {
       await this.#forward(batches.slice(0, progressAt));
+      if (this.#dropped !== undefined) return true;
       const pause = this.#pause;
-      pause?.reach();
+      pause?.reach(true);
       await pause?.resumed;
     }
     await this.#forward(progressAt < 0 ? batches : batches.slice(progressAt + 1));
@@ -82,13 +107,20 @@ export class Watcher {
     const { muted, memory, send } = this.parts;
     if (muted) return;
     const changes = batches.filter(({ kind }) => kind === 'change');
-    await memory.pin(changes, heapBytesOf, async () => {
+    const sent = memory.pinEvents(changes, heapBytesOf, async () => {
       for (const group of groupsOf(changes)) {
         if (this.#closed) return;
         this.quiet = false;
         await send(group);
       }
     });
+    if (sent !== undefined) return sent;
+    this.#dropped = {
+      revision: changes[0]!.revision,
+      bytes: changes.reduce((sum, batch) => sum + heapBytesOf(batch), 0),
+    };
+    this.batches.close();
+    this.#pause?.reach(false);
   }
 }
 
