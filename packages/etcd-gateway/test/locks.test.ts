@@ -37,7 +37,7 @@ describe('Lock', () => {
     await client.call('Lease/LeaseRevoke', { ID: 3 });
     await second;
     const at = (key: string, revision: number): Message => ({ key, header: { revision } });
-    expect(granted).toMatchObject([at('q/3', 5), at('q/3', 5), at('q/1', 6)]);
+    expect(granted).toMatchObject([at('q/3', 5), at('q/3', 6), at('q/1', 7)]);
   });
 
   it('gives a request without a lease one of 60 s, unless the request is refused', async () => {
@@ -97,6 +97,22 @@ describe.each([
     expect(await second).toMatchObject({ code: 2, details: lost });
     await client.call('Lease/LeaseRevoke', { ID: 3 });
     expect(await third).toMatchObject({ code: 2, details: lost });
+  });
+
+  it('keeps the key that a retry has taken over when it is canceled', async () => {
+    const { client, peer, holds } = await queue();
+    await client.call(method, { name, lease: 1 });
+    const earlier = client.stream(method).call;
+    earlier.end({ name, lease: 2 });
+    await holds('1', '2');
+    const retry = outcome(client, method, { name, lease: 2 });
+    await expect.poll(() => peer.get('q/2'), patiently).toMatchObject({ version: 2 });
+    const write = vi.spyOn(gatewayHostOf(peer).engine, 'write');
+    earlier.cancel();
+    await expect.poll(() => write.mock.settledResults[0]?.type, patiently).toBe('fulfilled');
+    await holds('1', '2');
+    await client.call(unlock, { key: 'q/1' });
+    expect(await retry).toHaveProperty('header');
   });
 
   it('deletes its key and closes its watch when it is canceled', async () => {

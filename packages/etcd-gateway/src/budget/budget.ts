@@ -105,7 +105,7 @@ export class Allowance {
     this.hold(bytes - this.#bytes);
   }
 
-  /** Holds memory for a request of an open stream, which must not end because other calls are busy. @throws StatusError */
+  /** Like `hold`, with priority: an open stream must not end because other calls are busy. @throws StatusError */
   holdForStream(bytes: number): void {
     if (!this.#fits(bytes, bytes <= smallCallBytes ? priorities.streamRequest : priorities.small))
       throw this.#exhausted();

@@ -24,7 +24,7 @@ interface LeaderRequest {
   readonly leader: { readonly key: Bytes; readonly rev: Int64; readonly lease: Int64 } | null;
 }
 
-/** A key in a queue, and the state of the member when it was written or found. */
+/** A key in a queue, and the state of the member when it was written. */
 interface Entered extends Ticket {
   readonly prefix: string;
   readonly lease: number;
@@ -37,7 +37,6 @@ type TxnDone = Extract<WriteResult, { kind: 'txn' }>;
 
 /** The TTL of the lease that a request without one gets. Nothing renews it. */
 const defaultTtlSeconds = 60;
-const comparedBytesMax = 256 << 10;
 
 /** etcd's Lock and Election services report their errors, and those of the calls that they make, as `Unknown`. */
 const failure = (text: string): StatusError => new StatusError('Unknown', text);
@@ -74,7 +73,6 @@ export class LockService {
   async campaign(request: LockRequest & { readonly value: Bytes }, user: User): Promise<object> {
     const entered = await this.#enter(request, request.value, user);
     const { key, createRevision: rev, lease, header } = entered;
-    if (entered.existed) await updateValue(entered, request.value, user);
     await this.#waitForTurn(entered, user, notLeader);
     return { header, leader: { name: bufferOf(request.name), key: keyBytes(key), rev, lease } };
   }
@@ -107,22 +105,22 @@ export class LockService {
     while (!stream.signal.aborted) await observeOneLeader(reader, range, stream, call);
   }
 
-  /** Creates the caller's key, unless its lease already has one. */
+  /** Writes the caller's key. An existing one keeps its place, and its new revision stops an earlier call's removal. */
   async #enter(request: LockRequest, value: Bytes, user: User): Promise<Entered> {
     const { start: prefix } = readableRange(request, user);
     const keyFor = (lease: number): string => prefix + lease.toString(16);
     const txnFor = (lease: number): TxnOperation => ({
-      ...ifCurrent({ key: keyFor(lease), createRevision: 0 }, put(keyFor(lease), value, lease)),
-      failure: [
+      ...{ kind: 'txn', compare: [], failure: [] },
+      success: [
+        put(keyFor(lease), value, lease),
         { kind: 'range', range: keyAlone(keyFor(lease)), limit: 1, reverse: false, keysOnly: true, countOnly: false },
       ],
     });
     const lease = await this.#leaseFor(request.lease, txnFor, user);
     const { done, header } = await write(txnFor(lease), user);
-    const [first] = done.results;
-    const earlier = first?.kind === 'range' ? first.entries[0] : undefined;
-    const createRevision = earlier?.createRevision ?? done.revision;
-    return { prefix, key: keyFor(lease), createRevision, lease, header, existed: !done.succeeded };
+    const read = done.results[1];
+    const createRevision = read?.kind === 'range' ? read.entries[0]!.createRevision : done.revision;
+    return { prefix, key: keyFor(lease), createRevision, lease, header, existed: createRevision !== done.revision };
   }
 
   /** Grants a lease if the request has none, unless the write that needs it would be refused. */
@@ -136,8 +134,11 @@ export class LockService {
   /** @param lost the error if the key is deleted meanwhile. @returns a revision at which the key was the oldest */
   async #waitForTurn(entered: Entered, user: User, lost: string): Promise<number> {
     const { prefix, key, createRevision, existed, header } = entered;
+    // A retry may have taken the key over, through any member, and may already hold the lock.
+    const compare = [{ target: 'modRevision', range: keyAlone(key), sign: '==', operand: header.revision! }] as const;
     // Outlasts the call. If it fails, the key ends with its lease.
-    const leave = (): Promise<unknown> => user.write(removal(entered), defaultControl).catch(() => undefined);
+    const leave = (): Promise<unknown> =>
+      user.write({ ...removal(entered), compare }, defaultControl).catch(() => undefined);
     const { state, revision } = await this.#queuesOf(user)
       .wait(prefix, { key, createRevision }, user.control.signal)
       .catch(async (error: unknown) => {
@@ -197,18 +198,6 @@ async function write(txn: TxnOperation, user: User): Promise<{ readonly done: Tx
     throw hasCode(error, 'ERR_LEASE_NOT_FOUND') ? failure(etcdError('leaseNotFound').message) : error;
   });
   return { done: result as TxnDone, header: headerOf(position, result.revision) };
-}
-
-/** Changes the value of a repeated campaign. As in etcd, a candidate for which that fails resigns. */
-async function updateValue(entered: Entered, value: Bytes, user: User): Promise<void> {
-  const txn = ifCurrent(entered, put(entered.key, value, entered.lease));
-  const differs = { target: 'value', range: keyAlone(entered.key), sign: '!=', operand: bufferOf(value) } as const;
-  // A value that is too large to be sent twice is written without the comparison.
-  const compare = value.length > comparedBytesMax ? txn.compare : [...txn.compare, differs];
-  await write({ ...txn, compare }, user).catch(async (error: unknown) => {
-    await write(removal(entered), user);
-    throw error;
-  });
 }
 
 /** Returns when the leader's key is deleted, or the changes end. */
