@@ -66,7 +66,7 @@ export type {
   ExtendedKv,
   GetOp,
   GetOptions,
-  HistoryOptions,
+  KeyHistoryOptions,
   Json,
   KeyEncoding,
   KeyEntry,

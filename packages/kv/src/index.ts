@@ -33,7 +33,7 @@ export type {
 export type { AddResult, DeleteDone, Entry, KeyEntry, PutDone, RangeResult, Refused } from './api/entry.js';
 export { jsonText } from './api/encoding/json-text.js';
 export type { AnyKv, Consistency, GetOptions, Kv, PutOptions, RangeOptions, UpdateOptions, Updated } from './api/kv.js';
-export type { CoterieKv, HistoryOptions } from './api/coterie-kv.js';
+export type { CoterieKv, KeyHistoryOptions } from './api/coterie-kv.js';
 export type { ExpireOptions, ExtendedKv } from './api/extended-kv.js';
 export { expireKey } from './api/update/expire-key.js';
 export { KvHandle, type KvHandleParts } from './api/kv-handle.js';

@@ -4,7 +4,7 @@ import type { GetOptions } from './kv.js';
 import type { WatchEvent } from './watch/watch.js';
 
 /** Options of `history`. `timeoutMs` applies to each page, so the time in the caller's loop does not count. */
-export interface HistoryOptions extends GetOptions {
+export interface KeyHistoryOptions extends GetOptions {
   /** The maximum number of events. Default: all. */
   limit?: number | undefined;
 }
@@ -17,7 +17,7 @@ export interface CoterieKv<K = string, V = string> extends ExtendedKv<K, V> {
    *
    * @throws CoterieError as `get`; ERR_FEATURE_LEVEL if a client's member runs release 0.3.0 or older
    */
-  history(key: K, opts?: HistoryOptions): AsyncGenerator<WatchEvent<K, V>, void>;
+  history(key: K, opts?: KeyHistoryOptions): AsyncGenerator<WatchEvent<K, V>, void>;
 
   /** Returns a view that adds `prefix` to keys. */
   namespace(prefix: K): CoterieKv<K, V>;

@@ -1,6 +1,6 @@
 import { CoterieError } from '@coterie/errors';
 import type { VersionsPage, VersionsRequest } from '../engine/engine.js';
-import type { HistoryOptions } from './coterie-kv.js';
+import type { KeyHistoryOptions } from './coterie-kv.js';
 import type { IterateContext } from './iterate-entries.js';
 import { optionalInteger } from './options/arguments.js';
 import { callControl, throwIfAborted } from './options/call-control.js';
@@ -11,7 +11,7 @@ import type { WatchEvent } from './watch/watch.js';
 type Events = AsyncGenerator<WatchEvent<unknown, unknown>, void>;
 
 /** Implements `CoterieKv.history`. The key is copied now, but invalid arguments are thrown by the first `next`. */
-export function keyHistory(context: IterateContext, key: unknown, opts: HistoryOptions | undefined): Events {
+export function keyHistory(context: IterateContext, key: unknown, opts: KeyHistoryOptions | undefined): Events {
   try {
     const read = getRequest(context.codec, key, opts);
     const limit = optionalInteger(opts?.limit, 'limit', 1) ?? Number.MAX_SAFE_INTEGER;
@@ -23,7 +23,7 @@ export function keyHistory(context: IterateContext, key: unknown, opts: HistoryO
   }
 }
 
-async function* readPages(context: IterateContext, first: () => VersionsRequest, opts?: HistoryOptions): Events {
+async function* readPages(context: IterateContext, first: () => VersionsRequest, opts?: KeyHistoryOptions): Events {
   const { engine, lifecycle, pacer, codec } = context;
   const read = async (request: VersionsRequest): Promise<VersionsPage> => {
     lifecycle.assertOpen();

@@ -8,7 +8,7 @@ import type { CallOptions, EndlessOptions } from './options/call-options.js';
 import { keyCodec, valueCodec } from './encoding/codecs.js';
 import type { KeyEncoding, ValueEncoding } from './encoding/encoding.js';
 import type { AddResult, DeleteDone, Entry, PutDone, RangeResult, Refused } from './entry.js';
-import type { HistoryOptions } from './coterie-kv.js';
+import type { KeyHistoryOptions } from './coterie-kv.js';
 import { keyHistory } from './key-history.js';
 import { iterateEntries } from './iterate-entries.js';
 import type { ExpireOptions } from './extended-kv.js';
@@ -227,7 +227,7 @@ export class KvView implements Placed {
     return iterateEntries({ codec, ...this.#core }, make, signal);
   }
 
-  history(key: unknown, opts?: HistoryOptions): ReturnType<typeof keyHistory> {
+  history(key: unknown, opts?: KeyHistoryOptions): ReturnType<typeof keyHistory> {
     return keyHistory({ codec: this.#codec, ...this.#core }, key, opts);
   }
 
