@@ -259,7 +259,7 @@ const state = [
     place: ['store/ordered/snapshot-fence', 'SnapshotFence.read'],
     broken: () => () => () => undefined,
     why: 'batches do not wait for old reads, so LevelDB may part two versions of a key (google/leveldb #320)',
-    seed: 299416118,
+    seed: 3,
     world: practising([], { ...reading, checkpointBytes: 4 * kib, checkpointBatchBytes: 256 }),
   },
   {
@@ -315,7 +315,7 @@ const recipes = [
     place: ['recipes/kernel/until', 'until'],
     broken: () => () => Promise.resolve(),
     why: 'an instance leaves before all who pick instances know of it: requests go to who has left',
-    seed: 5001,
+    seed: 8,
     world: { ...contended(['registry']), members: 5, recipeClients: 15, drills: ['deposed'], drillEveryMs: 200 },
   },
 ];

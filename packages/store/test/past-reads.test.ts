@@ -212,7 +212,7 @@ test('old reads keep their files open until the next tick or their deletion', as
     return world.disk.openFiles - idle;
   };
   expect(await read('a')).toBe(1);
-  store.look();
+  store.look!();
   await world.schedule.drain();
   expect(world.disk.openFiles).toBeLessThanOrEqual(idle);
   await read('b');

@@ -5,12 +5,15 @@ import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { promisify } from 'node:util';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { openPeer, restoreBackup, type Peer } from '../../src/index.js';
 import { unpack } from './archive.mjs';
 import { describe as read, goOn } from './content.mjs';
 import { expectPast } from './past-reads.js';
 import { fixture, installRelease, releases } from './released-build.mjs';
+
+// The tests read every retained revision.
+vi.setConfig({ testTimeout: 240_000 });
 
 type State = Awaited<ReturnType<typeof read>>;
 
