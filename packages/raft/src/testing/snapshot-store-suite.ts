@@ -78,8 +78,8 @@ async function hasNothingToSend(users: Users): Promise<void> {
 async function tellsTheTruth(users: Users): Promise<void> {
   const user = await users.start();
   const { index } = await user.checkpoint();
-  // Terms and memberships have changed since.
-  await user.advance(user.index + 30);
+  // Terms and memberships change after it. The log stays behind, so that no checkpoint can include those changes.
+  await user.advance(user.index + 30, false);
   const { meta, source } = await user.openSnapshot();
   assert.ok(meta.index >= index && meta.index <= user.index, 'its index is at a checkpoint or later, and applied');
   assert.equal(meta.term, logOf.term(meta.index), 'its term is that of the entry');
