@@ -159,7 +159,7 @@ test('deleted keys that exceed the memory limit do not make other reads scan the
 });
 
 test('deleted keys slightly above the memory limit make a read scan only some files again', async () => {
-  const { world, store, write, churn, files, until } = await open({ undoBytes: 310_000, sliceBytes: 1 << 20 });
+  const { world, store, write, churn, files, until } = await open({ undoBytes: 275_000, sliceBytes: 1 << 20 });
   const batches = Array.from({ length: 6 }, (_, first) =>
     Array.from({ length: 400 }, (_, at) => `k/${6 * at + first}`.padEnd(60, '.')),
   );

@@ -10,8 +10,10 @@ export interface ChangePlace {
   readonly bytes: number;
 }
 
-/** The words of an entry. `link` is the previous entry of the same bucket plus one, or 0. */
-const [hashWord, positionWord, bytesWord, linkWord, entryWords] = [0, 1, 2, 3, 4];
+type Column = Uint16Array | Uint32Array | Float64Array;
+/** A column per field, with an element per entry. */
+type Columns = Record<'hashes' | 'positions' | 'sizes' | 'revisions' | 'links', Column>;
+
 const firstCapacity = 32;
 /** A longer chain probably belongs to a hot key. */
 const shortChain = 8;
@@ -23,55 +25,64 @@ const shortChain = 8;
  * instead of keys, so the caller must compare the key of each change that it reads.
  */
 export class ChangeIndex {
-  #words = new Uint32Array(0);
-  #revisions = new Float64Array(0);
-  /** The newest entry of each bucket plus one, or 0. */
-  #buckets = new Uint32Array(1);
+  #columns = columnsOf(0);
+  /** The newest entry of each bucket plus one, or 0. An entry's link is the previous one of its bucket, likewise. */
+  #buckets: Column = new Uint32Array(1);
+  /** The revisions in the column are relative to this one. */
+  #base = 0;
   #count = 0;
 
   constructor(readonly deleted = new DeletedKeys()) {}
 
   get bytes(): number {
-    return this.#words.byteLength + this.#revisions.byteLength + this.#buckets.byteLength + this.deleted.bytes;
+    const arrays = [this.#buckets, ...Object.values(this.#columns)];
+    return arrays.reduce((sum, { byteLength }) => sum + byteLength, this.deleted.bytes);
   }
 
   /** Changes must be added in order. */
   add({ key, createRevision, deleted }: Replacement, { revision, position, bytes }: ChangePlace): void {
-    if (this.#count === this.#revisions.length) this.#resize(Math.max(firstCapacity, 2 * this.#count));
-    const at = this.#count * entryWords;
-    this.#words[at + hashWord] = hashOf(key);
-    this.#words[at + positionWord] = position;
-    this.#words[at + bytesWord] = bytes;
-    this.#revisions[this.#count] = revision;
+    if (this.#count === this.#columns.links.length) this.#resize(Math.max(firstCapacity, 2 * this.#count));
+    if (this.#count === 0) this.#base = revision;
+    const { hashes, positions, sizes, revisions } = this.#columns;
+    hashes[this.#count] = hashOf(key);
+    positions[this.#count] = position;
+    sizes[this.#count] = bytes;
+    revisions[this.#count] = revision - this.#base;
     this.#link(this.#count++);
     if (deleted) this.deleted.add({ key, created: createRevision, deleted: revision });
   }
 
-  /** Frees the spare memory, once all changes are added. */
+  /** Frees the spare memory, once all changes are added. A file of small changes then takes 15 bytes for each. */
   seal(): void {
     this.#resize(this.#count);
+    for (const name of ['sizes', 'revisions', 'links'] as const) this.#columns[name] = narrowed(this.#columns[name]);
+    this.#buckets = narrowed(this.#buckets);
     this.deleted.pack();
   }
 
   /** This sealed index with only a summary of its deleted keys, which can take as much memory as the file. */
   reduced(): ChangeIndex {
     const index = new ChangeIndex(this.deleted.summary());
-    [index.#words, index.#revisions, index.#buckets] = [this.#words, this.#revisions, this.#buckets];
-    index.#count = this.#count;
+    [index.#columns, index.#buckets, index.#base, index.#count] = [
+      this.#columns,
+      this.#buckets,
+      this.#base,
+      this.#count,
+    ];
     return index;
   }
 
   /** The first change with this hash that is after both a revision and a position. */
   first(hash: number, revision: number, position: number): ChangePlace | undefined {
-    const words = this.#words;
+    const { hashes, links } = this.#columns;
     let [found, steps, ahead] = [-1, 0, 0];
-    for (let entry = this.#newest(hash); entry >= 0; entry = words[entry * entryWords + linkWord]! - 1) {
+    for (let entry = this.#newest(hash); entry >= 0; entry = links[entry]! - 1) {
       if (this.#precedes(entry, revision, position)) break;
-      if (words[entry * entryWords + hashWord] === hash >>> 0) found = entry;
+      if (hashes[entry] === hash >>> 0) found = entry;
       if (++steps < shortChain) continue;
       // A hot key is found sooner among all changes from the start, so both searches take turns.
       if (steps === shortChain) ahead = partitionPoint(0, entry, (at) => this.#precedes(at, revision, position));
-      if (words[ahead++ * entryWords + hashWord] === hash >>> 0) return this.#place(ahead - 1);
+      if (hashes[ahead++] === hash >>> 0) return this.#place(ahead - 1);
     }
     return found < 0 ? undefined : this.#place(found);
   }
@@ -80,22 +91,25 @@ export class ChangeIndex {
   *between(hash: number, after: number, through: number): Generator<ChangePlace, void> {
     // The caller may pause, and a resize meanwhile changes the links. So the entries are collected first.
     const found: number[] = [];
-    for (let entry = this.#newest(hash); entry >= 0; entry = this.#words[entry * entryWords + linkWord]! - 1) {
-      if (this.#revisions[entry]! <= after) break;
-      if (this.#revisions[entry]! <= through && this.#words[entry * entryWords + hashWord] === hash >>> 0)
-        found.push(entry);
-    }
+    const { hashes, links } = this.#columns;
+    for (let entry = this.#newest(hash); entry >= 0 && this.#revision(entry) > after; entry = links[entry]! - 1)
+      if (this.#revision(entry) <= through && hashes[entry] === hash >>> 0) found.push(entry);
     for (const entry of found) yield this.#place(entry);
   }
 
+  #revision(entry: number): number {
+    return this.#base + this.#columns.revisions[entry]!;
+  }
+
+  /** Most files lie entirely after both, and then no column is read: each would be a miss of the CPU cache. */
   #precedes(entry: number, revision: number, position: number): boolean {
-    return this.#revisions[entry]! <= revision || this.#words[entry * entryWords + positionWord]! <= position;
+    if (revision >= this.#base && this.#revision(entry) <= revision) return true;
+    return position >= 0 && this.#columns.positions[entry]! <= position;
   }
 
   #place(entry: number): ChangePlace {
-    const at = entry * entryWords;
-    const [position, bytes] = [this.#words[at + positionWord]!, this.#words[at + bytesWord]!];
-    return { revision: this.#revisions[entry]!, position, bytes };
+    const { positions, sizes } = this.#columns;
+    return { revision: this.#revision(entry), position: positions[entry]!, bytes: sizes[entry]! };
   }
 
   #newest(hash: number): number {
@@ -103,16 +117,26 @@ export class ChangeIndex {
   }
 
   #link(entry: number): void {
-    const bucket = this.#words[entry * entryWords + hashWord]! % this.#buckets.length;
-    this.#words[entry * entryWords + linkWord] = this.#buckets[bucket]!;
+    const bucket = this.#columns.hashes[entry]! % this.#buckets.length;
+    this.#columns.links[entry] = this.#buckets[bucket]!;
     this.#buckets[bucket] = entry + 1;
   }
 
   #resize(capacity: number): void {
-    const [words, revisions] = [new Uint32Array(capacity * entryWords), new Float64Array(capacity)];
-    words.set(this.#words.subarray(0, this.#count * entryWords));
-    revisions.set(this.#revisions.subarray(0, this.#count));
-    [this.#words, this.#revisions, this.#buckets] = [words, revisions, new Uint32Array((capacity >>> 1) + 1)];
+    const columns = columnsOf(capacity);
+    for (const name of ['hashes', 'positions', 'sizes', 'revisions'] as const)
+      columns[name].set(this.#columns[name].subarray(0, this.#count));
+    [this.#columns, this.#buckets] = [columns, new Uint32Array((capacity >>> 1) + 1)];
     for (let entry = 0; entry < this.#count; entry++) this.#link(entry);
   }
+}
+
+function columnsOf(capacity: number): Columns {
+  const words = (): Column => new Uint32Array(capacity);
+  return { hashes: words(), positions: words(), sizes: words(), revisions: new Float64Array(capacity), links: words() };
+}
+
+function narrowed(column: Column): Column {
+  for (let at = 0; at < column.length; at++) if (column[at]! > 0xffff) return column;
+  return new Uint16Array(column);
 }

@@ -35,6 +35,11 @@ export class LaterChanges {
     this.#cache = cache;
   }
 
+  /** Whether every file has an index in memory. */
+  get indexed(): boolean {
+    return this.#chunks.every((chunk) => !isSegment(chunk) || this.#indexes.peek(chunk) !== undefined);
+  }
+
   /** Further reads fail with the given error. */
   end(error: () => Error): void {
     this.#ended = error;

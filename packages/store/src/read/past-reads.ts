@@ -1,6 +1,7 @@
 import { CoterieError } from '@coterie/errors';
 import type { BinaryKey } from '@coterie/kv/commands';
 import type { Defer } from '../completion.js';
+import { ByteQueue } from '../history/byte-queue.js';
 import { ChangeIndexes, type IndexSources } from '../history/change-indexes.js';
 import { partitionPoint } from '../history/change-run.js';
 import type { Layers } from '../memory/layers.js';
@@ -22,6 +23,11 @@ export interface PastSources extends IndexSources {
 
 /** The share of `undoBytes` that caches replaced records. The indexes get the rest. */
 const cacheShare = 1 / 4;
+/**
+ * Pages of old ranges that are read at once. With more, each takes so long that its temporary objects survive into V8's
+ * old generation, which grows by tens of megabytes before it is collected.
+ */
+const concurrentPages = 4;
 
 /** Opens reads of earlier revisions, and keeps the history that they need until they end. */
 export class PastReads {
@@ -30,6 +36,7 @@ export class PastReads {
   readonly #defer: Defer;
   readonly #indexes: ChangeIndexes;
   readonly #cache: RecordCache;
+  readonly #pageQueue = new ByteQueue(concurrentPages);
   /** The revision that each open read needs. */
   readonly #open = new Map<LiveView, number>();
 
@@ -47,7 +54,7 @@ export class PastReads {
     this.#check(revision);
     if (revision === this.#sources.recent.lastRevision) return views.open(revision);
     const { later, changes } = this.#hold(revision);
-    return new PastView(revision, later, changes, layers, this.#defer);
+    return new PastView(revision, later, changes, layers, this.#pageQueue, this.#defer);
   }
 
   /** See `Store.versions`. */

@@ -1,6 +1,7 @@
 import { invariant } from '@coterie/errors';
 import type { BinaryKey, KeyRange } from '@coterie/kv/commands';
 import { nextTurn, type Defer } from '../completion.js';
+import type { ByteQueue } from '../history/byte-queue.js';
 import { behind } from '../images/deleted-runs.js';
 import type { Layers } from '../memory/layers.js';
 import { mergeOrdered } from '../memory/memtable-stack.js';
@@ -24,6 +25,7 @@ export class PastView implements StoreView {
     private readonly later: StoreView,
     private readonly changes: LaterChanges,
     private readonly layers: Pick<Layers, 'peek'>,
+    private readonly pageQueue: ByteQueue,
     private readonly defer: Defer,
   ) {}
 
@@ -43,8 +45,25 @@ export class PastView implements StoreView {
   }
 
   async *scan(what: ViewRange & PageSize): AsyncGenerator<readonly KeyedRecord[], undefined, undefined> {
+    const pages = this.#pages(what);
+    const next = (): Promise<IteratorResult<readonly KeyedRecord[], void>> => pages.next();
+    try {
+      for (;;) {
+        // Indexing takes long, so a page that needs it must not hold a place that other scans wait for.
+        const page = await (this.changes.indexed ? this.pageQueue.run(1, next) : next());
+        if (page.done) return;
+        if (page.value.length > 0) yield page.value;
+      }
+    } finally {
+      await pages.return();
+    }
+  }
+
+  /** Yields an empty page for keys that were all created later, so that each step is short. */
+  async *#pages(what: ViewRange & PageSize): AsyncGenerator<readonly KeyedRecord[], void> {
     const { pageBytes, pageRecords = Infinity } = what;
     for await (const batch of this.#members(what)) {
+      if (batch.length === 0) yield [];
       const members = batch.map((member) => this.#withCachedRecord(member));
       const changed = members.filter((member) => typeof member === 'string' || !this.#isCurrent(member.record));
       const candidates = await this.changes.locate(changed.map(keyOf));
