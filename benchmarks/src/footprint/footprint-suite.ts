@@ -1,6 +1,7 @@
 import type { Suite, SuiteOptions } from '../suite.js';
 import { etcd } from '../systems/etcd.js';
 import { printFigures, type Figures } from './figures.js';
+import { historyMemory } from './history-case.js';
 import { hour, type Minute } from './hour-case.js';
 import { bareNode, memoryCases } from './memory-cases.js';
 import { startCoterie, startEtcd } from './memory-systems.js';
@@ -10,7 +11,7 @@ import { catchUp, catchUpOfEtcd, lagging } from './return-cases.js';
 /** What a member takes of a machine, and how long it takes to come back. */
 export const footprintSuite: Suite = {
   summary: 'memory of a member, and how long members take that come back; the case hour only where it is named',
-  cases: ['idle', 'busy', 'lagging', 'catch-up', 'all', 'hour'],
+  cases: ['idle', 'busy', 'lagging', 'catch-up', 'all', 'history', 'hour'],
   systems: ['coterie', 'etcd3'],
   async run(options: SuiteOptions) {
     const { print } = options;
@@ -44,4 +45,5 @@ async function measure(options: SuiteOptions, add: (figures: Figures) => void): 
   if (wanted('catch-up') && measured('coterie')) await catchUp(options, add);
   if (wanted('catch-up') && besideEtcd) await catchUpOfEtcd(options, add);
   if (wanted('all') && measured('coterie')) add(await outage(options));
+  if (wanted('history') && measured('coterie')) for (const bytes of [256, 16]) add(await historyMemory(options, bytes));
 }
