@@ -5,7 +5,7 @@ import { inFolder, type SuiteOptions } from '../suite.js';
 import { mebibytes, type Figures } from './figures.js';
 import type { HistoryMemory, HistoryOrder } from './history-member.js';
 
-const member = fileURLToPath(new URL('history-member.js', import.meta.url));
+const member = fileURLToPath(new URL('./history-member.js', import.meta.url));
 
 /** How much a member grows while its history is read. A new process reads, so that no garbage of the writes is left. */
 export function historyMemory(options: SuiteOptions, valueBytes: number): Promise<Figures> {
