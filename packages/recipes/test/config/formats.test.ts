@@ -104,6 +104,21 @@ describe('ambiguous and invalid files', () => {
     ['properties', 'a=1\nb=\\uhunter2', 2, 'backslash'],
     ['properties', 'a=1\nb=C:\\hunter2', 2, 'backslash'],
     ['properties', 'a=1\n[section]', 2, 'no sections'],
+    ['properties', 'a=1\n#---\nb=hunter2', 2, 'second document'],
+    ['properties', 'a=1\r\n\r\n!--- \r\n\r\na=hunter2', 3, 'second document'],
+    ['properties', 'a=1\n#---\n# dev\nspring.config.activate.on-profile=hunter2', 2, 'second document'],
+    ['properties', 'a=1\n---\nb=hunter2', 2, 'second document'],
+    ['yaml', 'a: 1\nb:\u00a0hunter2\nc: 3', 2, 'no-break space'],
+    ['yaml', 'a:\u00a0hunter2', 1, 'no-break space'],
+    ['yaml', 'a:\n  b:\u00a0hunter2', 2, 'no-break space'],
+    ['yaml', 'a:\n\u00a0\u00a0b: hunter2', 2, 'no-break space'],
+    ['yaml', 'a:\n  - x\n  -\u202fhunter2', 3, 'no-break space'],
+    ['yaml', 'a: 1\n\u00a0\nb: hunter2', 2, 'no-break space'],
+    ['yaml', 'a: "hunter2"\u00a0\nb: 1', 1, 'no-break space'],
+    ['yaml', '```yaml\na: hunter2\n```\n', 1, 'Markdown'],
+    ['yaml', 'a: hunter2\n~~~\n', 2, 'Markdown'],
+    ['env', '\n```sh\na=hunter2\n```\n', 2, 'Markdown'],
+    ['properties', '```properties\na=hunter2\n```\n', 1, 'Markdown'],
   ])('%s %j is refused with its line and cause, and without the value', async (format, source, line, cause) => {
     const error = (await parseConfig(source, format).catch((thrown: unknown) => thrown)) as Error;
     expect(error).toMatchObject({ code: 'ERR_INVALID_ARGUMENT', line, message: expect.stringContaining(cause) });
@@ -116,6 +131,30 @@ describe('ambiguous and invalid files', () => {
     expect(await warnedLines('a=${HOME}\nb=\'$HOME\'\nc="x\\ty"\nd=x\\\ne=“x”', 'env')).toEqual([1, 3, 4, 5]);
     expect(await warnedLines('a=1 \nb=2\nc="3"\nd 4', 'properties')).toEqual([1, 3, 4]);
     expect(await warnedLines('a: # comment\nb: #fff', 'yaml')).toEqual([2]);
+  });
+
+  test.each<[ConfigFormat, string]>([
+    ['properties', 'a=1\ndir=C:\\temp\\new'],
+    ['properties', 'a=1\ndir=-d C\\:\\\\My Files\\temp'],
+    ['properties', 'a=1\ndir=.\\target'],
+    ['properties', 'a=1\nuser=CORP\\nina'],
+    ['properties', 'a=1\ndir=C:\\\nb=2'],
+    ['yaml', 'a: 1\ndir: "C:\\temp\\new"'],
+    ['json', '{\n"dir": "C:\\temp\\new"}'],
+    ['env', 'a=1\ndir="C:\\new"'],
+  ])('a backslash that %s %j loses is reported', async (format, source) => {
+    expect((await parseConfig(source, format)).warnings).toEqual([
+      { line: 2, message: expect.stringContaining('backslash') },
+    ]);
+  });
+
+  test('intended escapes, comments and no-break spaces are accepted', async () => {
+    const text = '#---\na=C:\\\\temp\\\\new\n#----\nb=one line\\nand another\n #---\nc=A\\nB\n#---\n';
+    expect(await warnedLines(text, 'properties')).toEqual([]);
+    expect(await warnedLines('a=1\n#---\n# Database\n#---\nb\u00a0=2', 'properties')).toEqual([2, 5]);
+    const yaml = 'a: 10\u00a0kg\nb: "x:\u00a0y"\nc: |\n  ```\n  \u00a0x\n  ```\nd: 80\u00a0\n# e:\u00a0f';
+    expect(await warnedLines(yaml, 'yaml')).toEqual([7]);
+    expect(await itemsOf('a="x\n```\n"', 'env')).toEqual({ a: 'x\n```\n' });
   });
 
   test('properties fall back to ISO 8859-1 with a warning', async () => {
@@ -149,9 +188,8 @@ describe('limits', () => {
     const chain = (count: number, width: number) =>
       Array.from({ length: count }, (_, at) => `k${at + 1}: &k${at + 1} [${`*k${at},`.repeat(width)}]\n`).join('');
     await expect(itemsOf(`k0: &k0 x\n${chain(1, 10_001)}`, 'yaml')).rejects.toMatchObject(tooLarge(10_000));
-    await expect(itemsOf(`k0: &k0 ${'x'.repeat(50)}\n${chain(9, 9)}`, 'yaml')).rejects.toMatchObject(
-      tooLarge(4 * 2 ** 20),
-    );
+    for (const leaf of ['x'.repeat(50), '[]'])
+      await expect(itemsOf(`k0: &k0 ${leaf}\n${chain(9, 9)}`, 'yaml')).rejects.toMatchObject(tooLarge(512 * 1_024));
     await expect(itemsOf(`k0: &k0 x\n${chain(33, 1)}`, 'yaml')).rejects.toMatchObject(tooLarge(32));
   });
 });

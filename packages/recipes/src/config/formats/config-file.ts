@@ -5,6 +5,8 @@ import { decodeFile } from './decode.js';
 import {
   badLine,
   configFileLimits as limits,
+  lineAt,
+  lostBackslash,
   quoteKey,
   type ImportWarning,
   type Syntax,
@@ -46,10 +48,16 @@ export async function parseConfig(source: string | Uint8Array, format: ConfigFor
   const text = decodeFile(source, format === 'properties', warn);
   // A file without items usually comes from a failed command or a template, and importing it would delete every item.
   if (text.trim() === '') throw badLine(1, 'the file is empty');
+  const fence = text.search(/^(?:```|~~~)[`~\w. ]*$/m);
+  // A quoted value in `.env` can contain such a line.
+  if (fence !== -1 && (format !== 'env' || fence === text.search(/\S/)))
+    throw badLine(lineAt(text, fence), 'remove the Markdown code fence');
   const entries = await syntax.parse(text, warn);
+  if (format === 'json' || format === 'yaml')
+    for (const [at, line] of text.split('\n').entries()) if (/"[a-z]:\\\w/i.test(line)) warn(at + 1, lostBackslash);
   if (entries.size === 0 && !noItems.test(text))
     throw badLine(1, `the file has no items: to import none, write {} or the comment "# ${noItemsComment}"`);
-  return { items: Object.fromEntries(entries), warnings };
+  return { items: Object.fromEntries(entries), warnings: warnings.sort((a, b) => a.line - b.line) };
 }
 
 /**

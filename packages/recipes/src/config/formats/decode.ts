@@ -1,6 +1,6 @@
 import { invalidWrite } from '@coterie/errors';
 import { kindOf } from '@coterie/kv';
-import { badLine, configFileLimits as limits, overLimit, type Warn } from './document.js';
+import { badLine, configFileLimits as limits, lineAt, overLimit, type Warn } from './document.js';
 
 /**
  * Decodes a file into text with `\n` line endings and without byte order marks.
@@ -45,8 +45,4 @@ function encodingOf([first, second, third, fourth]: Uint8Array): 'utf-8' | 'utf-
     throw badLine(1, 'the file is binary or UTF-32: save it as UTF-8');
   if ((first === 0xff && second === 0xfe) || second === 0) return 'utf-16le';
   return (first === 0xfe && second === 0xff) || first === 0 ? 'utf-16be' : 'utf-8';
-}
-
-function lineAt(text: string, offset: number): number {
-  return text.slice(0, offset).split(/\r\n?|\n/).length;
 }

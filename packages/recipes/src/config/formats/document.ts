@@ -3,12 +3,14 @@ import { configLimits } from '../limits.js';
 
 /** The fixed limits of `parseConfig()`. */
 export const configFileLimits = Object.freeze({
-  /** Bytes of a file, and of a YAML document with its aliases expanded. */
+  /** Bytes of a file. */
   bytes: 4 * 2 ** 20,
   /** Levels of arrays and objects in one item. */
   depth: configLimits.depth,
   /** Aliases in a YAML file. */
   aliases: 10_000,
+  /** Bytes of JSON that the aliases of a YAML file expand to. A release could not hold more. */
+  aliasBytes: configLimits.releaseBytes,
   /** Warnings that are returned. */
   warnings: 100,
 });
@@ -40,6 +42,14 @@ export function badLine(line: number, cause: string): CoterieError {
   const message = `line ${line}: ${cause}`;
   return new CoterieError('ERR_INVALID_ARGUMENT', { message, argument: 'source', line, outcome: 'not-applied' });
 }
+
+/** The line of an offset in the text, from 1. */
+export function lineAt(text: string, offset: number): number {
+  return text.slice(0, offset).split(/\r\n?|\n/).length;
+}
+
+/** The warning for a Windows path such as `C:\temp\new`. */
+export const lostBackslash = 'a backslash starts an escape, such as \\t for a tab: write \\\\ to keep it';
 
 /** The error for a file that exceeds a limit. */
 export function overLimit(message: string, limit: number): CoterieError {

@@ -1,5 +1,5 @@
 import type { PropertiesNode, PropertyNode } from 'properties-file/parser';
-import { badLine, commentLines, Members, quoteKey, type Syntax, type Warn } from './document.js';
+import { badLine, commentLines, lostBackslash, Members, quoteKey, type Syntax, type Warn } from './document.js';
 import { parseJsonValue } from './json.js';
 import { jsonText, typeComment, TypeComments } from './type-comment.js';
 
@@ -8,9 +8,20 @@ export const properties: Syntax = {
   async parse(text, warn) {
     const members = new Members();
     const types = new TypeComments();
-    for (const node of await nodesOf(text)) {
+    const nodes = await nodesOf(text);
+    const hasProfiles = /^[ \t]*spring\.(?:config\.activate\.|profiles\s*[=:])/m.test(text);
+    let separator: { readonly line: number; readonly isBanner: boolean } | undefined;
+    for (const [at, node] of nodes.entries()) {
       if (node.type === 'comment') types.comment(node.rawLine);
+      // Spring Boot starts a new document at this comment, unless it is part of a block of comments.
+      if (node.type === 'comment' && /^[#!]---\s*$/.test(node.rawLine) && members.entries.size > 0) {
+        const isBanner = !hasProfiles && (nodes[at - 1]?.type === 'comment' || nodes[at + 1]?.type === 'comment');
+        if (separator === undefined || !isBanner) separator = { line: node.lineNumber, isBanner };
+      }
       if (node.type !== 'property') continue;
+      if (separator?.isBanner === false) throw badLine(separator.line, secondDocument);
+      if (separator !== undefined) warn(separator.line, 'the line was read as a comment, not as a document separator');
+      separator = undefined;
       checkProperty(node, warn);
       const { key, value, startingLineNumber: line } = node;
       members.add(key, types.isJson(line) ? await parseJsonValue(value, line) : value, line);
@@ -29,6 +40,7 @@ export const properties: Syntax = {
   },
 };
 
+const secondDocument = 'a second document starts here: import one profile per namespace';
 const badEscape = 'a backslash does not start a valid escape sequence: write \\\\ for a backslash';
 
 async function nodesOf(text: string): Promise<readonly PropertiesNode[]> {
@@ -47,15 +59,27 @@ function hasBadEscape(text: string): boolean {
   return /\\[a-z\d]/i.test(text.replace(/\\(?:[\\tnrf]|u[\da-fA-F]{4})/g, '_'));
 }
 
+/** Whether an escape is more likely a separator of a Windows path or account, as in `C:\temp` or `CORP\nina`. */
+function losesBackslash({ escapedValue, startingLineNumber, endingLineNumber }: PropertyNode): boolean {
+  const text = escapedValue.replace(/\\(?:\\|u[\da-fA-F]{4})/g, '/');
+  if (!/(?<![a-z])[a-z]\\?:[\\/]|^[a-z]:/i.test(text)) return !text.includes(' ') && /\\[tnrf][a-z]/.test(text);
+  // A final backslash joins the next line to the path.
+  return /\\[^:=#! ]/.test(text) || (endingLineNumber > startingLineNumber && text.includes('='));
+}
+
 function checkProperty(node: PropertyNode, warn: Warn): void {
   const { key, escapedKey, escapedValue, separatorChar, startingLineNumber: line } = node;
   if (key === '') throw badLine(line, 'the key is empty');
+  if (key === '---' && separatorChar === undefined) throw badLine(line, secondDocument);
   if (hasBadEscape(escapedKey) || hasBadEscape(escapedValue)) throw badLine(line, badEscape);
   if (separatorChar === undefined) {
     if (/^(?:[[{;]|\/\/|<[<?]|>>)/.test(key))
       throw badLine(line, 'expected key=value; properties have no sections, and comments start with "#" or "!"');
     // The line may be a fragment of a secret, so the key is not named.
     warn(line, 'the line has no "=" or ":" after its first word, which was read as the key');
-  } else if (/[ \t]$/.test(escapedValue)) warn(line, `${quoteKey(key)}: trailing whitespace is part of the value`);
+  } else if (losesBackslash(node)) warn(line, `${quoteKey(key)}: ${lostBackslash}`);
+  else if ([escapedKey, escapedValue].some((text) => /^[\xa0\u202f]|[\xa0\u202f]$/.test(text)))
+    warn(line, `${quoteKey(key)}: a no-break space is part of the key or the value`);
+  else if (/[ \t]$/.test(escapedValue)) warn(line, `${quoteKey(key)}: trailing whitespace is part of the value`);
   else if (/^(["']).*\1$/.test(escapedValue)) warn(line, `${quoteKey(key)}: the quotes are part of the value`);
 }

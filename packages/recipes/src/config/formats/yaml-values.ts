@@ -36,7 +36,8 @@ export class YamlValues {
   readonly #warn: Warn;
   readonly #anchors = new Map<string, Anchored>();
   #aliases = 0;
-  /** Characters and nodes so far, with aliases expanded. */
+  #aliasBytes = 0;
+  /** About the bytes so far as JSON, with aliases expanded. */
   #size = 0;
   /** The greatest depth within the node that is being converted. */
   #deepest = 0;
@@ -56,7 +57,7 @@ export class YamlValues {
       if (!this.#yaml.isScalar(key) || key.range[0] === key.range[1])
         throw badLine(line, 'a key must be text; quote a value that starts with "{" or "["');
       const name = key.source;
-      this.#size += name.length;
+      this.#size += name.length + '"":'.length;
       if (name === '<<' && key.type === 'PLAIN') merges.add(name, this.#merged(value, depth, line), line);
       else members.add(name, this.#valueOf(value, name, depth), line);
     }
@@ -84,6 +85,7 @@ export class YamlValues {
     if (this.#yaml.isScalar(node)) value = this.#scalar(node, key, line);
     else {
       if (node.tag !== undefined && node.tag !== `${coreTag}map` && node.tag !== `${coreTag}seq`) throw badTag(line);
+      this.#size += '[]'.length;
       if (++this.#deepest > limits.depth) throw tooDeep(line);
       value = this.#yaml.isMap(node)
         ? Object.fromEntries(this.entriesOf(node, depth + 1))
@@ -102,11 +104,12 @@ export class YamlValues {
     if (++this.#aliases > limits.aliases)
       throw overLimit(`line ${line}: the file exceeds the limit of ${limits.aliases} aliases`, limits.aliases);
     this.#size += anchored.size;
-    if (this.#size > limits.bytes)
-      throw overLimit(`line ${line}: aliases expand the file beyond the limit of ${limits.bytes} bytes`, limits.bytes);
+    if ((this.#aliasBytes += anchored.size) > limits.aliasBytes)
+      throw overLimit(`line ${line}: aliases expand beyond the limit of ${limits.aliasBytes} bytes`, limits.aliasBytes);
     this.#deepest = Math.max(this.#deepest, depth + anchored.height);
     if (this.#deepest > limits.depth) throw tooDeep(line);
-    return structuredClone(anchored.value);
+    // Several times faster than structuredClone().
+    return JSON.parse(JSON.stringify(anchored.value));
   }
 
   #scalar(node: Scalar.Parsed, key: string, line: number): unknown {
@@ -118,6 +121,7 @@ export class YamlValues {
       throw badLine(line, 'the anchor has no value; quote a value that starts with "&"');
     if (text === '' && /^\S/.test(node.comment ?? ''))
       this.#warn(line, `${quoteKey(key)} is null, because "#" starts a comment; quote a value that starts with "#"`);
+    if (/\p{Zs}(?:$|#)/u.test(text)) this.#warn(line, `${quoteKey(key)}: a no-break space is part of the value`);
     if (nulls.test(text)) return null;
     if (booleans.test(text)) return text.toLowerCase() === 'true';
     if (isPlainNumber(text)) return Number(text);

@@ -22,6 +22,9 @@ export const yaml: Syntax = {
     const lineAt = (offset: number): number => counter.linePos(offset).line;
     const [first, second] = documentsOf(library, text, counter).filter((document) => {
       const [error] = document.errors;
+      const space = misplacedSpace(library, document, text);
+      if (space !== undefined)
+        throw badLine(lineAt(space), 'replace the no-break space with a space, or quote the text');
       if (error !== undefined) throw badLine(lineAt(error.pos[0]), `invalid YAML: ${causes[error.code] ?? anyCause}`);
       const { contents } = document;
       return contents !== null && contents.range[0] < contents.range[1];
@@ -50,6 +53,20 @@ export const yaml: Syntax = {
 /** Whether YAML 1.1 and 1.2 parsers all read the text as a string without quotes. */
 function isSafeWord(text: string): boolean {
   return /^[a-z_][\w./-]*$/i.test(text) && !/^(?:y|n|yes|no|on|off|true|false|null|e-?\d+)$/i.test(text);
+}
+
+/**
+ * The offset of a Unicode space where the syntax needs a plain one. YAML reads it as text, so pasted indentation or a
+ * pasted `key: value` gives a misleading error, or other items without any error.
+ */
+function misplacedSpace(library: Yaml, document: Document.Parsed, text: string): number | undefined {
+  const ranges: (readonly number[])[] = document.errors.slice(0, 1).map(({ pos }) => pos);
+  library.visit(document, { Scalar: (_, { type, range }) => void (type === 'PLAIN' && range && ranges.push(range)) });
+  for (const [start = 0, end] of ranges) {
+    const at = text.slice(start, end).search(/(?! )\p{Zs}(?<=^ *(?:-|[\w.-]+:)?.)/mu);
+    if (at !== -1) return start + at;
+  }
+  return undefined;
 }
 
 function documentsOf(library: Yaml, text: string, counter: LineCounter): Document.Parsed[] {
