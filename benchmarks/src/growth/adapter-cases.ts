@@ -1,0 +1,37 @@
+import { promisify } from 'node:util';
+import type { Peer } from 'coterie';
+import { CoterieStore } from 'coterie/express-session';
+import { KeyvCoterie } from 'coterie/keyv';
+import { coterieDriver } from 'coterie/unstorage';
+import { cycling, fill, type GrowthCase } from './growth-case.js';
+
+/** Each adapter, as a write and a read of one key. */
+const adapters: Record<string, (peer: Peer) => (key: string) => Promise<unknown>> = {
+  session(peer) {
+    const store = new CoterieStore(peer);
+    return async (key) => {
+      await promisify((done: (error: unknown) => void) => store.set(key, { cookie: {} }, done))();
+      await promisify((done: (error: unknown) => void) => store.get(key, done))();
+    };
+  },
+  keyv(peer) {
+    const store = new KeyvCoterie(peer);
+    return (key) => store.set(key, 'value', 600_000).then(() => store.get(key));
+  },
+  unstorage(peer) {
+    const driver = coterieDriver(peer);
+    return async (key) => {
+      await driver.setItem?.(key, 'value', {});
+      await driver.getItem(key);
+    };
+  },
+};
+
+export const adapterCases: readonly GrowthCase[] = Object.entries(adapters).map(([name, open]) => ({
+  ...{ name: `${name}-keys`, operation: 'set and get', size: 500 },
+  async prepare({ peer, size }) {
+    const use = open(peer);
+    await fill(size, (n) => use(`key-${n}`));
+    return cycling(size, (n) => use(`key-${n}`));
+  },
+}));

@@ -1,0 +1,40 @@
+import { createBarriers } from 'coterie';
+import { atOnce, inTurn, type GrowthCase } from './growth-case.js';
+
+export const barrierCases: readonly GrowthCase[] = [
+  {
+    ...{ name: 'barrier-waiters', operation: 'wait', size: 200 },
+    prepare:
+      ({ peer, size }) =>
+      async () => {
+        const barrier = createBarriers(peer).barrier('one');
+        await barrier.hold();
+        const waits = atOnce(size, () => barrier.wait());
+        await barrier.release();
+        return waits;
+      },
+  },
+  {
+    ...{ name: 'double-barrier-parties', operation: 'enter and leave', size: 10 },
+    prepare({ peer, size }) {
+      const barrier = createBarriers(peer).doubleBarrier('one', size);
+      return () => atOnce(size, async () => (await barrier.enter()).leave());
+    },
+  },
+  ...[1, 100].map((width): GrowthCase => ({
+    ...{
+      name: width === 1 ? 'latch-parties' : 'latch-concurrent-parties',
+      operation: 'countDown',
+      size: width === 1 ? 100 : 10,
+    },
+    prepare:
+      ({ peer, size }) =>
+      async () => {
+        const latch = createBarriers(peer).latch('one');
+        await latch.init(size);
+        await Promise.all([latch.wait(), inTurn(size, (n) => latch.countDown(`party-${n}`), width)]);
+        await latch.delete();
+        return size;
+      },
+  })),
+];

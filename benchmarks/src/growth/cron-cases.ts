@@ -1,0 +1,43 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { createCron, type AnyKv } from 'coterie';
+import { atOnce, fill, type GrowthCase, type Round, type Scene } from './growth-case.js';
+
+const tz = 'Europe/Berlin';
+const everySecondMs = 2_000;
+
+/** Schedules each job in each store. A round is one run of all jobs, which are due in the same second. */
+async function dueTogether({ own }: Scene, stores: readonly AnyKv[], jobs: number): Promise<Round> {
+  let runs = 0;
+  for (const kv of stores) {
+    const cron = createCron(kv);
+    await fill(jobs, async (n) => own(await cron.schedule(`job-${n}`, '*/2 * * * * *', () => runs++, { tz })));
+  }
+  await sleep(everySecondMs - ((Date.now() + 50) % everySecondMs));
+  return async () => {
+    const before = runs;
+    await sleep(everySecondMs);
+    return runs - before;
+  };
+}
+
+export const cronCases: readonly GrowthCase[] = [
+  {
+    ...{ name: 'cron-schedule-jobs', operation: 'schedule, all in one tick', size: 100 },
+    prepare({ peer, size, untimed }) {
+      let next = 0;
+      return async () => {
+        const schedule = () => createCron(peer).schedule(`job-${next++}`, '0 3 * * *', () => undefined, { tz });
+        const jobs = await Promise.all(Array.from({ length: size }, schedule));
+        return untimed(() => atOnce(size, (n) => jobs[n]!.close()));
+      };
+    },
+  },
+  {
+    ...{ name: 'cron-due-jobs', operation: 'run, all due together', size: 100 },
+    prepare: (scene) => dueTogether(scene, [scene.peer], scene.size),
+  },
+  {
+    ...{ name: 'cron-processes', operation: 'run', size: 3 },
+    prepare: async (scene) => dueTogether(scene, await scene.clients(scene.size), 10),
+  },
+];

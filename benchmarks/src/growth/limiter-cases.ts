@@ -1,0 +1,22 @@
+import { createRateLimiter } from 'coterie';
+import { atOnce, cycling, fill, type GrowthCase } from './growth-case.js';
+
+const limit = { name: 'api', rate: 1_000_000, perMs: 3_600_000, timeoutMs: 30_000 };
+
+export const limiterCases: readonly GrowthCase[] = [
+  {
+    ...{ name: 'limiter-keys', operation: 'exact take', size: 500 },
+    async prepare({ peer, size }) {
+      const limiter = createRateLimiter(peer, limit);
+      await fill(size, (n) => limiter.take(`key-${n}`));
+      return cycling(size, (n) => limiter.take(`key-${n}`));
+    },
+  },
+  {
+    ...{ name: 'limiter-waiters', operation: 'exact take, all in one tick', size: 100 },
+    prepare({ peer, size }) {
+      const limiter = createRateLimiter(peer, limit);
+      return () => atOnce(size, () => limiter.take('one'));
+    },
+  },
+];

@@ -1,0 +1,100 @@
+import { createLocks, type AnyKv } from 'coterie';
+import { atOnce, cycling, fill, inTurn, type GrowthCase } from './growth-case.js';
+
+const nothing = (): undefined => undefined;
+const release = async (lock: Promise<{ release(): Promise<unknown> } | undefined>) => (await lock)?.release();
+
+/** Each kind of lock, as one acquire and release. */
+const kinds: Record<string, (kv: AnyKv, name: string, n: number) => Promise<unknown>> = {
+  mutex: (kv, name) => createLocks(kv).mutex(name).run(nothing),
+  rw: (kv, name, n) => release(n % 4 === 0 ? createLocks(kv).rw(name).write() : createLocks(kv).rw(name).read()),
+  semaphore: (kv, name) => createLocks(kv).semaphore(name, { limit: 5 }).run(nothing),
+};
+
+/** The dimensions that all recipes with a wait queue have. */
+export function queueCases(kind: string, operation: string, use: (typeof kinds)[string]): GrowthCase[] {
+  return [
+    {
+      ...{ name: `${kind}-waiters`, operation: `${operation}, all in one tick`, size: 500 },
+      prepare:
+        ({ peer, size }) =>
+        () =>
+          atOnce(size, (n) => use(peer, 'one', n)),
+    },
+    {
+      ...{ name: `${kind}-names`, operation: `${operation}, all in one tick`, size: 500 },
+      prepare:
+        ({ peer, size }) =>
+        () =>
+          atOnce(size, (n) => use(peer, `name-${n}`, n)),
+    },
+    {
+      ...{ name: `${kind}-processes`, operation: `${operation}, contended`, size: 3 },
+      async prepare({ clients, size }) {
+        const all = await clients(size);
+        return async () => 5 * (await atOnce(size, (n) => inTurn(5, (round) => use(all[n]!, 'one', n + round))));
+      },
+    },
+  ];
+}
+
+export const lockCases: readonly GrowthCase[] = [
+  ...Object.entries(kinds).flatMap(([kind, use]) => queueCases(kind, 'lock', use)),
+  {
+    ...{ name: 'mutex-remote-waiters', operation: 'lock by a client, all in one tick', size: 500 },
+    async prepare({ clients, size }) {
+      const mutex = createLocks((await clients(1))[0]!).mutex('one');
+      return () => atOnce(size, () => mutex.run(nothing));
+    },
+  },
+  {
+    ...{ name: 'mutex-held', operation: 'lock beside held locks', size: 500 },
+    async prepare({ peer, size }) {
+      const locks = createLocks(peer);
+      await fill(size, (n) => locks.mutex(`held-${n}`).acquire());
+      return cycling(10, (n) => locks.mutex(`name-${n}`).run(nothing));
+    },
+  },
+  {
+    ...{ name: 'mutex-history', operation: 'lock after earlier holders', size: 500 },
+    async prepare({ peer, size }) {
+      const mutex = createLocks(peer).mutex('one');
+      await fill(size, () => mutex.run(nothing));
+      return () => inTurn(100, () => mutex.run(nothing));
+    },
+  },
+  {
+    ...{ name: 'mutex-observed-waiters', operation: 'lock with an observer', size: 200 },
+    prepare({ peer, size }) {
+      const mutex = createLocks(peer).mutex('one');
+      void (async () => {
+        for await (const { waiters } of mutex.observe()) if (waiters >= size) throw new Error('too many waiters');
+      })();
+      return () => atOnce(size, () => mutex.run(nothing));
+    },
+  },
+  {
+    ...{ name: 'rw-holders', operation: 'read lock', size: 200 },
+    async prepare({ peer, size }) {
+      const rw = createLocks(peer).rw('one');
+      await fill(size, () => rw.read());
+      return () => inTurn(20, () => release(rw.read()));
+    },
+  },
+  ...(['acquire', 'tryAcquire'] as const).map((method): GrowthCase => ({
+    ...{ name: method === 'acquire' ? 'semaphore-holders' : 'semaphore-try-holders', operation: method, size: 200 },
+    async prepare({ peer, size }) {
+      const semaphore = createLocks(peer).semaphore('one', { limit: size + 1 });
+      await fill(size, () => semaphore.acquire());
+      return () => inTurn(20, () => release(semaphore[method]()));
+    },
+  })),
+  {
+    ...{ name: 'semaphore-full-holders', operation: 'tryAcquire that fails', size: 200 },
+    async prepare({ peer, size }) {
+      const semaphore = createLocks(peer).semaphore('one', { limit: size });
+      await fill(size, () => semaphore.acquire());
+      return () => inTurn(20, () => semaphore.tryAcquire());
+    },
+  },
+];

@@ -1,0 +1,54 @@
+import * as coterie from 'coterie';
+import { fill, inTurn, looping, type GrowthCase, type Scene } from './growth-case.js';
+
+const { createRegistry, roundRobin } = coterie;
+const balancers: Record<string, () => coterie.Balancer> = {
+  'round-robin': roundRobin,
+  random: coterie.random,
+  weighted: coterie.weighted,
+  'least-pending': coterie.leastPending,
+  'peak-ewma': coterie.peakEwma,
+  'consistent-hash': coterie.consistentHash,
+  sticky: () => coterie.sticky(roundRobin()),
+  subset: () => coterie.subset(10, roundRobin(), { of: 'caller' }),
+  'zone-aware': () => coterie.zoneAware(roundRobin(), { zone: 'zone-0' }),
+};
+
+const instance = (n: number) => ({
+  name: 'pay',
+  address: 'localhost',
+  port: n + 1,
+  zone: `zone-${n % 3}`,
+  weight: 1 + (n % 4),
+});
+
+/** A service with `size` instances. */
+async function serviceOf({ peer, size, own }: Scene, balancer?: coterie.Balancer): Promise<coterie.Service> {
+  const registry = createRegistry(peer);
+  await fill(size, (n) => registry.register(instance(n)));
+  const service = own(registry.service('pay', { balancer }));
+  await service.ready();
+  return service;
+}
+
+export const registryCases: readonly GrowthCase[] = [
+  ...Object.entries(balancers).map(([name, balancer]): GrowthCase => ({
+    ...{ name: `${name}-instances`, operation: 'pick', size: 100 },
+    async prepare(scene) {
+      const service = await serviceOf(scene, balancer());
+      return looping(1_000, (n) => service.pick({ hashKey: `user-${n}` }).done({ ok: true }));
+    },
+  })),
+  {
+    ...{ name: 'registry-instances', operation: 'register, pick and close', size: 100 },
+    async prepare(scene) {
+      const service = await serviceOf(scene);
+      return () =>
+        inTurn(20, async () => {
+          const registration = await createRegistry(scene.peer).register(instance(scene.size));
+          service.pick().done({ ok: true });
+          await registration.close();
+        });
+    },
+  },
+];
