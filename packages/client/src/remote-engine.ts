@@ -15,7 +15,14 @@ import type {
   VersionsRequest,
   WatchRequest,
 } from '@coterie/kv';
-import { featureLevels, type RawEntry, type RawRange, type WriteRequest, type WriteResult } from '@coterie/kv/commands';
+import {
+  featureLevels,
+  levelOf,
+  type RawEntry,
+  type RawRange,
+  type WriteRequest,
+  type WriteResult,
+} from '@coterie/kv/commands';
 import {
   Deadlines,
   memberPortLimits,
@@ -91,6 +98,7 @@ export class RemoteEngine implements KvEngine {
     session.follow(this.#proposer);
     this.#queue = new WriteQueue({
       ...{ clock, turns: scheduler, requestTimeoutMs, patient, leaderKnown },
+      featureLevel: () => this.pool.news?.featureLevel ?? featureLevels.base,
       whyRefuse: (request) => this.#whyOutdated(request) ?? this.pool.refusal ?? this.#proposer.whyFull(request),
       take: (request, control) => this.#proposer.write(request, control),
     });
@@ -108,6 +116,8 @@ export class RemoteEngine implements KvEngine {
     this.#writes++;
     this.#writesIssued++;
     if (isHistoryBound(request)) this.#issuedIn.set(request, this.pool.history.epoch);
+    // The queue may need a member's feature level before the session connects. It also reports a failure.
+    if (levelOf(request) > featureLevels.base) this.pool.link('a write', control).catch(() => {});
     try {
       const result = await this.#queue.write(request, control);
       this.#shown(result.revision);

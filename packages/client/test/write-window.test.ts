@@ -92,6 +92,16 @@ it('resends a full window that was lost, and sends nothing beyond it', async () 
   expect(done).toHaveLength(48);
 });
 
+it('does not send an add with a TTL to a cluster below its level, and continues with later writes', async () => {
+  const { engine, member, pass, put, done } = world();
+  member.losing = false;
+  const failed = engine.write({ kind: 'add', key: 'n', delta: 1, ttlMs: 1_000 }, {}).catch((e: unknown) => e);
+  put(1);
+  await pass(4_000);
+  expect(await failed).toMatchObject({ code: 'ERR_FEATURE_LEVEL', level: 7, supported: 6, outcome: 'not-applied' });
+  expect([member.received, done]).toEqual([[1], [0]]);
+});
+
 it('does not resend a write after its timeout', async () => {
   const { engine, member, pass } = world();
   const failed = engine

@@ -1,5 +1,5 @@
 import { CoterieError } from '@coterie/errors';
-import type { WriteRequest } from './command/operation.js';
+import type { Operation, WriteRequest } from './command/operation.js';
 
 /**
  * What apply knows how to do grows in levels. A level is for ever: what a log says at it, it says on every build that
@@ -19,16 +19,18 @@ export const featureLevels = {
   membership: 5,
   /** Keys with a TTL have limits of their own, instead of counting as leases. */
   expiry: 6,
+  /** An add can give a new key a TTL. */
+  counters: 7,
 } as const;
 
 /** The level that a new cluster begins at. */
 export const firstFeatureLevel: number = featureLevels.base;
 
 /** The highest level that this build knows. */
-export const newestFeatureLevel: number = featureLevels.expiry;
+export const newestFeatureLevel: number = featureLevels.counters;
 
 /** The level from which on a request means something. Below it, it is bytes that nobody can read. */
-export function levelOf(request: WriteRequest): number {
+export function levelOf(request: WriteRequest | Operation): number {
   switch (request.kind) {
     case 'setQuota':
     case 'removeQuota':
@@ -36,10 +38,16 @@ export function levelOf(request: WriteRequest): number {
       return featureLevels.quotas;
     case 'revokeLease':
       return request.within === undefined ? featureLevels.base : featureLevels.reach;
+    case 'add':
+      return request.ttlMs === undefined ? featureLevels.base : featureLevels.counters;
+    case 'txn':
+      return request.failure.reduce(higherLevel, request.success.reduce(higherLevel, featureLevels.base));
     default:
       return featureLevels.base;
   }
 }
+
+const higherLevel = (level: number, operation: Operation): number => Math.max(level, levelOf(operation));
 
 /**
  * Checks the option `featureLevelMax`. A level that this build does not know is refused: one that is mistyped must not

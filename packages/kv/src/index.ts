@@ -58,6 +58,7 @@ export type {
   DeleteOp,
   FreeOps,
   GetOp,
+  OpAddOptions,
   OpPutOptions,
   OpRangeOptions,
   OpResult,

@@ -1,7 +1,9 @@
 import { CoterieError } from '@coterie/errors';
 import type { Clock, TurnScheduler } from '@coterie/raft';
 import {
+  firstFeatureLevel,
   isUrgent,
+  levelOf,
   type MvccLimits,
   type Operation,
   resolveLimits,
@@ -33,6 +35,8 @@ export interface WriteQueueOptions {
   readonly take: (request: WriteRequest, control: CallControl) => Promise<WriteResult>;
   /** Whether a leader is known. Without one, a write that times out fails with ERR_NO_LEADER. Default: always. */
   readonly leaderKnown?: () => boolean;
+  /** The cluster's feature level. Default: every write is supported. */
+  readonly featureLevel?: () => number;
 }
 
 /** The precision of deadlines, in ms, and the poll interval for capacity that no queued write has freed. */
@@ -43,6 +47,8 @@ const sliceMs = 4;
 const stride = 32;
 /** The approximate size of an operation without its keys and values. */
 const operationBytes = 64;
+/** How long a cluster with a leader gets to reach the level that a write needs. A new one needs about a second. */
+const levelWaitMs = 3_000;
 
 interface Waiting {
   readonly request: WriteRequest;
@@ -76,6 +82,8 @@ export class WriteQueue {
   #bytes = 0;
   #why: CoterieError | undefined;
   #movedMs = -Infinity;
+  /** When the wait for the feature level ends. */
+  #levelDueMs = Infinity;
   /** No deadline is earlier than this. */
   #nextDeadline = Infinity;
   #timer: unknown;
@@ -100,10 +108,10 @@ export class WriteQueue {
    *   ERR_CLOSED; the errors of `whyRefuse` and `take`
    */
   write(request: WriteRequest, control: CallControl = {}): Promise<WriteResult> {
-    const { turns, whyRefuse, take } = this.#options;
+    const { turns, take } = this.#options;
     if (this.#closed !== undefined) return Promise.reject(withOutcome(this.#closed, 'not-applied'));
     if (this.size === 0) {
-      const refusal = whyRefuse(request);
+      const refusal = this.#whyLevelLow(request) ?? this.#options.whyRefuse(request);
       if (refusal === undefined) return take(request, control);
       if (refusal.code !== 'ERR_OVERLOADED') return refuseLater(turns, refusal);
       this.#why = refusal;
@@ -150,6 +158,22 @@ export class WriteQueue {
     const until = clock.now() + sliceMs;
     let steps = 0;
     return () => ++steps % stride === 0 && clock.now() >= until;
+  }
+
+  /**
+   * A write waits for its feature level in the queue, to keep its order. That delays later writes too, so the queue
+   * waits only once: in a cluster that stays below the level, further such writes are refused at once.
+   */
+  #whyLevelLow(request: WriteRequest): CoterieError | undefined {
+    const { clock, featureLevel, leaderKnown } = this.#options;
+    const level = levelOf(request);
+    const supported = level === firstFeatureLevel ? level : (featureLevel?.() ?? level);
+    if (level <= supported) return undefined;
+    const now = clock.now();
+    this.#levelDueMs = leaderKnown?.() === false ? Infinity : Math.min(this.#levelDueMs, now + levelWaitMs);
+    const message = `this needs feature level ${level}, the cluster is at ${supported}: upgrade all members, and remove featureLevelMax`;
+    if (now < this.#levelDueMs) return new CoterieError('ERR_OVERLOADED', { message });
+    return new CoterieError('ERR_FEATURE_LEVEL', { message, level, supported, outcome: 'not-applied' });
   }
 
   #whyFull(request: WriteRequest): CoterieError | undefined {
@@ -246,7 +270,7 @@ export class WriteQueue {
   /** Admits the writes that fit, and yields to the event loop if that takes long. */
   #admit(): void {
     if (this.#closed !== undefined) return;
-    const { clock, whyRefuse, take } = this.#options;
+    const { clock, take } = this.#options;
     const now = clock.now();
     const spent = this.#slice();
     for (const queue of [this.#urgent, this.#writes]) {
@@ -256,7 +280,7 @@ export class WriteQueue {
           return;
         }
         const { request, signal, limitMs, patient } = waiting;
-        const refusal = whyRefuse(request);
+        const refusal = this.#whyLevelLow(request) ?? this.#options.whyRefuse(request);
         if (refusal?.code === 'ERR_OVERLOADED') {
           this.#why = refusal;
           return;

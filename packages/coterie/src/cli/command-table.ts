@@ -92,7 +92,7 @@ sign (default "=="). An operation has op and these fields:
   get      key
   range    prefix or all, limit, reverse, keysOnly, countOnly
   delete   key, prefix or all, prev
-  add      key, by, min, max
+  add      key, by, min, max, ttlMs
   txn      compare, success, failure
 For binary data, use keyBase64, prefixBase64 and valueBase64.`,
     examples: [

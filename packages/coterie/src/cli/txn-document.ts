@@ -111,9 +111,9 @@ const operations: Readonly<Record<string, OperationSpec>> = {
     },
   },
   add: {
-    takes: [...keyFields, 'by', 'min', 'max'],
+    takes: [...keyFields, 'by', 'min', 'max', 'ttlMs'],
     make: (fields, at) =>
-      op.add(bytesOf(fields, 'key', at), (fields['by'] ?? 1) as number, only(fields, ['min', 'max'])),
+      op.add(bytesOf(fields, 'key', at), (fields['by'] ?? 1) as number, only(fields, ['min', 'max', 'ttlMs'])),
   },
   txn: {
     takes: listFields,

@@ -43,8 +43,8 @@ export type DeleteDone<K, V> = {
 };
 /**
  * The result of `add`. With `ok: false`, the sum would have exceeded its bounds or the safe integer range, and `value`
- * is the unchanged number.
+ * is the unchanged number. If the call had `ttlMs` and the key expires, `remainingMs` is its time left after the add.
  */
 export type AddResult =
-  | { readonly ok: true; readonly revision: number; readonly value: number }
+  | { readonly ok: true; readonly revision: number; readonly value: number; readonly remainingMs?: number }
   | { readonly ok: false; readonly revision: number; readonly value: number };

@@ -125,7 +125,7 @@ export class KvView implements Placed {
   async add(
     key: unknown,
     n: number,
-    opts?: CallOptions & { min?: number | undefined; max?: number | undefined },
+    opts?: CallOptions & { min?: number | undefined; max?: number | undefined; ttlMs?: number | undefined },
   ): Promise<AddResult> {
     return result.addResult(await this.#write(() => addOperation(this.#codec, key, n, opts), opts));
   }

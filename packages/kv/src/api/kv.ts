@@ -4,7 +4,7 @@ import type { DecodedKey, DecodedValue, KeyEncoding, ValueEncoding } from './enc
 import type { AddResult, DeleteDone, Entry, KeyEntry, PutDone, RangeResult, Refused } from './entry.js';
 import type { Lease, LeaseInfo } from './lease/lease.js';
 import type { Range } from './range.js';
-import type { AnyOp, Compares, Ops, TxnResult, TxnSpec } from './txn/transaction.js';
+import type { AnyOp, Compares, OpAddOptions, Ops, TxnResult, TxnSpec } from './txn/transaction.js';
 import type { Watch, WatchOptions } from './watch/watch.js';
 
 /**
@@ -135,17 +135,16 @@ export interface Kv<K = string, V = string> {
    * Atomically adds to a counter, which is stored as decimal text in every encoding. A missing key counts as 0. If the
    * sum would exceed `min`, `max` or the safe integer range, nothing changes and the result has `ok: false`.
    *
-   * @throws CoterieError ERR_NOT_A_NUMBER if the stored value is not a safe decimal integer
+   * `ttlMs` sets the key's TTL if this call creates the key. An existing key keeps its expiry.
+   *
+   * @throws CoterieError ERR_NOT_A_NUMBER if the stored value is not a safe decimal integer; ERR_FEATURE_LEVEL for
+   *   `ttlMs` below feature level 7
    */
+  add(key: K, n: number, opts: CallOptions & OpAddOptions & ({ min: number } | { max: number })): Promise<AddResult>;
   add(
     key: K,
     n: number,
-    opts: CallOptions & ({ min: number; max?: number | undefined } | { min?: number | undefined; max: number }),
-  ): Promise<AddResult>;
-  add(
-    key: K,
-    n: number,
-    opts?: CallOptions & { min?: undefined; max?: undefined },
+    opts?: CallOptions & { min?: undefined; max?: undefined; ttlMs?: number | undefined },
   ): Promise<Extract<AddResult, { ok: true }>>;
 
   /**

@@ -1,5 +1,5 @@
 import { invariant } from '@coterie/errors';
-import type { OperationResult, RawEntry, RawRange, WriteResult } from '../command/operation.js';
+import type { OperationResult, RawEntry, RawRange, Sum, WriteResult } from '../command/operation.js';
 import type { AddResult, DeleteDone, Entry, PutDone, RangeResult, Refused } from './entry.js';
 import type { Pacer } from './runtime/pacing.js';
 import { unreadable } from './outcome.js';
@@ -60,7 +60,11 @@ export async function deleteResult(
 
 export function addResult(result: WriteResult): AddResult {
   assertKind(result, 'add');
-  return { ok: result.ok, revision: result.revision, value: result.value };
+  return { ok: result.ok, revision: result.revision, ...sumOf(result) };
+}
+
+function sumOf({ value, remainingMs }: Sum): { readonly value: number; readonly remainingMs?: number } {
+  return remainingMs === undefined ? { value } : { value, remainingMs };
 }
 
 function afterwards<T>(decode: () => T): T {
@@ -133,6 +137,6 @@ async function operationResult(plan: ResultPlan, result: OperationResult, pacer:
         ? { deleted: result.deleted }
         : { deleted: result.deleted, prev: await entriesOf(result.prev, (raw) => view.entry(raw), pacer) };
     case 'add':
-      return { value: result.value };
+      return sumOf(result);
   }
 }

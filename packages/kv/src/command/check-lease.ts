@@ -35,7 +35,8 @@ export function checkLeaseOfPut({ lease, ttlMs }: PutOperation): void {
   }
 }
 
-function checkTtl(ttlMs: number): void {
+/** @throws CoterieError ERR_INVALID_ARGUMENT, with outcome 'not-applied' */
+export function checkTtl(ttlMs: number): void {
   const { leaseTtlMsMin: min, leaseTtlMsMax: max } = replicatedLimits;
   if (Number.isSafeInteger(ttlMs) && ttlMs >= min && ttlMs <= max) return;
   throw invalidWrite('ttlMs', `must be a whole number of ms from ${min} to ${max}, not ${String(ttlMs)}`);

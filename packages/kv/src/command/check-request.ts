@@ -3,7 +3,7 @@ import { defaultLimits, type MvccLimits, replicatedLimits } from '../limits.js';
 import type { BinaryKey, KeyRange } from './binary-key.js';
 import { inRange, onlyKey } from './key-range.js';
 import type { AddOperation, Comparison, Operation, TxnOperation, WriteRequest } from './operation.js';
-import { checkLeaseOfPut, checkLeaseRequest } from './check-lease.js';
+import { checkLeaseOfPut, checkLeaseRequest, checkTtl } from './check-lease.js';
 import { nestingMax } from './request-codec.js';
 
 /** What the numbers of an operation, and of the head of a command, take at the most, besides keys and values. */
@@ -215,6 +215,7 @@ function joined(a: Effects, b: Effects): Effects {
 }
 
 function checkAddition(operation: AddOperation): void {
+  if (operation.ttlMs !== undefined) checkTtl(operation.ttlMs);
   for (const name of ['delta', 'min', 'max'] as const) {
     const value = operation[name];
     if (name !== 'delta' && value === undefined) continue;

@@ -51,6 +51,14 @@ export interface AddOperation {
   readonly delta: number;
   readonly min?: number;
   readonly max?: number;
+  /** The TTL of the key, if this operation creates it. */
+  readonly ttlMs?: number;
+}
+/** A counter's value. `remainingMs`, in log time, is set if an add with `ttlMs` has changed a key that has a lease. */
+export interface Sum {
+  readonly kind: 'add';
+  readonly value: number;
+  readonly remainingMs?: number;
 }
 export interface TxnOperation {
   readonly kind: 'txn';
@@ -146,7 +154,7 @@ export type OperationResult =
   | { readonly kind: 'delete'; readonly deleted: number; readonly prev?: readonly RawEntry[] }
   | { readonly kind: 'get'; readonly entry?: RawEntry }
   | ({ readonly kind: 'range'; readonly revision: number } & RawRange)
-  | { readonly kind: 'add'; readonly value: number }
+  | Sum
   | {
       readonly kind: 'txn';
       readonly revision: number;
@@ -165,7 +173,7 @@ export type WriteResult =
       readonly prev?: readonly RawEntry[];
     }
   | { readonly kind: 'put' | 'delete'; readonly ok: false; readonly revision: number; readonly current?: RawEntry }
-  | { readonly kind: 'add'; readonly ok: boolean; readonly revision: number; readonly value: number }
+  | (Sum & { readonly ok: boolean; readonly revision: number })
   | {
       readonly kind: 'txn';
       readonly revision: number;

@@ -1,7 +1,7 @@
 import { type ByteReader, corrupt } from './byte-reader.js';
 import type { ByteWriter } from './byte-writer.js';
 import { isLeaseResult, leaseOutcomeTag, readLeaseResult, writeLeaseResult } from './lease-outcomes.js';
-import type { OperationResult, WriteResult } from './operation.js';
+import type { OperationResult, Sum, WriteResult } from './operation.js';
 import type { CommandOutcome, Refusal } from './refusal.js';
 import { nestingMax } from './request-codec.js';
 
@@ -22,6 +22,7 @@ const outcomeTag = {
   get: 8,
   range: 9,
   ...{ setQuota: 14, removeQuota: 15, countQuota: 16, raiseLevel: 17 },
+  expiringAdd: 18,
 } as const;
 
 const refusalCodes: readonly Refusal['code'][] = [
@@ -61,14 +62,26 @@ export function writeOutcome(out: ByteWriter, outcome: CommandOutcome): void {
     writeLeaseResult(out, outcome);
     return;
   }
-  out.u8(outcomeTag[outcome.kind]);
+  out.u8(outcome.kind === 'add' ? sumTag(outcome) : outcomeTag[outcome.kind]);
   out.uint(outcome.revision);
   if (outcome.kind === 'delete') out.uint(outcome.deleted);
   if (outcome.kind === 'txn') writeBranch(out, outcome.succeeded, outcome.results);
   if (outcome.kind === 'add') {
     out.u8(outcome.ok ? 1 : 0);
-    out.int(outcome.value);
+    writeSum(out, outcome);
   }
+}
+
+const sumTag = ({ remainingMs }: Sum): number => (remainingMs === undefined ? outcomeTag.add : outcomeTag.expiringAdd);
+
+function writeSum(out: ByteWriter, { value, remainingMs }: Sum): void {
+  out.int(value);
+  if (remainingMs !== undefined) out.uint(remainingMs);
+}
+
+function readSum(from: ByteReader, tag: number): Sum {
+  const value = from.int();
+  return tag === outcomeTag.add ? { kind: 'add', value } : { kind: 'add', value, remainingMs: from.uint() };
 }
 
 function writeRefusal(out: ByteWriter, refusal: Refusal): void {
@@ -83,9 +96,9 @@ function writeBranch(out: ByteWriter, succeeded: boolean, results: readonly Oper
   out.u8(succeeded ? 1 : 0);
   out.uint(results.length);
   for (const result of results) {
-    out.u8(outcomeTag[result.kind]);
+    out.u8(result.kind === 'add' ? sumTag(result) : outcomeTag[result.kind]);
     if (result.kind === 'delete') out.uint(result.deleted);
-    else if (result.kind === 'add') out.int(result.value);
+    else if (result.kind === 'add') writeSum(out, result);
     else if (result.kind === 'range') out.uint(result.revision);
     else if (result.kind === 'txn') {
       out.uint(result.revision);
@@ -112,10 +125,9 @@ function readResult(from: ByteReader, tag: number): WriteResult {
       return { kind: 'put', ok: true, revision };
     case outcomeTag.delete:
       return { kind: 'delete', ok: true, revision, deleted: from.uint() };
-    case outcomeTag.add: {
-      const ok = from.flag();
-      return { kind: 'add', ok, revision, value: from.int() };
-    }
+    case outcomeTag.add:
+    case outcomeTag.expiringAdd:
+      return { ok: from.flag(), revision, ...readSum(from, tag) };
     case outcomeTag.txn:
       return { kind: 'txn', revision, ...readBranch(from, 1) };
     case outcomeTag.compact:
@@ -174,7 +186,8 @@ function readOperationResult(from: ByteReader, depth: number): OperationResult {
     case outcomeTag.range:
       return { kind: 'range', revision: from.uint(), entries: [], more: false };
     case outcomeTag.add:
-      return { kind: 'add', value: from.int() };
+    case outcomeTag.expiringAdd:
+      return readSum(from, tag);
     case outcomeTag.txn: {
       const revision = from.uint();
       return { kind: 'txn', revision, ...readBranch(from, depth + 1) };

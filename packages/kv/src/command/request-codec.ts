@@ -36,7 +36,7 @@ export const flag = { prev: 1, ifRevision: 2, lease: 4, keepLease: 8, ttl: 16 } 
 const deleteFlags = flag.prev | flag.ifRevision;
 const putFlags = deleteFlags | flag.lease | flag.keepLease | flag.ttl;
 const rangeFlag = { reverse: 1, keysOnly: 2, countOnly: 4 } as const;
-const addFlag = { min: 1, max: 2 } as const;
+const addFlag = { min: 1, max: 2, ttl: 4 } as const;
 
 export function writeRequest(out: ByteWriter, request: WriteRequest): void {
   if (request.kind === 'compact') {
@@ -102,13 +102,17 @@ function writeOperation(out: ByteWriter, operation: Operation, ifRevision?: numb
       out.uint(operation.limit);
       return;
     }
-    case 'add':
+    case 'add': {
+      const { min, max, ttlMs } = operation;
+      const bounds = (min === undefined ? 0 : addFlag.min) | (max === undefined ? 0 : addFlag.max);
       out.text(operation.key);
       out.int(operation.delta);
-      out.u8((operation.min === undefined ? 0 : addFlag.min) | (operation.max === undefined ? 0 : addFlag.max));
-      if (operation.min !== undefined) out.int(operation.min);
-      if (operation.max !== undefined) out.int(operation.max);
+      out.u8(bounds | (ttlMs === undefined ? 0 : addFlag.ttl));
+      if (min !== undefined) out.int(min);
+      if (max !== undefined) out.int(max);
+      if (ttlMs !== undefined) out.uint(ttlMs);
       return;
+    }
     case 'txn':
       writeTxn(out, operation);
   }
@@ -257,10 +261,11 @@ function readAdd(from: ByteReader): Operation {
   const key = readKey(from);
   const delta = from.int();
   const flags = from.u8();
-  if (flags > (addFlag.min | addFlag.max)) throw corrupt(`unknown flags ${flags}`);
+  if (flags > (addFlag.min | addFlag.max | addFlag.ttl)) throw corrupt(`unknown flags ${flags}`);
   const min = (flags & addFlag.min) === 0 ? undefined : { min: from.int() };
   const max = (flags & addFlag.max) === 0 ? undefined : { max: from.int() };
-  return { kind: 'add', key, delta, ...min, ...max };
+  const ttl = (flags & addFlag.ttl) === 0 ? undefined : { ttlMs: readTtl(from) };
+  return { kind: 'add', key, delta, ...min, ...max, ...ttl };
 }
 
 function readTxn(from: ByteReader, depth: number): TxnOperation {

@@ -230,8 +230,7 @@ class Work {
         const current = find(this.before, request.key);
         const value = sumOf(current, request);
         if (value === undefined) return { kind: 'add', ok: false, revision: this.revision, value: numberOf(current) };
-        this.#set(request.key, new TextEncoder().encode(String(value)), current?.lease ?? 0);
-        return { kind: 'add', ok: true, revision: this.revision, value };
+        return { ...this.#add(request, value), ok: true, revision: this.revision };
       }
       case 'txn': {
         const choice = this.#choose(request);
@@ -299,8 +298,7 @@ class Work {
         const value = sumOf(current, operation);
         // Only in a failure branch: the bounds in a success branch are among its compares.
         if (value === undefined) throw new Stop({ kind: 'refused', code: 'ERR_CONFLICT' });
-        this.#set(operation.key, new TextEncoder().encode(String(value)), current?.lease ?? 0);
-        return { kind: 'add', value };
+        return this.#add(operation, value);
       }
     }
   }
@@ -322,6 +320,14 @@ class Work {
     else if (typeof lease === 'number') this.#leasesBefore.get(lease);
     const before = this.#set(key, value, chosen);
     return prev && before !== undefined ? { kind: 'put', prev: before } : { kind: 'put' };
+  }
+
+  #add({ key, ttlMs }: AddOperation, value: number): Extract<OperationResult, { kind: 'add' }> {
+    const id = find(this.now, key)?.lease ?? (ttlMs === undefined ? 0 : this.leases.grant(0, ttlMs, true).id);
+    this.#set(key, new TextEncoder().encode(String(value)), id);
+    if (ttlMs === undefined || id === 0) return { kind: 'add', value };
+    const leftMs = this.leases.get(id).deadlineMs - this.leases.nowMs;
+    return { kind: 'add', value, remainingMs: Math.max(0, Math.round(leftMs)) };
   }
 
   #set(key: BinaryKey, value: Uint8Array, lease: number): RawEntry | undefined {

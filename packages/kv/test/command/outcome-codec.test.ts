@@ -21,6 +21,7 @@ const { result } = fc.letrec<{ result: OperationResult }>((tie) => ({
     ),
     fc.record({ kind: fc.constant('delete' as const), deleted: aNumber }),
     fc.record({ kind: fc.constant('add' as const), value: fc.maxSafeInteger() }),
+    fc.record({ kind: fc.constant('add' as const), value: fc.maxSafeInteger(), remainingMs: aNumber }),
     fc.record({
       kind: fc.constant('range' as const),
       revision: aNumber,
@@ -67,6 +68,13 @@ const anOutcome: fc.Arbitrary<CommandOutcome> = fc.oneof(
     deleted: aNumber,
   }),
   fc.record({ kind: fc.constant('add' as const), ok: fc.boolean(), revision: aNumber, value: fc.maxSafeInteger() }),
+  fc.record({
+    kind: fc.constant('add' as const),
+    ok: fc.boolean(),
+    revision: aNumber,
+    value: aNumber,
+    remainingMs: aNumber,
+  }),
   fc.record({
     kind: fc.constantFrom('compact', 'setQuota', 'removeQuota', 'countQuota', 'raiseLevel'),
     revision: aNumber,

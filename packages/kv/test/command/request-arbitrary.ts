@@ -190,3 +190,11 @@ export const aSetting: fc.Arbitrary<SettingRequest> = fc.oneof(
     members: fc.array(fc.integer({ min: 1, max: 4 }), { maxLength: 5 }),
   }),
 );
+
+/** Adds with a TTL, alone or in a transaction. They need feature level 7. */
+export const anExpiringAdd: fc.Arbitrary<KeyRequest> = fc
+  .tuple(anAddition, aTtl, fc.boolean())
+  .map(([addition, ttlMs, alone]): KeyRequest => {
+    const add = { ...addition, ttlMs };
+    return alone ? add : { kind: 'txn', compare: [], success: [add, { kind: 'get', key: add.key }], failure: [] };
+  });

@@ -27,13 +27,13 @@ export async function reconstructLeases(request: WriteRequest, after: StoreView)
   };
 }
 
-/** Whether a request puts keys with a TTL, so that the state after it must be read. */
+/** Whether a request writes keys with a TTL, so that the state after it must be read. */
 export function makesLeases(request: WriteRequest): boolean {
   return keysWithTtl(request).length > 0;
 }
 
 function keysWithTtl(request: WriteRequest | Operation): readonly BinaryKey[] {
-  if (request.kind === 'put') return request.ttlMs === undefined ? [] : [request.key];
+  if (request.kind === 'put' || request.kind === 'add') return request.ttlMs === undefined ? [] : [request.key];
   if (request.kind !== 'txn') return [];
   return [...request.success, ...request.failure].flatMap(keysWithTtl);
 }

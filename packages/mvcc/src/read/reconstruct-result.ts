@@ -5,6 +5,7 @@ import {
   isSetting,
   type KeyRange,
   type KeyRequest,
+  type OperationResult,
   type WriteRequest,
   type WriteResult,
 } from '@coterie/kv/commands';
@@ -31,8 +32,8 @@ export async function reconstructResult(
   request: WriteRequest,
   kept: WriteResult,
 ): Promise<WriteResult> {
-  // A setting returns no entries, so the stored result is complete.
-  if (isSetting(request)) return kept;
+  // These return no entries, so the stored result is complete.
+  if (isSetting(request) || request.kind === 'add') return kept;
   const revision = kept.revision - (changedStore(kept) ? 1 : 0);
   let view: StoreView;
   try {
@@ -47,13 +48,24 @@ export async function reconstructResult(
     invariant(outcome.kind === kept.kind && outcome.revision === kept.revision, 'a command has one result', {
       kept: kept.revision,
     });
-    return outcome;
+    if (outcome.kind !== 'txn' || kept.kind !== 'txn') return outcome;
+    return { ...kept, results: withKept(outcome.results, kept.results) };
   } catch (error) {
     // A compaction can end the view.
     throw error instanceof CoterieError && error.code === 'ERR_COMPACTED' ? gone(revision, error) : error;
   } finally {
     await view.close();
   }
+}
+
+/** Takes the branches and the results of adds from the stored part. History has no deadlines. */
+function withKept(results: readonly OperationResult[], kept: readonly OperationResult[]): readonly OperationResult[] {
+  return results.map((result, at) => {
+    const stored = kept[at];
+    if (stored?.kind === 'add') return stored;
+    if (result.kind !== 'txn' || stored?.kind !== 'txn') return result;
+    return { ...stored, results: withKept(result.results, stored.results) };
+  });
 }
 
 /** The leases that the request needs. Only keys with a TTL need the state after the command. */

@@ -116,6 +116,15 @@ export function drawGoldenLog(level: number): GoldenLog {
   const raise = level >= featureLevels.endings ? [[encodeRaiseRevision(1_000)]] : [];
   entries.push(...raise);
   while (commands.length > 0) entries.push(commands.splice(0, 5));
+  if (level >= featureLevels.counters) {
+    // An add that creates a key with a TTL, one that keeps it, and both in a transaction.
+    const session = clusterIndex + entries.length + 1;
+    const add = (key: string, ttlMs: number) => ({ kind: 'add', key, delta: 1, ttlMs }) as const;
+    const both = { kind: 'txn', compare: [], success: [add('hits', 700), add('other', 800)], failure: [] } as const;
+    entries.push([encodeOpenSession('e'.repeat(16))]);
+    for (const [at, request] of [add('hits', 60_000), add('hits', 500), both].entries())
+      entries.push([encodeWrite(session, at + 1, 1, request)]);
+  }
   entries.push([Uint8Array.of(9, 9, 9)], [encodeEndSession(sessions[0]!), encodeEndSession(sessions[1]!)]);
   const drawn = entries.map((each, at) => ({
     // The last entry comes after the sessions' time, so that they end.

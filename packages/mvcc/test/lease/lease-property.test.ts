@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { checkRequest, encodeExpireLeases, newestFeatureLevel, type KeyRequest } from '@coterie/kv/commands';
 import { NaiveModel } from '@coterie/kv/testing';
-import { aLeaseRequest, aRequest } from '../../../kv/test/command/request-arbitrary.js';
+import { aLeaseRequest, anExpiringAdd, aRequest } from '../../../kv/test/command/request-arbitrary.js';
 import { LogWriter } from '../machine/log-writer.js';
 import { Replica } from '../machine/replica.js';
 
@@ -14,7 +14,7 @@ interface Step {
 
 const aStep: fc.Arbitrary<Step> = fc.record({
   waitMs: fc.oneof(fc.constant(0), fc.integer({ min: 0, max: 300 })),
-  requests: fc.array(fc.oneof({ weight: 3, arbitrary: aLeaseRequest }, { weight: 1, arbitrary: aRequest }), {
+  requests: fc.array(fc.oneof({ weight: 3, arbitrary: aLeaseRequest }, aRequest, anExpiringAdd), {
     maxLength: 4,
   }),
 });

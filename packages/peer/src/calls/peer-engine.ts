@@ -142,8 +142,8 @@ export class PeerEngine implements Engine {
     const refusal = stage.refusal ?? running?.divergence;
     if (refusal !== undefined) throw errorForCall(refusal, 'not-applied');
     const level = levelOf(request);
-    // Writes of keys never wait here, so they keep the order of their calls.
-    if (replica.machine.featureLevel < level) {
+    // Writes of keys wait for their level in the queue, so they keep the order of their calls.
+    if (replica.machine.featureLevel < level && request.kind !== 'add' && request.kind !== 'txn') {
       const reached = awaitFeatureLevel(level, replica, running?.levels, this.#deadlines, control, requestTimeoutMs);
       await this.#explainNoLeader(reached, control, 'not-applied');
     }

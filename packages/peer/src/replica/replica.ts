@@ -153,6 +153,7 @@ export class Replica implements MaintenanceHost {
     });
     this.queue = new WriteQueue({
       ...writes,
+      featureLevel: () => this.machine.featureLevel,
       whyRefuse: (request) => {
         const paused = parts.whyPaused();
         if (paused !== undefined) return errorForCall(paused, 'not-applied');

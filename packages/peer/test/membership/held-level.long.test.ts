@@ -66,6 +66,22 @@ test('a cluster stands at the lowest hold, says whose it is, and rises when the 
   await vi.waitFor(() => expect(levels()).toEqual(levels().map(() => newestFeatureLevel)), { timeout: 20_000 });
 });
 
+test('an add with a TTL is refused below its level, and keeps its order in a new cluster', async () => {
+  const [a, , c] = await Promise.all([start('a'), start('b'), start('c', 6)]);
+  await vi.waitFor(() => expect(levels()).toEqual([6, 6, 6]), { timeout: 20_000 });
+  const refused = { code: 'ERR_FEATURE_LEVEL', level: 7, supported: 6, outcome: 'not-applied' };
+  const add = a.op.add('n', 1, { ttlMs: 60_000 });
+  await expect(a.txn({ failure: [add] })).rejects.toMatchObject(refused);
+  // Only the first one waits.
+  await expect(a.add('n', 1, { ttlMs: 60_000, timeoutMs: 1000 })).rejects.toMatchObject(refused);
+  await expect(c.add('n', 1, { ttlMs: 60_000 })).rejects.toMatchObject(refused);
+  expect(await a.get('n')).toBeUndefined();
+
+  await using fresh = await openPeer({ name: 'one', cluster: { id: 'fresh', solo: true } });
+  const sums = await Promise.all([fresh.add('n', 1, { ttlMs: 60_000 }), fresh.add('n', 1)]);
+  expect(sums).toMatchObject([{ value: 1, remainingMs: 60_000 }, { value: 2 }]);
+});
+
 test('a hold below the level in force refuses nothing: not its own data, and no newcomer', async () => {
   await Promise.all([start('a'), start('b'), start('c')]);
   await running.get('a')!.quotas.set(quota, { timeoutMs: 30_000 });

@@ -3,10 +3,12 @@ import type { AddOp, AnyKv, CallOptions, GetOptions, Kv } from '@coterie/kv';
 import { checkKv, lenientOptions } from '../kernel/arguments.js';
 import { keyOf } from '../kernel/names.js';
 
-/** Bounds for the result of an addition. */
+/** Bounds for the result of an addition, and for the counter's lifetime. */
 export interface CounterBounds {
   min?: number | undefined;
   max?: number | undefined;
+  /** If this addition creates the counter, it returns to 0 after this time. Needs feature level 7. */
+  ttlMs?: number | undefined;
 }
 
 /** An atomic counter shared by all processes. */

@@ -12,6 +12,7 @@ import {
   type Lease,
   notSent,
   op,
+  type OpAddOptions,
   options,
   type PutOptions,
   type TxnSpec,
@@ -119,13 +120,14 @@ class Fenced {
     return current === undefined ? { ok: false, revision } : { ok: false, revision, current };
   }
 
-  async add(key: unknown, n: number, opts?: CallOptions & { min?: number; max?: number }): Promise<unknown> {
-    const { min, max } = options(opts) ?? {};
+  async add(key: unknown, n: number, opts?: CallOptions & OpAddOptions): Promise<unknown> {
+    const { min, max, ttlMs } = options(opts) ?? {};
     const texts = this.#kv.withEncoding({ value: 'utf8' });
-    const parts = { success: [this.#kv.op.add(key, n, { min, max })], failure: [texts.op.get(key)] };
+    const parts = { success: [this.#kv.op.add(key, n, { min, max, ttlMs })], failure: [texts.op.get(key)] };
     const { succeeded, revision, results } = await this.#write(parts, opts, 2);
+    if (succeeded) return { ok: true, revision, ...(results[0] as object) };
     const [result] = results as readonly [{ readonly value: unknown } | undefined];
-    return { ok: succeeded, revision, value: Number(result?.value ?? 0) };
+    return { ok: false, revision, value: Number(result?.value ?? 0) };
   }
 
   async txn(spec: TxnSpec<readonly AnyOp[], readonly AnyOp[]>, opts?: CallOptions): Promise<unknown> {

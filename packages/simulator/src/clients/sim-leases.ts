@@ -122,6 +122,7 @@ class LeaseClient {
     else if (draw < 0.26) await this.#attach(member);
     else if (draw < 0.52) await this.#putLeased(member);
     else if (draw < 0.57 && this.#shared.takeBurst()) await this.#putBurst(member);
+    else if (draw < 0.56) await this.#addOwn(member);
     else if (draw < 0.62) await this.#putOwn(member);
     else if (draw < 0.7) await this.#put(member, 'keep');
     else if (draw < 0.74) await this.#put(member, 0);
@@ -170,6 +171,15 @@ class LeaseClient {
     const { leases } = this.#shared.world;
     leases.putting(value, { lease: 'own', untilMs: leases.logTimeMs + ttlMs });
     await this.#shared.kv(member).put(this.random.pick(keys), value, { ttlMs, timeoutMs: this.#waitLimitMs });
+  }
+
+  async #addOwn(member: ClientHost): Promise<void> {
+    const ttlMs = this.random.pick(timesToLive);
+    const key = `leased/counter/${ttlMs}`;
+    const { world } = this.#shared;
+    const { value, remainingMs } = await this.#shared.kv(member).add(key, 1, { ttlMs, timeoutMs: this.#waitLimitMs });
+    if (remainingMs === undefined || remainingMs > ttlMs || (value === 1 && remainingMs < ttlMs))
+      world.report(`lease: the counter ${key} is at ${value}, and has ${remainingMs} ms left`);
   }
 
   async #putBurst(member: ClientHost): Promise<void> {

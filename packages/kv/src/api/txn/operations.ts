@@ -11,6 +11,7 @@ import {
   type Compare,
   type Compares,
   type FreeOps,
+  type OpAddOptions,
   type OpPutOptions,
   type OpRangeOptions,
   type Ops,
@@ -127,13 +128,14 @@ export function addOperation(
   codec: ViewCodec,
   key: unknown,
   n: number,
-  opts: { min?: number | undefined; max?: number | undefined } | undefined,
+  opts: OpAddOptions | undefined,
 ): Extract<Operation, { kind: 'add' }> {
   const binary = codec.key(key, 'key');
   const delta = integer(n, 'n');
   if (options(opts) === undefined) return { kind: 'add', key: binary, delta };
   const min = optionalInteger(opts!.min, 'min');
   const max = optionalInteger(opts!.max, 'max');
+  const ttlMs = optionalInteger(opts!.ttlMs, 'ttlMs', 1);
   if (min !== undefined && max !== undefined && min > max) throw invalid('min', `is ${min}, above max ${max}`);
   return {
     kind: 'add',
@@ -141,15 +143,11 @@ export function addOperation(
     delta,
     ...(min === undefined ? {} : { min }),
     ...(max === undefined ? {} : { max }),
+    ...(ttlMs === undefined ? {} : { ttlMs }),
   };
 }
 
-function addSpec(
-  view: ViewCodec | undefined,
-  key: unknown,
-  n: number,
-  given?: { min?: number | undefined; max?: number | undefined },
-): OpSpec {
+function addSpec(view: ViewCodec | undefined, key: unknown, n: number, given?: OpAddOptions): OpSpec {
   const [ownKey, opts] = [kept(key), keptOptions(given)];
   return make('add', view, (codec) => addOperation(codec, ownKey, n, opts));
 }
@@ -229,7 +227,7 @@ function operationsOf(view: ViewCodec | undefined): unknown {
     get: (key: unknown) => getSpec(view, key),
     range: (range: unknown, opts?: OpRangeOptions) => rangeSpec(view, range, opts),
     delete: (what: unknown, opts?: { prev?: boolean }) => deleteSpec(view, what, opts),
-    add: (key: unknown, n: number, opts?: { min?: number; max?: number }) => addSpec(view, key, n, opts),
+    add: (key: unknown, n: number, opts?: OpAddOptions) => addSpec(view, key, n, opts),
   } satisfies Record<keyof Ops<unknown, unknown>, unknown>;
 }
 

@@ -62,7 +62,7 @@ type ResultOf<Kind, K, V> = Kind extends 'put'
       : Kind extends 'delete'
         ? { readonly deleted: number; readonly prev?: readonly Entry<K, V>[] }
         : Kind extends 'add'
-          ? { readonly value: number }
+          ? { readonly value: number; readonly remainingMs?: number }
           : never;
 /** The results of a branch, in the order of its operations. */
 export type OpResults<S extends readonly AnyOp[], K, V> = { readonly [I in keyof S]: OpResult<S[I], K, V> };
@@ -88,6 +88,13 @@ export interface OpPutOptions {
   /** Also returns the previous entry. */
   prev?: boolean | undefined;
 }
+/** Options of an add in a transaction. */
+export interface OpAddOptions {
+  min?: number | undefined;
+  max?: number | undefined;
+  /** The key's TTL, if this add creates it. An existing key keeps its expiry. Needs feature level 7. */
+  ttlMs?: number | undefined;
+}
 /** Options of a range read in a transaction. */
 export interface OpRangeOptions {
   limit?: number | undefined;
@@ -107,7 +114,7 @@ export interface Ops<K, V> {
   get(key: K): GetOp<K, V>;
   range(range: Range<K>, opts?: OpRangeOptions): RangeOp<K, V>;
   delete(key: K | Range<K>, opts?: { prev?: boolean | undefined }): DeleteOp<K, V>;
-  add(key: K, n: number, opts?: { min?: number | undefined; max?: number | undefined }): AddOp<K, V>;
+  add(key: K, n: number, opts?: OpAddOptions): AddOp<K, V>;
 }
 
 /**
@@ -132,7 +139,7 @@ export interface FreeOps {
   get(key: KeyLike): GetOp<KeyLike, Unbound>;
   range(range: Range<KeyLike>, opts?: OpRangeOptions): RangeOp<KeyLike, Unbound>;
   delete(key: KeyLike | Range<KeyLike>, opts?: { prev?: boolean | undefined }): DeleteOp<KeyLike, Unbound>;
-  add(key: KeyLike, n: number, opts?: { min?: number | undefined; max?: number | undefined }): AddOp<KeyLike, Unbound>;
+  add(key: KeyLike, n: number, opts?: OpAddOptions): AddOp<KeyLike, Unbound>;
   /** Builds a nested transaction. It has its own compares and branches, and shares the outer one's revision. */
   txn<const S extends readonly AnyOp[] = [], const F extends readonly AnyOp[] = []>(spec: TxnSpec<S, F>): TxnOp<S, F>;
 }

@@ -46,6 +46,21 @@ export const expiry: SuiteTests = {
     await kv.delete('own');
   }),
 
+  'add: sets ttlMs only on a key that it creates, and reports the time left': extended(async (kv) => {
+    const first = await kv.add('n', 1, { ttlMs: longMs });
+    assert.deepEqual(first, { ok: true, revision: first.revision, value: 1, remainingMs: longMs });
+    await kv.add('plain', 1);
+    const adds = ['n', 'plain', 'new'].map((key) => kv.op.add(key, 1, { ttlMs: 4 * longMs }));
+    const [again, ...others] = (await kv.txn({ success: adds })).results;
+    assert.ok(again!.remainingMs! > longMs / 2 && again!.remainingMs! <= longMs);
+    assert.deepEqual(others, [{ value: 2 }, { value: 1, remainingMs: 4 * longMs }]);
+    assert.ok((await kv.ttl('n'))! < 2 * longMs && (await kv.ttl('new'))! < 5 * longMs);
+    assert.equal(await kv.ttl('plain'), Infinity);
+    assert.equal((await kv.add('none', 2, { max: 1, ttlMs: longMs })).ok, false);
+    assert.equal(await kv.ttl('none'), undefined);
+    for (const ttlMs of [0, 99, 100.5, Infinity]) await rejection(kv.add('n', 1, { ttlMs }), 'ERR_INVALID_ARGUMENT');
+  }),
+
   'expire: sets, replaces and removes a TTL, and keeps the stored bytes': extended(async (kv) => {
     const json = kv.withEncoding({ value: 'json' });
     await kv.put('k', 'not JSON');

@@ -88,11 +88,13 @@ function executeAdd(request: AddOperation, state: TxnState): Execution {
     return { outcome: { kind: 'add', ok: false, revision: state.revision, value }, change: undefined };
   }
   const revision = state.revision + 1;
+  const leases = new LeaseUse(state);
   // A counter stays in its lease: who adds to it need not know of one.
-  const after = nextRecord(key, counterBytes(sum), before, revision, before?.lease ?? 0);
+  const after = nextRecord(key, counterBytes(sum), before, revision, before?.lease ?? leases.choose(request, before));
   const change = oneChange(revision, { key, after, before });
-  if (after.lease !== 0) new LeaseUse(state).check(change.events);
-  return { outcome: { kind: 'add', ok: true, revision, value: sum }, change };
+  if (after.lease !== 0) leases.check(change.events);
+  const outcome = { kind: 'add', ok: true, revision, value: sum, ...leases.remaining(request, before) } as const;
+  return { outcome, change, ...granted(leases) };
 }
 
 function executeDelete(request: DeleteOperation & { readonly ifRevision?: number }, state: TxnState): Execution {

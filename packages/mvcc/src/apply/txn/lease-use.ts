@@ -1,4 +1,4 @@
-import { featureLevels, type PutOperation, replicatedLimits } from '@coterie/kv/commands';
+import { type AddOperation, featureLevels, type PutOperation, replicatedLimits } from '@coterie/kv/commands';
 import type { KeyEvent, KeyRecord } from '@coterie/store';
 import { type LeaseGrant, type LeaseView, Refused, tooLarge, type TxnState } from './execution.js';
 import { entryBytes } from './record.js';
@@ -26,7 +26,7 @@ export class LeaseUse {
   }
 
   /** The lease that a put gives its key; 0: none. @throws Refused ERR_LEASE_NOT_FOUND */
-  choose({ key, lease, ttlMs }: PutOperation, before: KeyRecord | undefined): number {
+  choose({ key, lease, ttlMs }: Pick<PutOperation, 'key' | 'lease' | 'ttlMs'>, before: KeyRecord | undefined): number {
     if (ttlMs !== undefined) {
       const id = this.#view.nextGeneration(key, this.#grants.at(-1)?.generation ?? 0);
       this.#grants.push({ id, generation: id, ttlMs, own: true });
@@ -36,6 +36,14 @@ export class LeaseUse {
     if (lease === 'keep') return before?.lease ?? 0;
     if (this.#view.usage(lease) === undefined) throw new Refused({ kind: 'refused', code: 'ERR_LEASE_NOT_FOUND' });
     return lease;
+  }
+
+  /** The `remainingMs` of an add's result. Only an add with `ttlMs` has it, so that older levels store what they did. */
+  remaining({ ttlMs }: AddOperation, before: KeyRecord | undefined): { readonly remainingMs: number } | undefined {
+    if (ttlMs === undefined) return undefined;
+    if (before === undefined) return { remainingMs: ttlMs };
+    const lease = this.#view.usage(before.lease);
+    return lease && { remainingMs: Math.max(0, Math.round(lease.deadlineMs - this.#state.logTimeMs)) };
   }
 
   /**

@@ -132,8 +132,8 @@ export class TxnRun {
     if (value === undefined) throw new Refused({ kind: 'refused', code: 'ERR_NOT_A_NUMBER' });
     const sum = addWithinBounds(operation, value);
     if (sum === undefined) throw new Refused({ kind: 'refused', code: 'ERR_CONFLICT' });
-    this.#put(operation.key, counterBytes(sum), before, before?.lease ?? 0);
-    return { kind: 'add', value: sum };
+    this.#put(operation.key, counterBytes(sum), before, before?.lease ?? this.leases.choose(operation, before));
+    return { kind: 'add', value: sum, ...this.leases.remaining(operation, before) };
   }
 
   #range(operation: RangeOperation): OperationResult {
