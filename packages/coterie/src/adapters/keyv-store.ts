@@ -1,5 +1,7 @@
 import { EventEmitter } from 'node:events';
+import { invalid } from '@coterie/errors';
 import { clear, type AnyKv, type Kv } from '@coterie/kv';
+import { CallOrder } from './call-order.js';
 import { adapterView, keysWith, readValues, storedTtlMs } from './text-store.js';
 
 /** Options of {@link KeyvCoterie}. */
@@ -8,13 +10,19 @@ export interface KeyvCoterieOptions {
   prefix?: string | undefined;
 }
 
+const sharedProblem = 'is shared by Keyv instances with different namespaces: create one KeyvCoterie for each';
+
 /** A Keyv storage adapter. Create one for each `Keyv` instance, because Keyv sets its `namespace`. */
 export class KeyvCoterie extends EventEmitter {
   /** Keyv 5 offers `iterator()` only for the dialects on its own list, of which etcd is the closest. */
   readonly opts = { dialect: 'etcd', url: '' };
-  /** Set by Keyv. */
-  namespace: string | undefined;
   readonly #kv: Kv;
+  readonly #order = new CallOrder();
+  #namespace: string | undefined;
+  /** The error listeners when the namespace was last set, and how many `Keyv` instances have set it. */
+  #listeners = 0;
+  #users = 0;
+  #isShared = false;
 
   /** @throws CoterieError ERR_INVALID_ARGUMENT */
   constructor(kv: AnyKv, options: KeyvCoterieOptions = {}) {
@@ -22,40 +30,70 @@ export class KeyvCoterie extends EventEmitter {
     this.#kv = adapterView(kv, options, { prefix: true }, 'keyv/');
   }
 
+  /** Set by Keyv. */
+  get namespace(): string | undefined {
+    return this.#namespace;
+  }
+
+  set namespace(name: string | undefined) {
+    // A new Keyv adds an error listener first. One that only changes its namespace does not.
+    if (this.listenerCount('error') > this.#listeners) this.#users++;
+    this.#listeners = this.listenerCount('error');
+    if (this.#users > 1 && name !== this.#namespace && !this.#isShared) {
+      this.#isShared = true;
+      // By default, Keyv hides the error of `clear`.
+      process.emitWarning(`coterie/keyv: clear() and iterator() will fail, because the store ${sharedProblem}`);
+    }
+    this.#namespace = name;
+  }
+
   /** Returns the value as Keyv serialized it. */
   async get<Value>(key: string): Promise<Value | undefined> {
-    return (await this.#view.get(key))?.value as Value | undefined;
+    const view = this.#view;
+    return (await this.#order.run('read', [key], () => view.get(key)))?.value as Value | undefined;
   }
 
   /** Returns values in the order of the keys. */
   async getMany<Value>(keys: string[]): Promise<(Value | undefined)[]> {
-    return (await readValues(this.#view, keys)) as (Value | undefined)[];
+    const view = this.#view;
+    return (await this.#order.run('read', keys, () => readValues(view, keys))) as (Value | undefined)[];
   }
 
   /** @param ttl in ms. Keyv hides an expired value itself; the store's TTL frees its space. */
   async set(key: string, value: string, ttl?: number): Promise<boolean> {
-    await this.#view.put(key, value, { ttlMs: ttl ? storedTtlMs(ttl) : undefined });
+    const view = this.#view;
+    await this.#order.run('write', [key], () => view.put(key, value, { ttlMs: ttl ? storedTtlMs(ttl) : undefined }));
     return true;
   }
 
   /** @returns whether the key existed */
   async delete(key: string): Promise<boolean> {
-    return (await this.#view.delete(key)).deleted > 0;
-  }
-
-  /** Deletes the keys of this namespace. */
-  async clear(): Promise<void> {
-    await clear(this.#view, { all: true });
-  }
-
-  /** Yields the keys and values of this namespace. */
-  async *iterator<Value>(): AsyncGenerator<[string, Awaited<Value>], void> {
     const view = this.#view;
+    return (await this.#order.run('write', [key], () => view.delete(key))).deleted > 0;
+  }
+
+  /** Deletes the keys of this namespace. @throws CoterieError ERR_INVALID_ARGUMENT if namespaces share the adapter */
+  async clear(): Promise<void> {
+    const view = this.#ownView;
+    await this.#order.clear(() => clear(view, { all: true }));
+  }
+
+  /** Yields the keys and values of this namespace. Fails like `clear` if namespaces share the adapter. */
+  async *iterator<Value>(): AsyncGenerator<[string, Awaited<Value>], void> {
+    const view = this.#ownView;
+    // Only the start is ordered, because the loop's body may call `clear`.
+    await this.#order.list(() => Promise.resolve());
     for await (const keys of keysWith(view, '')) {
       for (const [at, value] of (await readValues(view, keys)).entries()) {
         if (value !== undefined) yield [keys[at]!, value as Awaited<Value>];
       }
     }
+  }
+
+  /** Keyv does not tell `clear` and `iterator` which instance calls them. */
+  get #ownView(): Kv {
+    if (this.#isShared) throw invalid('store', sharedProblem);
+    return this.#view;
   }
 
   /** Keyv's own key prefix can be turned off, so it cannot separate namespaces. */

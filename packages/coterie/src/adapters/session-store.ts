@@ -2,9 +2,12 @@ import session, { type SessionData } from 'express-session';
 import { invalid } from '@coterie/errors';
 import { clear, type AnyKv, type Kv } from '@coterie/kv';
 import { systemWall } from '@coterie/system';
+import { CallOrder } from './call-order.js';
 import { adapterView, storedTtlMs } from './text-store.js';
 
 const dayMs = 86_400_000;
+/** express-session recomputes `originalMaxAge` from the clock on each request, so it drifts by a few milliseconds. */
+const driftMs = 100;
 
 /** Options of {@link CoterieStore}. */
 export interface CoterieStoreOptions {
@@ -32,6 +35,9 @@ export class CoterieStore extends session.Store {
   readonly #kv: Kv;
   readonly #ttlMs: number;
   readonly #disableTouch: boolean;
+  readonly #order = new CallOrder();
+  /** For the session object of each request, its cookie as it was loaded or last saved, in JSON. */
+  readonly #loaded = new WeakMap<object, string>();
 
   /** @throws CoterieError ERR_INVALID_ARGUMENT */
   constructor(kv: AnyKv, options: CoterieStoreOptions = {}) {
@@ -46,60 +52,100 @@ export class CoterieStore extends session.Store {
 
   /** Loads a session. The result is null if it does not exist or has expired. */
   override get(id: string, callback: SessionCallback): void {
-    settle(callback, async () => liveSession((await this.#kv.get(id))?.value) ?? null);
+    settle(callback, async () => {
+      const data = liveSession((await this.#order.run('read', [id], () => this.#kv.get(id)))?.value);
+      return data === undefined ? null : this.#remember(data);
+    });
+  }
+
+  /** Called by express-session to turn loaded data into `req.session`. */
+  override createSession(...args: Parameters<session.Store['createSession']>): session.Session & SessionData {
+    const { cookie } = args[1];
+    return this.#remember(super.createSession(...args), cookie);
   }
 
   /** Saves a session until its cookie expires. */
   override set(id: string, data: StoredSession, callback?: SessionCallback<void>): void {
     settle(callback, async () => {
-      const leftMs = timeLeftMs(data) ?? this.#ttlMs;
-      if (leftMs <= 0) await this.#kv.delete(id);
-      else await this.#kv.put(id, JSON.stringify(data), { ttlMs: storedTtlMs(leftMs) });
+      const [leftMs, text] = [timeLeftMs(data) ?? this.#ttlMs, JSON.stringify(this.#remember(data))];
+      await this.#order.run<unknown>('write', [id], () =>
+        leftMs <= 0 ? this.#kv.delete(id) : this.#kv.put(id, text, { ttlMs: storedTtlMs(leftMs) }),
+      );
     });
   }
 
-  /** Extends a session. It never restores a destroyed session or overwrites another request's changes. */
+  /**
+   * Extends a session. It never restores a session that has ended, or overwrites another request's data or cookie.
+   *
+   * express-session also calls this instead of `set` when a request has changed only the cookie. Such a change is
+   * stored, unless another request has changed the cookie since this one loaded it.
+   */
   override touch(id: string, data: StoredSession, callback?: SessionCallback<void>): void {
     settle(callback, async () => {
-      const entry = this.#disableTouch ? undefined : await this.#kv.get(id);
-      if (entry === undefined) return;
-      const value = JSON.stringify({ ...(JSON.parse(entry.value) as object), cookie: data.cookie });
-      // After a conflict there is nothing to retry: another request has just extended or destroyed the session.
-      const ttlMs = storedTtlMs(timeLeftMs(data) ?? this.#ttlMs);
-      await this.#kv.put(id, value, { ttlMs, ifRevision: entry.modRevision });
+      if (this.#disableTouch) return;
+      const [loaded, own] = [this.#loaded.get(data), JSON.stringify(data.cookie ?? {})];
+      const cookie = JSON.parse(own) as StoredSession['cookie'];
+      const leftMs = (of: StoredSession): number => timeLeftMs(of) ?? this.#ttlMs;
+      let attempts = 0;
+      const extend = (text: string | undefined): string | undefined => {
+        const stored = liveSession(text);
+        if (stored === undefined) return undefined;
+        const current = JSON.stringify(stored.cookie ?? {});
+        const gainMs = leftMs({ cookie }) - leftMs(stored);
+        // Concurrent requests extend a session to nearly the same time, which is not worth a retry.
+        const isNewer = attempts++ === 0 ? gainMs >= 0 || loaded === current : gainMs >= driftMs;
+        const replaces = loaded === undefined || sameSettings(own, current) ? isNewer : sameSettings(loaded, current);
+        return replaces ? JSON.stringify({ ...stored, cookie }) : undefined;
+      };
+      const ttlMs = storedTtlMs(leftMs({ cookie }));
+      await this.#order.run('refresh', [id], () => this.#kv.update(id, extend, { ttlMs }));
     });
   }
 
   /** Deletes a session. */
   override destroy(id: string, callback?: SessionCallback<void>): void {
     settle(callback, async () => {
-      await this.#kv.delete(id);
+      await this.#order.run('write', [id], () => this.#kv.delete(id));
     });
   }
 
   /** Loads all sessions into memory, by id. */
   override all(callback: SessionCallback<Record<string, SessionData>>): void {
-    settle(callback, async () => {
+    const read = async (): Promise<Record<string, SessionData>> => {
       const found: [string, SessionData][] = [];
       for await (const { key, value } of this.#kv.iterate({ all: true })) {
         const data = liveSession(value);
         if (data !== undefined) found.push([key, data]);
       }
       return Object.fromEntries(found);
-    });
+    };
+    settle(callback, () => this.#order.list(read));
   }
 
   /** Counts the stored sessions. */
   override length(callback: SessionCallback<number>): void {
-    settle(callback, async () => (await this.#kv.range({ all: true }, { countOnly: true })).count);
+    const count = async (): Promise<number> => (await this.#kv.range({ all: true }, { countOnly: true })).count;
+    settle(callback, () => this.#order.list(count));
   }
 
   /** Deletes all sessions. */
   override clear(callback?: SessionCallback<void>): void {
-    settle(callback, async () => {
-      await clear(this.#kv, { all: true });
-    });
+    settle(callback, () => this.#order.clear(() => clear(this.#kv, { all: true })));
   }
+
+  #remember<T extends StoredSession>(data: T, cookie: StoredSession['cookie'] = data.cookie): T {
+    this.#loaded.set(data, JSON.stringify(cookie ?? {}));
+    return data;
+  }
+}
+
+/** Whether two cookies, in JSON, differ in nothing but the time at which they were extended. */
+function sameSettings(first: string, second: string): boolean {
+  const [a, b] = [JSON.parse(first), JSON.parse(second)] as [Record<string, unknown>, Record<string, unknown>];
+  return Object.keys({ ...a, ...b }).every((name) => {
+    if (name === 'originalMaxAge') return Math.abs(Number(a[name] ?? 0) - Number(b[name] ?? 0)) <= driftMs;
+    return name === 'expires' || JSON.stringify(a[name]) === JSON.stringify(b[name]);
+  });
 }
 
 function timeLeftMs({ cookie }: StoredSession): number | undefined {

@@ -1,6 +1,7 @@
 import type { Driver, WatchCallback } from 'unstorage';
 import { invalid } from '@coterie/errors';
 import { clear, type AnyKv, type Kv, type Watch } from '@coterie/kv';
+import { CallOrder } from './call-order.js';
 import { adapterView, keysWith, rangeOf, readValues, storedTtlMs } from './text-store.js';
 
 /** Options of {@link coterieDriver}. */
@@ -24,31 +25,37 @@ export function coterieDriver(kv: AnyKv, options: CoterieDriverOptions = {}): Dr
   if (typeof defaultTtl !== 'number' || !(defaultTtl >= 0)) throw invalid('ttl', 'must be a number of seconds');
   if (typeof onWatchError !== 'function') throw invalid('onWatchError', 'must be a function');
   const watches = new Set<Watch>();
+  const order = new CallOrder();
+  const read = (key: string) => order.run('read', [key], () => view.get(key));
   return {
     name: 'coterie',
     options,
     flags: { ttl: true },
     getInstance: () => view,
-    hasItem: async (key) => (await view.get(key)) !== undefined,
-    getItem: async (key) => (await view.get(key))?.value ?? null,
+    hasItem: async (key) => (await read(key)) !== undefined,
+    getItem: async (key) => (await read(key))?.value ?? null,
     async getItems(items) {
       const keys = items.map(({ key }) => key);
-      return (await readValues(view, keys)).map((value, at) => ({ key: keys[at]!, value: value ?? null }));
+      const values = await order.run('read', keys, () => readValues(view, keys));
+      return values.map((value, at) => ({ key: keys[at]!, value: value ?? null }));
     },
     async setItem(key, value, opts?: { ttl?: number }) {
       const ttl = opts?.ttl ?? defaultTtl;
-      await view.put(key, value, { ttlMs: ttl === 0 ? undefined : storedTtlMs(ttl * 1_000) });
+      const ttlMs = ttl === 0 ? undefined : storedTtlMs(ttl * 1_000);
+      await order.run('write', [key], () => view.put(key, value, { ttlMs }));
     },
     async removeItem(key) {
-      await view.delete(key);
+      await order.run('write', [key], () => view.delete(key));
     },
     async getKeys(base = '') {
       const keys: string[] = [];
-      for await (const page of keysWith(view, base)) keys.push(...page);
+      await order.list(async () => {
+        for await (const page of keysWith(view, base)) keys.push(...page);
+      });
       return keys;
     },
     async clear(base?: string) {
-      await clear(view, rangeOf(base ?? ''));
+      await order.clear(() => clear(view, rangeOf(base ?? '')));
     },
     async watch(callback) {
       const watch = view.watch({ all: true });

@@ -2,6 +2,7 @@ import { promisify } from 'node:util';
 import fastifyCookie from '@fastify/cookie';
 import fastifySession from '@fastify/session';
 import { createCache } from 'cache-manager';
+import session from 'express-session';
 import fastify from 'fastify';
 import Keyv from 'keyv';
 import { createStorage } from 'unstorage';
@@ -32,6 +33,47 @@ test.each([
 });
 
 describe('keyv', () => {
+  test('keeps the order of calls that are not awaited', async () => {
+    const store = new KeyvCoterie(view());
+    const calls = [
+      ...[store.set('a', '1'), store.get('a'), store.set('a', '2'), store.getMany(['b', 'a']), store.delete('a')],
+      ...[store.get('a'), store.set('b', '3'), store.clear(), store.get('b'), store.set('c', '4')],
+      store.iterator().next(),
+    ];
+    expect(await Promise.all(calls)).toEqual([
+      ...[true, '1', true, [undefined, '2'], true, undefined, true, undefined, undefined, true],
+      { done: false, value: ['c', '4'] },
+    ]);
+  });
+
+  test('shares commits on a busy key, and never reads a value older than its own write', async () => {
+    const store = new KeyvCoterie(view());
+    let answered = 0;
+    const pairs = Array.from({ length: 200 }, async (_, at) => {
+      const [, value] = await Promise.all([store.set('k', `${at}`).then(() => answered++), store.get('k')]);
+      return { ahead: Number(value) - at, answered };
+    });
+    const results = await Promise.all(pairs);
+    expect(results.filter(({ ahead }) => !(ahead >= 0))).toEqual([]);
+    expect(new Set(results.map((result) => result.answered)).size).toBeLessThan(100);
+    expect(await store.get('k')).toBe('199');
+  });
+
+  test('refuses to clear or iterate when two namespaces share the adapter', async () => {
+    const warning = vi.spyOn(process, 'emitWarning').mockImplementation(() => undefined);
+    const store = new KeyvCoterie(view());
+    const first = new Keyv({ store, throwOnErrors: true });
+    first.namespace = 'renamed';
+    await first.clear();
+    const second = new Keyv({ store, namespace: 'second' });
+    await second.set('k', 'kept');
+    await expect(first.clear()).rejects.toMatchObject({ code: 'ERR_INVALID_ARGUMENT' });
+    await expect(store.iterator().next()).rejects.toMatchObject({ code: 'ERR_INVALID_ARGUMENT' });
+    expect(await second.get('k')).toBe('kept');
+    expect(warning).toHaveBeenCalledOnce();
+    warning.mockRestore();
+  });
+
   test('serves cache-manager, and the store frees expired values', async () => {
     const kv = view();
     const cache = createCache({ stores: [new Keyv({ store: new KeyvCoterie(kv) })] });
@@ -80,6 +122,91 @@ describe('express-session', () => {
     expect(await store.get('s')).toBeNull();
   });
 
+  test('keeps the order of calls that are not awaited', async () => {
+    const store = promised(new CoterieStore(view()));
+    const [saved, later] = [{ user: 'ann', cookie: cookie(100_000) }, cookie(900_000)];
+    const calls = [store.set('s', saved), store.get('s'), store.touch('s', { cookie: later }), store.get('s')];
+    saved.user = 'changed after the call';
+    calls.push(store.length(), store.all(), store.clear(), store.get('s'), store.set('t', saved), store.get('t'));
+    calls.push(store.destroy('t'), store.touch('t', saved), store.get('t'), store.length());
+    const touched = { user: 'ann', cookie: { expires: later.expires.toISOString() } };
+    expect((await Promise.all(calls)).filter((result) => result !== undefined)).toMatchObject([
+      ...[{ user: 'ann' }, touched, 1, { s: touched }, null, { user: saved.user }, null, 0],
+    ]);
+  });
+
+  test('touch neither shortens a session that it did not load, nor revives an expired one', async () => {
+    const kv = view();
+    const store = promised(new CoterieStore(kv));
+    await store.set('s', { cookie: cookie(100_000) });
+    await Promise.all([200_000, 900_000, 300_000].map((ms) => store.touch('s', { cookie: cookie(ms) })));
+    await store.touch('s', { cookie: cookie(5_000) });
+    expect(await kv.ttl('sessions/s')).toBeGreaterThan(800_000);
+    await kv.put('sessions/late', { cookie: { expires: '2020-01-01T00:00:00Z' } });
+    await store.touch('late', { cookie: cookie(100_000) });
+    expect(await store.get('late')).toBeNull();
+  });
+
+  describe('with requests in two processes', () => {
+    const [hour, month] = [3_600_000, 30 * 86_400_000];
+    type Change = (data: session.Session) => unknown;
+    const lifetime = (ms: number | undefined) => (data: session.Session) => (data.cookie.maxAge = ms);
+
+    /** Loads the session as the middleware does. The result ends the request without a change of data. */
+    async function request(kv: ReturnType<typeof view>) {
+      const store = new CoterieStore(kv);
+      const data = (await promisify(store.load.bind(store))('s')) as unknown as session.Session;
+      return (change?: Change, method: 'touch' | 'set' = 'touch') => {
+        change?.(data);
+        data.touch();
+        return promised(store)[method]('s', data);
+      };
+    }
+
+    async function begin(maxAge: number) {
+      const kv = view();
+      const store = promised(new CoterieStore(kv));
+      await store.set('s', { cookie: Object.assign(new session.Cookie(), { maxAge }) });
+      const stored = async () => ((await store.get('s')) as session.SessionData).cookie;
+      return { kv, stored, slow: await request(kv), fast: await request(kv) };
+    }
+
+    test.each<[string, number, Change, 'touch' | 'set']>([
+      ['a longer lifetime', hour, lifetime(month), 'set'],
+      ['a longer lifetime from a touch', hour, lifetime(month), 'touch'],
+      ['a shorter lifetime', month, lifetime(hour), 'set'],
+      ['a shorter lifetime from a touch', month, lifetime(hour), 'touch'],
+      ['a cookie without expiry', month, lifetime(undefined), 'set'],
+      ['another attribute', hour, (data) => (data.cookie.sameSite = 'strict'), 'set'],
+    ])('a slow request keeps %s', async (_, maxAge, change, method) => {
+      const { stored, slow, fast } = await begin(maxAge);
+      const before = await stored();
+      await fast(change, method);
+      const newer = await stored();
+      expect(newer).not.toEqual(before);
+      await slow();
+      expect(await stored()).toEqual(newer);
+    });
+
+    test('extends a session whose stored cookie lacks the defaults of express-session', async () => {
+      const kv = view();
+      await kv.put('sessions/s', { cookie: { originalMaxAge: month, ...cookie(hour) } }, { ttlMs: hour });
+      await (
+        await request(kv)
+      )();
+      expect(await kv.ttl('sessions/s')).toBeGreaterThan(2 * hour);
+    });
+
+    test.each([
+      [hour, month],
+      [month, hour],
+    ])('a request changes the lifetime from %i to %i ms while another extends it', async (from, to) => {
+      const { kv, slow, fast } = await begin(from);
+      await Promise.all([fast(), slow(lifetime(to))]);
+      expect(Math.abs((await kv.ttl('sessions/s'))! - to)).toBeLessThan(60_000);
+    });
+  });
+
   test('lists, counts and clears sessions, and hides one that has outlived its cookie', async () => {
     const kv = view();
     const store = promised(new CoterieStore(kv, { ttlMs: 600_000 }));
@@ -117,6 +244,16 @@ describe('express-session', () => {
 });
 
 describe('unstorage', () => {
+  test('keeps the order of calls that are not awaited', async () => {
+    const storage = createStorage({ driver: coterieDriver(view()) });
+    const calls = [
+      ...[storage.setItem('a', 1), storage.getItem('a'), storage.getItems(['a']), storage.removeItem('a')],
+      ...[storage.hasItem('a'), storage.setItem('b', 2), storage.getKeys(), storage.clear(), storage.hasItem('b')],
+    ];
+    const results = (await Promise.all(calls)).filter((result) => result !== undefined);
+    expect(results).toEqual([1, [{ key: 'a', value: 1 }], false, ['b'], false]);
+  });
+
   test('stores values, bytes and TTLs, and lists and clears keys', async () => {
     const kv = view();
     const storage = createStorage({ driver: coterieDriver(kv, { ttl: 600 }) });
