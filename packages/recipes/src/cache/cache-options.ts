@@ -61,7 +61,7 @@ export interface CacheSettings extends Background {
   readonly loadTimeoutMs: number;
 }
 
-/** `lru-cache` allocates its index up front. */
+/** A `Map` holds at most 2^24 entries. */
 const entriesMax = 10_000_000;
 
 /** @throws CoterieError ERR_INVALID_ARGUMENT */

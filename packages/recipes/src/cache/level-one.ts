@@ -17,6 +17,7 @@ export interface Fill {
   readonly id: string;
   /** The revision of the latest invalidation since the fill began. */
   invalidatedAt: number;
+  onInvalidated?: () => void;
 }
 
 let library: typeof import('lru-cache') | undefined;
@@ -34,7 +35,12 @@ export class LevelOne {
   /** Loads the library. Until then, nothing is stored. */
   async open(): Promise<void> {
     library ??= await import('lru-cache');
-    this.#entries = new library.LRUCache({ max: this.#settings.l1Max });
+    this.#empty();
+  }
+
+  /** With `max`, the library would allocate all its slots at once. Its `clear` visits every slot that was ever used. */
+  #empty(): void {
+    this.#entries = library && new library.LRUCache({ maxSize: this.#settings.l1Max, sizeCalculation: () => 1 });
   }
 
   get size(): number {
@@ -71,9 +77,13 @@ export class LevelOne {
 
   /** Drops what is older than an invalidation of one key, or of `allKeys`. */
   invalidate(id: string, revision: number): void {
-    for (const fills of id === allKeys ? this.#fills.values() : [this.#fills.get(id) ?? []])
-      for (const fill of fills) fill.invalidatedAt = Math.max(fill.invalidatedAt, revision);
-    if (id === allKeys) this.#entries?.clear();
+    for (const fills of id === allKeys ? this.#fills.values() : [this.#fills.get(id) ?? []]) {
+      for (const fill of fills) {
+        fill.invalidatedAt = Math.max(fill.invalidatedAt, revision);
+        fill.onInvalidated?.();
+      }
+    }
+    if (id === allKeys) this.#empty();
     else if ((this.#entries?.peek(id)?.revision ?? Infinity) < revision) this.#entries?.delete(id);
   }
 }

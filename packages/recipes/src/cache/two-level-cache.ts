@@ -15,12 +15,16 @@ import { allKeys, InvalidationLog } from './invalidation-log.js';
 import { LevelOne, type Fill } from './level-one.js';
 import { LevelTwo } from './level-two.js';
 
-/** One attempt to get a key's value, shared by all callers. */
+/** One attempt to get a key's value, shared by all callers until the key is invalidated. */
 interface Flight {
-  readonly fill: Fill;
-  /** `revision` is one that was committed before the value was read. */
-  readonly result: Promise<{ readonly value: unknown; readonly revision: number }>;
+  readonly fill: Load;
+  readonly result: Promise<{ readonly value: unknown }>;
+  /** The result, or undefined as soon as an invalidation makes it outdated. */
+  readonly unlessOutdated: Promise<{ readonly value: unknown } | undefined>;
 }
+
+/** `revision` is one that was committed before the value is read. */
+type Load = Fill & { revision: number };
 
 /** How long the first calls wait for the cluster before they bypass the cache. */
 const firstWaitMs = 2_000;
@@ -209,10 +213,13 @@ export class TwoLevelCache {
       this.#assertUsable();
       const entry = this.#l1.get(id);
       if (entry !== undefined && this.#isCurrent && this.#settings.clock.now() < entry.freshUntilMs) return entry.value;
-      const { fill, result } = this.#flights.get(id) ?? this.#fly(key, id, true);
-      const { value, revision } = await call.wait(result);
+      const joined = this.#flights.get(id);
+      const { fill, result, unlessOutdated } = joined ?? this.#fly(key, id, true);
       // Every flight but the first began after this call, so its value is no older than the call.
-      if (fill.invalidatedAt <= revision || flights === flightsMax) return value;
+      if (flights === flightsMax) return (await call.wait(result)).value;
+      // An invalidation may be older than this call, and arrive here later. So a call that joined leaves at once.
+      const loaded = await call.wait(joined === undefined ? result : unlessOutdated);
+      if (loaded !== undefined && fill.invalidatedAt <= fill.revision) return loaded.value;
     }
   }
 
@@ -224,15 +231,22 @@ export class TwoLevelCache {
   }
 
   #fly(key: string, id: string, acceptsStale: boolean): Flight {
-    const fill = this.#l1.beginFill(id);
+    const fill = Object.assign(this.#l1.beginFill(id), { revision: Math.max(this.revision, this.#written) });
+    const detach = (): boolean => this.#flights.get(id)?.fill === fill && this.#flights.delete(id);
     const result = this.#fetch(key, fill, acceptsStale).finally(() => {
       this.#l1.endFill(fill);
-      this.#flights.delete(id);
+      detach();
     });
-    const flight = { fill, result };
+    const unlessOutdated: Flight['unlessOutdated'] = new Promise((resolve, reject) => {
+      result.then(resolve, reject);
+      fill.onInvalidated = () => {
+        if (fill.invalidatedAt > fill.revision && detach()) resolve(undefined);
+      };
+    });
+    const flight = { fill, result, unlessOutdated };
     this.#flights.set(id, flight);
     // Callers get the error themselves. A value from level 2 may already be stale.
-    result.then(
+    unlessOutdated.then(
       () => {
         const isStale = (this.#l1.get(id)?.freshUntilMs ?? Infinity) < this.#settings.clock.now();
         if (acceptsStale && isStale) this.#revalidate(key, id);
@@ -242,24 +256,24 @@ export class TwoLevelCache {
     return flight;
   }
 
-  async #fetch(key: string, fill: Fill, acceptsStale: boolean): Flight['result'] {
+  async #fetch(key: string, fill: Load, acceptsStale: boolean): Flight['result'] {
     const { id } = fill;
-    let revision = Math.max(this.revision, this.#written);
     // Without a current feed, nothing that is cached can be trusted, and nothing is stored.
-    if (!this.#isCurrent) return { value: frozenValue((await this.#load(key)).text), revision };
+    if (!this.#isCurrent) return { value: frozenValue((await this.#load(key)).text) };
     const l2 = this.#l2;
-    let cached = l2 && (await l2.get(id, revision));
+    let cached = l2 && (await l2.get(id, fill.revision));
     const wasInL2 = cached !== undefined;
     const loads = cached === undefined || (cached.freshMs <= 0 && !acceptsStale);
-    const epoch = loads && l2 !== undefined && this.#settings.load !== undefined ? await l2.epoch(revision) : undefined;
-    revision = Math.max(revision, epoch?.revision ?? 0);
+    const epoch =
+      loads && l2 !== undefined && this.#settings.load !== undefined ? await l2.epoch(fill.revision) : undefined;
+    const revision = (fill.revision = Math.max(fill.revision, epoch?.revision ?? 0));
     if (loads || cached === undefined) cached = await this.#load(key);
     const value = frozenValue(cached.text);
     this.#l1.store(fill, revision, value, cached);
     if (epoch !== undefined && fill.invalidatedAt <= revision) await l2?.set(id, cached, { ...epoch, revision });
     // The source no longer has the value, so its stale entry must not be served again.
     if (wasInL2 && cached.text === undefined) await l2?.delete(id);
-    return { value, revision };
+    return { value };
   }
 
   async #load(key: string): Promise<CachedValue> {

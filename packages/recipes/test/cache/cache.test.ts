@@ -69,6 +69,35 @@ describe('invalidation', () => {
     expect([await early, await late, await cacheIn(c).get('k')]).toEqual(['new', 'new', 'new']);
   });
 
+  describe.each(['invalidate', 'set', 'clear'] as const)('by %s', (method) => {
+    it.each([
+      ['this process', 'a', true],
+      ['another process', 'b', true],
+      ['a process whose commit is still on its way', 'b', false],
+    ] as const)('in %s frees later calls from an older load', async (_who, writer, awaited) => {
+      const processes = scene({ loadTimeoutMs: 200 });
+      const { world, a, source, state, cacheIn, hold } = processes;
+      const cache = cacheIn(a);
+      const other = writer === 'a' ? cache : cacheIn(processes[writer]);
+      await Promise.all([cache.ready(), other.ready()]);
+      hold();
+      const early = failure(cache.get('k'));
+      await world.settle();
+      state.gate = undefined;
+      source.set('k', 'new');
+      const changed =
+        method === 'clear' ? other.clear() : method === 'set' ? other.set('k', 'new') : other[method]('k');
+      if (awaited) await changed;
+      const late: unknown[] = [];
+      for (let i = 0; i < 3; i++) void cache.get('k').then(late.push.bind(late), late.push.bind(late));
+      await world.settle();
+      expect(late).toEqual(['new', 'new', 'new']);
+      await world.pass(200);
+      expect([(await early).code, await cache.get('k')]).toEqual(['ERR_TIMEOUT', 'new']);
+      expect(state.loads).toBe(method === 'set' && writer === 'a' ? 1 : 2);
+    });
+  });
+
   it('rejects an old entry that a lagging process wrote to level 2 afterwards', async () => {
     const l2 = forgetfulStore();
     const { world, a, b, c, source, cacheIn, hold } = scene({ l2 });
@@ -283,6 +312,14 @@ describe('loading', () => {
       expect(cache.size).toBe(2);
       await cache.invalidate('x');
     }
+  });
+
+  it('allocates memory for its entries, not for l1.max', async () => {
+    const { a, cacheIn } = scene();
+    const before = process.memoryUsage().arrayBuffers;
+    const cache = cacheIn(a, { l1: { max: 10_000_000 } });
+    expect([await cache.get('k'), cache.size]).toEqual(['old', 1]);
+    expect(process.memoryUsage().arrayBuffers - before).toBeLessThan(20 * 2 ** 20);
   });
 
   it('keeps keys of any shape apart', async () => {
