@@ -4,6 +4,7 @@ import { callOptions, checkKv } from '../kernel/arguments.js';
 import { Call } from '../kernel/call.js';
 import { integerIn } from '../kernel/numbers.js';
 import { idOfKey } from '../kernel/user-keys.js';
+import { Admission } from './admission.js';
 import { Availability } from './availability.js';
 import { KeyLimiter, type LimiterContext, type TakeResult } from './key-limiter.js';
 import { limiterSettings, type RateLimiterOptions } from './limiter-options.js';
@@ -50,6 +51,7 @@ export function createRateLimiter(kv: AnyKv, opts: RateLimiterOptions): RateLimi
     kv: records,
     settings,
     availability: new Availability(records, settings),
+    admissions: { known: new Admission(), unknown: new Admission() },
     waiting: 0,
   };
   let recent = new Map<string, KeyLimiter>();

@@ -2,6 +2,7 @@ import type { Kv } from '@coterie/kv';
 import { inRootContext } from '@coterie/system';
 import { Call } from '../kernel/call.js';
 import { sleep } from '../kernel/waiting.js';
+import type { Admission } from './admission.js';
 import type { Availability } from './availability.js';
 import { Bucket } from './bucket.js';
 import type { LimiterSettings } from './limiter-options.js';
@@ -24,6 +25,8 @@ export interface LimiterContext {
   readonly kv: Kv<string, BucketRecord>;
   readonly settings: LimiterSettings;
   readonly availability: Availability;
+  /** Separate queues, so that a flood of new keys does not delay the keys that are in use. */
+  readonly admissions: { readonly known: Admission; readonly unknown: Admission };
   /** The number of takes that wait for the cluster. */
   waiting: number;
 }
@@ -47,6 +50,8 @@ export class KeyLimiter {
   #local: Bucket | undefined;
   #waiters: Waiter[] = [];
   #draining = false;
+  /** When this key last left the admission queue. */
+  #admittedAtMs = -Infinity;
   /** Permits that are committed and not yet spent. */
   #leased = 0;
   #leasedUntilMs = -Infinity;
@@ -66,8 +71,8 @@ export class KeyLimiter {
       return this.#granted(0);
     }
     // Other processes can only lower the level, so a denial needs no round trip.
-    if (cost > this.#leased + this.#shared.permits && nowMs - this.#shared.seenAtMs < trustMs)
-      return this.#denied(cost);
+    const isKnown = !this.#shared.isUncertain && nowMs - this.#shared.seenAtMs < trustMs;
+    if (isKnown && cost > this.#leased + this.#shared.permits) return this.#denied(cost);
     return this.#context.availability.isDown(nowMs) ? this.#degraded(cost) : undefined;
   }
 
@@ -88,33 +93,57 @@ export class KeyLimiter {
   }
 
   async #drain(): Promise<void> {
-    const { settings, availability } = this.#context;
+    const { settings, availability, admissions } = this.#context;
     this.#draining = true;
-    try {
-      await this.#shared.read(this.#call());
-      while (this.#waiters.length > 0) {
-        const pauseMs = await this.#round();
+    // A key queues again for each round, so that busy keys cannot keep the others out.
+    for (let isFirst = true; this.#waiters.length > 0; isFirst = false) {
+      const admission = this.#shared.seenAtMs === -Infinity ? admissions.unknown : admissions.known;
+      const turn = admission.enter();
+      try {
+        // The timeout starts after the queue, and after the caller's own loop of takes.
+        await turn;
+        if (isFirst || turn !== undefined) this.#admittedAtMs = settings.clock.now();
+        if (turn !== undefined && availability.isDown(this.#admittedAtMs)) {
+          this.#degradeAll();
+          continue;
+        }
+        if (isFirst) await this.#shared.read(this.#call());
+        let pauseMs: number | undefined;
+        while (pauseMs === undefined) pauseMs = await this.#round();
         if (pauseMs > 0) await sleep(pauseMs, settings.clock, new AbortController().signal);
-      }
-    } catch (error) {
-      const unavailable = availability.failed(error);
-      for (const { cost, resolve, reject } of this.#dequeue(this.#waiters.length)) {
-        if (unavailable) resolve(this.#degraded(cost));
-        else reject(error);
+      } catch (error) {
+        if (availability.failed(error)) this.#degradeAll();
+        else for (const { reject } of this.#dequeue(this.#waiters.length)) reject(error);
+      } finally {
+        admission.leave();
       }
     }
     this.#draining = false;
   }
 
+  #degradeAll(): void {
+    for (const { cost, resolve } of this.#dequeue(this.#waiters.length)) resolve(this.#degraded(cost));
+  }
+
   /** The time that the oldest take has left. */
   #call(): Call {
     const { clock, timeoutMs } = this.#context.settings;
-    return new Call({ timeoutMs: Math.max(0, this.#waiters[0]!.sinceMs + timeoutMs - clock.now()) }, clock);
+    const sinceMs = Math.max(this.#waiters[0]!.sinceMs, this.#admittedAtMs);
+    return new Call({ timeoutMs: Math.max(0, sinceMs + timeoutMs - clock.now()) }, clock);
   }
 
-  /** Tries to answer all waiting takes with one commit. @returns how long to pause for another process */
-  async #round(): Promise<number> {
+  /**
+   * Tries to answer all waiting takes with one commit.
+   *
+   * @returns how long to pause for another process, or undefined if another process was first
+   */
+  async #round(): Promise<number | undefined> {
     const { clock, blockSize, leaseMs } = this.#context.settings;
+    if (this.#shared.isUncertain) {
+      this.#advance(clock.now());
+      const costs = this.#waiters.reduce((sum, { cost }) => sum + cost, 0);
+      await this.#shared.measure(costs - this.#leased, this.#call());
+    }
     this.#advance(clock.now());
     const available = this.#leased + this.#shared.permits;
     let needed = 0;
@@ -133,7 +162,7 @@ export class KeyLimiter {
       this.#leased = 0;
       pauseMs = await this.#shared.commit(block, this.#call());
       this.#leased = leftover;
-      if (pauseMs === undefined) return 0;
+      if (pauseMs === undefined) return undefined;
       this.#leased += block;
       this.#lastBlock = block;
       this.#leasedUntilMs = clock.now() + leaseMs;

@@ -12,9 +12,14 @@ export interface BucketRecord {
   readonly level: number;
 }
 
+/** A record that this process has just written has no `lease` here. */
+type Observed = Pick<Entry<string, BucketRecord>, 'value' | 'createRevision' | 'modRevision'> & {
+  readonly lease?: number | undefined;
+};
+
 /** A record outlives its refill by this much, so that a busy key is not created again for every take. */
 const lingerMs = 1_000;
-/** A record that is at most this old is not worth a commit to measure its age. */
+/** The age of a record that is at most this old is worth a commit only if a take would be denied. */
 const youngMs = 100;
 /** The longest pause for a process that keeps losing the compare-and-swap. */
 const yieldMsMax = 200;
@@ -39,6 +44,10 @@ export class SharedBucket extends Bucket {
   #modRevision = 0;
   #losses = 0;
   #roundTripMs = 0;
+  /** Another process's record, while the refill since it was written is unknown. */
+  #unaged: { readonly lease: number; readonly level: number } | undefined;
+  /** When the record was last known to be new. */
+  #busyAtMs = -Infinity;
 
   constructor(kv: Kv<string, BucketRecord>, settings: LimiterSettings, id: string) {
     super(settings, settings.clock.now());
@@ -51,25 +60,34 @@ export class SharedBucket extends Bucket {
     return `${this.#settings.prefix}keys/${this.#id}`;
   }
 
+  /** Whether the level may be too low to deny a take. */
+  get isUncertain(): boolean {
+    return this.#unaged !== undefined;
+  }
+
   /** Reads the local replica. A stale result is harmless, because `commit` compares revisions. */
-  async read(call: Call): Promise<void> {
-    const { clock, permitsPerMs, burst } = this.#settings;
-    const entry = await this.#kv.get(this.#key, { ...call.rest(), consistency: 'serializable' });
-    const unseenMs = clock.now() - this.seenAtMs;
-    if (entry !== undefined && entry.modRevision <= this.#modRevision) {
-      this.seenAtMs = clock.now();
-      return;
-    }
-    this.#observe(entry);
-    if (entry?.lease === undefined || unseenMs < Math.max(youngMs, 1 / permitsPerMs) || this.level >= burst) return;
+  async read(call: Call, consistency: 'serializable' | 'linearizable' = 'serializable'): Promise<void> {
+    const entry = await this.#kv.get(this.#key, { ...call.rest(), consistency });
+    if (entry === undefined || entry.modRevision > this.#modRevision) this.#observe(entry);
+    else this.seenAtMs = this.#settings.clock.now();
+  }
+
+  /** Credits the refill since another process's take, if that may be much or `wanted` permits depend on it. */
+  async measure(wanted: number, call: Call): Promise<void> {
+    const { clock, permitsPerMs } = this.#settings;
+    const record = this.#unaged;
+    if (record === undefined || (wanted <= this.permits && clock.now() - this.#busyAtMs < youngMs)) return;
     try {
-      const lease = await this.#kv.attachLease(entry.lease, call.rest());
+      const lease = await this.#kv.attachLease(record.lease, call.rest());
       await lease.close();
       this.refill(clock.now());
-      this.raiseTo(entry.value.level + leaseAgeMs(lease) * permitsPerMs);
+      this.raiseTo(record.level + leaseAgeMs(lease) * permitsPerMs);
+      this.#unaged = undefined;
     } catch (error) {
-      // The record has just expired or been replaced.
       if (!(error instanceof CoterieError) || error.code !== 'ERR_LEASE_NOT_FOUND') throw error;
+      // The record has just expired or been replaced.
+      await this.read(call, 'linearizable');
+      this.#busyAtMs = clock.now();
     }
   }
 
@@ -99,6 +117,8 @@ export class SharedBucket extends Bucket {
       call.rest(),
     );
     this.#roundTripMs = clock.now() - sentMs;
+    // A first loss may come from a stale read, so it says nothing about the record's age.
+    if (done.succeeded || this.#losses > 0) this.#busyAtMs = clock.now();
     if (!done.succeeded) {
       this.#losses++;
       this.#observe(done.results[0]);
@@ -110,12 +130,15 @@ export class SharedBucket extends Bucket {
     return done.results[1].prev?.[0]?.value ?? 0;
   }
 
-  #observe(entry: Pick<Entry<string, BucketRecord>, 'value' | 'createRevision' | 'modRevision'> | undefined): void {
+  #observe(entry: Observed | undefined): void {
     this.seenAtMs = this.#settings.clock.now();
     this.refill(this.seenAtMs);
     const { taken, level } = entry?.value ?? { taken: 0, level: this.#settings.burst };
     // The count starts again when the record expires, and goes back when the cluster is restored from a backup.
     const continues = entry?.createRevision === this.#createRevision && taken >= this.#taken;
+    // The second bound is exact unless the bucket may have been full meanwhile, which hides when the others took.
+    const isExact = continues && !this.isUncertain && this.level < this.#settings.burst;
+    this.#unaged = isExact || entry?.lease === undefined ? undefined : { lease: entry.lease, level };
     this.level = continues ? this.level - (taken - this.#taken) : -Infinity;
     this.raiseTo(level);
     this.#taken = taken;

@@ -1,5 +1,7 @@
+import { CoterieError } from '@coterie/errors';
+import { createKv, type KvEngine } from '@coterie/kv';
 import { expect, it } from 'vitest';
-import { createRateLimiter, type RateLimiter, type RateLimiterOptions } from '../../src/index.js';
+import { createRateLimiter, type RateLimiter, type RateLimiterOptions, type TakeResult } from '../../src/index.js';
 import { failure, threeProcesses, type Process } from '../world.js';
 
 const limiterIn = ({ kv, clock }: Process, opts: Partial<RateLimiterOptions> = {}) =>
@@ -35,6 +37,71 @@ it('credits the refill to a process that has never seen the key', async () => {
   await limiterIn(a, { burst: 100 }).take('k', 100);
   await world.pass(3_000);
   expect(await limiterIn(b, { burst: 100 }).take('k')).toMatchObject({ ok: true, remaining: 29 });
+});
+
+it.each([
+  [1, 1_000, 1],
+  [1, 50, 1],
+  [1, 400, 3],
+])('answers like a single process at %i per %i ms with a burst of %i', async (rate, perMs, burst) => {
+  const { world, a, b, c } = threeProcesses();
+  const limiters = [a, b, c].map((process) => limiterIn(process, { rate, perMs, burst }));
+  const alone = limiterIn(a, { name: 'alone', rate, perMs, burst });
+  for (let step = 0; step < 30; step++) {
+    const { ok, retryAfterMs } = await limiters[(step * step + (step >> 2)) % 3]!.take('k');
+    expect(await alone.take('k'), `step ${step}`).toMatchObject({ ok, retryAfterMs });
+    await world.pass(50 * Math.round((perMs / 50) * [0.25, 0.5, 0.3, 0.4, 0.1, 0, 0.6][step % 7]!));
+  }
+});
+
+it('credits the refill when its replica lags behind', async () => {
+  const { world, a, b } = threeProcesses();
+  const { engine } = world;
+  const lagging = createKv({
+    write: engine.write.bind(engine),
+    get: (request, control) =>
+      engine.get(request.consistency === 'serializable' ? { ...request, key: 'none' } : request, control),
+  } as KvEngine);
+  await limiterIn(a, { burst: 100 }).take('k', 100);
+  await world.pass(3_000);
+  const limiter = createRateLimiter(lagging, { name: 'api', rate: 10, burst: 100, clock: b.clock });
+  expect(await limiter.take('k')).toMatchObject({ ok: true, remaining: 29 });
+});
+
+it('works through a flood of distinct keys that takes longer than timeoutMs', async () => {
+  const { world, a } = threeProcesses();
+  const { engine } = world;
+  // The cluster commits 550 writes per step, and is never unavailable.
+  const queued: (() => void)[] = [];
+  const busy = createKv({
+    get: engine.get.bind(engine),
+    write: async (request, control) => {
+      const sentMs = a.clock.ms;
+      await new Promise<void>((resolve) => queued.push(resolve));
+      if (a.clock.ms - sentMs >= control.timeoutMs!) throw new CoterieError('ERR_TIMEOUT', { message: 'no answer' });
+      return engine.write(request, control);
+    },
+  } as KvEngine);
+  const limiter = createRateLimiter(busy, { name: 'api', rate: 1, perMs: 60_000, timeoutMs: 100, clock: a.clock });
+  const results: TakeResult[] = [];
+  for (let key = 0; key < 600; key++) void limiter.take(`${key}`).then((result) => results.push(result));
+  await world.settle();
+  while (results.length < 600) {
+    await world.pass(50);
+    for (const resolve of queued.splice(0, 550)) resolve();
+    await world.settle();
+  }
+  expect(results.filter(({ ok }) => !ok)).toHaveLength(0);
+});
+
+it('answers a whole flood after one timeout without a quorum', async () => {
+  const { world, a } = threeProcesses();
+  const limiter = limiterIn(a, { timeoutMs: 200 });
+  a.cut = true;
+  const takes = Promise.all(Array.from({ length: 600 }, (_, key) => limiter.take(`${key}`)));
+  await world.settle();
+  await world.pass(200);
+  expect((await takes).filter(({ degraded }) => degraded)).toHaveLength(600);
 });
 
 it.each([
