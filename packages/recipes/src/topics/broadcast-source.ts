@@ -50,7 +50,7 @@ export class BroadcastSource implements MessageSource {
   }
 
   async next(): Promise<TopicMessage<unknown>> {
-    const { position, text } = await this.#reader!.next();
+    const { position, text } = (await this.#reader!.take(1))[0]!;
     return { data: JSON.parse(text), id: position, revision: revisionAt(position), attempt: 1, ack: done, nack: done };
   }
 

@@ -7,7 +7,7 @@ import { systemRandomBytes } from '../kernel/system-random-bytes.js';
 import { BroadcastSource } from './broadcast-source.js';
 import { GroupSource } from './group-source.js';
 import type { TopicSubscription } from './message.js';
-import { groupOf } from './positions.js';
+import { groupKeys } from './positions.js';
 import { Publisher } from './publisher.js';
 import { Subscription } from './subscription.js';
 import { groupPart, retentionOf, subscribeSettings } from './topic-options.js';
@@ -57,11 +57,11 @@ export interface Topics {
 
 /** Options of `createTopics`. */
 export interface TopicsOptions extends BackgroundOptions {
-  /** The source of message ids, for simulations. It must never repeat. Default: `crypto.randomBytes`. */
+  /** The source of message ids and jitter, for simulations. Ids must never repeat. Default: `crypto.randomBytes`. */
   randomBytes?: ((length: number) => Uint8Array) | undefined;
 }
 
-function topicAt<T>(place: TopicPlace, publisher: Publisher): Topic<T> {
+function topicAt<T>(place: TopicPlace, publisher: Publisher, random: () => number): Topic<T> {
   const publishOp = (data: T): AnyOp => publisher.operation(place, jsonText(data, 'data'));
   const deadLettersOf = (group: string): TopicPlace => ({
     ...place,
@@ -81,15 +81,15 @@ function topicAt<T>(place: TopicPlace, publisher: Publisher): Topic<T> {
     subscribe(opts) {
       const settings = subscribeSettings(opts);
       const { group } = settings;
-      return new Subscription(place, settings.signal, (signal) =>
-        group === undefined
-          ? new BroadcastSource(place, settings, signal)
-          : new GroupSource(place, settings, signal, (text) => publisher.operation(deadLettersOf(group), text)),
-      ) as TopicSubscription<T>;
+      return new Subscription(place, settings.signal, (signal) => {
+        if (group === undefined) return new BroadcastSource(place, settings, signal);
+        const deadLetter = (text: string): AnyOp => publisher.operation(deadLettersOf(group), text);
+        return new GroupSource(place, { keys: groupKeys(place, group), settings, deadLetter, random }, signal);
+      }) as TopicSubscription<T>;
     },
-    deadLetters: (group) => topicAt(deadLettersOf(group), publisher),
+    deadLetters: (group) => topicAt(deadLettersOf(group), publisher, random),
     async deleteGroup(group, opts) {
-      await clear(place.kv, { prefix: groupOf(place, group) }, callOptions(opts));
+      await clear(place.kv, { prefix: groupKeys(place, group).prefix }, callOptions(opts));
     },
   };
 }
@@ -123,6 +123,7 @@ export function createTopics(kv: AnyKv, opts?: TopicsOptions): Topics {
       topicAt(
         { ...background, kv: view, name, prefix: `${keyOf('topic', name)}/`, retention: retentionOf(options) },
         publisher,
+        () => randomBytes(1)[0]! / 256,
       ),
   };
 }

@@ -15,7 +15,7 @@ export interface StoredMessage {
  * Reads a topic's messages in order, on demand, so a slow consumer buffers nothing here.
  *
  * It follows the store's history with a watch. Where that history is compacted, it lists the retained messages instead.
- * After an error, `next` can be called again and continues at the same position.
+ * After an error, `take` can be called again and continues at the same position.
  */
 export class MessageReader {
   /** Messages up to here are skipped. It may be moved forward. */
@@ -33,7 +33,7 @@ export class MessageReader {
 
   /**
    * @param live whether `after` is the start of a revision that was current a moment ago
-   * @param onGap called if retention has deleted unread messages; what it throws, `next` throws
+   * @param onGap called if retention has deleted unread messages; what it throws, `take` throws
    */
   constructor(
     place: TopicPlace,
@@ -48,13 +48,14 @@ export class MessageReader {
     this.#onGap = onGap;
   }
 
-  async next(): Promise<StoredMessage> {
+  /** Waits for a message, and returns up to `count` of those that are available. */
+  async take(count: number): Promise<StoredMessage[]> {
     for (;;) {
       try {
-        const message = await this.#step();
-        if (message === undefined || message.position <= this.after) continue;
-        this.after = message.position;
-        return message;
+        const messages = await this.#step(count);
+        if (messages.length === 0) continue;
+        if (messages.at(-1)!.position > this.after) this.after = messages.at(-1)!.position;
+        return messages;
       } catch (error) {
         void this.#watch?.close();
         this.#watch = undefined;
@@ -67,23 +68,21 @@ export class MessageReader {
     }
   }
 
-  async #step(): Promise<StoredMessage | undefined> {
-    const next = this.#backlog.at(-1);
-    if (next === undefined) {
-      await (this.#revision === undefined ? this.#list() : this.#follow(this.#revision));
-      return undefined;
-    }
-    const { position } = next;
-    const text = position <= this.after ? undefined : (next.text ?? (await this.#read(position)));
-    this.#backlog.pop();
-    return text === undefined ? undefined : { position, text };
+  async #step(count: number): Promise<StoredMessage[]> {
+    while (this.#backlog.length > 0 && this.#backlog.at(-1)!.position <= this.after) this.#backlog.pop();
+    const next = this.#backlog.slice(-count).reverse();
+    if (next.length === 0) await (this.#revision === undefined ? this.#list() : this.#follow(this.#revision));
+    const texts = await Promise.all(next.map(async ({ position, text }) => text ?? this.#read(position)));
+    this.#backlog.length -= next.length;
+    return next.flatMap(({ position }, at) => (texts[at] === undefined ? [] : [{ position, text: texts[at] }]));
   }
 
-  /** Reads at the revision of the list, which any replica can answer, even if the message was deleted since. */
+  /** Any replica can answer. Only a message that was deleted since the list needs the slower read of its revision. */
   async #read(position: Position): Promise<string | undefined> {
-    const revision = this.#revision;
-    const opts = { signal: this.#signal, revision, minRevision: revision, consistency: 'serializable' } as const;
-    return (await this.#place.kv.get(messageKeyAt(this.#place, position), opts))?.value;
+    const [{ kv }, key, revision] = [this.#place, messageKeyAt(this.#place, position), this.#revision];
+    const opts = { signal: this.#signal, minRevision: revision, consistency: 'serializable' } as const;
+    const entry = await kv.get(key, opts);
+    return (entry?.modRevision === revisionAt(position) ? entry : await kv.get(key, { ...opts, revision }))?.value;
   }
 
   async #list(): Promise<void> {

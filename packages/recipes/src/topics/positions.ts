@@ -13,6 +13,8 @@ export type Position = string;
 /** Before all messages. */
 export const beginning: Position = '';
 
+/** A group is forgotten after this long without deliveries, or after twice `retention.ms` if that is longer. */
+const groupTtlMsMin = 7 * 86_400_000;
 const pageKeys = 1_000;
 const revisionLength = sortable(0).length;
 
@@ -26,7 +28,25 @@ export const messagesOf = ({ prefix }: TopicPlace): string => `${prefix}messages
 /** The key with the position of the newest message that was deleted because of `retention.count`. */
 export const trimmedOf = ({ prefix }: TopicPlace): string => `${prefix}trimmed`;
 
-export const groupOf = ({ prefix }: TopicPlace, group: string): string => `${prefix}groups/${groupPart(group)}/`;
+/** The keys of a group. */
+export interface GroupKeys {
+  readonly group: string;
+  readonly prefix: string;
+  /** Has the position of the last message that was delivered for the first time. */
+  readonly cursor: string;
+  /** With a position: a message up to the cursor that is not acknowledged. */
+  readonly pending: string;
+  /** With a position: exists while a subscriber works on the message, and expires after `ackTimeoutMs`. */
+  readonly claims: string;
+  /** Of the cursor and the pending keys. */
+  readonly ttl: { readonly ttlMs: number };
+}
+
+export function groupKeys(place: TopicPlace, group: string): GroupKeys {
+  const prefix = `${place.prefix}groups/${groupPart(group)}/`;
+  const ttl = { ttlMs: Math.max(groupTtlMsMin, 2 * place.retention.ms) };
+  return { group, prefix, cursor: `${prefix}cursor`, pending: `${prefix}pending/`, claims: `${prefix}claims/`, ttl };
+}
 
 export const messageKeyAt = (place: TopicPlace, position: Position): string =>
   messagesOf(place) + position.slice(revisionLength + 1);

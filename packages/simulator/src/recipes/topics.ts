@@ -4,7 +4,22 @@ import type { RecipeContext, RecipeUse } from './recipe-context.js';
 import type { RecipeProcess } from './recipe-process.js';
 
 const prefix = '~recipes/topic/events/';
-const group = { group: 'workers', ackTimeoutMs: 1500, maxAttempts: 3 };
+const groups = [
+  { group: 'ordered', ackTimeoutMs: 1500, maxAttempts: 3, maxInFlight: 1 },
+  { group: 'parallel', ackTimeoutMs: 1500, maxAttempts: 3, maxInFlight: 5 },
+];
+
+/** What happened to the messages of one group. */
+interface Group {
+  readonly options: (typeof groups)[number];
+  readonly dead: Set<number>;
+  /** In the order of their first `ack` call. */
+  readonly processed: Set<number>;
+  /** For each delivery, how many messages the group had processed by then. */
+  readonly deliveries: { readonly data: number; readonly attempt: number; readonly processed: number }[];
+  /** Its pending keys in the store. */
+  readonly pending: Set<string>;
+}
 
 /** What one subscriber without a group received. */
 interface Stream {
@@ -22,32 +37,48 @@ export class SimTopics implements RecipeUse {
   readonly #context: RecipeContext;
   readonly #topics = new Map<RecipeProcess, Topic<number>>();
   readonly #stored: { readonly data: number; readonly revision: number }[] = [];
-  readonly #dead = new Set<number>();
   readonly #published: number[] = [];
   readonly #streams: Stream[] = [];
-  /** Messages that the group has processed, in the order of their first `ack` call. */
-  readonly #processed = new Set<number>();
-  /** For each delivery to the group, how many messages it had processed by then. */
-  readonly #deliveries: { readonly data: number; readonly processed: number }[] = [];
+  readonly #groups = groups.map((options): Group => ({
+    options,
+    dead: new Set(),
+    processed: new Set(),
+    deliveries: [],
+    pending: new Set(),
+  }));
   #next = 0;
 
   constructor(context: RecipeContext) {
     this.#context = context;
     const { world } = context;
     world.counts.declare(['message published', 'message broadcast', 'message processed', 'message redelivered']);
+    world.counts.declare(['messages claimed together']);
     world.onRevision((revision, events) => {
-      for (const event of events) {
-        if (event.type !== 'put' || !event.entry.key.startsWith(prefix)) continue;
-        const { key, value } = event.entry;
-        const data = Number(Buffer.from(value).toString());
-        if (key.startsWith(`${prefix}messages/`)) this.#stored.push({ data, revision });
-        if (key.startsWith(`${prefix}dead/`)) this.#dead.add(data);
+      const puts = events.flatMap((event) =>
+        event.type === 'put' && event.entry.key.startsWith(prefix) ? [event.entry] : [],
+      );
+      const putsAt = (part: string) => puts.filter(({ key }) => key.startsWith(prefix + part));
+      const dataAt = (part: string) => putsAt(part).map(({ value }) => Number(Buffer.from(value).toString()));
+      for (const data of dataAt('messages/')) this.#stored.push({ data, revision });
+      for (const { options, dead, pending } of this.#groups) {
+        const claimed = putsAt(`groups/${options.group}/pending/`);
+        if (claimed.length > 1) context.count('messages claimed together');
+        for (const { key } of claimed) pending.add(key);
+        for (const event of events) if (event.type !== 'put') pending.delete(event.key);
+        if (pending.size > options.maxInFlight) context.report(`topic: ${pending.size} messages are in flight`);
+        for (const data of dataAt(`dead/${options.group}/messages/`)) {
+          if (dead.has(data)) context.report(`topic: ${data} became a dead letter twice`);
+          dead.add(data);
+        }
       }
     });
   }
 
   async act(app: RecipeProcess, random: SeededRandom): Promise<void> {
-    const roles = [this.#publish(app, random), this.#listen(app, random), this.#work(app, random)];
+    const workers = this.#groups.flatMap((group) =>
+      Array.from({ length: 1 + random.nextInt(group.options.maxInFlight) }, () => this.#work(app, group, random)),
+    );
+    const roles = [this.#publish(app, random), this.#listen(app, random), ...workers];
     // The act ends when all roles have ended, also if one fails.
     await Promise.allSettled(roles);
     await Promise.all(roles);
@@ -56,7 +87,7 @@ export class SimTopics implements RecipeUse {
   async #publish(app: RecipeProcess, random: SeededRandom): Promise<void> {
     const topic = this.#topicIn(app);
     for (let n = random.nextInt(6); n > 0; n--) {
-      const batch = Array.from({ length: random.pick([1, 1, 2]) }, () => this.#next++);
+      const batch = Array.from({ length: random.pick([1, 1, 2, 4]) }, () => this.#next++);
       const opts = { timeoutMs: 3000 };
       if (batch.length === 1) await topic.publish(batch[0]!, opts);
       else await app.kv.txn({ success: batch.map((data) => topic.publishOp(data)) }, opts);
@@ -77,42 +108,46 @@ export class SimTopics implements RecipeUse {
     }
   }
 
-  async #work(app: RecipeProcess, random: SeededRandom): Promise<void> {
+  async #work(app: RecipeProcess, group: Group, random: SeededRandom): Promise<void> {
     const signal = stopAfter(app, random.nextInt(6000));
-    for await (const message of this.#topicIn(app).subscribe({ ...group, signal })) {
-      this.#delivered(message);
-      await app.rest(random.nextInt(random.chance(0.05) ? 3000 : 30));
-      await (random.chance(0.15) ? message.nack() : this.#ack(message));
+    for await (const message of this.#topicIn(app).subscribe({ ...group.options, signal })) {
+      this.#delivered(group, message);
+      if (random.chance(0.7)) await app.rest(random.nextInt(random.chance(0.05) ? 3000 : 30));
+      await (random.chance(0.15) ? message.nack({ delayMs: random.pick([0, 0, 200]) }) : this.#ack(group, message));
     }
   }
 
-  #delivered({ data, attempt }: TopicMessage<number>): void {
-    this.#deliveries.push({ data, processed: this.#processed.size });
+  #delivered({ deliveries, processed }: Group, { data, attempt }: TopicMessage<number>): void {
+    deliveries.push({ data, attempt, processed: processed.size });
     if (attempt > 1) this.#context.count('message redelivered');
   }
 
-  #ack(message: TopicMessage<number>): Promise<void> {
-    this.#processed.add(message.data);
+  #ack({ processed }: Group, message: TopicMessage<number>): Promise<void> {
+    processed.add(message.data);
     this.#context.count('message processed');
     return message.ack();
   }
 
-  /** The group must get everything that is left. The run fails if it does not. */
+  /** Each group must get everything that is left. The run fails if it does not. */
   async clear(app: RecipeProcess): Promise<void> {
+    await Promise.all(this.#groups.map((group) => this.#drain(app, group)));
+    this.#check();
+    await app.kv.delete({ prefix });
+  }
+
+  async #drain(app: RecipeProcess, group: Group): Promise<void> {
     const { revision } = await app.kv.range({ prefix }, { countOnly: true });
-    const subscription = this.#topicIn(app).subscribe(group);
+    const subscription = this.#topicIn(app).subscribe(group.options);
     const draining = (async () => {
       for await (const message of subscription) {
-        this.#delivered(message);
-        await this.#ack(message);
+        this.#delivered(group, message);
+        await this.#ack(group, message);
       }
     })();
-    const isLeft = ({ data }: { data: number }): boolean => !this.#processed.has(data) && !this.#dead.has(data);
+    const isLeft = ({ data }: { data: number }): boolean => !group.processed.has(data) && !group.dead.has(data);
     while (this.#context.world.recorder.log.next <= revision || this.#stored.some(isLeft)) await app.rest(100);
     await subscription.close();
     await draining;
-    this.#check();
-    await app.kv.delete({ prefix });
   }
 
   #check(): void {
@@ -126,17 +161,28 @@ export class SimTopics implements RecipeUse {
       const expected = order.slice(first, first + received.length);
       if (received.join() !== expected.join()) report(`a subscriber got ${received.join()}, not ${expected.join()}`);
     }
-    const rank = new Map([...this.#processed].map((data, index) => [data, index]));
-    for (const { data, processed } of this.#deliveries) {
-      const earlier = order.slice(0, order.indexOf(data));
-      const skipped = earlier.find((each) => !this.#dead.has(each) && rank.get(each)! >= processed);
-      if (skipped !== undefined) report(`the group got ${data} before it had processed ${skipped}`);
+    for (const { options, dead, processed: all, deliveries } of this.#groups) {
+      const rank = new Map([...all].map((data, index) => [data, index]));
+      const seen = new Set<string>();
+      for (const { data, attempt, processed } of deliveries) {
+        const delivery = `attempt ${attempt} of ${data}`;
+        if (seen.has(delivery) || attempt > options.maxAttempts) report(`'${options.group}' wrongly got ${delivery}`);
+        seen.add(delivery);
+        const open = order
+          .slice(0, order.indexOf(data))
+          .filter((each) => !dead.has(each) && rank.get(each)! >= processed);
+        if (open.length >= options.maxInFlight)
+          report(`'${options.group}' got ${data} before it had processed ${open.join()}`);
+      }
     }
   }
 
   #topicIn(app: RecipeProcess): Topic<number> {
     const serial = this.#topics.size;
-    const randomBytes = (length: number): Uint8Array => Buffer.from(String(serial).padStart(length, '0'));
+    let calls = 0;
+    // The first call is for the publisher's id, and later ones are for jitter.
+    const randomBytes = (length: number): Uint8Array =>
+      calls++ === 0 ? Buffer.from(String(serial).padStart(length, '0')) : Buffer.alloc(length, 97 * (serial + calls));
     const topic = this.#topics.get(app) ?? createTopics(app.kv, { clock: app.clock, randomBytes }).topic('events');
     this.#topics.set(app, topic);
     return topic;

@@ -1,0 +1,60 @@
+import type { AnyOp, Kv } from '@coterie/kv';
+import { inRootContext } from '@coterie/system';
+import { batchIsRefused } from './batch-refusal.js';
+
+interface Settlement {
+  readonly id: string;
+  readonly operation: AnyOp;
+  resolve(revision: number): void;
+  reject(error: unknown): void;
+}
+
+/** Leaves a nested transaction 28 of the 128 operations that the store allows. */
+const batchMax = 100;
+
+/** Writes the ends of claims in order. Those that arrive during one commit share the next transaction. */
+export class Settlements {
+  readonly #kv: Kv;
+  readonly #queue: Settlement[] = [];
+  #sending = false;
+
+  constructor(kv: Kv) {
+    this.#kv = kv;
+  }
+
+  /**
+   * @param id of the claimed item. Two operations on one item never share a transaction.
+   * @returns the revision of the commit
+   */
+  write(id: string, operation: AnyOp): Promise<number> {
+    return new Promise((resolve, reject) => {
+      this.#queue.push({ id, operation, resolve, reject });
+      if (!this.#sending) void inRootContext(() => this.#sendAll());
+    });
+  }
+
+  async #sendAll(): Promise<void> {
+    this.#sending = true;
+    // Consumers that were resumed together join the same batch.
+    await Promise.resolve();
+    while (this.#queue.length > 0) {
+      const ids = new Set<string>();
+      for (const { id } of this.#queue) {
+        if (ids.has(id) || ids.size === batchMax) break;
+        ids.add(id);
+      }
+      await this.#send(this.#queue.splice(0, ids.size));
+    }
+    this.#sending = false;
+  }
+
+  async #send(batch: readonly Settlement[]): Promise<void> {
+    try {
+      const { revision } = await this.#kv.txn({ success: batch.map(({ operation }) => operation) });
+      for (const settlement of batch) settlement.resolve(revision);
+    } catch (error) {
+      if (batchIsRefused(error) && batch.length > 1) await Promise.all(batch.map((one) => this.#send([one])));
+      else for (const settlement of batch) settlement.reject(error);
+    }
+  }
+}

@@ -1,0 +1,165 @@
+import { op, type AnyOp, type CallOptions, type Entry } from '@coterie/kv';
+import { ClaimLoop, type ClaimLayout } from '../claims/claim-loop.js';
+import { Settlements } from '../claims/settlements.js';
+import { warn } from '../kernel/report.js';
+import { GroupView } from './group-view.js';
+import type { GroupKeys, Position } from './positions.js';
+import { ttlMsMin, type SubscribeSettings, type TopicPlace } from './topic-options.js';
+
+/** A delivered message that is not acknowledged. It has a copy of the data, so retention cannot take it away. */
+interface Pending {
+  readonly attempts: number;
+  readonly text: string;
+}
+
+/** One delivery of a message. `revision` is that of its claim. */
+export interface Claim extends Pending {
+  readonly position: Position;
+  readonly revision: number;
+}
+
+/** What a group needs besides its topic. */
+export interface GroupContext {
+  readonly keys: GroupKeys;
+  readonly settings: SubscribeSettings;
+  readonly deadLetter: (text: string) => AnyOp;
+  readonly random: () => number;
+}
+
+/** Claims and settles messages for a process's subscribers of one group. Processes compete by compare-and-swap. */
+export class Group implements ClaimLayout<Claim> {
+  /** Two puts per message and one for the cursor must fit a transaction of 128 operations. */
+  readonly batchMax = 63;
+  readonly loop: ClaimLoop<Claim>;
+  subscribers = 0;
+  readonly #place: TopicPlace;
+  readonly #context: GroupContext;
+  readonly #settlements: Settlements;
+  #view: GroupView;
+  /** A cursor that a claim has replaced, or found replaced. The view will report the next one. */
+  #outdated: GroupView['cursor'] | undefined;
+  /** The revision of the previous view, until the current one is open. */
+  #reached: number | undefined = 0;
+
+  /** @param position where the group continues if its cursor has expired */
+  constructor(place: TopicPlace, context: GroupContext, position: Position) {
+    this.#place = place;
+    this.#context = context;
+    this.#settlements = new Settlements(place.kv);
+    this.loop = new ClaimLoop(this, place.clock, context.random);
+    this.#view = new GroupView(place, context.keys, position, () => this.loop.wake());
+  }
+
+  close(): Promise<void> {
+    this.#view.close();
+    return this.loop.close();
+  }
+
+  async claim(wanted: () => number): Promise<readonly Claim[] | 'lost'> {
+    const view = await this.#openView();
+    const due = await view.unclaimed();
+    if (due.length > 0) return this.#redeliver(view, due.slice(0, wanted()));
+    const { cursor } = view;
+    const count = Math.min(wanted(), this.#context.settings.maxInFlight - view.flights.size);
+    if (count <= 0 || cursor === this.#outdated) return [];
+    const messages = view.upcoming(count);
+    if (messages === 'lost') return messages;
+    if (messages.length === 0) return [];
+    const [{ kv }, { keys }] = [this.#place, this.#context];
+    const claims = messages.map((message) => ({ ...message, attempts: 1 }));
+    // Without a signal: a claim that is committed while the group closes must be known, to be undone.
+    const { succeeded, revision } = await kv.txn({
+      compare: [kv.cmp.modRevision(keys.cursor, '==', cursor.revision)],
+      success: [
+        ...claims.flatMap((each) => this.#puts(each)),
+        kv.op.put(keys.cursor, claims.at(-1)!.position, keys.ttl),
+      ],
+    });
+    this.#outdated = cursor;
+    return succeeded ? claims.map((claim) => ({ ...claim, revision })) : 'lost';
+  }
+
+  /** Whether a claim is known to have ended. */
+  hasEnded({ position, revision }: Claim): boolean {
+    return this.#view.revision >= revision && this.#view.flights.get(position)?.revision !== revision;
+  }
+
+  async ack({ position }: Claim, opts: CallOptions): Promise<void> {
+    const [{ kv }, { keys }, { flights }] = [this.#place, this.#context, this.#view];
+    const success = [kv.op.delete(keys.pending + position), kv.op.delete(keys.claims + position)];
+    const revision = await this.#settle(position, op.txn({ success }), opts);
+    // Saves the read that would find the message acknowledged.
+    if ((flights.get(position)?.revision ?? 0) <= revision) flights.delete(position);
+    this.loop.wake();
+  }
+
+  /** Ends a claim now or after a delay. */
+  nack(claim: Claim, delayMs: number, opts: CallOptions): Promise<void> {
+    const [{ kv }, key] = [this.#place, this.#context.keys.claims + claim.position];
+    const end = delayMs === 0 ? kv.op.delete(key) : kv.op.put(key, '', { ttlMs: Math.max(delayMs, ttlMsMin) });
+    return this.#end(claim, [end], opts);
+  }
+
+  /** Ends the claim of a message that the application never received, without counting the attempt. */
+  unclaim(claim: Claim): Promise<void> {
+    const [pending] = this.#puts({ ...claim, attempts: claim.attempts - 1 });
+    return this.#end(claim, [pending, this.#place.kv.op.delete(this.#context.keys.claims + claim.position)], {});
+  }
+
+  /** Does nothing if the claim has already ended. */
+  async #end({ position, revision }: Claim, success: readonly AnyOp[], opts: CallOptions): Promise<void> {
+    const held = this.#place.kv.cmp.modRevision(this.#context.keys.claims + position, '==', revision);
+    await this.#settle(position, op.txn({ compare: [held], success }), opts);
+  }
+
+  async #settle(position: Position, operation: AnyOp, opts: CallOptions): Promise<number> {
+    if (opts.signal === undefined && opts.timeoutMs === undefined) return this.#settlements.write(position, operation);
+    // One caller's limits must not apply to the writes of others.
+    return (await this.#place.kv.txn({ success: [operation] }, opts)).revision;
+  }
+
+  async #openView(): Promise<GroupView> {
+    const { signal, cursor, revision, failure } = this.#view;
+    if (signal.aborted) {
+      this.#reached ??= revision;
+      this.#view = new GroupView(this.#place, this.#context.keys, cursor.position, () => this.loop.wake());
+      if (failure !== undefined) throw failure;
+    }
+    if (this.#reached !== undefined) await this.#view.open(this.#reached);
+    this.#reached = undefined;
+    return this.#view;
+  }
+
+  async #redeliver(view: GroupView, due: readonly Position[]): Promise<readonly Claim[] | 'lost'> {
+    const [{ kv, logger, name }, { keys, settings, deadLetter }] = [this.#place, this.#context];
+    const entries = await Promise.all(due.map((position) => kv.get(keys.pending + position, view.fresh)));
+    if (entries.includes(undefined)) this.loop.wake();
+    // An entry that is newer than the view has a claim that the view will report.
+    const candidates = due.flatMap((position, index) => {
+      const entry: Entry | undefined = entries[index];
+      if (entry === undefined || entry.modRevision > view.revision || view.flights.get(position)?.claimed) return [];
+      const { attempts, text } = JSON.parse(entry.value) as Pending;
+      const [claim, isDead] = [{ position, attempts: attempts + 1, text }, attempts >= settings.maxAttempts];
+      const success = isDead ? [kv.op.delete(entry.key), deadLetter(text)] : this.#puts(claim);
+      const compare = [kv.cmp.modRevision(entry.key, '==', entry.modRevision)];
+      return [{ claim, isDead, operation: op.txn({ compare, success }) }];
+    });
+    if (candidates.length === 0) return [];
+    const { revision, results } = await kv.txn({ success: candidates.map(({ operation }) => operation) });
+    view.written = revision;
+    this.loop.wake();
+    const won = candidates.filter((_, index) => results[index]!.succeeded);
+    for (const { claim, isDead } of won)
+      if (isDead)
+        warn(logger, { topic: name, group: keys.group, id: claim.position }, 'a message became a dead letter');
+    return won.length === 0 ? 'lost' : won.flatMap(({ claim, isDead }) => (isDead ? [] : [{ ...claim, revision }]));
+  }
+
+  #puts({ position, attempts, text }: Omit<Claim, 'revision'>): readonly [pending: AnyOp, claim: AnyOp] {
+    const [{ kv }, { keys, settings }] = [this.#place, this.#context];
+    return [
+      kv.op.put(keys.pending + position, JSON.stringify({ attempts, text } satisfies Pending), keys.ttl),
+      kv.op.put(keys.claims + position, '', { ttlMs: settings.ackTimeoutMs }),
+    ];
+  }
+}
