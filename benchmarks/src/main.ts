@@ -29,6 +29,7 @@ const suites: Readonly<Record<string, () => Promise<Suite>>> = {
   cache: async () => (await import('./shared-state/shared-state-suites.js')).cacheSuite,
   limiter: async () => (await import('./shared-state/shared-state-suites.js')).limiterSuite,
   topic: async () => (await import('./shared-state/shared-state-suites.js')).topicSuite,
+  groups: async () => (await import('./groups/groups-suite.js')).groupsSuite,
   growth: async () => (await import('./growth/growth-suite.js')).growthSuite,
   expiry: async () => (await import('./expiry/expiry-suite.js')).expirySuite,
   eventloop: async () => (await import('./eventloop/eventloop-suite.js')).eventloopSuite,

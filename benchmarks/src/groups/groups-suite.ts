@@ -1,0 +1,156 @@
+import path from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { pathToFileURL } from 'node:url';
+import { freePorts } from '@coterie/examples/free-ports';
+import { startWorkers, Worker } from '../load/worker.js';
+import { median } from '../row.js';
+import { inFolder, type MicroRow, type Suite, type SuiteOptions } from '../suite.js';
+import { answers, redis, spawnRedis } from '../systems/redis.js';
+import { stopServers } from '../systems/server-process.js';
+import { memberNames } from '../systems/system.js';
+import { table } from '../table.js';
+import type { GroupProcessOptions, Order, Progress } from './group-process.js';
+
+const systems = ['coterie', 'coterie-0.3.0', 'redis'] as const;
+type SystemName = (typeof systems)[number];
+
+interface Case {
+  readonly what: string;
+  /** In each process. */
+  readonly workers: number;
+  /** The default is one process: the leader. */
+  readonly members?: number;
+  readonly clients?: number;
+  readonly workMs?: number;
+  readonly bytes?: number;
+}
+
+const cases: Readonly<Record<string, Case>> = {
+  few: { what: '4 workers', workers: 4 },
+  many: { what: '64 workers', workers: 64 },
+  'few-busy': { what: '4 workers, 20 ms of work', workers: 4, workMs: 20 },
+  'many-busy': { what: '64 workers, 20 ms of work', workers: 64, workMs: 20 },
+  members: { what: '3 members with 21 workers each', workers: 21, members: 3 },
+  remote: { what: '1 client with 64 workers, 4 KiB', workers: 64, clients: 1, bytes: 4096 },
+  clients: { what: '8 clients with 8 workers each, 4 KiB', workers: 8, clients: 8, bytes: 4096 },
+  'clients-busy': { what: '8 clients with 8 workers each, 20 ms of work', workers: 8, clients: 8, workMs: 20 },
+};
+
+/** Each is the rate of `many` or `many-busy`, divided by that of another row. */
+const ratios = [
+  ['64 workers / 4 workers of 0.3.0 (required: 10)', 'many', 'few', 'coterie-0.3.0'],
+  ['64 workers / 4 workers, with 20 ms of work (required: 5)', 'many-busy', 'few-busy', 'coterie'],
+  ['64 workers / 64 workers of Redis (goal: 0.5)', 'many', 'many', 'redis'],
+] as const;
+
+const processModule = new URL('./group-process.js', import.meta.url);
+const releasesModule = new URL('../../../packages/coterie/test/released/released-build.mjs', import.meta.url);
+const pollMs = 100;
+const drainMsMax = 300_000;
+let topics = 0;
+
+const askAll = <T>(workers: readonly Worker[], order: Order): Promise<T[]> =>
+  Promise.all(workers.map((worker) => worker.ask<T>(order)));
+const sum = (values: readonly number[]): number => values.reduce((all, value) => all + value, 0);
+
+/** Publishes a backlog, and times it from the first `subscribe` to the last acknowledgement. */
+async function drain(processes: readonly Worker[], each: Case, messages: number, signal: AbortSignal) {
+  const { workers, workMs = 0, bytes = 100 } = each;
+  const topic = `jobs-${topics++}`;
+  await askAll(processes.slice(0, 1), { type: 'publish', topic, messages, bytes });
+  await askAll(processes, { type: 'drain', topic, workers, workMs });
+  for (let waitedMs = 0; waitedMs < drainMsMax; waitedMs += pollMs) {
+    await sleep(pollMs, undefined, { signal });
+    const all = await askAll<Progress>(processes, { type: 'progress' });
+    if (sum(all.map(({ handled }) => handled)) < messages) continue;
+    await askAll(processes, { type: 'stop' });
+    const ms = Math.max(...all.map(({ endedMs }) => endedMs)) - Math.min(...all.map(({ beganMs }) => beganMs));
+    return { rate: (1_000 * messages) / ms, download: sum(all.map((one) => one.bytes)) / messages / bytes };
+  }
+  throw new Error(`${each.what}: the backlog was not drained within ${drainMsMax} ms`);
+}
+
+/** Unpacks the stored build of 0.3.0, and returns its main module. */
+async function releasedBuild(folder: string): Promise<string> {
+  const stored = (await import(releasesModule.href)) as { installRelease: (release: string, folder: string) => void };
+  stored.installRelease('7276f51', folder);
+  return pathToFileURL(path.join(folder, 'node_modules/coterie/dist/index.js')).href;
+}
+
+async function measure(system: SystemName, names: readonly string[], options: SuiteOptions, folder: string) {
+  const { quick, repeat, signal } = options;
+  const ports = await freePorts(3);
+  const peers = Object.fromEntries(memberNames().map((name, i) => [name, `ws://127.0.0.1:${ports[i]!}`]));
+  const build = system === 'coterie-0.3.0' ? await releasedBuild(folder) : 'coterie';
+  const servers = system === 'redis' ? [spawnRedis(folder, ports[0]!)] : [];
+  const started: Worker[] = [];
+  const start = async (name: string, own?: object): Promise<Worker> => {
+    const given: GroupProcessOptions = system === 'redis' ? { redisPort: ports[0]! } : { build, peers, ...own };
+    const worker = new Worker(name, processModule, given);
+    started.push(worker);
+    await startWorkers([worker]);
+    return worker;
+  };
+  try {
+    if (system === 'redis') await answers(ports[0]!, signal);
+    const members = await Promise.all(
+      memberNames().map((name, i) =>
+        start(name, { member: { name, port: ports[i]!, dataDir: path.join(folder, name) } }),
+      ),
+    );
+    const clients: Worker[] = [];
+    const rows: MicroRow[] = [];
+    for (const name of names) {
+      const each = cases[name]!;
+      while (clients.length < (each.clients ?? 0)) clients.push(await start(`client ${clients.length}`));
+      const leader = members[Math.max(0, (await askAll<boolean>(members, { type: 'leads' })).indexOf(true))]!;
+      const processes = each.clients ? clients.slice(0, each.clients) : each.members ? members : [leader];
+      // Four busy workers would need more than ten seconds for the full backlog.
+      const messages = (quick ? 500 : 2_000) / (name === 'few-busy' ? 5 : 1);
+      const isSlow = system === 'coterie-0.3.0' || name === 'few-busy';
+      await drain(processes, each, isSlow ? messages / 10 : messages, signal);
+      const runs = [];
+      while (runs.length < (isSlow ? 1 : repeat)) runs.push(await drain(processes, each, messages, signal));
+      const opsPerSec = median(runs.map(({ rate }) => rate));
+      const download = median(runs.map((run) => run.download)).toFixed(1);
+      const note = each.bytes === undefined ? {} : { note: `downloads ${download} times the messages' size` };
+      rows.push({ case: name, system, opsPerSec, usPerOp: 1e6 / opsPerSec, ...note });
+    }
+    return rows;
+  } finally {
+    await Promise.all(started.map((worker) => worker.close()));
+    await stopServers(servers);
+  }
+}
+
+/** Consumer groups that drain a backlog. */
+export const groupsSuite: Suite = {
+  summary: 'a consumer group drains a backlog, beside 0.3.0 and Redis Streams with appendfsync always',
+  cases: Object.keys(cases),
+  systems,
+  async run(options) {
+    const wanted = Object.keys(cases).filter((name) => options.cases?.has(name) ?? true);
+    const rows: MicroRow[] = [];
+    for (const system of systems.filter((name) => options.systems?.has(name) ?? true)) {
+      const missing = system === 'redis' ? redis.unavailable() : undefined;
+      // With more workers, 0.3.0 would need minutes.
+      const names = wanted.filter((name) => system !== 'coterie-0.3.0' || name === 'few');
+      if (missing !== undefined) options.print(`redis is skipped: ${missing}`);
+      else if (names.length > 0) rows.push(...(await inFolder(options, (own) => measure(system, names, options, own))));
+    }
+    const rate = (name: string, system: SystemName): number =>
+      rows.find((row) => row.case === name && row.system === system)?.opsPerSec ?? NaN;
+    const shown = (value: number): string => (Number.isNaN(value) ? '-' : Math.round(value).toLocaleString('en-US'));
+    const lines = wanted.map((name) => [
+      `${name}: ${cases[name]!.what}`,
+      ...systems.map((of) => shown(rate(name, of))),
+    ]);
+    options.print(table([['groups: messages per second', ...systems], ...lines]));
+    for (const row of rows) if (row.note !== undefined) options.print(`${row.case}, ${row.system}: ${row.note}`);
+    for (const [title, own, name, system] of ratios) {
+      const ratio = rate(own, 'coterie') / rate(name, system);
+      if (!Number.isNaN(ratio)) options.print(`${title}: ${ratio.toFixed(2)}`);
+    }
+    return { rows };
+  },
+};
