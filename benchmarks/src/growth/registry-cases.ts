@@ -14,6 +14,8 @@ const balancers: Record<string, () => coterie.Balancer> = {
   'zone-aware': () => coterie.zoneAware(roundRobin(), { zone: 'zone-0' }),
 };
 
+const documented = 'docs/recipes/discovery.md#costs';
+
 const instance = (n: number) => ({
   name: 'pay',
   address: 'localhost',
@@ -40,7 +42,30 @@ export const registryCases: readonly GrowthCase[] = [
     },
   })),
   {
-    ...{ name: 'registry-instances', operation: 'register, pick and close', size: 100 },
+    ...{ name: 'consistent-hash-new-keys', operation: 'pick', size: 100, documented },
+    async prepare(scene) {
+      const service = await serviceOf(scene, coterie.consistentHash());
+      let next = 0;
+      return looping(1_000, () => service.pick({ hashKey: `user-${next++}` }).done({ ok: true }));
+    },
+  },
+  {
+    ...{ name: 'registry-calls', operation: 'call', size: 100 },
+    async prepare(scene) {
+      const service = await serviceOf(scene);
+      return () => inTurn(1_000, () => service.call(() => undefined));
+    },
+  },
+  {
+    ...{ name: 'registry-services', operation: 'register and drain', size: 10, documented },
+    async prepare({ peer, size, own }) {
+      const registry = createRegistry(peer);
+      await fill(size, (n) => own(registry.service(n === 0 ? 'pay' : `service-${n}`)).ready());
+      return () => inTurn(10, async () => (await registry.register(instance(0))).drain());
+    },
+  },
+  {
+    ...{ name: 'registry-instances', operation: 'register, pick and close', size: 100, documented },
     async prepare(scene) {
       const service = await serviceOf(scene);
       return () =>

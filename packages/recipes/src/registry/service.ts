@@ -12,7 +12,7 @@ import { Call } from '../kernel/call.js';
 import { endless } from '../kernel/observing.js';
 import { report } from '../kernel/report.js';
 import type { RecipeClock } from '../kernel/system-clock.js';
-import type { Balancer } from './balancers/balancer.js';
+import { perList, type Balancer } from './balancers/balancer.js';
 import { Caller, type CallAttempt, type Callable, type CallServiceOptions } from './calls/caller.js';
 import type { Resilience } from './calls/resilience.js';
 import type { Instance } from './instance.js';
@@ -88,6 +88,8 @@ export interface ServiceParts {
 
 /** Outlier ejection needs at least this many instances. */
 const outliersOf = 2;
+/** How many `exclude` lists a handle remembers the remaining instances for. */
+const exclusionsMax = 16;
 
 /** One handle on a service. */
 export class PickedService<M> implements Service<M>, Callable<M> {
@@ -97,6 +99,7 @@ export class PickedService<M> implements Service<M>, Callable<M> {
   readonly #caller: Caller<M>;
   readonly #unlisten: () => void;
   readonly #over = new AbortController();
+  readonly #exclusionsOf = perList(() => new Map<string, readonly Instance[]>());
   #selection: Selection = { instances: [], panic: false, untilMs: -Infinity };
 
   constructor(parts: ServiceParts) {
@@ -146,7 +149,7 @@ export class PickedService<M> implements Service<M>, Callable<M> {
     if (now >= this.#selection.untilMs) this.#select(now);
     const { instances, panic } = this.#selection;
     const exclude = opts?.exclude;
-    const wanted = exclude?.length ? instances.filter(({ id }) => !exclude.includes(id)) : instances;
+    const wanted = exclude?.length ? this.#without(instances, exclude) : instances;
     if (maxStaleMs !== Infinity && this.staleMs > maxStaleMs)
       throw this.#none(`has a stale view: no contact with the cluster within maxStaleMs (${maxStaleMs} ms)`);
     const found = wanted.length === 0 ? undefined : balancer.choose(wanted, opts ?? {});
@@ -234,6 +237,17 @@ export class PickedService<M> implements Service<M>, Callable<M> {
 
   #changed(): void {
     this.#selection = { ...this.#selection, untilMs: -Infinity };
+  }
+
+  /** The same array each time: an open breaker excludes its instance from every call, and balancers cache by list. */
+  #without(instances: readonly Instance[], exclude: readonly string[]): readonly Instance[] {
+    const lists = this.#exclusionsOf(instances);
+    const key = JSON.stringify(exclude);
+    const list = lists.get(key) ?? instances.filter(({ id }) => !exclude.includes(id));
+    lists.delete(key);
+    if (lists.size >= exclusionsMax) lists.delete(lists.keys().next().value!);
+    lists.set(key, list);
+    return list;
   }
 
   #select(now: number): void {

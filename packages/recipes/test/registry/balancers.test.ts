@@ -134,6 +134,38 @@ describe('balancers', () => {
     expect(Math.max(...under.values())).toBeLessThanOrEqual(Math.ceil((30 / 3) * 1.25));
   });
 
+  const fleet = (count: number): Instance[] =>
+    Array.from({ length: count }, (_, n) => instance(`pay-${n}`, { weight: 1 + (n % 7) }));
+
+  test('consistentHash maps keys as release 0.3.0 does', () => {
+    const [balancer, instances] = [consistentHash(), fleet(300)];
+    const keys = ['', 'ü😀', ...Array.from({ length: 10 }, (_, n) => `user/${n}`)];
+    for (let round = 0; round < 2; round++)
+      expect(keys.map((hashKey) => balancer.choose(instances, { hashKey })!.id.slice(4)).join()).toBe(
+        '219,240,90,199,279,131,27,214,117,268,13,237',
+      );
+  });
+
+  test.each(all)('%s does not read every instance for a key that it has seen', (_name, make) => {
+    let reads = 0;
+    const instances = fleet(1_000).map(
+      (each) => new Proxy(each, { get: (...args) => (reads++, Reflect.get(...args)) }),
+    );
+    const balancer = make();
+    for (let n = 0; n < 10; n++) balancer.choose(instances, { hashKey: String(n) });
+    reads = 0;
+    for (let n = 0; n < 1_000; n++) balancer.choose(instances, { hashKey: String(n % 10) });
+    expect(reads).toBeLessThan(20_000);
+  });
+
+  test.each([false, true])('weighted gives exact shares in each cycle; with a new list each time: %s', (copy) => {
+    const [balancer, instances] = [weighted(), fleet(21)];
+    for (let cycle = 0; cycle < 3; cycle++) {
+      const picks = Array.from({ length: 84 }, () => balancer.choose(copy ? [...instances] : instances, {}));
+      for (const each of instances) expect(picks.filter((pick) => pick === each)).toHaveLength(each.weight);
+    }
+  });
+
   test('sticky stays, and subset is another one for each process', () => {
     const balancer = sticky(random(chance()));
     const first = balancer.choose(three, { hashKey: 'u' });

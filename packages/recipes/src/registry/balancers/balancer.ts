@@ -48,6 +48,20 @@ export function before(inner: Balancer, choose: Balancer['choose']): Balancer {
   };
 }
 
+/** Computes something once for each list of instances. A service passes the same array until the list changes. */
+export function perList<T>(compute: (instances: readonly Candidate[]) => T): (instances: readonly Candidate[]) => T {
+  const results = new WeakMap<readonly Candidate[], T>();
+  // Most picks use the same list as the one before, and a weak map would take a tenth of their time.
+  let last: readonly Candidate[] | undefined;
+  let result: T;
+  return (instances) => {
+    if (instances === last) return result;
+    result = results.get(instances) ?? compute(instances);
+    results.set((last = instances), result);
+    return result;
+  };
+}
+
 /** Removes the entries of removed instances, once there are many of them. */
 export function forget<T>(map: Map<string, T>, instances: readonly Candidate[]): void {
   if (map.size <= 2 * instances.length + goneMax) return;

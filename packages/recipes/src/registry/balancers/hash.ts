@@ -2,24 +2,52 @@ import { invalidWrite } from '@coterie/errors';
 import { checkObject, optionsOf } from '../../kernel/arguments.js';
 import { wellFormed } from '../../kernel/names.js';
 import { systemRandom } from '../../kernel/system-random.js';
-import { before, Pending, type Balancer, type Candidate, type Chance } from './balancer.js';
+import { before, Pending, perList, type Balancer, type Candidate, type Chance } from './balancer.js';
 import { placeByWeight } from './draw.js';
 
 /** `sticky` remembers at least this many keys, and at most twice as many. */
 const stickyLeast = 100_000;
 
-/** A text as a number from 0 to below 1, the same in every process. */
-function hashOf(text: string): number {
-  let hash = 0x811c9dc5;
-  for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193);
-  // Texts that differ in their last character alone lie close together until here.
-  hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b);
-  hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35);
-  return ((hash ^ (hash >>> 16)) >>> 0) / 2 ** 32;
+/** `consistentHash` remembers the instances of this many keys for each list. */
+const rememberedMax = 100_000;
+
+/** Continues an FNV-1a hash. */
+function extend(state: number, text: string): number {
+  for (let i = 0; i < text.length; i++) state = Math.imul(state ^ text.charCodeAt(i), 0x01000193);
+  return state;
 }
 
-/** How much an instance is meant for a key: by its weight, and so that others keep theirs when one comes or goes. */
-const draw = (key: string, { id, weight }: Candidate): number => -weight / Math.log(hashOf(`${key}\n${id}`) || 1e-12);
+/** All that the mapping needs of a key. Every release must compute the same mapping. */
+const seedOf = (key: string): number => extend(extend(0x811c9dc5 | 0, key), '\n');
+
+/** A number above 0 and below 1 for a key and an instance, the same in every process. */
+function hashOf(seed: number, id: string): number {
+  let hash = extend(seed, id);
+  // Without this mixing, ids that differ only in their last character get similar hashes.
+  hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b);
+  hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35);
+  return ((hash ^ (hash >>> 16)) >>> 0) / 2 ** 32 || 1e-12;
+}
+
+/** The score of weighted rendezvous hashing. A key belongs to the instance with the highest one. */
+const scoreOf = (hash: number, weight: number): number => -weight / Math.log(hash);
+
+function highest(
+  instances: readonly Candidate[],
+  seed: number,
+  hasRoom?: (instance: Candidate) => boolean,
+): Candidate | undefined {
+  let best: Candidate | undefined;
+  let bestScore = -Infinity;
+  for (const instance of instances) {
+    const hash = hashOf(seed, instance.id);
+    // A score is at most weight / (1 - hash), which spares most logarithms. The factor covers rounding.
+    if (instance.weight < bestScore * (1 - hash) * 0.999) continue;
+    const score = scoreOf(hash, instance.weight);
+    if (score > bestScore && hasRoom?.(instance) !== false) [best, bestScore] = [instance, score];
+  }
+  return best;
+}
 
 /**
  * Maps each `hashKey` to the same instance in every process. Adding or removing an instance moves only that instance's
@@ -32,19 +60,24 @@ export function consistentHash(opts: { load?: number | undefined } = {}, chance?
   const { load = 1.25 } = optionsOf(opts, ['load']);
   if (!(load >= 1)) throw invalidWrite('load', 'must be a number of at least 1');
   const pending = new Pending();
+  const tableOf = perList((instances) => ({
+    weights: instances.reduce((sum, { weight }) => sum + weight, 0),
+    owners: new Map<number, Candidate | undefined>(),
+  }));
   return {
     choose(instances, { hashKey }) {
       if (hashKey === undefined) return instances[placeByWeight(instances, chance ?? systemRandom) ?? 0];
-      const weights = instances.reduce((sum, { weight }) => sum + weight, 0);
-      const each = (load * (pending.total + 1)) / weights;
-      let best: Candidate | undefined;
-      let bestDraw = -Infinity;
-      for (const instance of instances) {
-        if (pending.of(instance.id) >= Math.ceil(each * instance.weight)) continue;
-        const drawn = draw(hashKey, instance);
-        if (drawn > bestDraw) [best, bestDraw] = [instance, drawn];
+      const { weights, owners } = tableOf(instances);
+      const seed = seedOf(hashKey);
+      let owner = owners.get(seed);
+      if (owner === undefined) {
+        if (owners.size >= rememberedMax) owners.clear();
+        owners.set(seed, (owner = highest(instances, seed)));
       }
-      return best;
+      const each = (load * (pending.total + 1)) / weights;
+      // Negated, because the share is NaN if no instance has a weight.
+      const hasRoom = ({ id, weight }: Candidate): boolean => !(pending.of(id) >= Math.ceil(each * weight));
+      return owner === undefined || hasRoom(owner) ? owner : highest(instances, seed, hasRoom);
     },
     began: ({ id }) => pending.began(id),
     ended: ({ id }) => pending.ended(id),
@@ -60,10 +93,11 @@ export function sticky(inner: Balancer): Balancer {
   // In two halves, of which the older one goes as a whole: to find the oldest key of one map, Node steps over all that
   // were deleted before it.
   let [recent, older] = [new Map<string, string>(), new Map<string, string>()];
+  const byId = perList((instances) => new Map<string | undefined, Candidate>(instances.map((each) => [each.id, each])));
   return before(inner, (instances, hints) => {
     const key = hints.hashKey ?? '';
     const last = recent.get(key) ?? older.get(key);
-    const found = instances.find(({ id }) => id === last) ?? inner.choose(instances, hints);
+    const found = byId(instances).get(last) ?? inner.choose(instances, hints);
     if (found === undefined) return undefined;
     recent.set(key, found.id);
     if (recent.size >= stickyLeast) [recent, older] = [new Map<string, string>(), recent];
@@ -82,14 +116,14 @@ export function subset(size: number, inner: Balancer, opts: { of: string }): Bal
   checkObject(inner, 'inner', ['choose']);
   const { of } = optionsOf(opts, ['of']);
   wellFormed('of', of);
-  let [seen, own]: [readonly Candidate[], readonly Candidate[]] = [[], []];
-  return before(inner, (instances, hints) => {
-    if (instances !== seen) {
-      const drawn = instances.map((instance) => ({ instance, drawn: draw(of, instance) }));
-      drawn.sort((a, b) => b.drawn - a.drawn);
-      own = drawn.slice(0, size).map(({ instance }) => instance);
-      seen = instances;
-    }
-    return inner.choose(own, hints);
+  const seed = seedOf(of);
+  const subsetOf = perList((instances) => {
+    const scored = instances.map((instance) => ({
+      instance,
+      score: scoreOf(hashOf(seed, instance.id), instance.weight),
+    }));
+    scored.sort((a, b) => b.score - a.score);
+    return scored.slice(0, size).map(({ instance }) => instance);
   });
+  return before(inner, (instances, hints) => inner.choose(subsetOf(instances), hints));
 }

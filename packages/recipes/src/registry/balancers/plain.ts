@@ -1,5 +1,5 @@
 import { systemRandom } from '../../kernel/system-random.js';
-import { forget, type Balancer, type Chance } from './balancer.js';
+import { perList, type Balancer, type Candidate, type Chance } from './balancer.js';
 import { placeByWeight } from './draw.js';
 
 /** Picks each instance in turn and ignores weights. Each process starts at a random position. */
@@ -17,20 +17,39 @@ export function random(chance: Chance = systemRandom): Balancer {
  * Smooth weighted round-robin. With weights 5 and 1, the second instance is picked in the middle of every six picks.
  */
 export function weighted(): Balancer {
-  const scores = new Map<string, number>();
+  let last: Turn = { at: 0, index: 0 };
+  const scheduleOf = perList((instances) => turnsAfter(last, instances));
   return {
     choose(instances) {
-      forget(scores, instances);
-      let best = instances[0];
-      let total = 0;
-      for (const instance of instances) {
-        const score = (scores.get(instance.id) ?? 0) + instance.weight;
-        scores.set(instance.id, score);
-        total += instance.weight;
-        if (score > scores.get(best!.id)!) best = instance;
-      }
-      if (best !== undefined) scores.set(best.id, scores.get(best.id)! - total);
-      return best;
+      const turns = scheduleOf(instances);
+      last = turns.pop() ?? last;
+      if (turns.length === 0) for (const turn of turnsAfter(last, instances)) turns.push(turn);
+      return instances[last.index];
     },
   };
+}
+
+/** A pick of the instance at `index`, in virtual time. */
+interface Turn {
+  readonly at: number;
+  readonly index: number;
+}
+
+/**
+ * The next one to three turns per instance on average, latest first. An instance's turns are evenly spaced by its
+ * weight, and instances of equal weight are staggered.
+ */
+function turnsAfter(last: Turn, instances: readonly Candidate[]): Turn[] {
+  const heaviest = instances.reduce((max, { weight }) => Math.max(max, weight), 0);
+  const rates = instances.map(({ weight }) => (heaviest === 0 ? 1 : weight / heaviest));
+  const until = last.at + (2 * rates.length) / rates.reduce((sum, rate) => sum + rate, 0);
+  const counts = new Map<number, number>();
+  const ranks = rates.map((rate) => counts.set(rate, (counts.get(rate) ?? 0) + 1).get(rate)!);
+  const turns: Turn[] = [];
+  for (const [index, rate] of rates.entries()) {
+    const phase = ranks[index]! / (counts.get(rate)! + 1);
+    for (let n = Math.floor(last.at * rate - phase), at; (at = (n + phase) / rate) <= until; n++)
+      if (at > last.at || (at === last.at && index > last.index)) turns.push({ at, index });
+  }
+  return turns.sort((a, b) => b.at - a.at || b.index - a.index);
 }

@@ -2,7 +2,7 @@ import { invalidWrite } from '@coterie/errors';
 import { checkObject, optionsOf } from '../../kernel/arguments.js';
 import { wellFormed } from '../../kernel/names.js';
 import { systemRandom } from '../../kernel/system-random.js';
-import { before, type Balancer, type Candidate, type Chance } from './balancer.js';
+import { before, perList, type Balancer, type Candidate, type Chance } from './balancer.js';
 
 /** Options of {@link zoneAware}. */
 export interface ZoneOptions {
@@ -28,11 +28,9 @@ export function zoneAware(inner: Balancer, opts: ZoneOptions, chance: Chance = s
   const { zone, minHealthyLocal = 0.5 } = optionsOf(opts, ['zone', 'minHealthyLocal']);
   wellFormed('zone', zone);
   if (!(minHealthyLocal > 0)) throw invalidWrite('minHealthyLocal', 'must be a number above 0');
-  let seen: readonly Candidate[] = [];
-  let split: Split = { local: [], others: [], stay: 0 };
+  const splitOf = perList((instances) => splitBy(instances, zone, minHealthyLocal));
   return before(inner, (instances, hints) => {
-    if (instances !== seen) [seen, split] = [instances, splitBy(instances, zone, minHealthyLocal)];
-    const { local, others, stay } = split;
+    const { local, others, stay } = splitOf(instances);
     return inner.choose(others.length === 0 || chance() < stay ? local : others, hints);
   });
 }

@@ -27,6 +27,10 @@ class Breaker {
     this.#recent = new RecentCalls(settings, now);
   }
 
+  get closed(): boolean {
+    return this.#openUntilMs === undefined;
+  }
+
   blocks(nowMs: number): boolean {
     return this.#inTrial || (this.#openUntilMs ?? -Infinity) > nowMs;
   }
@@ -68,6 +72,10 @@ export class Breakers {
   readonly #settings: Resilience['breaker'];
   readonly #world: BreakerWorld;
   readonly #breakers = new Map<string, Breaker>();
+  /** The breakers that are not closed, so that a call does not look at every instance. */
+  readonly #tripped = new Map<string, Breaker>();
+  /** Breakers of removed instances are dropped at this size. */
+  #pruneAt = 0;
 
   constructor(settings: Resilience['breaker'], world: BreakerWorld) {
     this.#settings = settings;
@@ -77,20 +85,33 @@ export class Breakers {
   /** Starts an attempt on an instance that is not `blocked()`. */
   begin(id: string): EndAttempt {
     const known = this.#breakers.get(id);
-    if (known !== undefined && this.#isCurrent(id, known)) return known.begin();
-    // A new instance often replaces an old one, so this is the time to drop stale breakers.
-    for (const [other, breaker] of this.#breakers) if (!this.#isCurrent(other, breaker)) this.#breakers.delete(other);
-    const breaker = new Breaker(this.#settings, this.#world.now, this.#world.incarnationOf(id));
-    this.#breakers.set(id, breaker);
-    return breaker.begin();
+    const breaker = known !== undefined && this.#isCurrent(id, known) ? known : this.#add(id);
+    const end = breaker.begin();
+    return (ok) => {
+      end(ok);
+      if (!breaker.closed && this.#breakers.get(id) === breaker) this.#tripped.set(id, breaker);
+    };
   }
 
   /** Ids of the instances that must not be called now. */
   blocked(): readonly string[] {
     const nowMs = this.#world.now();
     const ids: string[] = [];
-    for (const [id, breaker] of this.#breakers) if (breaker.blocks(nowMs) && this.#isCurrent(id, breaker)) ids.push(id);
+    for (const [id, breaker] of this.#tripped) {
+      if (breaker.closed || !this.#isCurrent(id, breaker)) this.#tripped.delete(id);
+      else if (breaker.blocks(nowMs)) ids.push(id);
+    }
     return ids;
+  }
+
+  #add(id: string): Breaker {
+    if (this.#breakers.size >= this.#pruneAt) {
+      for (const [other, breaker] of this.#breakers) if (!this.#isCurrent(other, breaker)) this.#breakers.delete(other);
+      this.#pruneAt = 2 * this.#breakers.size;
+    }
+    const breaker = new Breaker(this.#settings, this.#world.now, this.#world.incarnationOf(id));
+    this.#breakers.set(id, breaker);
+    return breaker;
   }
 
   #isCurrent(id: string, { incarnation }: Breaker): boolean {
