@@ -3,6 +3,7 @@ import { wallNow } from '@coterie/system';
 import { callOptions, checkFlag, checkFunction, endlessOptions, optionsOf } from '../kernel/arguments.js';
 import { sessionsOf, type SessionOptions } from '../kernel/sessions.js';
 import type { RecipeClock } from '../kernel/system-clock.js';
+import { placeIn } from '../kernel/unfenced.js';
 import type { AuditOptions } from './audit.js';
 import { Deadline } from './deadline.js';
 import { configLimits } from './limits.js';
@@ -33,7 +34,7 @@ export interface ConfigPolicyOptions {
 
 /** Options of `createConfig()`. `ttlMs` is how long a crashed instance stays in `instances()`. */
 export interface ConfigOptions extends SessionOptions, ConfigPolicyOptions {
-  /** The source of encryption nonces, for simulations. It must never repeat. Default: `crypto.randomBytes`. */
+  /** The source of nonces and retry jitter, for simulations. It must never repeat. Default: `crypto.randomBytes`. */
   randomBytes?: ((length: number) => Uint8Array) | undefined;
 }
 
@@ -54,6 +55,15 @@ export interface ConfigCentre {
 }
 
 const policyOptions = ['authorize', 'twoPerson', 'cipher', 'keep'] as const;
+
+const optionIds = new WeakMap<object, number>();
+let optionCount = 0;
+
+/** A number for the identity of an option's value; 0 for none. */
+function idOf(option: object | undefined): number {
+  if (option !== undefined && !optionIds.has(option)) optionIds.set(option, ++optionCount);
+  return option === undefined ? 0 : optionIds.get(option)!;
+}
 
 function checkPolicy({ authorize, twoPerson, cipher, keep }: ConfigPolicyOptions): void {
   if (authorize !== undefined) checkFunction(authorize, 'authorize');
@@ -107,6 +117,7 @@ export function createConfig(kv: AnyKv, opts?: ConfigOptions): ConfigCentre {
     kv: view,
     sessions,
     clock,
+    randomBytes,
     wallNow: () => Math.floor(clock.wallNow?.() ?? wallNow()),
     logger: guardedLogger(logger),
   };
@@ -119,7 +130,8 @@ export function createConfig(kv: AnyKv, opts?: ConfigOptions): ConfigCentre {
     if (schema !== undefined) checkSchema(schema);
     const policy = { authorize, twoPerson: given.twoPerson ?? defaults.twoPerson ?? false };
     const secrets = new Secrets(name, cipher, randomBytes);
-    return new Namespace<C>({ ...shared, name, keys: keysOf(name), schema, secrets, policy, keep });
+    const readerId = JSON.stringify([placeIn(kv).namespace, name, ...[schema, cipher, logger, clock].map(idOf)]);
+    return new Namespace<C>({ ...shared, name, readerId, keys: keysOf(name), schema, secrets, policy, keep });
   }
 
   return {

@@ -23,12 +23,13 @@ import {
   nextRelease,
   publishedRelease,
   type ConfigItems,
+  type Expected,
   type Release,
 } from './release.js';
 import { commit, type Authorship, type Plan } from './storage/commit.js';
 import { encodeLimited, refOf, type DraftRecord, type StoredRelease } from './storage/records.js';
 import type { Snapshot } from './storage/snapshot.js';
-import { checkName, commentOf, jsonValueOf, tooLarge } from './values.js';
+import { canonicalJson, checkName, commentOf, jsonValueOf, tooLarge } from './values.js';
 
 /** Options of `draft.publish()`. */
 export interface PublishOptions<C = ConfigItems> extends CallOptions {
@@ -194,6 +195,10 @@ export class NamespaceDraft<C> implements Draft<C> {
       const stored = await this.#checkSaved(snapshot, name, origin, edits);
       if (stored === undefined && (await snapshot.drafts()).length >= configLimits.drafts)
         throw tooLarge(`'${context.name}'`, configLimits.drafts, 'saved drafts');
+      // A saved draft names its base by version only.
+      const storedBase = await snapshot.intactRelease(origin.base?.info.version);
+      if (origin.baseVersion > snapshot.head.latest || (storedBase && storedBase.info.hash !== origin.base?.info.hash))
+        throw conflict(`the base of the draft, release ${origin.baseVersion}, was removed or replaced`, snapshot);
       const base = origin.base?.content ?? noContent;
       const main = (await snapshot.intactRelease(snapshot.head.current?.version))?.content ?? noContent;
       const sealed = await this.#seal(this.#rebased(edits, origin, main), base, snapshot);
@@ -233,17 +238,22 @@ export class NamespaceDraft<C> implements Draft<C> {
   planner(
     context: Context,
     author: string,
-    expect: number | undefined,
+    expect: Expected | undefined,
     gray?: string,
   ): (snapshot: Snapshot, stamp: Authorship & { readonly at: number }) => Promise<DraftPlan> {
     if (context.name !== this.#context.name) throw invalidWrite('draft', `belongs to '${this.#context.name}'`);
     const origin = this.#origin;
     const edits = new Map(this.#edits);
     const editor = this.#lastEditor(author);
-    const expected = expect ?? origin.baseVersion;
+    const expected = expect ?? { version: origin.baseVersion };
     for (const { key, message } of this.warnings()) context.logger.warn({ namespace: context.name, key }, message);
     return async (snapshot, stamp) => {
-      await checkCurrent(context, snapshot, expected, expected === origin.baseVersion ? origin.base : undefined);
+      await checkCurrent(
+        context,
+        snapshot,
+        expected,
+        expected.version === origin.baseVersion ? origin.base : undefined,
+      );
       const draft = origin.saved?.name;
       if (draft !== undefined) await this.#checkSaved(snapshot, draft, origin, edits);
       const base = (await snapshot.current())?.content ?? noContent;
@@ -275,7 +285,8 @@ export class NamespaceDraft<C> implements Draft<C> {
     edits: ReadonlyMap<string, Edit>,
   ): Promise<DraftRecord | undefined> {
     const stored = await snapshot.draft(name);
-    if (stored?.sequence === (saved?.name === name ? saved.sequence : undefined)) return stored;
+    // Not by `sequence` alone, which starts again when the namespace is removed.
+    if (canonicalJson(stored ?? null) === canonicalJson(saved?.name === name ? saved : null)) return stored;
     if (stored === undefined) throw conflict(`the draft '${name}' was published or discarded`, snapshot);
     const theirs = withEdits(base?.content ?? noContent, Object.entries(stored.edits));
     const problem = `'${stored.editor}' saved another version of the draft '${name}'`;

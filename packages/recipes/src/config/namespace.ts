@@ -1,9 +1,9 @@
 import { invalidWrite } from '@coterie/errors';
-import type { CallOptions, EndlessOptions } from '@coterie/kv';
+import type { CallOptions, Closable, EndlessOptions } from '@coterie/kv';
 import { callOptions, checkFlag, endlessOptions } from '../kernel/arguments.js';
 import { auditOf, verifyAudit, type AuditAnchor, type AuditOptions, type AuditVerification } from './audit.js';
 import type { ConfigClient } from './client/client.js';
-import { Feed } from './client/feed.js';
+import { Feed, runningFeed } from './client/feed.js';
 import { listInstances, type ConfigInstance } from './client/instances.js';
 import type { Assignment } from './client/live-state.js';
 import { openClient, type ConfigClientOptions } from './client/open-client.js';
@@ -94,7 +94,7 @@ export interface ConfigNamespace<C extends object = ConfigItems> {
    *   decrypted, unless the last-good file is usable; ERR_PERMISSION
    */
   client(opts?: ConfigClientOptions): Promise<ConfigClient<C>>;
-  /** Follows the main release and all grays. Views and clients of one handle share one watch. */
+  /** Follows the main release and all grays. Views and clients with the same options share one watch. */
   follow(opts?: CallOptions): Promise<ConfigView<C>>;
   /** The release that an instance should have now. */
   resolve(opts?: CallOptions & ConfigTarget): Promise<Assignment<C>>;
@@ -207,19 +207,21 @@ export class Namespace<C extends object> implements ConfigNamespace<C> {
   }
 
   client(opts?: ConfigClientOptions): Promise<ConfigClient<C>> {
-    return openClient(this.#context, () => this.#runningFeed(), opts);
+    return this.#onFeed((feedOf) => openClient<C>(this.#context, feedOf, opts));
   }
 
   async follow(opts?: CallOptions): Promise<ConfigView<C>> {
     const deadline = new Deadline(callOptions(opts), this.#context.clock);
-    const view = new FeedView<C>(this.#context, () => this.#runningFeed());
-    try {
-      await this.#runningFeed().catchUp(deadline);
-      return view;
-    } catch (error) {
-      await view.close();
-      throw error;
-    }
+    return this.#onFeed(async (feedOf) => {
+      const view = new FeedView<C>(this.#context, feedOf);
+      try {
+        await feedOf().catchUp(deadline);
+        return view;
+      } catch (error) {
+        await view.close();
+        throw error;
+      }
+    });
   }
 
   async resolve(opts?: CallOptions & ConfigTarget): Promise<Assignment<C>> {
@@ -241,8 +243,18 @@ export class Namespace<C extends object> implements ConfigNamespace<C> {
     return withSnapshot(this.#context, new Deadline(call, this.#context.clock), read);
   }
 
-  #runningFeed(): Feed {
-    if (this.#feed === undefined || this.#feed.stopped) this.#feed = new Feed(this.#context);
-    return this.#feed;
+  /** Opens a reader on this handle's feed, or on the one that it shares with others. */
+  async #onFeed<T extends Closable>(open: (feedOf: () => Feed) => Promise<T>): Promise<T> {
+    const own = (): Feed => (this.#feed?.stopped === false ? this.#feed : (this.#feed = new Feed(this.#context)));
+    if (this.#feed?.stopped === false) return open(own);
+    let shared: Feed | undefined;
+    const reader = await open(() => (shared ??= runningFeed(this.#context)));
+    if (shared?.state?.outlived !== true) {
+      this.#feed = shared;
+      return reader;
+    }
+    // A new handle must not start on a release that other handles only keep for lack of a usable one.
+    await reader.close();
+    return open(own);
   }
 }

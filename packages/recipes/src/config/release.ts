@@ -72,11 +72,17 @@ export async function nextRelease(
   return release;
 }
 
-/** The version that an `expect` option names. @throws CoterieError ERR_INVALID_ARGUMENT */
-export function expectedVersion(expect: Pick<ReleaseInfo, 'version'> | number | undefined): number | undefined {
+/** The main release that a change expects. The hash tells releases apart whose version was used again. */
+export interface Expected {
+  readonly version: number;
+  readonly hash?: string | undefined;
+}
+
+/** The release that an `expect` option names. @throws CoterieError ERR_INVALID_ARGUMENT */
+export function expectedVersion(expect: Expected | number | undefined): Expected | undefined {
   if (expect === undefined) return undefined;
-  const version = typeof expect === 'object' ? expect?.version : expect;
-  if (Number.isSafeInteger(version) && version >= 0) return version;
+  const expected = typeof expect === 'object' ? expect : { version: expect };
+  if (Number.isSafeInteger(expected?.version) && expected.version >= 0) return expected;
   throw invalidWrite('expect', 'must be a release or a version; 0 means that there is no release yet');
 }
 
@@ -96,16 +102,16 @@ export function conflict(problem: string, { head }: Snapshot, diff: readonly Con
 export async function checkCurrent(
   { name }: Context,
   snapshot: Snapshot,
-  expected: number,
+  { version: expected, hash: expectedHash }: Expected,
   known?: StoredRelease,
 ): Promise<void> {
   const { version = 0, hash } = snapshot.head.current ?? {};
-  if (version === expected && (known === undefined || known.info.hash === hash)) return;
+  if (version === expected && (expectedHash ?? known?.info.hash ?? hash) === hash) return;
   const before = expected === 0 ? noContent : (known ?? (await snapshot.intactRelease(expected)))?.content;
   const current = await snapshot.intactRelease(version);
   const problem =
     version === expected
-      ? `release ${version} of '${name}' was replaced, for example after a restore from backup`
+      ? `release ${version} of '${name}' was replaced, after a removal or a restore from backup`
       : `'${name}' is at release ${version}${current ? ` by '${current.info.author}'` : ''}, not ${expected}`;
   throw conflict(problem, snapshot, before && diffOf(before, current?.content ?? noContent));
 }

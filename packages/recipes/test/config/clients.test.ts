@@ -1,4 +1,5 @@
 import { mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
+import { BlockList } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { CoterieError } from '@coterie/errors';
@@ -40,6 +41,80 @@ describe('following', () => {
       [undefined, { x: 1, y: 2 }, 3],
     ]);
     expect([client.get('a', 7), client.get('b', true)]).toEqual([0, false]);
+  });
+
+  class Hidden {
+    readonly #text: string;
+    constructor(text: string) {
+      this.#text = text;
+    }
+    readonly read = (): string => this.#text;
+  }
+  const blockListOf = (address: string): BlockList => {
+    const list = new BlockList();
+    list.addAddress(address);
+    return list;
+  };
+  const schemaOf = (convert: (input: Record<string, string>) => Record<string, unknown>) => ({
+    '~standard': {
+      version: 1 as const,
+      vendor: 'test',
+      validate: (input: unknown) => ({ value: convert(input as Record<string, string>) }),
+    },
+  });
+
+  it.each<[string, (text: string) => unknown, boolean]>([
+    ['a BlockList', blockListOf, false],
+    ['private fields', (text) => new Hidden(text), false],
+    ['a function', (text) => () => text, false],
+    ['a nested instance', (text) => ({ list: [new Map([[1, new Hidden(text)]])] }), false],
+    ['a hidden property', (text) => Object.defineProperty({}, 'text', { value: text }), false],
+    ['a Map', (text) => new Map([[text, 1]]), true],
+    ['a Set', (text) => new Set([text]), true],
+    ['a Date', (text) => new Date(Number(text.at(-1))), true],
+    ['a URL', (text) => new URL(`http://${text}`), true],
+    ['a RegExp', (text) => new RegExp(text), true],
+    ['a Buffer', (text) => Buffer.from(text), true],
+  ])('reports the changes of an item that the schema turns into %s', async (_, convert, comparable) => {
+    const { world, b, configOf, editor } = scene();
+    await publish(editor, { host: '10.0.0.1' });
+    const schema = schemaOf(({ host }) => ({ host: convert(host!), renamed: convert(host!), limit: 3 }));
+    const client = await configOf(b).namespace('app', { schema }).client();
+    const calls = { host: [] as unknown[], renamed: [] as unknown[], limit: [] as unknown[] };
+    for (const [key, seen] of Object.entries(calls))
+      client.on(key, (_now, _old, release) => seen.push(release?.version));
+    await publish(editor, { host: '10.0.0.2' });
+    await publish(editor, { other: 1 });
+    await editor.rollback({ to: 3, author: 'ann' });
+    await world.settle();
+    expect(calls).toEqual({ host: [2], renamed: comparable ? [2] : [2, 3], limit: [] });
+  });
+
+  it('reports an instance whose visible state depends on another item', async () => {
+    const { world, b, configOf, editor } = scene();
+    await publish(editor, { db: 'a', port: '1' });
+    const schema = schemaOf(({ db, port }) => ({ db: Object.assign(new Hidden(db!), { port }) }));
+    const changed = vi.fn();
+    (await configOf(b).namespace('app', { schema }).client()).on('db', changed);
+    await publish(editor, { port: '2' });
+    await world.settle();
+    expect(changed).toHaveBeenCalledOnce();
+  });
+
+  it('shares one watch among handles with the same options', async () => {
+    const { world, b, configOf, editor } = scene();
+    await publish(editor, { a: '1' });
+    const open = (opts = {}) => configOf(b).namespace('app', opts).client({ report: false });
+    const [first, second] = [await open(), await open()];
+    expect(b.openWatches).toBe(1);
+    const converting = await open({ schema: schemaOf(({ a }) => ({ a: Number(a) })) });
+    await first.close();
+    await publish(editor, { a: '2' });
+    await world.settle();
+    expect([second.get('a'), converting.get('a')]).toEqual(['2', 2]);
+    await Promise.all([second.close(), converting.close()]);
+    await world.settle();
+    expect(b.openWatches).toBe(0);
   });
 
   it('misses no release that is published while it opens or starts to listen', async () => {

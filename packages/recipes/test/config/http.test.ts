@@ -28,8 +28,10 @@ async function serve(opts: ConfigHandlerOptions = {}, mount = (handler: ConfigHa
     server.close().closeAllConnections();
   });
   const { port } = server.address() as AddressInfo;
-  const open = async (path: string, method = 'GET'): Promise<IncomingMessage> =>
-    (await once(get({ host: '127.0.0.1', port, path, method, agent: false }), 'response'))[0] as IncomingMessage;
+  const open = async (path: string, method = 'GET', headers = {}): Promise<IncomingMessage> =>
+    (
+      await once(get({ host: '127.0.0.1', port, path, method, headers, agent: false }), 'response')
+    )[0] as IncomingMessage;
   return {
     ...{ world, gateway, namespace, handler, clock, port, responses, open },
     publish: async (a: unknown) => (await namespace.draft()).set('a', a).publish({ author: 'ann' }),
@@ -71,6 +73,33 @@ test('a long poll ends with the next release, or with 304 at waitMsMax', async (
   await waiting(1);
   await world.pass(200);
   expect(await unchanged).toEqual({ status: 304, body: undefined });
+});
+
+test('a namespace that is removed and published again reaches readers that send only the version', async () => {
+  const { request, publish, waiting, world, gateway } = await serve({ waitMsMax: 200 });
+  const poll = request(`${path}?version=1&wait=30s`);
+  await waiting(1);
+  await gateway.kv.delete({ prefix: '~config/' });
+  await publish('new');
+  expect((await poll).body).toMatchObject({ version: 1, items: { a: 'new' } });
+  await waiting(0);
+  // This reader was between two requests.
+  const late = request(`${path}?version=1&wait=30s`);
+  await waiting(1);
+  await world.pass(200);
+  expect((await late).body.items).toEqual({ a: 'new' });
+  await publish('next');
+  expect((await request(`${path}?version=2`)).status).toBe(304);
+});
+
+test('If-None-Match tells releases with one version apart, on a server that saw only one of them', async () => {
+  const [before, after] = [await serve(), await serve()];
+  const poll = async (etag: unknown) =>
+    (await after.open(`${path}?version=1`, 'GET', { 'if-none-match': etag })).resume();
+  const fresh = await poll((await before.open(path)).resume().headers.etag ?? '');
+  expect(fresh.statusCode).toBe(200);
+  expect((await poll(`W/${fresh.headers.etag}`)).statusCode).toBe(304);
+  expect((await poll('"other"')).statusCode).toBe(304);
 });
 
 test('the query selects a gray, and abandoning it ends a long poll with an older version', async () => {

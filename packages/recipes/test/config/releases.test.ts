@@ -38,6 +38,59 @@ describe('publishing', () => {
     expect(await versions(editor)).toEqual([1]);
   });
 
+  it('spreads out the retries of simultaneous rollbacks', async () => {
+    const { a, editor: namespace } = scene();
+    await publish(namespace, { a: 1 });
+    await Promise.all(Array.from({ length: 40 }, (_, n) => namespace.rollback({ to: 1, author: `operator ${n}` })));
+    expect(await versions(namespace)).toHaveLength(41);
+    expect(a.writes).toBeLessThanOrEqual(81);
+  });
+
+  it('pauses before it competes with other processes a third time, until the call is aborted', async () => {
+    const { world, b, configOf, editor } = scene();
+    await publish(editor, { a: 0 });
+    let attempts = 0;
+    const authorize = async () => {
+      b.clock.ms += 100;
+      await publish(editor, { a: ++attempts });
+      return true;
+    };
+    const namespace = configOf(b, { authorize, randomBytes: () => Uint8Array.of(128) }).namespace('app');
+    const stop = new AbortController();
+    const failed = failure(namespace.rollback({ to: 1, author: 'bob', signal: stop.signal }));
+    await world.pass(100);
+    expect(attempts).toBe(2);
+    await world.pass(300);
+    expect(attempts).toBe(3);
+    stop.abort();
+    expect(await failed).toMatchObject({ code: 'ERR_ABORTED' });
+  });
+
+  it('does not mistake a namespace that was removed and published again for the old one', async () => {
+    const { world, editor, store } = scene();
+    const fill = async (a: number) => {
+      const release = await publish(editor, { a });
+      const draft = (await editor.draft()).set('b', a);
+      await draft.save({ name: 'next', author: 'ann' });
+      const grayDraft = (await editor.draft()).set('a', 0);
+      const gray = await editor.gray.start({ name: 'g', draft: grayDraft, rules: [{ percent: 1 }], author: 'ann' });
+      return { release, draft, gray };
+    };
+    const old = await fill(1);
+    await store.delete({ prefix: '~config/' });
+    await world.pass(50);
+    const { release } = await fill(2);
+    for (const change of [
+      () => editor.rollback({ to: 1, author: 'bob', expect: old.release }),
+      async () => (await editor.draft()).publish({ author: 'bob', expect: old.release }),
+      () => old.draft.save({ name: 'other', author: 'bob' }),
+      () => old.draft.publish({ author: 'bob', expect: release }),
+      () => old.gray.abandon(),
+    ])
+      expect(await failure(change())).toMatchObject({ code: 'ERR_CONFLICT' });
+    expect(await old.gray.info()).toBeUndefined();
+  });
+
   it('refuses a stale editor with the difference, and rebases on request', async () => {
     const { editor, follower } = scene();
     await publish(editor, { a: 1, b: 1 });

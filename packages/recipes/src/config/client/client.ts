@@ -1,4 +1,3 @@
-import { isDeepStrictEqual } from 'node:util';
 import { onceAborted, type Closable, type ConfigReading, type EndlessOptions } from '@coterie/kv';
 import { checkFunction } from '../../kernel/arguments.js';
 import { meterOf } from '../../kernel/meters.js';
@@ -10,6 +9,7 @@ import { configLimits } from '../limits.js';
 import type { ConfigItems, Release } from '../release.js';
 import type { Feed } from './feed.js';
 import { InstanceReporter, type ConfigInstance } from './instances.js';
+import { itemChanged } from './item-changes.js';
 import type { LastGoodFile } from './last-good-file.js';
 import { Listeners, subscriptionOf, type ConfigSubscription } from './listeners.js';
 import type { Accepted } from './live-state.js';
@@ -185,13 +185,13 @@ export class FeedClient<C> implements ConfigClient<C> {
   }
 
   #switchTo(accepted: Accepted | undefined): void {
-    const before = this.#values;
+    const [previous, before] = [this.#accepted, this.#values];
     const after = accepted?.values ?? noValues;
     this.#accepted = accepted;
     this.#values = after;
     // Prepared first: a listener that another one adds has already seen the new release.
     const calls = [...this.#listeners]
-      .filter(([key]) => !isDeepStrictEqual(after.get(key), before.get(key)))
+      .filter(([key]) => itemChanged(key, previous, accepted))
       .map(([key, listeners]) => listeners.prepare(after.get(key), before.get(key), accepted?.release));
     for (const call of calls) call();
     for (const wake of this.#waiters) wake();

@@ -3,6 +3,7 @@ import type { WatchEvent } from '@coterie/kv';
 import { inRootContext } from '@coterie/system';
 import { storeIsClosed } from '../../kernel/lasting-faults.js';
 import { Backoff } from '../../kernel/backoff.js';
+import { placeIn } from '../../kernel/unfenced.js';
 import { sleep } from '../../kernel/waiting.js';
 import type { Context } from '../context.js';
 import { Deadline } from '../deadline.js';
@@ -17,6 +18,18 @@ const refsOf = ({ current, grays }: Head): ReleaseRef[] => [
   ...(current ? [current] : []),
   ...grays.map(({ release }) => release),
 ];
+
+/** The running feeds by store and by `Context.readerId`. */
+const feeds = new WeakMap<object, Map<string, Feed>>();
+
+/** The feed that all handles with the same options share. It starts if none is running. */
+export function runningFeed(context: Context): Feed {
+  const { store } = placeIn(context.kv);
+  const running = feeds.get(store) ?? new Map<string, Feed>();
+  const feed = running.get(context.readerId) ?? new Feed(context);
+  feeds.set(store, running.set(context.readerId, feed));
+  return feed;
+}
 
 /**
  * Follows one namespace with one watch for all its subscribers, and stops when the last one leaves.
@@ -193,6 +206,8 @@ export class Feed {
   }
 
   #end(): void {
+    const running = feeds.get(placeIn(this.#context.kv).store);
+    if (running?.get(this.#context.readerId) === this) running.delete(this.#context.readerId);
     this.connected = false;
     this.#context.clock.clearInterval(this.#timer);
     this.#stop.abort();

@@ -31,6 +31,9 @@ interface Slot {
   readonly problem?: Error | undefined;
 }
 
+/** Releases whose version may have named another release, before a removal of the namespace or a restore. */
+export const reusedVersions = new WeakSet<Release>();
+
 /** Bounds a key provider or an asynchronous schema that hangs. */
 const acceptTimeoutMs = 10_000;
 
@@ -55,8 +58,11 @@ export class LiveState {
   readonly sequence: number;
   readonly #main: Slot;
   readonly #grays: readonly (GrayRecord & Slot)[];
+  /** The highest version that this state or an earlier one accepted. */
+  readonly #highest: number;
 
-  private constructor(sequence: number, main: Slot, grays: readonly (GrayRecord & Slot)[]) {
+  private constructor(sequence: number, main: Slot, grays: readonly (GrayRecord & Slot)[], highest = 0) {
+    this.#highest = Math.max(highest, ...[main, ...grays].map(({ accepted }) => accepted?.release.version ?? 0));
     this.sequence = sequence;
     this.#main = main;
     this.#grays = grays;
@@ -65,6 +71,13 @@ export class LiveState {
   /** Why releases in use are unavailable. */
   get problems(): Error[] {
     return [this.#main, ...this.#grays].flatMap(({ problem }) => problem ?? []);
+  }
+
+  /** Whether a release is still in use only because its successor is unusable or missing. */
+  get outlived(): boolean {
+    return [this.#main, ...this.#grays].some(
+      ({ accepted, problem }) => accepted !== undefined && problem !== undefined,
+    );
   }
 
   /** The accepted release for a reference, if this state has it. */
@@ -91,7 +104,7 @@ export class LiveState {
       slot.accepted === undefined
         ? { ...slot, problem: undefined }
         : { ...slot, problem: damaged(keys.head, 'was deleted or reset') };
-    if (head === undefined) return new LiveState(this.sequence, kept(this.#main), this.#grays.map(kept));
+    if (head === undefined) return new LiveState(this.sequence, kept(this.#main), this.#grays.map(kept), this.#highest);
 
     const slotOf = async (ref: ReleaseRef, previous: Slot | undefined): Promise<Slot> => {
       try {
@@ -99,7 +112,9 @@ export class LiveState {
         if (known !== undefined && (stored === undefined || stored.text === known.stored.text))
           return { accepted: known };
         if (stored?.info.hash !== ref.hash) throw damaged(keys.release(ref.version), 'was deleted or replaced');
-        return { accepted: await accept(context, stored, signal) };
+        const accepted = await accept(context, stored, signal);
+        if (ref.version <= this.#highest) reusedVersions.add(accepted.release);
+        return { accepted };
       } catch (error) {
         if (!(error instanceof CoterieError)) throw error;
         return { accepted: previous?.accepted, problem: error };
@@ -115,7 +130,7 @@ export class LiveState {
           this.#grays.find(({ id }) => id === gray.id),
         )),
       });
-    return new LiveState(head.sequence, main, grays);
+    return new LiveState(head.sequence, main, grays, this.#highest);
   }
 
   resolve(target: ConfigTarget): Assignment & { readonly accepted: Accepted | undefined } {

@@ -73,19 +73,20 @@ export function grayInfoOf({ name, release, base, rules, priority, author, at }:
 export class GrayHandle<C> implements Gray<C> {
   readonly name: string;
   readonly #context: Context;
-  readonly #id: string;
+  /** The id alone repeats if the same gray is started after a removal or a restore. */
+  readonly #isOwn: (gray: GrayRecord) => boolean;
   readonly #author: string | undefined;
 
-  constructor(context: Context, { name, id }: GrayRecord, author: string | undefined) {
+  constructor(context: Context, { name, id, at }: GrayRecord, author: string | undefined) {
     this.name = name;
     this.#context = context;
-    this.#id = id;
+    this.#isOwn = (gray) => gray.id === id && gray.at === at;
     this.#author = author;
   }
 
   async info(opts?: CallOptions): Promise<GrayInfo | undefined> {
     return withSnapshot(this.#context, new Deadline(callOptions(opts), this.#context.clock), ({ head }) => {
-      const gray = head.grays.find(({ id }) => id === this.#id);
+      const gray = head.grays.find(this.#isOwn);
       return gray && grayInfoOf(gray, head);
     });
   }
@@ -164,7 +165,7 @@ export class GrayHandle<C> implements Gray<C> {
 
   #find(snapshot: Snapshot): { gray: GrayRecord; others: GrayRecord[] } {
     const { grays } = snapshot.head;
-    const gray = grays.find(({ id }) => id === this.#id);
+    const gray = grays.find(this.#isOwn);
     if (gray === undefined) throw conflict(`the gray '${this.name}' was already promoted or abandoned`, snapshot);
     return { gray, others: grays.filter((each) => each !== gray) };
   }

@@ -93,7 +93,7 @@ export function createConfigHandler(config: ConfigCentre, opts?: ConfigHandlerOp
     }
     let query: ConfigQuery;
     try {
-      query = parseQuery(url.slice(prefix.length));
+      query = parseQuery(url.slice(prefix.length), request.headers['if-none-match']);
     } catch (error) {
       exchange.fail(400, (error as CoterieError).code, (error as CoterieError).message);
       return;

@@ -1,4 +1,4 @@
-import type { Assignment } from '../client/live-state.js';
+import { reusedVersions, type Assignment } from '../client/live-state.js';
 import type { ConfigView } from '../client/view.js';
 import type { Release } from '../release.js';
 import { commonHeaders, writeTimeoutMs, type Exchange } from './exchange.js';
@@ -15,20 +15,31 @@ export interface Delivery {
   readonly withSecrets: boolean;
 }
 
-/** Answers with the release as soon as it differs from the caller's version, or with 304 after `waitMs`. */
+/** Answers with the release as soon as it differs from the caller's, or with 304 after `waitMs`. */
 export function longPoll(delivery: Delivery, waitMs: number): void {
   const { exchange, view, query } = delivery;
+  // A caller that sends no hash is assumed to have the release that has its version now.
+  const hash = query.hash ?? view.resolve(query.target).release?.hash;
+  const send = (assignment: Assignment, release: Release): void =>
+    exchange.reply(200, documentOf(delivery, assignment, release), { etag: `"${release.hash}"` });
   onEachChange(delivery, () => {
     const assignment = view.resolve(query.target);
     const { release, problem } = assignment;
     if (release === undefined && problem !== undefined)
       exchange.fail(503, 'ERR_CORRUPT', 'the release cannot be read or decrypted');
-    else if ((release?.version ?? 0) === query.version) return;
+    else if ((release?.version ?? 0) === query.version && (release === undefined || release.hash === hash)) return;
     else if (release === undefined) exchange.fail(404, undefined, 'the namespace has no release');
-    else exchange.reply(200, documentOf(delivery, assignment, release));
+    else send(assignment, release);
   });
-  if (waitMs === 0) exchange.reply(304);
-  else if (exchange.open) exchange.every(waitMs, () => exchange.reply(304));
+  // After the wait and not at once, because a caller that has the release would then poll without a pause.
+  const expire = (): void => {
+    const assignment = view.resolve(query.target);
+    const { release } = assignment;
+    if (query.hash === undefined && release !== undefined && reusedVersions.has(release)) send(assignment, release);
+    else exchange.reply(304);
+  };
+  if (waitMs === 0) expire();
+  else if (exchange.open) exchange.every(waitMs, expire);
 }
 
 /** Sends the present release and each later one as server-sent events. A slow reader skips to the newest. */

@@ -9,6 +9,8 @@ export interface ConfigQuery {
   readonly target: ConfigTarget;
   /** The version that the caller has; 0 for none. */
   readonly version: number | undefined;
+  /** The hash of that release, if the caller sent the `ETag` back. */
+  readonly hash: string | undefined;
   readonly waitMs: number;
 }
 
@@ -21,7 +23,7 @@ const parameters = ['version', 'wait', 'instanceId', 'access_token', '_'];
  * @param url the request target after the handler's prefix and its slash
  * @throws CoterieError ERR_INVALID_ARGUMENT, ERR_TOO_LARGE
  */
-export function parseQuery(url: string): ConfigQuery {
+export function parseQuery(url: string, ifNoneMatch = ''): ConfigQuery {
   const [path = ''] = url.split('?', 1);
   const stream = path.endsWith(streamSuffix);
   const namespace = decodePath(stream ? path.slice(0, -streamSuffix.length) : path);
@@ -38,7 +40,16 @@ export function parseQuery(url: string): ConfigQuery {
       throw invalid(name, `is not a parameter: use version, wait, instanceId or ${labelPrefix}NAME`);
   }
   const target = targetOf({ labels: Object.fromEntries(labels), instanceId: values.get('instanceId') });
-  return { namespace, stream, target, version: versionOf(values.get('version')), waitMs: waitOf(values.get('wait')) };
+  // A header, because older servers refuse an unknown parameter.
+  const hash = /[\da-f]{64}/.exec(ifNoneMatch)?.[0];
+  return {
+    namespace,
+    stream,
+    target,
+    hash,
+    version: versionOf(values.get('version')),
+    waitMs: waitOf(values.get('wait')),
+  };
 }
 
 function decodePath(path: string): string {

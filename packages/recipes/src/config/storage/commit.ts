@@ -7,6 +7,7 @@ import { configLimits } from '../limits.js';
 import { enforce } from '../policy.js';
 import { canonicalJson, deepFreeze, sha256 } from '../values.js';
 import { auditHashOf, type AuditEntry } from './audit-entry.js';
+import { backOff, waitForTurn } from './contention.js';
 import { damaged, encodeRecord, type Head, type StoredRelease } from './records.js';
 import { applyRetention } from './retention.js';
 import { withSnapshot, type Snapshot } from './snapshot.js';
@@ -54,21 +55,31 @@ export async function commit<P extends Plan | undefined>(
   plan: (snapshot: Snapshot, stamp: Authorship & { readonly at: number }) => P | Promise<P>,
 ): Promise<P> {
   let lost: Transaction | undefined;
-  for (let attempt = 0; attempt < configLimits.attempts; attempt++) {
-    const { planned, txn } = await withSnapshot(context, deadline, async (snapshot) => {
-      if (snapshot.text === undefined) await snapshot.recoverHead();
-      else if (snapshot.text === lost?.expectedHead)
-        throw damaged(context.keys.head, 'is older than the audit log: delete it, then roll back or publish');
-      const at = context.wallNow();
-      const planned = await deadline.wait(Promise.resolve(plan(snapshot, { ...by, at })));
-      if (planned === undefined) return { planned };
-      const { action, editor, gray, draft } = planned.audit;
-      const details = { changes: deepFreeze(planned.changes ?? []), editor, gray, draft, percent: planned.percent };
-      await deadline.wait(enforce(context.policy, action, by.author, context.name, details));
-      return { planned, txn: transactionOf(context, snapshot, planned, by, at) };
-    });
-    if (txn === undefined || (await send(context, deadline, txn))) return planned;
-    lost = txn;
+  let startedMs = 0;
+  const over = new AbortController();
+  try {
+    for (let attempt = 0; attempt < configLimits.attempts; attempt++) {
+      if (attempt === 1) await deadline.wait(waitForTurn(context, over.signal));
+      // The window follows the duration of an attempt, which grows with the number of writers.
+      if (attempt > 1) await backOff(context, deadline, (context.clock.now() - startedMs) * 2 ** attempt);
+      startedMs = context.clock.now();
+      const { planned, txn } = await withSnapshot(context, deadline, async (snapshot) => {
+        if (snapshot.text === undefined) await snapshot.recoverHead();
+        else if (snapshot.text === lost?.expectedHead)
+          throw damaged(context.keys.head, 'is older than the audit log: delete it, then roll back or publish');
+        const at = context.wallNow();
+        const planned = await deadline.wait(Promise.resolve(plan(snapshot, { ...by, at })));
+        if (planned === undefined) return { planned };
+        const { action, editor, gray, draft } = planned.audit;
+        const details = { changes: deepFreeze(planned.changes ?? []), editor, gray, draft, percent: planned.percent };
+        await deadline.wait(enforce(context.policy, action, by.author, context.name, details));
+        return { planned, txn: transactionOf(context, snapshot, planned, by, at) };
+      });
+      if (txn === undefined || (await send(context, deadline, txn))) return planned;
+      lost = txn;
+    }
+  } finally {
+    over.abort();
   }
   const message = `other writers changed '${context.name}' during each of ${configLimits.attempts} attempts`;
   throw new CoterieError('ERR_CONFLICT', { message, outcome: 'not-applied' });
