@@ -104,7 +104,8 @@ async function measure(system: SystemName, names: readonly string[], options: Su
       const each = cases[name]!;
       while (clients.length < (each.clients ?? 0)) clients.push(await start(`client ${clients.length}`));
       const leader = members[Math.max(0, (await askAll<boolean>(members, { type: 'leads' })).indexOf(true))]!;
-      const processes = each.clients ? clients.slice(0, each.clients) : each.members ? members : [leader];
+      const local = each.members === undefined ? [leader] : members.slice(0, each.members);
+      const processes = each.clients === undefined ? local : clients.slice(0, each.clients);
       // Four busy workers would need more than ten seconds for the full backlog.
       const messages = (quick ? 500 : 2_000) / (name === 'few-busy' ? 5 : 1);
       const isSlow = system === 'coterie-0.3.0' || name === 'few-busy';

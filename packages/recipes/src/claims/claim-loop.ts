@@ -25,8 +25,8 @@ interface Consumer<T> {
   reject(error: unknown): void;
 }
 
-/** After a lost claim, the random pause is at most this many times the duration of a claim, and `pauseMsMax`. */
-const pauseClaimsMax = 16;
+const contendersMax = 8;
+const contendersDecay = 0.8;
 const pauseMsMax = 250;
 
 /** Claims work for the waiting consumers of one process, one batch at a time. It serves the longest waiting first. */
@@ -40,7 +40,8 @@ export class ClaimLoop<T> {
   #woken = false;
   #batchSize: number;
   #claimMs = 0;
-  #pauseClaims = 1;
+  /** An estimate of the competing processes. A random pause after each claim leaves the others time for theirs. */
+  #contenders = 1;
 
   constructor(layout: ClaimLayout<T>, clock: RecipeClock, random: () => number) {
     this.#layout = layout;
@@ -101,26 +102,28 @@ export class ClaimLoop<T> {
     const beganMs = this.#clock.now();
     const items = await this.#layout.claim(wanted);
     const tookMs = this.#clock.now() - beganMs;
-    if (items === 'lost') return this.#pause(tookMs);
-    if (items.length === 0) return;
-    this.#woken = true;
-    this.#claimMs = tookMs;
-    this.#pauseClaims = Math.max(1, this.#pauseClaims / 2);
-    this.#batchSize = Math.min(this.#layout.batchMax, this.#batchSize + 1);
-    let served = 0;
-    for (const consumer of this.#waiting) {
-      if (served === items.length) break;
-      this.#waiting.delete(consumer);
-      consumer.resolve(items[served++]!);
+    if (items === 'lost') {
+      this.#claimMs = Math.max(this.#claimMs, tookMs);
+      this.#contenders = Math.min(contendersMax, 2 * this.#contenders);
+    } else {
+      if (items.length === 0) return;
+      this.#claimMs = tookMs;
+      this.#contenders = Math.max(1, contendersDecay * this.#contenders);
+      this.#batchSize = Math.min(this.#layout.batchMax, this.#batchSize + 1);
+      await this.#deliver([...items]);
     }
-    await Promise.allSettled(items.slice(served).map((item) => this.#layout.unclaim(item)));
+    this.#woken = true;
+    // The winner pauses too. It would otherwise beat full batches with small ones, and starve the other processes.
+    const pauseMs = Math.min(pauseMsMax, (this.#contenders - 1) * this.#claimMs);
+    if (pauseMs >= 1) await sleep(Math.ceil(this.#random() * pauseMs), this.#clock, this.#stop.signal);
   }
 
-  async #pause(tookMs: number): Promise<void> {
-    this.#woken = true;
-    this.#claimMs = Math.max(this.#claimMs, tookMs);
-    const ms = this.#random() * Math.min(pauseMsMax, this.#pauseClaims * this.#claimMs);
-    this.#pauseClaims = Math.min(pauseClaimsMax, 2 * this.#pauseClaims);
-    if (ms >= 1) await sleep(Math.round(ms), this.#clock, this.#stop.signal);
+  async #deliver(items: T[]): Promise<void> {
+    for (const consumer of this.#waiting) {
+      if (items.length === 0) break;
+      this.#waiting.delete(consumer);
+      consumer.resolve(items.shift()!);
+    }
+    await Promise.allSettled(items.map((item) => this.#layout.unclaim(item)));
   }
 }

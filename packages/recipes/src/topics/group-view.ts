@@ -13,6 +13,8 @@ interface Flight {
 
 /** Acknowledged messages are dropped from the view at this size, even if no consumer waits. */
 const flightsMax = 1_000;
+/** A watch yields one revision at a time, so only messages that were read ahead can be claimed together. */
+const readAheadMax = 100;
 
 /**
  * A process's copy of a group's state, and the messages after its cursor.
@@ -108,8 +110,9 @@ export class GroupView {
 
   async #read(count: number): Promise<void> {
     this.#reading = true;
-    while (this.#upcoming.length < count) {
-      const messages = await this.#reader.take(count - this.#upcoming.length);
+    const missing = (): number => (this.#reader.isFollowing ? readAheadMax : count) - this.#upcoming.length;
+    while (missing() > 0) {
+      const messages = await this.#reader.take(missing());
       this.#upcoming.push(...messages);
       this.#hasRead = true;
       this.#changed();

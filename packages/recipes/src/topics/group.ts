@@ -137,7 +137,8 @@ export class Group implements ClaimLayout<Claim> {
     // An entry that is newer than the view has a claim that the view will report.
     const candidates = due.flatMap((position, index) => {
       const entry: Entry | undefined = entries[index];
-      if (entry === undefined || entry.modRevision > view.revision || view.flights.get(position)?.claimed) return [];
+      if (entry === undefined || entry.modRevision > view.revision || view.flights.get(position)?.claimed === true)
+        return [];
       const { attempts, text } = JSON.parse(entry.value) as Pending;
       const [claim, isDead] = [{ position, attempts: attempts + 1, text }, attempts >= settings.maxAttempts];
       const success = isDead ? [kv.op.delete(entry.key), deadLetter(text)] : this.#puts(claim);

@@ -48,6 +48,11 @@ export class MessageReader {
     this.#onGap = onGap;
   }
 
+  /** Whether messages arrive through the watch, which downloads them whether or not they are taken. */
+  get isFollowing(): boolean {
+    return this.#watch !== undefined;
+  }
+
   /** Waits for a message, and returns up to `count` of those that are available. */
   async take(count: number): Promise<StoredMessage[]> {
     for (;;) {

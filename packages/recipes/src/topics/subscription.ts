@@ -4,15 +4,13 @@ import { inRootContext } from '@coterie/system';
 import { Backoff } from '../kernel/backoff.js';
 import { revisionIsGone, storeIsClosed } from '../kernel/lasting-faults.js';
 import { warn } from '../kernel/report.js';
-import { sleep, within } from '../kernel/waiting.js';
+import { sleep } from '../kernel/waiting.js';
 import { SubscriptionFailure } from './broadcast-source.js';
 import type { MessageSource, TopicMessage, TopicSubscription } from './message.js';
 import type { TopicPlace } from './topic-options.js';
 
 type Next = IteratorResult<TopicMessage<unknown>, undefined>;
 
-/** How long `close` waits for a claim that is being committed. */
-const closeWaitMs = 1_000;
 /** Errors that a retry cannot fix. */
 const lasting: ReadonlySet<ErrorCode> = new Set([
   'ERR_DECODING',
@@ -78,8 +76,7 @@ export class Subscription implements TopicSubscription<unknown> {
   async #close(): Promise<void> {
     this.#stop.abort();
     this.#unlisten?.();
-    const limits = { signal: undefined, timeoutMs: closeWaitMs };
-    const pulled = this.#pulling && within(this.#pulling, limits, this.#place.clock).catch(() => undefined);
+    const pulled = this.#pulling?.catch(() => undefined);
     await this.#source.release(pulled && (await pulled));
     this.#onClose[Symbol.dispose]();
   }

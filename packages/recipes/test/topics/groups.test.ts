@@ -42,6 +42,19 @@ it('shares watches, claims and acknowledgements among the workers of a process, 
   expect([b.writes, b.watchesOpened, b.clock.timers.size]).toEqual([writes, 2, 0]);
 });
 
+it('claims messages together that were published one by one while its workers were busy', async () => {
+  const { world, a, b } = threeProcesses();
+  const subscriptions = subscribe(b, 20);
+  const first = subscriptions[0]!.next();
+  await world.settle();
+  await publish(a, upTo(21));
+  await first;
+  await world.settle();
+  const { writes } = b;
+  await Promise.all(subscriptions.map((each) => each.next()));
+  expect(b.writes - writes).toBe(1);
+});
+
 it('claims only for workers that wait, and within the maxInFlight of all processes', async () => {
   const { world, a, b } = threeProcesses();
   await publish(a, upTo(20));
