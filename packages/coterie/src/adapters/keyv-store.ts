@@ -42,7 +42,7 @@ export class KeyvCoterie extends EventEmitter {
     if (this.#users > 1 && name !== this.#namespace && !this.#isShared) {
       this.#isShared = true;
       // By default, Keyv hides the error of `clear`.
-      process.emitWarning(`coterie/keyv: clear() and iterator() will fail, because the store ${sharedProblem}`);
+      process.emitWarning(`coterie/keyv: the store ${sharedProblem}`);
     }
     this.#namespace = name;
   }
@@ -74,13 +74,15 @@ export class KeyvCoterie extends EventEmitter {
 
   /** Deletes the keys of this namespace. @throws CoterieError ERR_INVALID_ARGUMENT if namespaces share the adapter */
   async clear(): Promise<void> {
-    const view = this.#ownView;
+    // Keyv does not say which instance calls.
+    if (this.#isShared) throw invalid('store', sharedProblem);
+    const view = this.#view;
     await this.#order.clear(() => clear(view, { all: true }));
   }
 
-  /** Yields the keys and values of this namespace. Fails like `clear` if namespaces share the adapter. */
+  /** Yields the keys and values of this namespace. */
   async *iterator<Value>(): AsyncGenerator<[string, Awaited<Value>], void> {
-    const view = this.#ownView;
+    const view = this.#view;
     // Only the start is ordered, because the loop's body may call `clear`.
     await this.#order.list(() => Promise.resolve());
     for await (const keys of keysWith(view, '')) {
@@ -88,12 +90,6 @@ export class KeyvCoterie extends EventEmitter {
         if (value !== undefined) yield [keys[at]!, value as Awaited<Value>];
       }
     }
-  }
-
-  /** Keyv does not tell `clear` and `iterator` which instance calls them. */
-  get #ownView(): Kv {
-    if (this.#isShared) throw invalid('store', sharedProblem);
-    return this.#view;
   }
 
   /** Keyv's own key prefix can be turned off, so it cannot separate namespaces. */

@@ -59,7 +59,7 @@ describe('keyv', () => {
     expect(await store.get('k')).toBe('199');
   });
 
-  test('refuses to clear or iterate when two namespaces share the adapter', async () => {
+  test('refuses to clear when two namespaces share the adapter', async () => {
     const warning = vi.spyOn(process, 'emitWarning').mockImplementation(() => undefined);
     const store = new KeyvCoterie(view());
     const first = new Keyv({ store, throwOnErrors: true });
@@ -68,7 +68,6 @@ describe('keyv', () => {
     const second = new Keyv({ store, namespace: 'second' });
     await second.set('k', 'kept');
     await expect(first.clear()).rejects.toMatchObject({ code: 'ERR_INVALID_ARGUMENT' });
-    await expect(store.iterator().next()).rejects.toMatchObject({ code: 'ERR_INVALID_ARGUMENT' });
     expect(await second.get('k')).toBe('kept');
     expect(warning).toHaveBeenCalledOnce();
     warning.mockRestore();
