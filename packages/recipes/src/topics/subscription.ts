@@ -90,7 +90,9 @@ export class Subscription implements TopicSubscription<unknown> {
       try {
         return await attempt();
       } catch (error) {
-        if (signal.aborted || storeIsClosed(error)) break;
+        // A store that is slow to close skips its handlers.
+        if (storeIsClosed(error)) void this.close();
+        if (signal.aborted) break;
         if (!isTransient(error)) {
           void this.close();
           throw error instanceof SubscriptionFailure ? error.cause : error;

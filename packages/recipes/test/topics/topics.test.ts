@@ -200,6 +200,18 @@ it.each([undefined, 'g'])('ends a waiting subscription of group %s by its signal
   expect([(await closed!).done, a.openWatches, a.clock.timers.size]).toEqual([true, 0, 0]);
 });
 
+it.each([undefined, 'g'])('ends a subscription of group %s whose store closes before it has started', async (group) => {
+  const { a } = threeProcesses();
+  a.fates.push('lost');
+  const pulled = topicIn(a).subscribe({ group }).next();
+  await expect.poll(() => a.clock.timers.size).toBe(1);
+  // A store skips its remaining handlers when closing times out.
+  a.lifecycle.close();
+  a.clock.ms += 100;
+  a.clock.fire();
+  expect((await pulled).done).toBe(true);
+});
+
 it('refuses bad input and writes nothing', async () => {
   const { world, a } = threeProcesses();
   const invalid = expect.objectContaining({ code: 'ERR_INVALID_ARGUMENT' }) as Error;
