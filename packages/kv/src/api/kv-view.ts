@@ -68,7 +68,7 @@ export class KvView implements Placed {
 
   get [placeSymbol](): Place {
     const { store, namespace } = this.#codec;
-    return { store, namespace, member: this.#core.member };
+    return { store, namespace, member: this.#core.member, scheduler: this.#core.pacer.scheduler };
   }
 
   [storedKeysSymbol](): KvView {

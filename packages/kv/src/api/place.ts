@@ -1,4 +1,5 @@
 import type { AnyKv } from './kv.js';
+import type { KvScheduler } from './runtime/system-time.js';
 
 // Views of another copy of this package are views, too.
 const place = Symbol.for('coterie.place');
@@ -11,6 +12,8 @@ export interface Place {
   readonly namespace: string;
   /** The name of the peer, where the store is one. */
   readonly member?: string | undefined;
+  /** Yields to the store's event loop, which may be a simulated one. */
+  readonly scheduler?: KvScheduler | undefined;
 }
 
 /** Something that knows its place: every view of this package does. */

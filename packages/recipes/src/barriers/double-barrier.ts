@@ -82,7 +82,7 @@ export class StoredDoubleBarrier implements DoubleBarrier {
   /** @returns the round that this entry is in; or all who can begin one, once they are there */
   #look({ keys }: Acquired, entries: Entries<Ticket>, isNew: boolean): Begun | readonly Party[] | undefined {
     const { name, count } = this.#parts;
-    const all = [...entries.values()].sort((a, b) => a.createRevision - b.createRevision);
+    const all = [...entries.values()];
     // The first one says for how many it is: whoever comes and thinks otherwise is about to go, and is not counted.
     const { limit = count } = all[0]?.value ?? {};
     const there = all.filter(({ value }) => (value.limit ?? count) === count);

@@ -4,6 +4,7 @@ import { callOptions, checkText } from '../kernel/arguments.js';
 import { Call } from '../kernel/call.js';
 import type { RecipeClock } from '../kernel/system-clock.js';
 import { until, type Entries } from '../kernel/until.js';
+import { localMutexOf } from '../locks/local-mutex.js';
 
 /** A countdown latch. It opens once a given number of parties are done, and stays open. */
 export interface Latch {
@@ -69,16 +70,22 @@ export function latchAt(kv: Kv<string, LatchState>, name: string, key: string, c
     },
     async countDown(party, opts) {
       checkText(party, 'party', partyLengthMax);
-      const { value } = await kv.update(
-        key,
-        (state) => {
-          if (state === undefined) throw conflict('does not exist yet: call init() first');
-          if (missing(state) === 0 || state.done.includes(party)) return undefined;
-          return { ...state, done: [...state.done, party] };
-        },
-        callOptions(opts),
-      );
-      return missing(value!);
+      const limits = callOptions(opts);
+      const call = new Call(limits, clock);
+      const add = (state: LatchState | undefined): LatchState | undefined => {
+        if (state === undefined) throw conflict('does not exist yet: call init() first');
+        if (missing(state) === 0 || state.done.includes(party)) return undefined;
+        return { ...state, done: [...state.done, party] };
+      };
+      const leave = await localMutexOf(kv, key).enter(name, call);
+      try {
+        const rest = limits.timeoutMs === undefined ? limits : call.rest();
+        // An attempt fails only because another party has finished.
+        const { value } = await kv.update(key, add, { ...rest, maxAttempts: partiesMax });
+        return missing(value!);
+      } finally {
+        leave();
+      }
     },
     async wait(opts) {
       const call = new Call(callOptions(opts), clock);

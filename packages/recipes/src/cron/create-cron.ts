@@ -4,12 +4,13 @@ import { Call } from '../kernel/call.js';
 import { keyOf } from '../kernel/names.js';
 import { report, warn } from '../kernel/report.js';
 import { sessionsOf, type SessionOptions } from '../kernel/sessions.js';
+import { pauseOf } from '../kernel/pacing.js';
 import { wallNow } from '@coterie/system';
 import { jobOptions, policyOf, type JobOptions } from './job-options.js';
 import { RunHistory } from './run-history.js';
 import { ScheduledJob, type CronJob, type CronRun } from './scheduled-job.js';
 import { removeJob } from './remove-job.js';
-import { timesOf } from './times.js';
+import { loadCroner, timesOf } from './times.js';
 
 /** A distributed cron scheduler. Each run of a job executes in one process. */
 export interface Cron<T extends AnyKv> {
@@ -68,6 +69,9 @@ export function createCron<T extends AnyKv>(kv: T, opts?: SessionOptions): Cron<
       keyOf('cron', name);
       checkFunction(fn);
       const policy = policyOf(how);
+      await loadCroner();
+      // Reading an expression in a time zone is slow, and an application schedules all its jobs at once.
+      await pauseOf(kv);
       const job = new ScheduledJob<T>({
         ...{ kv, sessions, name, expression, tz, policy },
         times: await timesOf(expression, tz),

@@ -2,6 +2,8 @@ import { CoterieError } from '@coterie/errors';
 import type { Entry, Kv } from '@coterie/kv';
 import { storeIsClosed } from '../kernel/lasting-faults.js';
 import { Backoff } from '../kernel/backoff.js';
+import { pauseOf } from '../kernel/pacing.js';
+import type { QueueEntry, Ticket } from '../kernel/queue.js';
 import { readRange, type RangeState } from '../kernel/read-range.js';
 import type { RecipeClock } from '../kernel/system-clock.js';
 import { sleep } from '../kernel/waiting.js';
@@ -20,7 +22,8 @@ export interface JobSnapshot {
   readonly state: Entry<string, JobState> | undefined;
   /** By key. */
   readonly participants: ReadonlyMap<string, Schedule & { readonly rank: number }>;
-  readonly hasRuns: boolean;
+  /** The runs that a process holds. */
+  readonly runs: readonly QueueEntry[];
 }
 
 /** The job to follow. */
@@ -51,6 +54,7 @@ export async function followJob(
         at ??= read.revision;
         for (const entry of read.entries) entries.set(entry.key, entry);
       }
+      await pauseOf(kv);
       see(snapshotOf(place, at!, entries));
       for await (const batch of kv.watch({ anyOf: ranges }, { fromRevision: at! + 1, signal })) {
         for (const { type, entry } of batch.events) {
@@ -72,14 +76,14 @@ export async function followJob(
 
 function snapshotOf(place: JobPlace, revision: number, entries: Map<string, Entry<string, unknown>>): JobSnapshot {
   const participants = new Map<string, Schedule & { readonly rank: number }>();
-  let hasRuns = false;
+  const runs: QueueEntry[] = [];
   for (const { key, value, createRevision } of entries.values()) {
-    if (key.startsWith(place.runs.prefix)) hasRuns = true;
+    if (key.startsWith(place.runs.prefix)) runs.push({ key, revision: createRevision, ticket: value as Ticket });
     if (!key.startsWith(place.participants)) continue;
     const { expression, tz, rank = createRevision } = value as Participant;
     // A rank beyond its key's revision is from a history that was replaced.
     participants.set(key, { expression, tz, rank: Math.min(rank, createRevision) });
   }
   const state = entries.get(place.stateKey) as Entry<string, JobState> | undefined;
-  return { revision, state, participants, hasRuns };
+  return { revision, state, participants, runs };
 }

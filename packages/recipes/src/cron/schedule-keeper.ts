@@ -23,6 +23,8 @@ export interface KeeperParts {
   readonly wallNow: () => number;
   readonly report: (error: unknown) => void;
   readonly warn: (message: string) => void;
+  /** Called when `snapshot` or `closed` has changed. */
+  readonly onChange: () => void;
 }
 
 /**
@@ -69,6 +71,16 @@ export class ScheduleKeeper {
     this.#parts = parts;
     const { kv, sessions, place, schedule } = parts;
     this.#participation = new Participation(kv, sessions, place.participants, schedule, () => this.#changed.abort());
+    onceAborted(this.#closing.signal, parts.onChange);
+  }
+
+  get snapshot(): JobSnapshot | undefined {
+    return this.#snapshot;
+  }
+
+  /** It was closed, or its store was. */
+  get closed(): boolean {
+    return this.#closing.signal.aborted;
   }
 
   /** Sets this process's schedule for all. @throws CoterieError as every write */
@@ -104,6 +116,7 @@ export class ScheduleKeeper {
     const { revision, state, participants } = snapshot;
     const before = this.#snapshot?.state;
     this.#snapshot = snapshot;
+    this.#parts.onChange();
     this.#changed.abort();
     if (state === undefined) {
       if (this.#deletion !== undefined) return;
@@ -190,7 +203,8 @@ export class ScheduleKeeper {
   async #takeOver(snapshot: JobSnapshot, call: Call): Promise<number> {
     const { kv, place, schedule, sessions, wallNow, warn } = this.#parts;
     const { value, modRevision } = snapshot.state!;
-    const waitMs = value.announced === true ? this.#unsettledMs() : await this.#untilOverdueMs(value, snapshot.hasRuns);
+    const waitMs =
+      value.announced === true ? this.#unsettledMs() : await this.#untilOverdueMs(value, snapshot.runs.length > 0);
     if (waitMs > 0) return waitMs;
     // A run that came due while the job was abandoned still starts. A crash shows only one TTL after it happened.
     const last = Math.max(value.last, (this.#abandonedWallMs ?? wallNow()) - sessions.ttlMs);

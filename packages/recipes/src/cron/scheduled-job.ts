@@ -9,14 +9,16 @@ import type { Holding } from '../kernel/holding.js';
 import { meterOf } from '../kernel/meters.js';
 import { endless } from '../kernel/observing.js';
 import { Backoff } from '../kernel/backoff.js';
-import { ticketsOf, type Ticket } from '../kernel/queue.js';
+import { ticketsOf, type QueueEntry, type Ticket } from '../kernel/queue.js';
 import type { Sessions } from '../kernel/sessions.js';
-import { until, type Entries } from '../kernel/until.js';
+import { startTimer } from '../kernel/system-clock.js';
+import { pauseOf } from '../kernel/pacing.js';
 import { sleep } from '../kernel/waiting.js';
 import { takeAway } from '../locks/release.js';
 import type { JobPolicy } from './job-options.js';
 import { placeOfJob, type JobPlace } from './job-place.js';
 import { dueOf, type Due, type JobState, type RunningRun } from './job-state.js';
+import type { JobSnapshot } from './job-view.js';
 import type { EndedRun, RunHistory } from './run-history.js';
 import { ScheduleKeeper } from './schedule-keeper.js';
 import type { Times } from './times.js';
@@ -79,7 +81,7 @@ interface Turn {
   readonly due: Due;
   readonly state: JobState;
   readonly stateRevision: number;
-  readonly runs: readonly { readonly key: string; readonly revision: number; readonly ticket: Ticket }[];
+  readonly runs: readonly QueueEntry[];
 }
 
 export class ScheduledJob<T extends AnyKv> implements CronJob {
@@ -91,6 +93,7 @@ export class ScheduledJob<T extends AnyKv> implements CronJob {
   readonly #closing = new AbortController();
   readonly #running = new Map<Holding, Promise<void>>();
   #looking: Promise<void> | undefined;
+  #wake: (() => void) | undefined;
 
   constructor(parts: JobParts<T>) {
     this.name = parts.name;
@@ -99,7 +102,8 @@ export class ScheduledJob<T extends AnyKv> implements CronJob {
     this.#place = placeOfJob(parts.name);
     const { expression, tz } = parts;
     const kv = parts.kv.withEncoding<unknown>({ value: 'json' }).withEncoding({ key: 'utf8' });
-    this.#keeper = new ScheduleKeeper({ ...parts, kv, place: this.#place, schedule: { expression, tz } });
+    const onChange = () => this.#wake?.();
+    this.#keeper = new ScheduleKeeper({ ...parts, kv, place: this.#place, schedule: { expression, tz }, onChange });
   }
 
   #idOf(at: number): string {
@@ -127,13 +131,19 @@ export class ScheduledJob<T extends AnyKv> implements CronJob {
   }
 
   async #look(): Promise<void> {
-    const { sessions, report } = this.#parts;
+    const { kv, sessions, report } = this.#parts;
     const { signal } = this.#closing;
     const backoff = new Backoff();
-    while (!signal.aborted) {
+    while (!this.#keeper.closed) {
       try {
-        const turn = await this.#turn();
+        // Many jobs may be due in the same second.
+        await pauseOf(kv);
+        const { snapshot } = this.#keeper;
+        const nowMs = this.#parts.wallNow();
+        const turn = snapshot && this.#turnOf(snapshot, nowMs);
         if (turn !== undefined) await this.#act(turn);
+        // An action changes the job, or fails because another process did. Either way a new snapshot follows.
+        if (this.#keeper.snapshot === snapshot) await this.#sleep(nowMs);
         backoff.reset();
       } catch (error) {
         const { code, retryable } = error as Partial<CoterieError>;
@@ -144,37 +154,25 @@ export class ScheduledJob<T extends AnyKv> implements CronJob {
     }
   }
 
-  /** Waits for something to do. @returns undefined when it is time to look again */
-  async #turn(): Promise<Turn | undefined> {
+  /** Waits until the job changes, or its first run after `sinceMs` is due. */
+  async #sleep(sinceMs: number): Promise<void> {
+    if (this.#keeper.closed) return;
     const { times, wallNow, sessions } = this.#parts;
-    const nowMs = wallNow();
-    const waitMs = Math.max(1, Math.min(lookMs, (times.next(nowMs) ?? Infinity) - nowMs));
-    const call = new Call({ signal: this.#closing.signal, timeoutMs: waitMs }, sessions.clock);
-    try {
-      return await until(
-        this.#kv,
-        { prefix: this.#place.prefix },
-        (entries) => this.#seen(entries),
-        call,
-        sessions.clock,
-      );
-    } catch (error) {
-      if (error instanceof CoterieError && error.code === 'ERR_TIMEOUT') return undefined;
-      throw error;
-    }
+    const waitMs = Math.max(1, Math.min(lookMs, (times.next(sinceMs) ?? Infinity) - wallNow()));
+    let timer: unknown;
+    await new Promise<void>((resolve) => {
+      this.#wake = resolve;
+      timer = startTimer(sessions.clock, resolve, waitMs);
+    });
+    sessions.clock.clearInterval(timer);
   }
 
-  #seen(entries: Entries<Ticket | JobState>): Turn | undefined {
-    const { expression, tz, times, policy, wallNow } = this.#parts;
-    const entry = entries.get(this.#place.stateKey);
-    const state = entry?.value as JobState | undefined;
+  #turnOf({ state: entry, runs }: JobSnapshot, nowMs: number): Turn | undefined {
+    const { expression, tz, times, policy } = this.#parts;
     // Somebody has scheduled it anew: that one's times count, and this process stands by.
-    if (entry === undefined || state?.expression !== expression || state.tz !== tz) return undefined;
-    const runs = [...entries.values()]
-      .filter(({ key }) => key !== this.#place.stateKey)
-      .map(({ key, createRevision, value }) => ({ key, revision: createRevision, ticket: value as Ticket }));
-    const due = dueOf(state, new Set(runs.map(({ ticket }) => ticket.data as number)), times, policy, wallNow());
-    return due === undefined ? undefined : { due, state, stateRevision: entry.modRevision, runs };
+    if (this.#keeper.closed || entry?.value.expression !== expression || entry.value.tz !== tz) return undefined;
+    const due = dueOf(entry.value, new Set(runs.map(({ ticket }) => ticket.data as number)), times, policy, nowMs);
+    return due === undefined ? undefined : { due, state: entry.value, stateRevision: entry.modRevision, runs };
   }
 
   async #act(turn: Turn): Promise<void> {

@@ -10,8 +10,11 @@ export interface Times {
 
 let library: Promise<typeof import('croner')> | undefined;
 
+/** Loads the library at first use: most applications that import recipes have no jobs. */
+export const loadCroner = (): NonNullable<typeof library> => (library ??= import('croner'));
+
 /**
- * Reads a cron expression. The library comes with the first one: most applications that import recipes have no jobs.
+ * Reads a cron expression.
  *
  * Daylight saving time: an expression that names its times of day, by values, lists or ranges, is due right after the
  * gap for a skipped time, and once for a repeated time. An expression with `*` in its second, minute or hour, or with a
@@ -23,7 +26,7 @@ export async function timesOf(expression: string, tz: string | undefined): Promi
   if (typeof expression !== 'string') throw invalidWrite('expression', 'must be a string');
   if (tz !== undefined && !isTimeZone(tz))
     throw invalidWrite('tz', 'must be the name of a time zone, such as Europe/Berlin');
-  const { Cron } = await (library ??= import('croner'));
+  const { Cron } = await loadCroner();
   const options = {
     paused: true,
     fixedTimeRule: 'no-wildcard',

@@ -19,10 +19,7 @@ export function observeLeader<D>(
   /** The revision of what was said last; 0: that nobody leads. */
   let told: number | undefined;
   return observing(election, opts, (entries) => {
-    const first = [...entries.values()].reduce<Entry<string, Ticket> | undefined>(
-      (least, each) => (least === undefined || each.createRevision < least.createRevision ? each : least),
-      undefined,
-    );
+    const [first] = entries.values();
     // A leader that says the same again is told again: each word of it has a revision of its own.
     const revision = first?.modRevision ?? 0;
     if (revision === told) return undefined;

@@ -5,10 +5,11 @@ import type { Call } from './call.js';
 import { Holding, type Entries } from './holding.js';
 import { leaseIsGone, lockLost, mayBeApplied } from './lock-lost.js';
 import { lockMeterOf } from './meters.js';
-import { limitKey, readQueue, type Queue, type Ticket } from './queue.js';
+import { limitKey, type Queue, type Ticket } from './queue.js';
 import { viewOf } from './queue-views.js';
 import type { Session, SessionDependent } from './session.js';
 import type { Sessions } from './sessions.js';
+import { pauseOf } from './pacing.js';
 
 /** Sessions that may turn out to be gone, one after the other, before an acquisition gives up. */
 const sessionsMax = 3;
@@ -65,7 +66,7 @@ export async function acquire(wanted: Wanted, call: Call): Promise<Holding> {
   try {
     for (;;) {
       const entered = (await enter(wanted, call, false))!;
-      const ready = (waiting: Waiting) => entered.alone || turn(wanted, entered, waiting, call);
+      const ready = (waiting: Waiting) => entered.alone || turn(wanted, entered, waiting, call, false);
       holding = await occupy(wanted, entered, call, ready);
       if (holding !== undefined) return holding;
       // Ends: each round somebody else has moved it, and was the leader then.
@@ -85,7 +86,7 @@ export async function acquire(wanted: Wanted, call: Call): Promise<Holding> {
 export async function tryAcquire(wanted: Wanted, call: Call): Promise<Holding | undefined> {
   const entered = await enter(wanted, call, wanted.exclusive === true);
   if (entered === undefined) return undefined;
-  return occupy(wanted, entered, call, () => (entered.alone ? true : isTurn(wanted, entered.entries, call)));
+  return occupy(wanted, entered, call, (waiting) => entered.alone || turn(wanted, entered, waiting, call, true));
 }
 
 /**
@@ -154,6 +155,9 @@ async function occupy(
   session.enter(entries.id, waiting);
   try {
     if (await ready(waiting)) {
+      // One change can admit thousands, whose work must not all start in one event-loop iteration.
+      const pause = pauseOf(kv);
+      if (pause !== undefined) await call.wait(Promise.race([waiting.end, pause]));
       const { lease } = session;
       if (lease.remainingMs() < lease.ttlMs * leastLeft) {
         const lost = () => lockLost(name, 'its session ended while it waited');
@@ -184,11 +188,14 @@ function withdraw({ kv }: Wanted, session: Session, { id, keys }: Entries): void
 async function enter(wanted: Wanted, call: Call, ifFree: boolean): Promise<Entered | undefined> {
   for (let attempt = 1; ; attempt++) {
     const session = await call.wait(wanted.sessions.open());
+    await pauseOf(wanted.kv);
+    // The next attempt rejects with ERR_CLOSED.
+    if (session.closing) continue;
     try {
       return await enterWith(wanted, session, call, ifFree);
     } catch (error) {
       // The store knew before this process did.
-      if (!leaseIsGone(error) || attempt === sessionsMax) throw error;
+      if (!leaseIsGone(error) || attempt >= sessionsMax) throw error;
       session.expire();
     }
   }
@@ -231,14 +238,18 @@ async function enterWith(wanted: Wanted, session: Session, call: Call, ifFree: b
   return { session, entries, alone: others.length === 0 };
 }
 
-/** Waits for the turn in all queues: once it has come in one, it stays. @returns false when an entry is gone */
-async function turn(wanted: Wanted, entered: Entered, waiting: Waiting, call: Call): Promise<boolean> {
-  const { kv, queues, sessions } = wanted;
-  const { entries } = entered;
+/**
+ * Waits for the turn in all queues: once it has come in one, it stays.
+ *
+ * @returns false when an entry is gone, or with `once` would have to wait
+ */
+async function turn(wanted: Wanted, entered: Entered, waiting: Waiting, call: Call, once: boolean): Promise<boolean> {
+  const { kv, queues } = wanted;
+  const { session, entries } = entered;
   // A view stops reporting on an entry once it is admitted, while the wait for the other queues goes on.
   if (queues.length > 1) guardWait(wanted, entered);
-  const views = queues.map((queue) => viewOf(kv, queue, sessions.clock));
-  const turns = views.map((view, at) => view.admitted(entries.keys[at]!, entries.token));
+  const views = queues.map((queue) => viewOf(kv, queue, session));
+  const turns = views.map((view, at) => view.admitted(entries.keys[at]!, entries.token, once));
   try {
     const revisions = await call.wait(Promise.race([waiting.end, Promise.all(turns)]));
     if (!revisions.every((revision) => revision !== undefined)) return false;
@@ -247,13 +258,4 @@ async function turn(wanted: Wanted, entered: Entered, waiting: Waiting, call: Ca
   } finally {
     for (const [at, view] of views.entries()) view.leave(entries.keys[at]!);
   }
-}
-
-/** Whether it was the turn of these entries when they were made. */
-async function isTurn({ kv, queues }: Wanted, { keys, token }: Entries, call: Call): Promise<boolean> {
-  for (const [at, queue] of queues.entries()) {
-    const state = await readQueue(kv, queue, { ...call.rest(), revision: token, minRevision: token });
-    if (![...queue.rule(state)].some(({ key }) => key === keys[at])) return false;
-  }
-  return true;
 }

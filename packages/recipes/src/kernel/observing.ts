@@ -3,7 +3,7 @@ import { type EndlessOptions, type Kv, onceAborted } from '@coterie/kv';
 import { endlessOptions } from './arguments.js';
 import { revisionIsGone } from './lasting-faults.js';
 import { Backoff } from './backoff.js';
-import { statesOf, type Entries } from './states.js';
+import { statesOf, type State } from './states.js';
 import type { RecipeClock } from './system-clock.js';
 import { sleep } from './waiting.js';
 
@@ -65,7 +65,7 @@ async function* itemsOf<T>(
 export function observing<V, S>(
   { kv, prefix, clock }: Observed<V>,
   opts: EndlessOptions | undefined,
-  look: (entries: Entries<V>) => S | undefined,
+  look: (entries: State<V>) => S | undefined,
 ): AsyncIterableIterator<S> {
   return endless(opts, async function* (signal) {
     const backoff = new Backoff();

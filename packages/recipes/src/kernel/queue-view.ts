@@ -1,158 +1,122 @@
 import { CoterieError } from '@coterie/errors';
-import type { Kv, WatchBatch } from '@coterie/kv';
+import { onceAborted, type Kv } from '@coterie/kv';
 import { inRootContext } from '@coterie/system';
 import { isForbidden } from './lasting-faults.js';
 import { Backoff } from './backoff.js';
-import { limitKey, type Queue, type QueueEntry, type Ticket } from './queue.js';
-import type { RecipeClock } from './system-clock.js';
+import { limitKey, type Queue, type Ticket } from './queue.js';
+import { QueueOrder } from './queue-order.js';
+import type { Session } from './session.js';
+import { statesOf } from './states.js';
 import { sleep } from './waiting.js';
 
-/** Somebody of this process who waits in the queue. */
+/** A queue with fewer entries is cheaper to read again than to follow while nobody waits. */
+const followedEntriesMin = 16;
+
+/** A caller in this process that waits in the queue. */
 interface Waiter {
   readonly revision: number;
-  admit(): void;
-  /** The entry is not there any more. */
-  gone(): void;
-  fail(error: CoterieError): void;
+  /** It gives up if it does not hold when its entry is first seen. */
+  readonly once: boolean;
+  resolve(revision: number | undefined): void;
+  reject(error: CoterieError): void;
 }
 
 /**
- * A queue as this process sees it while somebody of it waits: one watch for all of them. Each change wakes those whose
- * turn it is and nobody else.
+ * A queue as this process sees it: one watch for all its waiters. Each change wakes only those whose turn it is.
  *
  * It only ever shows whole revisions, so who holds is read off one state and not off two halves of different ones.
+ *
+ * A long queue is still followed after the last waiter, so that the next one need not read it again. That ends with the
+ * session, or after as many changes as the queue has entries: from then on, following costs more than a read.
  */
 export class QueueView {
   readonly #kv: Kv<string, Ticket>;
   readonly #queue: Queue;
-  readonly #clock: RecipeClock;
-  readonly #onIdle: () => void;
+  readonly #session: Session;
   readonly #over = new AbortController();
   readonly #waiting = new Map<string, Waiter>();
-  /** In the order of their revisions: a map keeps that in which keys came. */
-  #entries = new Map<string, QueueEntry>();
-  #limit: number | undefined;
-  /** Up to which the entries are known; 0 while they are being read. */
-  #revision = 0;
+  /** Undefined while the entries are being read. */
+  #order: QueueOrder | undefined;
+  #idleChanges = 0;
 
-  /** @param onIdle nobody waits any more: the view is over */
-  constructor(kv: Kv<string, Ticket>, queue: Queue, clock: RecipeClock, onIdle: () => void) {
+  /** @param onOver called when the view has ended */
+  constructor(kv: Kv<string, Ticket>, queue: Queue, session: Session, onOver: () => void) {
     this.#kv = kv;
     this.#queue = queue;
-    this.#clock = clock;
-    this.#onIdle = onIdle;
+    this.#session = session;
+    const unlisten = onceAborted(session.lease.signal, () => this.#endIfIdle());
+    this.#over.signal.addEventListener('abort', () => {
+      unlisten();
+      onOver();
+    });
     void inRootContext(() => this.#follow());
   }
 
   /**
-   * Resolves when an entry holds.
+   * Resolves when an entry holds. Call `leave` afterwards, whatever the outcome.
    *
    * @param revision that made the entry: what is seen of an earlier one says nothing of it
-   * @returns the revision at which it was seen to hold; undefined when it is gone
+   * @returns the revision at which it was seen to hold; undefined when it is gone, or with `once` would have to wait
    * @throws CoterieError ERR_CLOSED
    */
-  admitted(key: string, revision: number): Promise<number | undefined> {
+  admitted(key: string, revision: number, once: boolean): Promise<number | undefined> {
+    this.#idleChanges = 0;
     return new Promise((resolve, reject) => {
-      const settle = (how: () => void) => () => {
-        this.leave(key);
-        how();
-      };
-      const waiter: Waiter = {
-        revision,
-        admit: settle(() => resolve(this.#revision)),
-        gone: settle(() => resolve(undefined)),
-        fail: (error) => settle(() => reject(error))(),
-      };
-      this.#waiting.set(key, waiter);
-      if (this.#revision === 0) return;
-      this.#miss(key, waiter);
-      this.#admit();
+      this.#waiting.set(key, { revision, once, resolve, reject });
+      this.#decide(key);
     });
   }
 
-  /** Gives up waiting. */
+  /** Ends a wait. */
   leave(key: string): void {
     this.#waiting.delete(key);
-    if (this.#waiting.size > 0 || this.#over.signal.aborted) return;
-    this.#over.abort();
-    this.#onIdle();
+    this.#endIfIdle();
+  }
+
+  #endIfIdle(): void {
+    if (this.#waiting.size > 0) return;
+    const size = this.#order?.entries.size ?? 0;
+    if (size < followedEntriesMin || this.#idleChanges > size || this.#session.lease.signal.aborted) this.#over.abort();
   }
 
   async #follow(): Promise<void> {
     const { signal } = this.#over;
     const backoff = new Backoff();
     while (!signal.aborted) {
+      let failure: CoterieError | undefined;
       try {
-        this.#revision = 0;
-        this.#entries = new Map();
-        this.#limit = undefined;
-        const { prefix } = this.#queue;
-        for await (const batch of this.#kv.watch({ prefix }, { initial: true, signal })) {
-          this.#take(batch);
+        for await (const state of statesOf(this.#kv, { prefix: this.#queue.prefix }, 'replica', signal)) {
+          const isFirst = this.#order === undefined;
+          const admitted = (this.#order ??= new QueueOrder(this.#queue, state)).advance();
+          // A new limit may leave any entry without hope.
+          const all = isFirst || state.changed.includes(limitKey(this.#queue));
+          for (const key of all ? this.#waiting.keys() : [...state.changed, ...admitted]) this.#decide(key);
+          if (this.#waiting.size === 0) this.#idleChanges += state.changed.length;
+          this.#endIfIdle();
           backoff.reset();
         }
         // A watch that ends by itself ends with its store; it never means that anybody's turn has come.
-        this.#fail(new CoterieError('ERR_CLOSED', { message: `${this.#queue.name}: the store is closed` }));
+        if (this.#waiting.size > 0)
+          failure = new CoterieError('ERR_CLOSED', { message: `${this.#queue.name}: the store is closed` });
       } catch (error) {
-        if (isForbidden(error)) this.#fail(error);
-        // The state is read anew. Whoever waits has a limit of its own, or a session that ends.
-        await sleep(backoff.next(), this.#clock, signal);
+        if (isForbidden(error)) failure = error;
       }
+      this.#order = undefined;
+      if (failure !== undefined) for (const waiter of this.#waiting.values()) waiter.reject(failure);
+      this.#endIfIdle();
+      // The state is read anew. Whoever waits has a limit of its own, or a session that ends.
+      if (!this.#over.signal.aborted) await sleep(backoff.next(), this.#session.clock, signal);
     }
   }
 
-  #take({ kind, revision, events }: WatchBatch<string, Ticket>): void {
-    const gone: string[] = [];
-    for (const event of events) {
-      const { key } = event.entry;
-      if (event.type === 'delete') {
-        this.#entries.delete(key);
-        gone.push(key);
-        if (key === limitKey(this.#queue)) this.#limit = undefined;
-      } else if (key === limitKey(this.#queue)) {
-        this.#limit = event.entry.value.limit;
-        this.#refuse();
-      } else {
-        this.#entries.set(key, { key, revision: event.entry.createRevision, ticket: event.entry.value });
-      }
-    }
-    if (kind === 'initial') return;
-    this.#revision = revision;
-    if (kind !== 'synced') {
-      for (const key of gone) this.#waiting.get(key)?.gone();
-      this.#admit();
-      return;
-    }
-    // The initial state comes in the order of keys.
-    this.#entries = new Map([...this.#entries].sort(([, a], [, b]) => a.revision - b.revision));
-    this.#refuse();
-    for (const [key, waiter] of [...this.#waiting]) this.#miss(key, waiter);
-    this.#admit();
-  }
-
-  /** What is seen may be older than an entry: it is still to come then. */
-  #miss(key: string, waiter: Waiter): void {
-    if (waiter.revision <= this.#revision && !this.#entries.has(key)) waiter.gone();
-  }
-
-  /** A new limit may leave entries without hope. */
-  #refuse(): void {
-    const limit = this.#limit;
-    if (limit === undefined) return;
-    for (const [key, waiter] of [...this.#waiting]) {
-      const entry = this.#entries.get(key);
-      const error = entry && this.#queue.refuse?.(entry.ticket, limit);
-      if (error !== undefined) waiter.fail(error);
-    }
-  }
-
-  #admit(): void {
-    if (this.#waiting.size === 0) return;
-    const state = { entries: this.#entries.values(), limit: this.#limit };
-    for (const { key } of this.#queue.rule(state)) this.#waiting.get(key)?.admit();
-  }
-
-  #fail(error: CoterieError): void {
-    for (const waiter of [...this.#waiting.values()]) waiter.fail(error);
+  #decide(key: string): void {
+    const [waiter, order] = [this.#waiting.get(key), this.#order];
+    // What is seen may be older than the entry.
+    if (waiter === undefined || order === undefined || order.revision < waiter.revision) return;
+    if (!order.waiters.has(key)) return waiter.resolve(order.entries.has(key) ? order.revision : undefined);
+    const limit = order.storedLimit;
+    const refusal = limit === undefined ? undefined : this.#queue.refuse?.(order.waiters.get(key)!.ticket, limit);
+    if (refusal !== undefined) waiter.reject(refusal);
+    else if (waiter.once) waiter.resolve(undefined);
   }
 }

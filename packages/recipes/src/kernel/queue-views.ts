@@ -1,21 +1,21 @@
 import type { Kv } from '@coterie/kv';
 import type { Queue, Ticket } from './queue.js';
 import { QueueView } from './queue-view.js';
-import type { RecipeClock } from './system-clock.js';
+import type { Session } from './session.js';
 import { placeIn } from './unfenced.js';
 
 /** Those of one store, by the place of their queue. */
 const byStore = new WeakMap<object, Map<string, QueueView>>();
 
 /** The view of a queue that all who wait in this process share. */
-export function viewOf(kv: Kv<string, Ticket>, queue: Queue, clock: RecipeClock): QueueView {
+export function viewOf(kv: Kv<string, Ticket>, queue: Queue, session: Session): QueueView {
   const { store, namespace } = placeIn(kv);
   const views = byStore.get(store) ?? new Map<string, QueueView>();
   byStore.set(store, views);
   const place = namespace + queue.prefix;
   const known = views.get(place);
   if (known !== undefined) return known;
-  const view = new QueueView(kv, queue, clock, () => views.delete(place));
+  const view = new QueueView(kv, queue, session, () => views.delete(place));
   views.set(place, view);
   return view;
 }

@@ -52,6 +52,8 @@ export interface Queue {
   /** All its keys begin with this, and those of no other queue. */
   readonly prefix: string;
   readonly rule: Rule;
+  /** The rule gives the same result if the first holder stands for all holders, with the sum of their permits. */
+  readonly additive?: boolean | undefined;
   /** Why an entry can never hold under this limit; it would keep everybody behind it waiting. */
   readonly refuse?: ((ticket: Ticket, limit: number) => CoterieError | undefined) | undefined;
 }

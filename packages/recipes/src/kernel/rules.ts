@@ -25,7 +25,7 @@ export const readersOrWriter: Rule = function* ({ entries }) {
  */
 export const permits: Rule = function* (state: QueueState): Generator<QueueEntry> {
   // What it is given can be gone through once.
-  const entries = [...state.entries];
+  const entries = state.limit === undefined ? [...state.entries] : state.entries;
   const most = limitOf({ ...state, entries });
   let taken = 0;
   for (const entry of entries) {

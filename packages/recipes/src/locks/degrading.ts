@@ -5,14 +5,11 @@ import { Call } from '../kernel/call.js';
 import type { Hold } from '../kernel/hold.js';
 import type { Holding } from '../kernel/holding.js';
 import type { Sessions } from '../kernel/sessions.js';
-import { placeIn, unfenced } from '../kernel/unfenced.js';
+import { unfenced } from '../kernel/unfenced.js';
 import { timedOut } from '../kernel/waiting.js';
 import { LocalHolding } from './local-holding.js';
 import { AcquireTimeout } from './acquire-timeout.js';
-import { LocalMutex } from './local-mutex.js';
-
-/** Those of one store, by the place of their lock. */
-const byStore = new WeakMap<object, Map<string, LocalMutex>>();
+import { localMutexOf, type LocalMutex } from './local-mutex.js';
 
 /**
  * Takes a lock of the cluster, or, where that cannot be reached in the time of the call, one among the callers of this
@@ -25,25 +22,18 @@ export class Degrading {
   readonly #kv: AnyKv;
   readonly #sessions: Sessions;
   readonly #logger: Logger | undefined;
-  readonly #store: object;
-  readonly #place: string;
+  readonly #prefix: string;
 
   /** @param prefix that of the lock's queue */
   constructor(kv: AnyKv, sessions: Sessions, prefix: string, logger: Logger | undefined) {
     this.#kv = unfenced(kv);
     this.#sessions = sessions;
     this.#logger = logger;
-    const { store, namespace } = placeIn(kv);
-    this.#store = store;
-    this.#place = namespace + prefix;
+    this.#prefix = prefix;
   }
 
   get #localMutex(): LocalMutex {
-    const all = byStore.get(this.#store) ?? new Map<string, LocalMutex>();
-    byStore.set(this.#store, all);
-    const known = all.get(this.#place) ?? new LocalMutex(() => all.delete(this.#place));
-    all.set(this.#place, known);
-    return known;
+    return localMutexOf(this.#kv, this.#prefix);
   }
 
   /** @throws CoterieError as `take`, but for a cluster that does not answer */

@@ -1,8 +1,22 @@
 import { CoterieError } from '@coterie/errors';
+import type { AnyKv } from '@coterie/kv';
 import type { Call } from '../kernel/call.js';
+import { placeIn } from '../kernel/unfenced.js';
 
 /** The maximum number of local waiters per lock. */
 const waitersMax = 10_000;
+
+const byStore = new WeakMap<object, Map<string, LocalMutex>>();
+
+/** The mutex that this process has for a key of a store. Enter it at once: a free one is forgotten. */
+export function localMutexOf(kv: AnyKv, key: string): LocalMutex {
+  const { store, namespace } = placeIn(kv);
+  const all = byStore.get(store) ?? new Map<string, LocalMutex>();
+  byStore.set(store, all);
+  const known = all.get(namespace + key) ?? new LocalMutex(() => all.delete(namespace + key));
+  all.set(namespace + key, known);
+  return known;
+}
 
 /** A FIFO mutex for the callers in this process. */
 export class LocalMutex {

@@ -1,7 +1,7 @@
 import type { EndlessOptions, Kv } from '@coterie/kv';
 import { observing } from '../kernel/observing.js';
-import { queueStateOf, type Queue, type Ticket } from '../kernel/queue.js';
-import { limitOf } from '../kernel/rules.js';
+import type { Queue, Ticket } from '../kernel/queue.js';
+import { QueueOrder } from '../kernel/queue-order.js';
 import type { RecipeClock } from '../kernel/system-clock.js';
 
 /** A semaphore's current usage. */
@@ -25,18 +25,13 @@ export function observeSemaphore(
   ownLimit: () => number,
   opts?: EndlessOptions,
 ): AsyncIterableIterator<SemaphoreState> {
-  /** Whoever was let in stays so, also under a lower limit. */
-  const holders = new Set<string>();
+  let order: QueueOrder | undefined;
   let told: SemaphoreState | undefined;
   return observing({ kv, prefix: queue.prefix, clock }, opts, (stored) => {
-    const { entries, limit } = queueStateOf(queue, stored.values());
-    for (const { key } of queue.rule({ entries, limit })) holders.add(key);
-    for (const key of holders) if (!stored.has(key)) holders.delete(key);
-    const state = {
-      limit: entries.length === 0 ? (limit ?? ownLimit()) : limitOf({ entries, limit }),
-      held: [...holders].reduce((sum, key) => sum + (stored.get(key)!.value.permits ?? 1), 0),
-      waiting: entries.length - holders.size,
-    };
+    if (order?.state !== stored) order = new QueueOrder(queue, stored);
+    order.advance();
+    const limit = stored.size === 0 ? ownLimit() : order.limit;
+    const state = { limit, held: order.heldPermits, waiting: order.waiters.size };
     if (told?.limit === state.limit && told.held === state.held && told.waiting === state.waiting) return undefined;
     told = state;
     return state;

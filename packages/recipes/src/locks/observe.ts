@@ -12,22 +12,12 @@ export interface LockState {
 export function observeLock(lock: Observed<Ticket>, opts?: EndlessOptions): AsyncIterableIterator<LockState> {
   let told: LockState | undefined;
   return observing(lock, opts, (entries) => {
-    const tickets = [...entries.values()].map(({ createRevision, value }) => ({
-      token: createRevision,
-      member: value.member,
-    }));
-    const state = stateOf(tickets);
+    const [first] = entries.values();
+    const holder = first && { token: first.createRevision, member: first.value.member };
+    const state: LockState = holder === undefined ? { waiters: 0 } : { holder, waiters: entries.size - 1 };
     if (told !== undefined && state.waiters === told.waiters && state.holder?.token === told.holder?.token)
       return undefined;
     told = state;
     return state;
   });
-}
-
-function stateOf(entries: readonly { readonly token: number; readonly member: string }[]): LockState {
-  const holder = entries.reduce<(typeof entries)[number] | undefined>(
-    (first, each) => (first === undefined || each.token < first.token ? each : first),
-    undefined,
-  );
-  return holder === undefined ? { waiters: 0 } : { holder, waiters: entries.length - 1 };
 }

@@ -43,7 +43,7 @@ export interface RwLock<T extends AnyKv> {
 
 /** Makes the read–write lock of a name. */
 export function rwLock<T extends AnyKv>(kv: T, sessions: Sessions, name: string, prefix: string): RwLock<T> {
-  const queues = [{ name, prefix, rule: readersOrWriter }];
+  const queues = [{ name, prefix, rule: readersOrWriter, additive: true }];
   const take = async (ticket: Wanted['ticket'], opts: CallOptions | undefined) =>
     acquire({ kv: ticketsOf(kv), sessions, name, queues, ticket }, new Call(callOptions(opts), sessions.clock));
   return {

@@ -56,7 +56,13 @@ export class StoredSemaphore<T extends AnyKv> implements Semaphore<T> {
   constructor(kv: T, acquirer: LockAcquirer<T>, sessions: Sessions, name: string, prefix: string, limit: unknown) {
     this.#acquirer = acquirer;
     this.#limit = permitsOf(limit, 'limit');
-    this.#queue = { name, prefix, rule: permitsRule, refuse: (ticket, most) => tooMany(name, ticket, most) };
+    this.#queue = {
+      name,
+      prefix,
+      rule: permitsRule,
+      additive: true,
+      refuse: (ticket, most) => tooMany(name, ticket, most),
+    };
     this.#wanted = { kv: ticketsOf(kv), sessions, name, queues: [this.#queue] };
   }
 

@@ -3,6 +3,7 @@ import { handOverTrace, type TraceContext } from '@coterie/kv';
 import type { Call } from '../kernel/call.js';
 import { leaseIsGone, mayBeApplied } from '../kernel/lock-lost.js';
 import type { Session, SessionDependent } from '../kernel/session.js';
+import { pauseOf } from '../kernel/pacing.js';
 import { until, type Entries, type UntilOptions } from '../kernel/until.js';
 import type { Answer } from './answer.js';
 import { asUnknown, keysOf, leaderLost, type CallRecord, type Request, type Service } from './service.js';
@@ -50,6 +51,9 @@ export async function callLeader(
   const { kv, sessions, name } = service;
   for (let attempt = 1; ; attempt++) {
     const session = await call.wait(sessions.open());
+    await pauseOf(kv);
+    // The next attempt rejects with ERR_CLOSED.
+    if (session.closing) continue;
     if (!session.held) {
       // The store may still take the request, and the method would run for a caller who was told that it failed.
       if (attempt < sessionsMax) continue;

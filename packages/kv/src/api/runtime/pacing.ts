@@ -14,7 +14,7 @@ const stride = 32;
  */
 export class Pacer {
   readonly #clock: KvClock;
-  readonly #scheduler: KvScheduler;
+  readonly scheduler: KvScheduler;
   /**
    * The time of the first `pause` in this event-loop iteration. A deferred function clears it, so that idle time does
    * not count as blocking.
@@ -24,7 +24,7 @@ export class Pacer {
 
   constructor(clock: KvClock, scheduler: KvScheduler) {
     this.#clock = clock;
-    this.#scheduler = scheduler;
+    this.scheduler = scheduler;
   }
 
   /**
@@ -42,7 +42,7 @@ export class Pacer {
 
   #begin(now: number): void {
     this.#since = now;
-    this.#scheduler.defer(this.#nextTurn);
+    this.scheduler.defer(this.#nextTurn);
   }
 
   readonly #nextTurn = (): void => {
