@@ -16,17 +16,19 @@ export const barrierCases: readonly GrowthCase[] = [
   },
   {
     ...{ name: 'double-barrier-parties', operation: 'enter and leave', size: 10 },
+    documented: 'docs/recipes/barriers.md',
     prepare({ peer, size }) {
       const barrier = createBarriers(peer).doubleBarrier('one', size);
       return () => atOnce(size, async () => (await barrier.enter()).leave());
     },
   },
-  ...[1, 100].map((width): GrowthCase => ({
+  ...[1, 1_000].map((width): GrowthCase => ({
     ...{
       name: width === 1 ? 'latch-parties' : 'latch-concurrent-parties',
       operation: 'countDown',
-      size: width === 1 ? 100 : 10,
+      size: 100,
     },
+    documented: 'docs/recipes/barriers.md',
     prepare:
       ({ peer, size }) =>
       async () => {

@@ -3,7 +3,7 @@ import { createCron, type AnyKv } from 'coterie';
 import { atOnce, fill, type GrowthCase, type Round, type Scene } from './growth-case.js';
 
 const tz = 'Europe/Berlin';
-const everySecondMs = 2_000;
+const periodMs = 2_000;
 
 /** Schedules each job in each store. A round is one run of all jobs, which are due in the same second. */
 async function dueTogether({ own }: Scene, stores: readonly AnyKv[], jobs: number): Promise<Round> {
@@ -12,10 +12,10 @@ async function dueTogether({ own }: Scene, stores: readonly AnyKv[], jobs: numbe
     const cron = createCron(kv);
     await fill(jobs, async (n) => own(await cron.schedule(`job-${n}`, '*/2 * * * * *', () => runs++, { tz })));
   }
-  await sleep(everySecondMs - ((Date.now() + 50) % everySecondMs));
+  await sleep(periodMs - ((Date.now() + 50) % periodMs));
   return async () => {
     const before = runs;
-    await sleep(everySecondMs);
+    await sleep(periodMs);
     return runs - before;
   };
 }
@@ -38,6 +38,7 @@ export const cronCases: readonly GrowthCase[] = [
   },
   {
     ...{ name: 'cron-processes', operation: 'run', size: 3 },
-    prepare: async (scene) => dueTogether(scene, await scene.clients(scene.size), 10),
+    documented: 'docs/recipes/jobs.md',
+    prepare: async (scene) => dueTogether(scene, await scene.clients(scene.size), 3),
   },
 ];

@@ -28,6 +28,7 @@ const families: Readonly<Record<string, readonly GrowthCase[]>> = {
 };
 
 const factor = 10;
+const longerMax = 4;
 const ratioMax = 2;
 const measuredCpuMs = { full: 250, quick: 50 };
 const widths = [-28, -34, 7, 10, 10, 7, 9];
@@ -41,13 +42,16 @@ const line = (cells: readonly string[]): string =>
     .trimEnd();
 const figure = (us: number): string => us.toFixed(us < 1 ? 3 : us < 100 ? 1 : 0);
 
-/** The usual size runs first as a warm-up, and again last, so that compiled code never favors the larger size. */
+/**
+ * Warm code must not favor the larger size. So the usual size runs first as a warm-up, and is measured last, for longer
+ * if the larger size took longer.
+ */
 async function compare(growthCase: GrowthCase, options: SuiteOptions): Promise<{ usual: Cost; large: Cost }> {
   const cpuMs = options.quick ? measuredCpuMs.quick : measuredCpuMs.full;
-  const at = (size: number) => inFolder(options, (folder) => measure(growthCase, size, cpuMs, folder));
-  await at(growthCase.size);
-  const large = await at(growthCase.size * factor);
-  return { large, usual: await at(growthCase.size) };
+  const at = (size: number, ms: number) => inFolder(options, (folder) => measure(growthCase, size, ms, folder));
+  await at(growthCase.size, cpuMs);
+  const large = await at(growthCase.size * factor, cpuMs);
+  return { large, usual: await at(growthCase.size, Math.min(large.cpuMs, cpuMs * longerMax)) };
 }
 
 /** Finds costs that grow faster than the work: every recipe at its usual size and at ten times that. */

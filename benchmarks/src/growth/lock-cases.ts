@@ -30,6 +30,7 @@ export function queueCases(kind: string, operation: string, use: (typeof kinds)[
     },
     {
       ...{ name: `${kind}-processes`, operation: `${operation}, contended`, size: 3 },
+      documented: `docs/recipes/${kind === 'election' ? 'leadership' : 'locks'}.md`,
       async prepare({ clients, size }) {
         const all = await clients(size);
         return async () => 5 * (await atOnce(size, (n) => inTurn(5, (round) => use(all[n]!, 'one', n + round))));
@@ -56,10 +57,10 @@ export const lockCases: readonly GrowthCase[] = [
     },
   },
   {
-    ...{ name: 'mutex-history', operation: 'lock after earlier holders', size: 500 },
+    ...{ name: 'mutex-history', operation: 'lock after earlier holders', size: 200 },
     async prepare({ peer, size }) {
       const mutex = createLocks(peer).mutex('one');
-      await fill(size, () => mutex.run(nothing));
+      await atOnce(size, () => mutex.run(nothing));
       return () => inTurn(100, () => mutex.run(nothing));
     },
   },
@@ -71,6 +72,27 @@ export const lockCases: readonly GrowthCase[] = [
         for await (const { waiters } of mutex.observe()) if (waiters >= size) throw new Error('too many waiters');
       })();
       return () => atOnce(size, () => mutex.run(nothing));
+    },
+  },
+  {
+    ...{ name: 'mutex-try-waiters', operation: 'tryAcquire that fails', size: 200 },
+    async prepare({ peer, size }) {
+      const mutex = createLocks(peer).mutex('one');
+      await mutex.acquire();
+      // They wait until the peer closes.
+      atOnce(size, () => mutex.acquire()).catch(nothing);
+      return () => inTurn(20, () => mutex.tryAcquire());
+    },
+  },
+  {
+    ...{ name: 'semaphore-remote-holders', operation: 'acquire by a client', size: 200 },
+    async prepare({ peer, clients, size }) {
+      const semaphoreOf = (kv: AnyKv) => createLocks(kv).semaphore('one', { limit: size + 1 });
+      await fill(size, () => semaphoreOf(peer).acquire());
+      const semaphore = semaphoreOf((await clients(1))[0]!);
+      // A process reads the holders once.
+      await semaphore.run(nothing);
+      return () => inTurn(20, () => semaphore.run(nothing));
     },
   },
   {

@@ -9,11 +9,15 @@ import type { GrowthCase, Scene } from './growth-case.js';
 export interface Cost {
   readonly usPerOp: number;
   readonly stallMs: number;
+  readonly cpuMs: number;
 }
 
 const probeMs = 5;
 /** Rounds that mostly wait are not repeated beyond this multiple of the CPU time to measure. */
-const wallFactorMax = 5;
+const wallFactorMax = 3;
+const settleStepMs = 60;
+const settleMsMax = 3_000;
+const idleUtilization = 0.1;
 const caseMsMax = 60_000;
 
 v8.setFlagsFromString('--expose-gc');
@@ -51,6 +55,15 @@ class Meter {
   }
 }
 
+/** Waits for the background work of a case's setup to end. */
+async function settle(): Promise<void> {
+  for (const untilMs = performance.now() + settleMsMax; performance.now() < untilMs;) {
+    const before = performance.eventLoopUtilization();
+    await sleep(settleStepMs);
+    if (performance.eventLoopUtilization(before).utilization < idleUtilization) return;
+  }
+}
+
 async function runRounds(growthCase: GrowthCase, scene: Omit<Scene, 'untimed'>, cpuMs: number): Promise<Cost> {
   const meter = new Meter();
   const round = await growthCase.prepare({
@@ -60,6 +73,7 @@ async function runRounds(growthCase: GrowthCase, scene: Omit<Scene, 'untimed'>, 
       return work().finally(() => meter.start());
     },
   });
+  await settle();
   collectGarbage();
   const untilMs = performance.now() + cpuMs * wallFactorMax;
   let operations = 0;
@@ -71,7 +85,7 @@ async function runRounds(growthCase: GrowthCase, scene: Omit<Scene, 'untimed'>, 
       meter.stop();
     }
   } while (meter.cpuMs < cpuMs && performance.now() < untilMs);
-  return { usPerOp: (meter.cpuMs * 1000) / operations, stallMs: meter.stallMs };
+  return { usPerOp: (meter.cpuMs * 1000) / operations, stallMs: meter.stallMs, cpuMs: meter.cpuMs };
 }
 
 /** Runs a case at one size on a new peer, for about `cpuMs` of CPU time. */
