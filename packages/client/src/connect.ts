@@ -125,6 +125,7 @@ export async function connect(options: ClientOptions): Promise<ClusterClient> {
   const client = new ClientHandle(engine, {
     limits: {},
     member: name,
+    sharedName: true,
     closeTimeoutMs,
     trackLeases: (leases) => engine.trackLeases(leases),
     onHandlerError: (error) => logger.error({ error: String(error) }, 'an onClose handler failed'),

@@ -12,6 +12,7 @@ const accounts: Readonly<Record<string, ClientAccount>> = {
 };
 
 let peer: Peer;
+let join: (name: string) => Promise<Client>;
 let one: Client;
 let other: Client;
 let stranger: Client;
@@ -21,8 +22,7 @@ beforeAll(async () => {
   const url = `ws://127.0.0.1:${port}`;
   peer = await openPeer({ name: 'a', listen: { port }, cluster: { id: 'r', peers: { a: url } }, clients: accounts });
   await peer.ready();
-  const join = (name: string): Promise<Client> =>
-    connect({ name, urls: [url], cluster: { id: 'r', secret: secretOf(name) } });
+  join = (name) => connect({ name, urls: [url], cluster: { id: 'r', secret: secretOf(name) } });
   [one, other, stranger] = [await join('one'), await join('other'), await join('stranger')];
 });
 
@@ -42,6 +42,17 @@ it('a client takes the lock of another one away, who is told', async () => {
   const told = new Promise((resolve) => held.signal.addEventListener('abort', resolve));
   expect(await createLocks(other).release({ name: 'job', token: held.token })).toBe(true);
   await told;
+});
+
+it('replicas with one name acknowledge drains separately', async () => {
+  const readers = async () => (await peer.range({ prefix: '~recipes/service-readers/' })).entries.length;
+  const before = await readers();
+  await using first = await join('one');
+  await using second = await join('one');
+  for (const replica of [first, second]) await createRegistry(replica).service('pay').ready();
+  expect(await readers()).toBe(before + 2);
+  await first.close();
+  await vi.waitFor(async () => expect(await readers()).toBe(before + 1));
 });
 
 it('who may not see instances is told so, and does not wait', async () => {

@@ -24,6 +24,8 @@ export interface CreateKvOptions {
   readonly random?: (() => number) | undefined;
   /** The peer's name, if the store is a peer. Recipes report it as the holder's name. */
   readonly member?: string | undefined;
+  /** Whether other processes can have the same `member`, as the replicas of a client do. */
+  readonly sharedName?: boolean | undefined;
   /** Called once with the leases of the `Kv`, for an engine whose store can be replaced while it is open. */
   readonly trackLeases?: ((leases: HeldLeases) => void) | undefined;
 }
@@ -49,6 +51,7 @@ class RootView extends KvView {
       leases: new LeaseKeeper(traced, clock, lifecycle),
       random: options.random ?? systemRandom,
       member: options.member,
+      sharedName: options.sharedName,
     };
     options.trackLeases?.(core.leases);
     super(core, new ViewCodec(engine, limits, '', keyCodec('utf8'), valueCodec('utf8')));

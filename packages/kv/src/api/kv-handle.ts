@@ -5,7 +5,7 @@ import type { KvLimits } from './limits.js';
 import { holdingEngine, ProcessHold } from './runtime/process-hold.js';
 
 /** What a handle needs besides its engine. */
-export interface KvHandleParts extends Pick<CreateKvOptions, 'trackLeases'> {
+export interface KvHandleParts extends Pick<CreateKvOptions, 'trackLeases' | 'sharedName'> {
   readonly limits: Partial<KvLimits>;
   /** The name of the peer, where it is one. */
   readonly member?: string | undefined;
@@ -30,8 +30,8 @@ export class KvHandle extends KvRoot implements AsyncDisposable {
   constructor(engine: KvEngine, parts: KvHandleParts) {
     const lifecycle = new KvLifecycle();
     const hold = new ProcessHold();
-    const { limits, member, trackLeases } = parts;
-    super(holdingEngine(engine, hold), { lifecycle, limits, member, trackLeases });
+    const { limits, member, sharedName, trackLeases } = parts;
+    super(holdingEngine(engine, hold), { lifecycle, limits, member, sharedName, trackLeases });
     this.lifecycle = lifecycle;
     this.hold = hold;
     this.#parts = parts;

@@ -47,6 +47,7 @@ export interface SharedContext {
   readonly random: () => number;
   /** The peer's name, if the store is a peer. */
   readonly member: string | undefined;
+  readonly sharedName?: boolean | undefined;
 }
 
 /**
@@ -68,7 +69,13 @@ export class KvView implements Placed {
 
   get [placeSymbol](): Place {
     const { store, namespace } = this.#codec;
-    return { store, namespace, member: this.#core.member, scheduler: this.#core.pacer.scheduler };
+    return {
+      store,
+      namespace,
+      member: this.#core.member,
+      sharedName: this.#core.sharedName,
+      scheduler: this.#core.pacer.scheduler,
+    };
   }
 
   [storedKeysSymbol](): KvView {

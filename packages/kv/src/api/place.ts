@@ -12,6 +12,8 @@ export interface Place {
   readonly namespace: string;
   /** The name of the peer, where the store is one. */
   readonly member?: string | undefined;
+  /** Whether other processes can have the same `member`, as the replicas of a client do. */
+  readonly sharedName?: boolean | undefined;
   /** Yields to the store's event loop, which may be a simulated one. */
   readonly scheduler?: KvScheduler | undefined;
 }

@@ -137,11 +137,12 @@ export function createRegistry(kv: AnyKv, opts?: SessionOptions): Registry {
 }
 
 function sharedOf(kv: AnyKv, records: Kv<string, RegistryRecord>, sessions: Sessions): Shared {
-  const { store, namespace, member } = placeIn(kv);
+  const { store, namespace, member, sharedName } = placeIn(kv);
+  const uniqueName = sharedName === true ? undefined : member;
   const ofStore = byStore.get(store) ?? new Map<string, Shared>();
   byStore.set(store, ofStore);
   const place = `${sessions.ttlMs} ${namespace}`;
-  const shared = ofStore.get(place) ?? { presence: new Presence(records, sessions, member), views: new Map() };
+  const shared = ofStore.get(place) ?? { presence: new Presence(records, sessions, uniqueName), views: new Map() };
   ofStore.set(place, shared);
   return shared;
 }

@@ -57,13 +57,13 @@ export class Presence implements SessionDependent {
   /** When the cluster was last known to answer a process that is present. */
   #contactMs = -Infinity;
 
-  /** @param member the name of the peer or client, if it has one */
+  /** @param member the name of the peer. It is unique, so a restarted peer replaces its predecessor's entry. */
   constructor(kv: Kv<string, RegistryRecord>, sessions: Sessions, member: string | undefined) {
     this.#kv = kv;
     this.#sessions = sessions;
     const nth = (counts.get(sessions) ?? 0) + 1;
     counts.set(sessions, nth);
-    // A process id is not unique: containers often all run as 1. Readers with one key would acknowledge for each other.
+    // Replicas share a client name, and often a process id. Readers with one key would acknowledge for each other.
     const name = member ?? `${sessions.member} ${systemRandom().toString(36).slice(2)}`;
     // `nth` keeps the pending removal of an earlier entry from deleting this one.
     this.key = keyOf('service-readers', `${name} ${sessions.ttlMs} ${nth}`);
