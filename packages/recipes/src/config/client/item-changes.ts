@@ -6,7 +6,13 @@ import type { Accepted } from './live-state.js';
 /** The types whose whole state `isDeepStrictEqual` compares. A subclass could add private fields. */
 const records = new Set<unknown>([null, Object.prototype, Array.prototype]);
 const collections = new Set<unknown>([Map.prototype, Set.prototype]);
-const scalars = new Set<unknown>([Date, RegExp, URL, Uint8Array, Buffer].map(({ prototype }) => prototype));
+const scalars = new Set<unknown>([
+  Date.prototype,
+  RegExp.prototype,
+  URL.prototype,
+  Uint8Array.prototype,
+  Buffer.prototype,
+]);
 
 /** The clients of a process make the same step, so each item is compared once. */
 const results = new WeakMap<Accepted, WeakMap<Accepted, Map<string, boolean>>>();
