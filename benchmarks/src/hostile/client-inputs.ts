@@ -2,7 +2,7 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import type { Socket } from 'node:net';
 import { encodeWrite, type Operation } from '@coterie/kv/commands';
 import { MemberDialler, type ClientPort } from '@coterie/transport-ws';
-import { op } from 'coterie';
+import { cmp, op, type AnyOp, type TxnSpec } from 'coterie';
 import { times, type Attempt, type Input } from './input.js';
 import { clusterId, secretOf } from './served-cluster.js';
 
@@ -89,6 +89,27 @@ function pullingTwice(method: string, request: object): Input['send'] {
 const accounts = ['reader'] as const;
 const limit = /\(limit \w+\)/;
 
+/** Different ranges that each have nearly all keys of a prefix. */
+const from = (name: string, at: number) => ({ gte: `${name}/0${at}`, lt: `${name}0` });
+
+/** Sends transactions through `connect()`, all at once. */
+function transactions(
+  name: string,
+  refused: boolean,
+  count: number,
+  spec: (at: number) => TxnSpec<readonly AnyOp[], []>,
+): Input {
+  return {
+    ...{ name, accounts, ...(refused ? { limit: /16777216/, refused } : {}) },
+    async send(attempt) {
+      const client = await attempt.cluster.connect('reader');
+      attempt.defer(() => client.close());
+      const refuse = (error: unknown): void => void attempt.refusals.add(String(error));
+      await Promise.all(times(count, (at) => client.txn(spec(at), { timeoutMs: 60_000 }).catch(refuse)));
+    },
+  };
+}
+
 /** Inputs for the port of `connect()`, of members and of joins. */
 export const clientInputs: readonly Input[] = [
   {
@@ -127,17 +148,22 @@ export const clientInputs: readonly Input[] = [
       await attempt.hold();
     },
   },
-  {
-    ...{ name: 'connect-txn-of-ranges', accounts, limit: /16777216/, refused: true },
-    async send(attempt) {
-      const client = await attempt.cluster.connect('reader');
-      attempt.defer(() => client.close());
-      const success = times(2, (at) => op.range({ gte: `large/${at}`, lt: 'large0' }));
-      await client
-        .txn({ success }, { timeoutMs: 60_000 })
-        .catch((error: unknown) => attempt.refusals.add(String(error)));
-    },
-  },
+  transactions('connect-txn-of-ranges', true, 1, () => ({ success: times(2, (at) => op.range(from('large', at))) })),
+  transactions('connect-txn-of-128-ranges', true, 1, () => ({
+    success: times(128, (at) => op.range(from('large', at))),
+  })),
+  transactions('connect-txn-of-nested-counts', true, 1, () => ({
+    success: times(64, (outer) =>
+      op.txn({ success: times(64, (at) => op.range(from('small', outer * 64 + at), { countOnly: true })) }),
+    ),
+  })),
+  transactions('connect-txn-of-compares', true, 1, () => ({
+    compare: times(128, (at) => cmp.value(from('large', at), '!=', '')),
+  })),
+  transactions('connect-txn-without-values', false, 1, () => ({
+    success: [{ keysOnly: true }, { countOnly: true }].map((options) => op.range({ prefix: 'large/1' }, options)),
+  })),
+  transactions('connect-many-txns-of-ranges', true, 10, (at) => ({ success: [op.range(from('large', at))] })),
   { name: 'connect-large-ranges', accounts, send: sending(1, true, () => times(100, (id) => range(id, 'large'))) },
   { name: 'connect-small-entries', accounts, send: sending(8, true, () => times(100, (id) => range(id, 'small'))) },
   { name: 'connect-unread-ranges', accounts, send: sending(40, false, () => times(20, (id) => range(id, 'large'))) },

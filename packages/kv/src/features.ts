@@ -19,7 +19,7 @@ export const featureLevels = {
   membership: 5,
   /** Keys with a TTL have limits of their own, instead of counting as leases. */
   expiry: 6,
-  /** An add can give a new key a TTL. */
+  /** An add can give a new key a TTL. What a command or an entry reads is limited (`scanBytes`). */
   counters: 7,
 } as const;
 

@@ -30,6 +30,8 @@ export const replicatedLimits = {
   txnRangeEntries: 10_000,
   /** Bytes of entries that one command gives back. */
   resultBytes: 16 * MiB,
+  /** Bytes in the ranges of one command, and of one log entry, from feature level 7. Most values count an eighth. */
+  scanBytes: 16 * MiB,
   /** Deletes of one log entry, beyond which a command of it that reads a range is refused and sent again. */
   deletesPerEntry: 10_000,
   /** Sessions of the cluster. */

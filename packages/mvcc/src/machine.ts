@@ -89,7 +89,7 @@ export class MvccStateMachine implements Required<StateMachine>, SnapshotStore, 
     this.#defer = (run) => scheduler.defer(run);
     this.#state = new ReplicatedState(store, supportedLevel(options.featureLevel), options.hashEvery);
     this.#commands = new EntryCommands((lease) => attachedKeys(this.#state.leases.find(lease)));
-    this.#loading = new EntryPrefetch(store, this.#commands);
+    this.#loading = new EntryPrefetch(store, this.#commands, () => this.#state.featureLevel);
     this.#reads = new Reads(store, this.#state, limits, scheduler);
     this.#waiters = new RevisionWaiters(clock, limits.revisionWaiters);
     this.#leaseReads = new LeaseReads(this.#state, clock);

@@ -82,8 +82,8 @@ export class LevelStore implements Store {
     return record;
   }
 
-  scan(range: KeyRange, limit: number): readonly KeyedRecord[] | undefined {
-    return this.#current.prefetch.scan(range, limit);
+  scan(range: KeyRange, limit: number, stopBytes?: number): readonly KeyedRecord[] | undefined {
+    return this.#current.prefetch.scan(range, limit, stopBytes);
   }
 
   commit(change: RevisionEvents): void {

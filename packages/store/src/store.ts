@@ -41,10 +41,10 @@ export interface Store {
   /** The newest version. A key that was not prefetched is read from disk synchronously: correct, only slower. */
   lookup(key: BinaryKey): KeyRecord | undefined;
   /**
-   * The first `limit` live records of a range, in key order.
+   * The first `limit` live records of a range, in key order. It may end once keys and values exceed `stopBytes`.
    * @returns undefined if the range is not in memory: prefetch it and retry
    */
-  scan(range: KeyRange, limit: number): readonly KeyedRecord[] | undefined;
+  scan(range: KeyRange, limit: number, stopBytes?: number): readonly KeyedRecord[] | undefined;
   /**
    * Adds the changes of one revision to the memtable, the cache and the history. The store takes ownership of them: a
    * value that is part of a larger buffer is replaced by a copy, in its record.

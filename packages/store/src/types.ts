@@ -31,6 +31,8 @@ export interface RevisionEvents {
 export interface KeyedRecord {
   readonly key: BinaryKey;
   readonly record: KeyRecord;
+  /** Set if each access to `record` reads the disk: the record with an empty value, and the length of its value. */
+  readonly head?: KeyRecord & { readonly valueBytes: number };
 }
 
 /** The replicated state besides the keys: what a checkpoint and a snapshot carry with them, atomically. */
@@ -79,8 +81,10 @@ export interface WantedRange {
   readonly range: KeyRange;
   /** The maximum number of records that are needed. */
   readonly limit: number;
-  /** Records beyond so many bytes are probably not needed. Only their keys are loaded; the rest is read on access. */
+  /** Records beyond so many bytes are probably not needed. Their values are read on access. */
   readonly bytes?: number;
+  /** Loading may stop once keys and values exceed so many bytes. `scan` must then be given the same number. */
+  readonly stopBytes?: number;
 }
 
 /** The range and direction of a scan. */

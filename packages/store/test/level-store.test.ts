@@ -70,20 +70,20 @@ test('a prefetch keeps no values beyond the wanted bytes, and reads them on acce
   const wanted = { keys: [], ranges: [{ range, limit: 100, bytes: 10_000 }] };
   await world.schedule.until(new Promise<void>((ready) => writer.store.prefetch(wanted, ready)));
   const found = (of: KeyRange = range) => writer.store.scan(of, 100)!;
-  const loaded = (of?: KeyRange) =>
-    found(of).filter((entry) => 'value' in Object.getOwnPropertyDescriptor(entry, 'record')!);
+  const loaded = (of?: KeyRange) => found(of).filter(({ head }) => head === undefined);
   expect(writer.store.prefetch(wanted, () => undefined)).toBe(true);
   expect(loaded()).toHaveLength(4);
   expect(found().map(({ record }) => text(record.value))).toEqual(keys.map((key) => key.repeat(1000)));
+  expect(writer.store.scan(range, 100, 7_000)).toHaveLength(3);
   // A later entry that needs all records must not read them one by one in apply.
   expect(writer.store.prefetch({ keys: [], ranges: [{ range, limit: 100 }] }, () => undefined)).toBe(false);
   await world.schedule.drain();
   expect(loaded()).toHaveLength(20);
-  // The ranges of one entry share the bytes, except for the records that one of them needs.
+  // The ranges of one entry share the bytes.
   const [first, second] = [{ start: 'k1', end: 'k2' }, { start: 'k2' }];
   const ranges = [first, second].map((each) => ({ range: each, limit: 100, bytes: 10_000 }));
-  const entry = { keys: [], ranges: [{ range: second, limit: 2 }, ...ranges] };
+  const entry = { keys: [], ranges: [{ range: second, limit: 2, bytes: 10_000 }, ...ranges] };
   while (!writer.store.prefetch(entry, () => undefined)) await world.schedule.drain();
   expect(loaded(first).length + loaded(second).length).toBeLessThanOrEqual(6);
-  expect(loaded(second).length).toBeGreaterThanOrEqual(2);
+  expect(found(second).at(-1)!.head).toMatchObject({ version: 1, valueBytes: 3_000 });
 });

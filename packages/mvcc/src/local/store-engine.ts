@@ -180,7 +180,9 @@ export class StoreEngine implements LocalEngine, MaintenanceHost {
 
   async range(request: RangeRequest, control: CallControl): Promise<{ readonly revision: number } & RawRange> {
     await this.#fresh(request, control);
-    return this.#readWithin('a range', control, () => this.machine.range(request));
+    let ended = false;
+    const read = this.#readWithin('a range', control, () => this.machine.range({ ...request, abandoned: () => ended }));
+    return read.finally(() => (ended = true));
   }
 
   async versions(request: VersionsRequest, control: CallControl): Promise<VersionsPage> {

@@ -1,7 +1,7 @@
 import { CoterieError } from '@coterie/errors';
 import type { TurnScheduler } from '@coterie/raft';
 import type { EngineStream, IterateRequest, RangeRequest, RawEvent, VersionsPage, VersionsRequest } from '@coterie/kv';
-import type { BinaryKey, KeyRange, MvccLimits, RawEntry, RawRange } from '@coterie/kv/commands';
+import type { BinaryKey, MvccLimits, RawEntry, RawRange } from '@coterie/kv/commands';
 import { closedError } from '@coterie/session';
 import type { Store, StoreView } from '@coterie/store';
 import { entryBytes, rawEntry } from '../apply/txn/record.js';
@@ -13,6 +13,8 @@ import { ViewQueue } from './view-queue.js';
 export type LocalRange = Omit<RangeRequest, 'consistency' | 'minRevision'> & {
   /** Takes the entries page by page, and the result has only the rest. The read continues when it resolves. */
   readonly part?: ((entries: readonly RawEntry[]) => Promise<void>) | undefined;
+  /** Whether the caller has stopped waiting. The scan then ends after its current page. */
+  readonly abandoned?: (() => boolean) | undefined;
 };
 
 const pageBytes = 256 * 1024;
@@ -92,7 +94,7 @@ export class Reads {
   async range(request: LocalRange): Promise<{ readonly revision: number } & RawRange> {
     return this.#withView(request.revision, async (view) => {
       if (request.keys !== undefined) return { revision: view.revision, ...(await this.#pick(view, request)) };
-      const found = request.countOnly ? await count(view, request.range) : await this.#collect(view, request);
+      const found = request.countOnly ? await count(view, request) : await this.#collect(view, request);
       return { revision: view.revision, ...found };
     });
   }
@@ -216,6 +218,7 @@ export class Reads {
     // One extra record shows whether there are more.
     const pageRecords = limit > 0 ? limit + 1 : undefined;
     for await (const page of view.scan({ range, reverse, pageBytes, pageRecords })) {
+      checkWanted(request);
       for (const { key, record } of page) {
         if (request.part !== undefined && bytes - sent.bytes >= pageBytes) {
           sent = { entries: sent.entries + entries.length, bytes };
@@ -257,11 +260,19 @@ function checkRevision(revision: number, current: number, compactRevision: numbe
   }
 }
 
-async function count(view: StoreView, range: KeyRange): Promise<RawRange> {
+async function count(view: StoreView, request: LocalRange): Promise<RawRange> {
+  const { range } = request;
   if (view.count !== undefined) return { entries: [], more: false, count: await view.count(range) };
   let total = 0;
-  for await (const page of view.scan({ range, reverse: false, pageBytes })) total += page.length;
+  for await (const page of view.scan({ range, reverse: false, pageBytes })) {
+    checkWanted(request);
+    total += page.length;
+  }
   return { entries: [], more: false, count: total };
+}
+
+function checkWanted({ abandoned }: LocalRange): void {
+  if (abandoned?.() === true) throw new CoterieError('ERR_ABORTED', { message: 'the caller stopped waiting' });
 }
 
 function tooLarge(what: string, limit: number): CoterieError {

@@ -6,6 +6,8 @@ import {
   type KeyRange,
   type KeyRequest,
   type OperationResult,
+  replicatedLimits,
+  type TxnOperation,
   type WriteRequest,
   type WriteResult,
 } from '@coterie/kv/commands';
@@ -17,6 +19,11 @@ import { makesLeases, reconstructLeases } from './reconstruct-leases.js';
 import type { ReadPosition } from './reads.js';
 
 const pageBytes = 256 * 1024;
+/** The most that one reconstruction loads: what a command may change and return. */
+const loadedBytesMax = replicatedLimits.revisionBytes + replicatedLimits.resultBytes;
+/** The memory overhead of a loaded record. */
+const recordBytes = 300;
+const emptyValue = new Uint8Array(0);
 
 /**
  * Reconstructs the full result of an applied command from the part that its session stores.
@@ -24,7 +31,7 @@ const pageBytes = 256 * 1024;
  * Execution is pure: on the state before the command, the same request returns the same result and entries. That state
  * is read from history.
  *
- * @throws CoterieError ERR_RESULT_GONE with outcome 'applied' if that state is compacted
+ * @throws CoterieError ERR_RESULT_GONE with outcome 'applied' if that state is compacted, or too large to load
  */
 export async function reconstructResult(
   store: Pick<Store, 'view' | 'viewAt'>,
@@ -43,8 +50,9 @@ export async function reconstructResult(
     throw gone(revision, error);
   }
   try {
-    const state = await load(view, request, position.compactRevision, await leasesOf(store, position, request, kept));
-    const { outcome } = execute(request, state);
+    const taken = request.kind === 'txn' && kept.kind === 'txn' ? takenPath(request, kept) : request;
+    const state = await load(view, taken, position.compactRevision, await leasesOf(store, position, taken, kept));
+    const { outcome } = execute(taken, state);
     invariant(outcome.kind === kept.kind && outcome.revision === kept.revision, 'a command has one result', {
       kept: kept.revision,
     });
@@ -56,6 +64,20 @@ export async function reconstructResult(
   } finally {
     await view.close();
   }
+}
+
+/** A transaction with only the operations that ran, so that its compares and other branches are not loaded. */
+function takenPath(
+  txn: TxnOperation,
+  kept: Pick<Extract<OperationResult, { kind: 'txn' }>, 'succeeded' | 'results'>,
+): TxnOperation {
+  const success = (kept.succeeded ? txn.success : txn.failure).map((operation, at) => {
+    const result = kept.results[at];
+    // Loaded ranges are looked up by identity, so two operations must not share one.
+    if ('range' in operation) return { ...operation, range: { ...operation.range } };
+    return operation.kind === 'txn' && result?.kind === 'txn' ? takenPath(operation, result) : operation;
+  });
+  return { kind: 'txn', compare: [], success, failure: [] };
 }
 
 /** Takes the branches and the results of adds from the stored part. History has no deadlines. */
@@ -93,9 +115,30 @@ async function load(
 ): Promise<TxnState> {
   const wanted = readSetOf(request);
   const records = new Map<BinaryKey, KeyRecord | undefined>();
-  for (const key of wanted.keys) records.set(key, await view.get(key));
+  let bytes = 0;
+  const count = (key: BinaryKey, record: KeyRecord | undefined): void => {
+    bytes += recordBytes + key.length + (record?.value.length ?? 0);
+    if (bytes <= loadedBytesMax) return;
+    const message = `the write was applied, but its result is lost: it read more than ${loadedBytesMax} bytes`;
+    throw new CoterieError('ERR_RESULT_GONE', { message, outcome: 'applied' });
+  };
+  for (const key of new Set(wanted.keys)) {
+    records.set(key, await view.get(key));
+    count(key, records.get(key));
+  }
   const ranges = new Map<KeyRange, readonly KeyedRecord[]>();
-  for (const { range, limit } of wanted.ranges) ranges.set(range, await scanned(view, range, limit));
+  for (const { range, limit, values } of wanted.ranges) {
+    const found: KeyedRecord[] = [];
+    for await (const page of view.scan({ range, reverse: false, pageBytes, pageRecords: limit })) {
+      for (const { key, record: whole } of page.slice(0, limit - found.length)) {
+        const record = values === undefined ? { ...whole, value: emptyValue } : whole;
+        count(key, record);
+        found.push({ key, record });
+      }
+      if (found.length >= limit) break;
+    }
+    ranges.set(range, found);
+  }
   return {
     revision: view.revision,
     compactRevision,
@@ -108,15 +151,6 @@ async function load(
       return found.slice(0, limit);
     },
   };
-}
-
-async function scanned(view: StoreView, range: KeyRange, limit: number): Promise<readonly KeyedRecord[]> {
-  const found: KeyedRecord[] = [];
-  for await (const page of view.scan({ range, reverse: false, pageBytes })) {
-    found.push(...page);
-    if (found.length >= limit) break;
-  }
-  return found;
 }
 
 function gone(revision: number, cause?: unknown): CoterieError {

@@ -174,7 +174,10 @@ export class PeerEngine implements Engine {
     if (this.calls !== undefined) this.calls.ranges[request.consistency]++;
     const begunMs = this.#begin(control);
     const replica = await this.fresh('a range', request, control);
-    return this.#readWithin('a range', control, begunMs, () => replica.machine.range(request), turn);
+    let ended = false;
+    const scan = { ...request, abandoned: () => ended };
+    const read = this.#readWithin('a range', control, begunMs, () => replica.machine.range(scan), turn);
+    return read.finally(() => (ended = true));
   }
 
   async versions(request: VersionsRequest, control: CallControl, turn?: ReadTurn): Promise<VersionsPage> {

@@ -11,6 +11,12 @@ test('whoever knows that a lock is lost gets no new lease through it', async () 
   expect((await failure(lock.kv.lease({ ttlMs: 1_000 }))).code).toBe('ERR_LOCK_LOST');
 });
 
+test('an add through a lock keeps its ttlMs', async () => {
+  const { kv, clock } = new World().process('a');
+  await using lock = await createLocks(kv, { clock }).mutex('x').acquire();
+  expect(await lock.kv.add('n', 1, { ttlMs: 1_000 })).toMatchObject({ ok: true, value: 1, remainingMs: 1_000 });
+});
+
 test('times in messages are whole milliseconds, those of the call', async () => {
   const world = new World();
   const { kv, clock } = world.process('a');

@@ -14,21 +14,23 @@ interface LoadedRange {
   /** The exclusive end of the loaded part; undefined if the whole range is loaded. */
   readonly coveredTo: BinaryKey | undefined;
   readonly bytes: number;
-  /** Some records are read only on access. */
-  readonly partial: boolean;
+  /** The size of the records whose values were not kept, and are read on access. */
+  readonly droppedBytes: number;
 }
 
-/** The ranges of one entry by id, each with the number of records that must be loaded whole. */
-type Needed = ReadonlyMap<string, number>;
+/** The ranges of one entry by id. */
+type Needed = ReadonlyMap<string, Required<WantedRange>>;
 
-/** Keys per disk read. */
-const readKeys = 1_000;
+/** Keys per disk read. Each value may have 1 MiB. */
+const readKeys = 128;
 /** A shared read accepts no more entries once it has this many keys, because its first entry waits for all. */
 const gatheredKeys = 64;
 /** How many images one load tries. After that, apply reads the keys synchronously. */
 const triesMax = 5;
 /** The memory overhead of a loaded record. */
 const recordBytes = 200;
+const noRanges: Needed = new Map();
+const emptyValue = new Uint8Array(0);
 
 /**
  * Loads the keys and ranges that entries will read, so that apply does not block on the disk.
@@ -69,18 +71,19 @@ export class Prefetch {
   /** @see Store.prefetch */
   prefetch(wanted: Wanted, ready: () => void): boolean {
     const keys = this.#onDisk(wanted.keys);
+    // An entry needs all its ranges at once. If they evicted each other, it would never be ready.
+    const needed = wanted.ranges.length === 0 ? noRanges : byId(wanted.ranges);
     if (wanted.ranges !== this.#wanted && wanted.ranges.length > 0) {
       this.#wanted = wanted.ranges;
       // This entry may need the records that an earlier one left on the disk, and must not read them in apply.
-      for (const id of wanted.ranges.map(({ range }) => rangeId(range)))
-        if (this.#ranges.get(id)?.partial === true) this.#drop(id);
+      for (const id of needed.keys()) if ((this.#ranges.get(id)?.droppedBytes ?? 0) > 0) this.#drop(id);
     }
-    const ranges = wanted.ranges.filter(
-      ({ range, limit }) => !this.#isWhole(range) && this.scan(range, limit) === undefined,
+    const ranges = [...needed.values()].filter(
+      ({ range, limit, stopBytes }) => !this.#isWhole(range) && this.scan(range, limit, stopBytes) === undefined,
     );
     if (keys.length === 0 && ranges.length === 0) return true;
     const joins = this.loading && ranges.length === 0 && keys.length < gatheredKeys;
-    (joins ? this.#gather(keys) : this.#load(keys, ranges, wanted)).then(ready).catch(this.#failed);
+    (joins ? this.#gather(keys) : this.#load(keys, ranges, needed)).then(ready).catch(this.#failed);
     return false;
   }
 
@@ -88,7 +91,7 @@ export class Prefetch {
   #gather(more: readonly BinaryKey[]): Promise<void> {
     if (this.#gathered === undefined || this.#gathered.length >= gatheredKeys) {
       this.#gathered = [];
-      this.#gatheredLoad = this.#load(this.#gathered, [], { keys: [], ranges: [] });
+      this.#gatheredLoad = this.#load(this.#gathered, [], noRanges);
     }
     this.#gathered.push(...more);
     return this.#gatheredLoad;
@@ -101,16 +104,18 @@ export class Prefetch {
   }
 
   /** @see Store.scan */
-  scan(range: KeyRange, limit: number): readonly KeyedRecord[] | undefined {
+  scan(range: KeyRange, limit: number, stopBytes = Infinity): readonly KeyedRecord[] | undefined {
     const { image, memtables } = this.#layers;
     const loaded = this.#ranges.get(rangeId(range));
     if (loaded?.image !== image) return undefined;
     const found: KeyedRecord[] = [];
+    let size = 0;
     const visible = memtables.visible(loaded.records, newest);
     for (const next of mergeOrdered(visible, memtables.created(range, false, newest), false)) {
       if (loaded.coveredTo !== undefined && next.key >= loaded.coveredTo) return undefined;
       found.push(next);
-      if (found.length >= limit) return found;
+      size += next.key.length + (next.head?.valueBytes ?? next.record.value.length);
+      if (found.length >= limit || size > stopBytes) return found;
     }
     return loaded.coveredTo === undefined ? found : undefined;
   }
@@ -119,13 +124,7 @@ export class Prefetch {
     return keys.filter((key) => this.#layers.needsDisk(key));
   }
 
-  async #load(keys: readonly BinaryKey[], ranges: Wanted['ranges'], wanted: Wanted): Promise<void> {
-    // An entry needs all its ranges at once. If they evicted each other, it would never be ready.
-    const needed = new Map<string, number>();
-    for (const { range, limit, bytes } of wanted.ranges) {
-      const id = rangeId(range);
-      needed.set(id, Math.max(needed.get(id) ?? 0, bytes === undefined ? limit : 0));
-    }
+  async #load(keys: readonly BinaryKey[], ranges: readonly Required<WantedRange>[], needed: Needed): Promise<void> {
     let { image } = this.#layers;
     await this.#loadFrom(image, keys, ranges, needed);
     // If a checkpoint began or ended meanwhile, the keys were not cached. The applier requests ranges again itself.
@@ -138,7 +137,7 @@ export class Prefetch {
   async #loadFrom(
     image: DiskImage,
     keys: readonly BinaryKey[],
-    ranges: Wanted['ranges'],
+    ranges: readonly Required<WantedRange>[],
     needed: Needed,
   ): Promise<void> {
     image.hold();
@@ -148,8 +147,9 @@ export class Prefetch {
         await Promise.resolve();
         if (keys === this.#gathered) this.#gathered = undefined;
       }
-      for (let at = 0; at < keys.length; at += readKeys) {
-        await readAndCache(this.#layers, image, keys.slice(at, at + readKeys));
+      const distinct = [...new Set(keys)];
+      for (let at = 0; at < distinct.length; at += readKeys) {
+        await readAndCache(this.#layers, image, distinct.slice(at, at + readKeys));
         this.#steps++;
       }
       let bytes = 0;
@@ -167,32 +167,29 @@ export class Prefetch {
     }
   }
 
-  async #loadRange(image: DiskImage, wanted: WantedRange, needed: Needed): Promise<number> {
-    const { range, bytes = Infinity } = wanted;
+  async #loadRange(image: DiskImage, wanted: Required<WantedRange>, needed: Needed): Promise<number> {
+    const { range, limit, bytes } = wanted;
     const id = rangeId(range);
     this.#evict(needed);
     // What remains above the limit belongs to this entry, whose ranges share their bytes.
     const bytesLeft = bytes - Math.max(0, this.#bytes - this.#limits.prefetchBytes);
-    const cursor = image.iterate(image.deletedRuns.rest(range, false, newest), false, this.#limits.sliceBytes);
+    const rest = image.deletedRuns.rest(range, false, newest);
+    const cursor = image.iterate(rest, false, this.#limits.sliceBytes, bytesLeft > 0 ? undefined : limit);
     try {
-      const loaded = await this.#collect(image, cursor, { ...wanted, bytes: bytesLeft }, needed.get(id)!);
+      const loaded = await this.#collect(image, cursor, { ...wanted, bytes: bytesLeft });
       this.#keep(id, loaded, needed);
-      return loaded.bytes;
+      return loaded.bytes + loaded.droppedBytes;
     } finally {
       cursor.close();
     }
   }
 
-  /** Reads whole pages until it has `limit` records that are not deleted in memory. */
-  async #collect(
-    image: DiskImage,
-    cursor: RecordCursor,
-    wanted: Required<WantedRange>,
-    whole: number,
-  ): Promise<LoadedRange> {
-    const { range, limit, bytes: bytesMax } = wanted;
+  /** Reads whole pages until it has `limit` records that are not deleted in memory. Beyond `bytes` it keeps no more. */
+  async #collect(image: DiskImage, cursor: RecordCursor, wanted: Required<WantedRange>): Promise<LoadedRange> {
+    const { range, limit, bytes: bytesMax, stopBytes } = wanted;
     const records: KeyedRecord[] = [];
-    let partial = false;
+    let droppedBytes = 0;
+    let size = 0;
     // An empty range takes memory too.
     let bytes = recordBytes + range.start.length + (range.end?.length ?? 0);
     for (;;) {
@@ -201,16 +198,21 @@ export class Prefetch {
       for (const entry of page) {
         const version = this.#layers.memtables.find(entry.key);
         if (version !== undefined && version.record === undefined) continue;
-        partial = bytes > bytesMax && records.length >= whole;
-        records.push(partial ? readOnAccess(image, entry.key) : entry);
+        if (bytes > bytesMax && records.length >= limit)
+          return { image, records, bytes, droppedBytes, coveredTo: entry.key };
+        // A newer version in memory may be smaller.
+        if (version === undefined) size += entry.key.length + entry.record.value.length;
+        const partial = bytes > bytesMax;
+        if (partial) droppedBytes += entry.key.length + entry.record.value.length;
+        records.push(partial ? new RecordOnDisk(image, entry) : entry);
         bytes += recordBytes + entry.key.length + (partial ? 0 : entry.record.value.length);
       }
       const last = page.at(-1);
-      if (last === undefined) return { image, records, bytes, partial, coveredTo: undefined };
+      if (last === undefined) return { image, records, bytes, droppedBytes, coveredTo: undefined };
       const coveredTo = `${last.key}\0`;
       if (records.length === 0 && image === this.#layers.image)
         image.deletedRuns.remember(range, false, last.key, this.#layers.revision);
-      if (records.length >= limit) return { image, records, bytes, partial, coveredTo };
+      if (records.length >= limit || size > stopBytes) return { image, records, bytes, droppedBytes, coveredTo };
     }
   }
 
@@ -240,13 +242,33 @@ export class Prefetch {
 }
 
 /** Valid while the image is current and the memtables have no version of the key, as it is in a scan's result. */
-function readOnAccess(image: DiskImage, key: BinaryKey): KeyedRecord {
-  return {
-    key,
-    get record(): KeyRecord {
-      return image.getSync(key)!;
-    },
-  };
+class RecordOnDisk implements KeyedRecord {
+  readonly key: BinaryKey;
+  readonly head: NonNullable<KeyedRecord['head']>;
+  readonly #image: DiskImage;
+
+  constructor(image: DiskImage, { key, record }: KeyedRecord) {
+    const { value, createRevision, modRevision, version, lease, crc32c } = record;
+    this.key = key;
+    this.head = { value: emptyValue, createRevision, modRevision, version, lease, crc32c, valueBytes: value.length };
+    this.#image = image;
+  }
+
+  get record(): KeyRecord {
+    return this.#image.getSync(this.key)!;
+  }
+}
+
+/** Merges equal ranges, in the order of their first use. */
+function byId(ranges: Wanted['ranges']): Needed {
+  const merged = new Map<string, Required<WantedRange>>();
+  for (const { range, limit, bytes = Infinity, stopBytes = Infinity } of ranges) {
+    const id = rangeId(range);
+    const known = merged.get(id) ?? { limit, bytes, stopBytes };
+    const sizes = { bytes: Math.max(bytes, known.bytes), stopBytes: Math.max(stopBytes, known.stopBytes) };
+    merged.set(id, { range, limit: Math.max(limit, known.limit), ...sizes });
+  }
+  return merged;
 }
 
 /** Keys have no characters above U+00FF, so the separators are unambiguous. */

@@ -8,7 +8,7 @@ import {
   replicatedLimits,
 } from '@coterie/kv/commands';
 import type { KeyedRecord, RevisionEvents } from '@coterie/store';
-import { entryBytes } from '../txn/record.js';
+import { entryBytes, storedBytes } from '../txn/record.js';
 
 /** A quota as it stands: of the whole store (the empty prefix) or of the keys that begin with `prefix`. */
 export interface QuotaUse {
@@ -197,7 +197,7 @@ export class Quotas {
   count(prefix: BinaryKey, records: readonly KeyedRecord[], all: boolean): void {
     const quota = this.#prefixes.get(prefix);
     if (quota === undefined) return;
-    for (const { key, record } of records) quota.used += entryBytes(key, record);
+    for (const found of records) quota.used += storedBytes(found);
     const last = records.at(-1);
     if (all || last === undefined) quota.uncounted = undefined;
     else quota.uncounted = { ...prefixRange(prefix), start: `${last.key}\0` };

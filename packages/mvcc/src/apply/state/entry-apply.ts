@@ -17,8 +17,9 @@ import { execute } from '../txn/executor.js';
 import { endOfLease } from '../txn/lease-commands.js';
 import { readsRanges } from '../txn/read-set.js';
 import { applySetting } from './apply-setting.js';
-import type { EntryCommand } from './entry-commands.js';
+import type { EntryCommand, ReadEntry } from './entry-commands.js';
 import type { ReplicatedState } from './replicated-state.js';
+import { noScanLimit, type ScanLimit } from './scan-limit.js';
 
 /** Tags that are mixed into the hash chain, so that equal numbers with different meanings hash differently. */
 const mark = {
@@ -35,10 +36,10 @@ export type EntryEffects = Readonly<Omit<EntryApply, 'command'>>;
 export function applyEntry(
   state: ReplicatedState,
   entry: CommittedEntry,
-  commands: readonly EntryCommand[],
+  { commands, scanLimit = noScanLimit }: ReadEntry,
 ): EntryEffects {
   state.beginEntry(entry);
-  const applied = new EntryApply(state, entry.index);
+  const applied = new EntryApply(state, entry.index, scanLimit);
   for (const command of commands) applied.command(command);
   state.endEntry();
   return applied;
@@ -52,17 +53,22 @@ class EntryApply {
   raised = false;
   readonly #state: ReplicatedState;
   readonly #index: number;
+  readonly #scanLimit: ScanLimit;
+  /** The position of the current command in the entry. */
+  #at = -1;
   #opened = false;
   #deletes = 0;
   /** Keys deleted with their leases. They are not known before apply. */
   #leaseDeletes = 0;
 
-  constructor(state: ReplicatedState, index: number) {
+  constructor(state: ReplicatedState, index: number, scanLimit: ScanLimit) {
     this.#state = state;
     this.#index = index;
+    this.#scanLimit = scanLimit;
   }
 
   command(command: EntryCommand): void {
+    this.#at++;
     switch (command?.kind) {
       case 'closeSession':
         if (!this.#sessionsClose) this.#state.chain.mix(mark.unreadable);
@@ -128,8 +134,7 @@ class EntryApply {
       this.#closeSession(session);
       return;
     }
-    // Deletes per entry are bounded, so that the reads of its later commands can be prefetched.
-    if (this.#deletedTooMany && command.kind === 'write' && readsRanges(command.request)) {
+    if (command.kind === 'write' && this.#exceeded === undefined && this.#needsLaterEntry(command.request)) {
       this.#refuseForNow(session, sequence, sequence);
       return;
     }
@@ -140,6 +145,20 @@ class EntryApply {
     chain.mixNumber(session);
     chain.mixNumber(sequence);
     this.sessionEvents.push((listener) => listener.settled(session, sequence, outcome));
+  }
+
+  /** The limit that the ranges of the current command exceed. */
+  get #exceeded(): number | undefined {
+    return this.#at === this.#scanLimit.command ? this.#scanLimit.exceeded : undefined;
+  }
+
+  #needsLaterEntry(request: WriteRequest): boolean {
+    const { featureLevel, readBytes } = this.#state;
+    // The results of an entry are all in memory until it ends.
+    const full = readBytes > replicatedLimits.resultBytes && featureLevel >= featureLevels.counters;
+    if (full && request.kind === 'txn') return true;
+    // Deletes per entry are bounded, so that the reads of its later commands can be prefetched.
+    return (full || this.#deletedTooMany || this.#at >= this.#scanLimit.command) && readsRanges(request);
   }
 
   get #deletedTooMany(): boolean {
@@ -161,6 +180,8 @@ class EntryApply {
 
   #execute(request: WriteRequest): CommandOutcome {
     const state = this.#state;
+    const limit = this.#exceeded;
+    if (limit !== undefined) return { kind: 'refused', code: 'ERR_TOO_LARGE', limit };
     if (isSetting(request)) {
       state.chain.mix(mark.setting);
       return applySetting(request, state);

@@ -2,7 +2,8 @@ import { CoterieError } from '@coterie/errors';
 import type { CommittedEntry } from '@coterie/raft';
 import { type BinaryKey, type Command, decodeCommand, decodeSequencedHead } from '@coterie/kv/commands';
 import type { Wanted } from '@coterie/store';
-import { ReadSet } from '../txn/read-set.js';
+import { ReadSet, type WantedReads } from '../txn/read-set.js';
+import type { ScanLimit } from './scan-limit.js';
 
 /** A write that cannot be read, of which at least the place in its session is known. */
 export interface UnreadableWrite {
@@ -18,7 +19,11 @@ export type EntryCommand = Command | UnreadableWrite | undefined;
 export interface ReadEntry {
   readonly commands: readonly EntryCommand[];
   /** What is to be loaded still. */
-  wanted: Wanted;
+  wanted: WantedReads;
+  /** The ranges as they are loaded under a scan limit. The store recognizes an entry by this array. */
+  limitedRanges?: WantedReads['ranges'];
+  /** Set by the `prepare` that precedes apply. */
+  scanLimit?: ScanLimit;
   /** Its keys are being loaded already; `prepare` waits for that instead of asking for them again. */
   loading?: { ready?: () => void } | undefined;
 }
@@ -74,11 +79,11 @@ export class EntryCommands {
     read.wanted = { keys: noKeys, ranges: read.wanted.ranges };
   }
 
-  take(entry: CommittedEntry): readonly EntryCommand[] {
-    const { commands } = this.of(entry);
+  take(entry: CommittedEntry): ReadEntry {
+    const read = this.of(entry);
     if (this.#prepared.size === 1) {
       this.clear();
-      return commands;
+      return read;
     }
     this.#prepared.delete(entry);
     // What was foreseen for this index or below was replaced by another leader's: nobody comes for it any more.
@@ -86,7 +91,7 @@ export class EntryCommands {
       if (other.index > entry.index) break;
       this.#prepared.delete(other);
     }
-    return commands;
+    return read;
   }
 
   /** A new Map: emptying an old one leaves a table in V8's old generation each time, here with every entry. */
@@ -110,12 +115,12 @@ type KeysOfLease = (id: number) => Iterable<BinaryKey>;
 
 function readEntry(entry: CommittedEntry, keysOfLease: KeysOfLease): ReadEntry {
   const readSet = new ReadSet();
-  const commands = entry.commands.map((bytes) => {
+  const commands = entry.commands.map((bytes, at) => {
     const command = readCommand(bytes);
     if (command?.kind === 'expireLeases') {
       for (const { id } of command.leases) readSet.endsLeases(keysOfLease(id));
     } else if (command?.kind === 'write') {
-      readSet.add(command.request);
+      readSet.add(command.request, at);
       if (command.request.kind === 'revokeLease') readSet.endsLeases(keysOfLease(command.request.id));
     }
     return command;

@@ -1,13 +1,18 @@
+import { invariant } from '@coterie/errors';
+import { featureLevels } from '@coterie/kv/commands';
 import type { CommittedEntry } from '@coterie/raft';
 import type { Store } from '@coterie/store';
 import type { EntryCommands, ReadEntry } from './entry-commands.js';
+import { findScanLimit, noScanLimit, withStop } from './scan-limit.js';
 
 /** Prefetches what entries will read, if possible before they are committed. */
 export class EntryPrefetch {
   readonly #store: Store;
   readonly #commands: EntryCommands;
+  readonly #featureLevel: () => number;
 
-  constructor(store: Store, commands: EntryCommands) {
+  constructor(store: Store, commands: EntryCommands, featureLevel: () => number) {
+    this.#featureLevel = featureLevel;
     this.#store = store;
     this.#commands = commands;
   }
@@ -34,8 +39,18 @@ export class EntryPrefetch {
       read.loading.ready = ready;
       return false;
     }
-    if (this.#store.prefetch(read.wanted, ready)) return true;
-    this.#commands.keysLoaded(entry);
-    return false;
+    const { keys, ranges } = read.wanted;
+    const limited = ranges.length > 0 && this.#featureLevel() >= featureLevels.counters;
+    const needed = limited ? (read.limitedRanges ??= ranges.map(withStop)) : ranges;
+    // The store loads ranges in order and in portions, so loading stops soon after the limit.
+    const known = limited ? findScanLimit(needed, this.#store) : noScanLimit;
+    if (!this.#store.prefetch({ keys, ranges: known === undefined || known === noScanLimit ? needed : [] }, ready)) {
+      this.#commands.keysLoaded(entry);
+      return false;
+    }
+    const limit = known ?? findScanLimit(needed, this.#store);
+    invariant(limit !== undefined, 'the ranges of a prefetched entry are loaded');
+    read.scanLimit = limit;
+    return true;
   }
 }

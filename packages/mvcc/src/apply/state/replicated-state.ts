@@ -31,6 +31,8 @@ const hashesMax = 16;
  * through the same states as one that never stopped.
  */
 export class ReplicatedState implements TxnState {
+  /** What `countRead` has reported for the entry that is being applied. */
+  readBytes = 0;
   readonly #store: Store;
   readonly #hashEvery: number;
   /** The hashes at the last indexes at which members compare, oldest first. */
@@ -193,6 +195,7 @@ export class ReplicatedState implements TxnState {
 
   /** Starts the next entry. Its commands follow, then {@link endEntry}. */
   beginEntry(entry: CommittedEntry): void {
+    this.readBytes = 0;
     this.#begin(entry.index, entry.term);
     // The timestamp came over the network, so it may be earlier than log time, or not finite.
     if (entry.stampMs > this.#logTimeMs && Number.isFinite(entry.stampMs)) this.#logTimeMs = entry.stampMs;
@@ -223,6 +226,10 @@ export class ReplicatedState implements TxnState {
       limit,
     });
     return records;
+  }
+
+  countRead(bytes: number): void {
+    this.readBytes += bytes;
   }
 
   /** Commits the changes of the next revision, with their measured quota growth. */

@@ -15,7 +15,10 @@ export function holds(comparison: Comparison, state: TxnState): boolean {
   const limit = compareLimit(comparison);
   const records = state.scan(comparison.range, limit);
   if (records.length === 0) return recordHolds(comparison, undefined);
-  for (const { record } of records) if (!recordHolds(comparison, record)) return false;
+  for (const found of records) {
+    const record = comparison.target === 'value' ? found.record : (found.head ?? found.record);
+    if (!recordHolds(comparison, record)) return false;
+  }
   if (records.length > replicatedLimits.txnRangeEntries) throw tooLarge(replicatedLimits.txnRangeEntries);
   return true;
 }

@@ -55,6 +55,8 @@ export interface TxnState {
   lookup(key: BinaryKey): KeyRecord | undefined;
   /** The first `limit` live records of a range, in key order. */
   scan(range: KeyRange, limit: number): readonly KeyedRecord[];
+  /** Reports the size of entries that a command returns, or finds for a range delete, even if it is then refused. */
+  countRead?(bytes: number): void;
 }
 
 /** What a command does. The state itself is not touched: whoever applies commits `change`. */

@@ -1,5 +1,6 @@
 import {
   type BinaryKey,
+  type DeleteOperation,
   inRange,
   type KeyRange,
   onlyKey,
@@ -23,6 +24,29 @@ const comparedMax = 64;
 const surplusMax =
   replicatedLimits.deletesPerEntry + replicatedLimits.leaseDeletesPerEntry + replicatedLimits.changesPerRevision;
 
+/** How a command uses a range. */
+interface RangeUse {
+  /** What it does with the values. Undefined if it needs only keys and revisions. */
+  readonly values?: 'compared' | 'returned' | undefined;
+  /** It needs every value, and so cannot succeed on a range that is larger than a revision. */
+  readonly whole?: boolean;
+  readonly bytes?: number;
+}
+
+/** A range that a command of an entry will read. */
+export type CommandRange = Wanted['ranges'][number] &
+  RangeUse & {
+    /** The command's position in the entry. */
+    readonly command: number;
+    /** No earlier command in the entry reads a range or deletes. */
+    readonly first: boolean;
+  };
+
+/** What commands will read. */
+export interface WantedReads extends Wanted {
+  readonly ranges: readonly CommandRange[];
+}
+
 /**
  * Collects what the commands of one entry will read, in both branches of every transaction.
  *
@@ -31,12 +55,16 @@ const surplusMax =
  */
 export class ReadSet {
   readonly #keys: BinaryKey[] = [];
-  readonly #ranges: Wanted['ranges'][number][] = [];
+  readonly #ranges: CommandRange[] = [];
   readonly #keyDeletes: BinaryKey[] = [];
   readonly #rangeDeletes: KeyRange[] = [];
   #leasesEnd = false;
+  #command = 0;
+  #first = true;
 
-  add(request: WriteRequest): void {
+  add(request: WriteRequest, command = 0): void {
+    this.#command = command;
+    this.#first = this.#ranges.length === 0 && this.#keyDeletes.length === 0 && !this.#leasesEnd;
     if (request.kind === 'txn') this.#txn(request);
     else if (request.kind === 'setQuota' || request.kind === 'countQuota') this.#count(request);
     else if (isOperation(request)) this.#operation(request);
@@ -52,7 +80,7 @@ export class ReadSet {
     for (const key of keys) this.#keys.push(key);
   }
 
-  finish(): Wanted {
+  finish(): WantedReads {
     return { keys: this.#keys, ranges: this.#ranges };
   }
 
@@ -73,7 +101,12 @@ export class ReadSet {
   }
 
   #txn(txn: TxnOperation): void {
-    for (const comparison of txn.compare) this.#read(comparison.range, compareLimit(comparison));
+    for (const comparison of txn.compare)
+      this.#read(
+        comparison.range,
+        compareLimit(comparison),
+        comparison.target === 'value' ? { values: 'compared', whole: true } : {},
+      );
     for (const operation of txn.success) this.#operation(operation);
     for (const operation of txn.failure) this.#operation(operation);
   }
@@ -86,10 +119,14 @@ export class ReadSet {
         this.#keys.push(operation.key);
         return;
       case 'delete':
-        this.#delete(operation.range);
+        this.#delete(operation);
         return;
       case 'range':
-        this.#read(operation.range, rangeNeed(operation));
+        this.#read(
+          operation.range,
+          rangeNeed(operation),
+          operation.keysOnly || operation.countOnly ? {} : { values: 'returned', whole: operation.limit === 0 },
+        );
         return;
       case 'txn':
         this.#txn(operation);
@@ -97,23 +134,29 @@ export class ReadSet {
     }
   }
 
-  #delete(range: KeyRange): void {
+  #delete({ range, prev }: DeleteOperation): void {
     // A delete is refused at the first record beyond the revision's size, and 10,000 values could take gigabytes.
-    this.#read(range, replicatedLimits.changesPerRevision + 1, { bytes: replicatedLimits.revisionBytes });
+    const { changesPerRevision, revisionBytes } = replicatedLimits;
+    this.#read(range, changesPerRevision + 1, {
+      values: prev ? 'returned' : undefined,
+      whole: true,
+      bytes: revisionBytes,
+    });
     const key = onlyKey(range);
     if (key === undefined) this.#rangeDeletes.push(range);
     else this.#keyDeletes.push(key);
   }
 
-  #read(range: KeyRange, limit: number, size?: { readonly bytes: number }): void {
+  #read(range: KeyRange, limit: number, use: RangeUse = {}): void {
     const key = onlyKey(range);
-    if (key === undefined) this.#ranges.push({ range, limit: limit + this.#surplus(range), ...size });
+    const common = { range, bytes: replicatedLimits.resultBytes, command: this.#command, first: this.#first };
+    if (key === undefined) this.#ranges.push({ ...common, limit: limit + this.#surplus(range), ...use });
     else this.#keys.push(key);
   }
 }
 
 /** The read set of one request. */
-export function readSetOf(request: WriteRequest): Wanted {
+export function readSetOf(request: WriteRequest): WantedReads {
   const gathered = new ReadSet();
   gathered.add(request);
   return gathered.finish();

@@ -1,5 +1,5 @@
 import type { BinaryKey, RawEntry } from '@coterie/kv/commands';
-import { type KeyRecord, recordChecksum } from '@coterie/store';
+import { type KeyedRecord, type KeyRecord, recordChecksum } from '@coterie/store';
 
 /**
  * The version that a put makes, after the version that it finds.
@@ -32,6 +32,11 @@ export function rawEntry(key: BinaryKey, record: KeyRecord): RawEntry {
 
 /** What the numbers of a version count for in limits of bytes. */
 export const recordOverheadBytes = 64;
+
+/** As `entryBytes`, without reading a value that was left on disk. */
+export function storedBytes(found: KeyedRecord): number {
+  return found.key.length + (found.head?.valueBytes ?? found.record.value.length) + recordOverheadBytes;
+}
 
 /** What an entry counts for in limits of bytes: its key, its value and its numbers. */
 export function entryBytes(key: BinaryKey, record: { readonly value: Uint8Array }): number {

@@ -18,7 +18,7 @@ import { addWithinBounds, counterBytes, counterValue } from './counter.js';
 import { Refused, tooLarge, type TxnState } from './execution.js';
 import { LeaseUse } from './lease-use.js';
 import { WriteSet } from './write-set.js';
-import { entryBytes, nextRecord, rawEntry } from './record.js';
+import { entryBytes, nextRecord, rawEntry, storedBytes } from './record.js';
 
 const emptyValue = new Uint8Array(0);
 
@@ -94,6 +94,7 @@ export class TxnRun {
 
   delete(operation: DeleteOperation): { readonly deleted: number; readonly prev?: readonly RawEntry[] } {
     const found = this.#find(operation.range, replicatedLimits.changesPerRevision + 1);
+    if (onlyKey(operation.range) === undefined) for (const each of found) this.#state.countRead?.(storedBytes(each));
     // Also above the limit: adding the changes one by one ends with the refusal that says so.
     this.#writes.delete(found);
     if (!operation.prev) return { deleted: found.length };
@@ -145,8 +146,8 @@ export class TxnRun {
     if (countOnly) return { kind: 'range', revision, entries: [], more: false, count: found.length };
     const ordered = reverse ? [...found].reverse() : found;
     const more = limit > 0 && ordered.length > limit;
-    const entries = (more ? ordered.slice(0, limit) : ordered).map(({ key, record }) =>
-      this.#entry(key, keysOnly ? { ...record, value: emptyValue } : record),
+    const entries = (more ? ordered.slice(0, limit) : ordered).map((each) =>
+      this.#entry(each.key, keysOnly ? (each.head ?? { ...each.record, value: emptyValue }) : each.record),
     );
     return { kind: 'range', revision, entries, more };
   }
@@ -159,7 +160,9 @@ export class TxnRun {
   }
 
   #entry(key: BinaryKey, record: KeyRecord): RawEntry {
-    this.#resultBytes += entryBytes(key, record);
+    const bytes = entryBytes(key, record);
+    this.#resultBytes += bytes;
+    this.#state.countRead?.(bytes);
     if (this.#resultBytes > replicatedLimits.resultBytes) throw tooLarge(replicatedLimits.resultBytes);
     return rawEntry(key, record);
   }
