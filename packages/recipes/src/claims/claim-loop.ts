@@ -25,9 +25,9 @@ interface Consumer<T> {
   reject(error: unknown): void;
 }
 
-const contendersMax = 8;
+const contendersMax = 16;
 const contendersDecay = 0.8;
-const pauseMsMax = 250;
+const pauseMsMax = 1_000;
 
 /** Claims work for the waiting consumers of one process, one batch at a time. It serves the longest waiting first. */
 export class ClaimLoop<T> {

@@ -24,6 +24,6 @@ it('pauses longer after each lost claim, up to a limit, and stops pausing once i
     a.clock.fire();
   }
   expect(await claimed).toHaveLength(20);
-  expect(pauses.slice(0, 7)).toEqual([10, 30, 70, 70, 70, 54, 42]);
-  expect(pauses.length).toBeLessThan(15);
+  expect(pauses.slice(0, 7)).toEqual([10, 30, 70, 150, 150, 118, 93]);
+  expect(pauses.length).toBeLessThan(20);
 });
