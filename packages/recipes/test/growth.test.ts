@@ -4,7 +4,7 @@ import { describe, expect, test, vi } from 'vitest';
 import { ticketsOf, type Queue } from '../src/kernel/queue.js';
 import { viewOf } from '../src/kernel/queue-views.js';
 import { sessionsOf } from '../src/kernel/sessions.js';
-import { threeProcesses, World, type Process } from './world.js';
+import { failure, threeProcesses, World, type Process } from './world.js';
 
 const many = <T>(count: number, make: (n: number) => Promise<T>): Promise<T[]> =>
   Promise.all(Array.from({ length: count }, (_, n) => make(n)));
@@ -116,6 +116,22 @@ describe('work that starts together is spread over event-loop iterations', () =>
     const a = new World().process('a');
     const work = () => many<unknown>(calls, (n) => call(a, n));
     expect(await mostPerTurn(() => a.writes, work)).toBeLessThan(calls / 2);
+  });
+
+  test('also when commits are slow, and a caller that gives up meanwhile takes no capacity with it', async () => {
+    const { world, a } = threeProcesses();
+    await locksOf(a).mutex('first').acquire();
+    const [before, giveUp] = [a.writes, new AbortController()];
+    a.cut = true;
+    const acquired = many(calls, (n) => locksOf(a).mutex(`name-${n}`).acquire());
+    const abandoned = many(calls, (n) => failure(locksOf(a).mutex(`other-${n}`).acquire({ signal: giveUp.signal })));
+    for (let n = 0; n < 3; n++) await world.settle();
+    expect(a.writes - before).toBeLessThan(calls / 2);
+    giveUp.abort();
+    await abandoned;
+    a.cut = false;
+    expect(await acquired).toHaveLength(calls);
+    expect(await locksOf(a).mutex('last').tryAcquire()).toBeDefined();
   });
 
   test('waits at a barrier', async () => {

@@ -4,7 +4,7 @@ import { Call } from '../kernel/call.js';
 import { keyOf } from '../kernel/names.js';
 import { report, warn } from '../kernel/report.js';
 import { sessionsOf, type SessionOptions } from '../kernel/sessions.js';
-import { pauseOf } from '../kernel/pacing.js';
+import { paced, pauseOf } from '../kernel/pacing.js';
 import { wallNow } from '@coterie/system';
 import { jobOptions, policyOf, type JobOptions } from './job-options.js';
 import { RunHistory } from './run-history.js';
@@ -81,7 +81,7 @@ export function createCron<T extends AnyKv>(kv: T, opts?: SessionOptions): Cron<
         report: (error) => report(opts?.logger, `job '${name}'`, error),
         warn: (message) => warn(opts?.logger, { job: name }, `job '${name}': ${message}`),
       });
-      await job.begin(call);
+      await paced(kv, call, () => job.begin(call));
       return job;
     },
     remove: async (name, call) => removeJob(kv, sessions, name, callOptions(call)),

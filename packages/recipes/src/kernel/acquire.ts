@@ -9,7 +9,7 @@ import { limitKey, type Queue, type Ticket } from './queue.js';
 import { viewOf } from './queue-views.js';
 import type { Session, SessionDependent } from './session.js';
 import type { Sessions } from './sessions.js';
-import { pauseOf } from './pacing.js';
+import { paced, pauseOf } from './pacing.js';
 
 /** Sessions that may turn out to be gone, one after the other, before an acquisition gives up. */
 const sessionsMax = 3;
@@ -113,6 +113,9 @@ function guardWait({ kv }: Wanted, { session, entries }: Entered): void {
   session.guard(kv, { id: entries.id, keys: entries.keys, revision: entries.token });
 }
 
+const closing = (name: string): CoterieError =>
+  new CoterieError('ERR_CLOSED', { message: `${name}: the store is closing`, outcome: 'not-applied' });
+
 /** Somebody who waits, as the session sees it. */
 class Waiting implements SessionDependent {
   /** Rejects when the wait is over for reasons of the session. */
@@ -136,9 +139,7 @@ class Waiting implements SessionDependent {
   }
 
   stop(): Promise<void> {
-    this.#reject(
-      new CoterieError('ERR_CLOSED', { message: `${this.#name}: the store is closing`, outcome: 'not-applied' }),
-    );
+    this.#reject(closing(this.#name));
     return Promise.resolve();
   }
 }
@@ -188,14 +189,11 @@ function withdraw({ kv }: Wanted, session: Session, { id, keys }: Entries): void
 async function enter(wanted: Wanted, call: Call, ifFree: boolean): Promise<Entered | undefined> {
   for (let attempt = 1; ; attempt++) {
     const session = await call.wait(wanted.sessions.open());
-    await pauseOf(wanted.kv);
-    // The next attempt rejects with ERR_CLOSED.
-    if (session.closing) continue;
     try {
-      return await enterWith(wanted, session, call, ifFree);
+      return await paced(wanted.kv, call, () => enterWith(wanted, session, call, ifFree));
     } catch (error) {
       // The store knew before this process did.
-      if (!leaseIsGone(error) || attempt >= sessionsMax) throw error;
+      if (!leaseIsGone(error) || attempt === sessionsMax) throw error;
       session.expire();
     }
   }
@@ -204,6 +202,7 @@ async function enter(wanted: Wanted, call: Call, ifFree: boolean): Promise<Enter
 /** Looks who is there and makes the entries, in one revision. */
 async function enterWith(wanted: Wanted, session: Session, call: Call, ifFree: boolean): Promise<Entered | undefined> {
   const { kv, queues, ticket, sessions, meet, beside } = wanted;
+  if (session.closing) throw closing(wanted.name);
   const id = session.nextId();
   const keys = queues.map(({ prefix }) => prefix + id);
   const requestedAt = Math.floor(sessions.clock.wallNow?.() ?? wallNow());

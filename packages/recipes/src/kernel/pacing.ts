@@ -1,9 +1,13 @@
 import type { AnyKv } from '@coterie/kv';
+import type { Call } from './call.js';
 import { placeIn } from './unfenced.js';
 
 /** A count and not a time, because most of a caller's work comes many microtasks after it has passed. */
 const startsPerTurn = 32;
+/** Writes that commit together are applied and answered in one iteration, however slowly they were started. */
+const writingMax = 128;
 
+const windows = new WeakMap<object, { free: number; readonly waiting: Set<() => void> }>();
 const byStore = new WeakMap<object, { left: number; readonly waiting: (() => void)[] }>();
 
 /**
@@ -24,4 +28,25 @@ export function pauseOf(kv: AnyKv): Promise<void> | undefined {
   };
   if (pace.waiting.length === 0) scheduler.defer(resume);
   return new Promise((resolve) => void pace.waiting.push(resolve));
+}
+
+/** Runs `write` in order with the store's other such writes, a limited number at a time. @throws as `call.wait` */
+export async function paced<T>(kv: AnyKv, call: Call, write: () => Promise<T>): Promise<T> {
+  const { store } = placeIn(kv);
+  const window = windows.get(store) ?? { free: writingMax, waiting: new Set<() => void>() };
+  windows.set(store, window);
+  let admit = (): void => undefined;
+  try {
+    if (window.free > 0) window.free--;
+    else await call.wait(new Promise<void>((resolve) => void window.waiting.add((admit = resolve))));
+    await pauseOf(kv);
+    return await write();
+  } finally {
+    // A caller that is still in the set gave up before it got a place.
+    if (!window.waiting.delete(admit)) {
+      const [next] = window.waiting;
+      if (next !== undefined && window.waiting.delete(next)) next();
+      else window.free++;
+    }
+  }
 }

@@ -113,10 +113,10 @@ export class QueueView {
     const [waiter, order] = [this.#waiting.get(key), this.#order];
     // What is seen may be older than the entry.
     if (waiter === undefined || order === undefined || order.revision < waiter.revision) return;
-    if (!order.waiters.has(key)) return waiter.resolve(order.entries.has(key) ? order.revision : undefined);
-    const limit = order.storedLimit;
-    const refusal = limit === undefined ? undefined : this.#queue.refuse?.(order.waiters.get(key)!.ticket, limit);
-    if (refusal !== undefined) waiter.reject(refusal);
+    const [queued, limit] = [order.waiters.get(key), order.storedLimit];
+    const refusal = queued && limit !== undefined ? this.#queue.refuse?.(queued.ticket, limit) : undefined;
+    if (queued === undefined) waiter.resolve(order.entries.has(key) ? order.revision : undefined);
+    else if (refusal !== undefined) waiter.reject(refusal);
     else if (waiter.once) waiter.resolve(undefined);
   }
 }
