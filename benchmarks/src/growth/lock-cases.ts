@@ -81,6 +81,8 @@ export const lockCases: readonly GrowthCase[] = [
       await mutex.acquire();
       // They wait until the peer closes.
       atOnce(size, () => mutex.acquire()).catch(nothing);
+      // Calls keep their order, so all of them are in the queue after this one.
+      await mutex.tryAcquire();
       return () => inTurn(20, () => mutex.tryAcquire());
     },
   },
