@@ -37,7 +37,7 @@ describe('Lock', () => {
     await client.call('Lease/LeaseRevoke', { ID: 3 });
     await second;
     const at = (key: string, revision: number): Message => ({ key, header: { revision } });
-    expect(granted).toMatchObject([at('q/3', 5), at('q/3', 6), at('q/1', 7)]);
+    expect(granted).toMatchObject([at('q/3', 5), at('q/3', 5), at('q/1', 6)]);
   });
 
   it('gives a request without a lease one of 60 s, unless the request is refused', async () => {
@@ -105,14 +105,34 @@ describe.each([
     const earlier = client.stream(method).call;
     earlier.end({ name, lease: 2 });
     await holds('1', '2');
-    const retry = outcome(client, method, { name, lease: 2 });
-    await expect.poll(() => peer.get('q/2'), patiently).toMatchObject({ version: 2 });
     const write = vi.spyOn(gatewayHostOf(peer).engine, 'write');
-    earlier.cancel();
+    const retry = outcome(client, method, { name, lease: 2 });
     await expect.poll(() => write.mock.settledResults[0]?.type, patiently).toBe('fulfilled');
-    await holds('1', '2');
+    earlier.cancel();
+    await client.call('KV/Put', { key: 'behind the cancellation' });
     await client.call(unlock, { key: 'q/1' });
     expect(await retry).toHaveProperty('header');
+    expect(await peer.get('q/2')).toMatchObject({ version: 1 });
+  });
+
+  it.each([
+    ['keeps a key that has become the oldest', ['q/1', 'q/2'], ['3']],
+    ['deletes a key that is still behind another', ['q/1'], ['2']],
+  ])('%s while its removal is on the way', async (_, released, left) => {
+    const { client, peer, holds } = await queue();
+    for (const key of ['q/1', 'q/2']) await peer.put(key, '');
+    const { call } = client.stream(method);
+    call.end({ name, lease: 3 });
+    await holds('1', '2', '3');
+    const { engine } = gatewayHostOf(peer);
+    const original = engine.write.bind(engine);
+    const write = vi.spyOn(engine, 'write').mockImplementationOnce(async (...removal) => {
+      for (const key of released) await peer.delete(key);
+      return original(...removal);
+    });
+    call.cancel();
+    await expect.poll(() => write.mock.settledResults[0]?.type, patiently).toBe('fulfilled');
+    await holds(...left);
   });
 
   it('deletes its key and closes its watch when it is canceled', async () => {

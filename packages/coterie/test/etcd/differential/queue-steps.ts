@@ -45,9 +45,9 @@ export class QueueSteps {
     const queue = await this.#queue(name);
     const own = queue.find((kv) => kv.key.equals(key));
     const others = queue.filter((kv) => kv !== own);
-    // Unlike etcd, the gateway rewrites an existing key. Also, only a new key shows that the call has arrived.
+    if (others.length === 0 || own?.create_revision === queue[0]!.create_revision) return this.#call(method, request);
+    // Only a new key shows that the server has received the call.
     if (own !== undefined) await this.#call('Unlock', { key });
-    if (others.length === 0) return this.#call(method, request);
     const { answer, cancel } = this.#client.start(method, request);
     let answered = false;
     void answer.then(() => (answered = true));

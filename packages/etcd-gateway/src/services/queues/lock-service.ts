@@ -10,7 +10,7 @@ import type { Bytes, Header, Int64 } from '../../wire/messages.js';
 import { etcdError, hasCode, StatusError } from '../../wire/status.js';
 import type { LeaseService } from '../lease-service.js';
 import { QueueReader } from './queue-reader.js';
-import { WaitQueues, type Ticket } from './wait-queue.js';
+import { WaitQueues, type Outcome, type Ticket } from './wait-queue.js';
 
 interface Named {
   readonly name: Bytes;
@@ -24,19 +24,19 @@ interface LeaderRequest {
   readonly leader: { readonly key: Bytes; readonly rev: Int64; readonly lease: Int64 } | null;
 }
 
-/** A key in a queue, and the state of the member when it was written. */
-interface Entered extends Ticket {
-  readonly prefix: string;
-  readonly lease: number;
-  readonly header: Header;
-  /** Whether an earlier call with the same lease created the key. */
-  readonly existed: boolean;
+/** The calls in progress that use one key. */
+interface Users {
+  count: number;
+  /** Removes the key after the last of them, if one has given up and none has won. */
+  leave?: (() => Promise<unknown>) | undefined;
 }
 
 type TxnDone = Extract<WriteResult, { kind: 'txn' }>;
 
 /** The TTL of the lease that a request without one gets. Nothing renews it. */
 const defaultTtlSeconds = 60;
+/** A larger value cannot be sent twice, so a repeated campaign writes it without a comparison. */
+const comparedBytesMax = 256 << 10;
 
 /** etcd's Lock and Election services report their errors, and those of the calls that they make, as `Unknown`. */
 const failure = (text: string): StatusError => new StatusError('Unknown', text);
@@ -51,6 +51,7 @@ export class LockService {
   readonly #leases: LeaseService;
   /** By account. */
   readonly #queues = new WeakMap<object, WaitQueues>();
+  readonly #users = new Map<string, Users>();
 
   constructor(engine: GatewayEngine, leases: LeaseService) {
     this.#engine = engine;
@@ -58,9 +59,8 @@ export class LockService {
   }
 
   async lock(request: LockRequest, user: User): Promise<object> {
-    const entered = await this.#enter(request, [], user);
-    const revision = await this.#waitForTurn(entered, user, 'mutex: session is expired');
-    return { header: { ...entered.header, revision }, key: keyBytes(entered.key) };
+    const { key, header, revision } = await this.#acquire(request, undefined, user);
+    return { header: { ...header, revision }, key: keyBytes(key) };
   }
 
   async unlock({ key }: { readonly key: Bytes }, user: User): Promise<object> {
@@ -71,9 +71,7 @@ export class LockService {
   }
 
   async campaign(request: LockRequest & { readonly value: Bytes }, user: User): Promise<object> {
-    const entered = await this.#enter(request, request.value, user);
-    const { key, createRevision: rev, lease, header } = entered;
-    await this.#waitForTurn(entered, user, notLeader);
+    const { key, createRevision: rev, lease, header } = await this.#acquire(request, request.value, user);
     return { header, leader: { name: bufferOf(request.name), key: keyBytes(key), rev, lease } };
   }
 
@@ -105,22 +103,53 @@ export class LockService {
     while (!stream.signal.aborted) await observeOneLeader(reader, range, stream, call);
   }
 
-  /** Writes the caller's key. An existing one keeps its place, and its new revision stops an earlier call's removal. */
-  async #enter(request: LockRequest, value: Bytes, user: User): Promise<Entered> {
+  /**
+   * Creates the caller's key, unless its lease already has one, and waits until it is the oldest.
+   *
+   * @param value undefined for a lock
+   * @returns the header of the write, and a revision at which the key was the oldest
+   */
+  async #acquire(
+    request: LockRequest,
+    value: Bytes | undefined,
+    user: User,
+  ): Promise<Ticket & { readonly lease: number; readonly header: Header; readonly revision: number }> {
     const { start: prefix } = readableRange(request, user);
     const keyFor = (lease: number): string => prefix + lease.toString(16);
-    const txnFor = (lease: number): TxnOperation => ({
-      ...{ kind: 'txn', compare: [], failure: [] },
-      success: [
-        put(keyFor(lease), value, lease),
-        { kind: 'range', range: keyAlone(keyFor(lease)), limit: 1, reverse: false, keysOnly: true, countOnly: false },
-      ],
-    });
+    const txnFor = (lease: number): TxnOperation => entry(keyFor(lease), value, lease);
     const lease = await this.#leaseFor(request.lease, txnFor, user);
-    const { done, header } = await write(txnFor(lease), user);
-    const read = done.results[1];
-    const createRevision = read?.kind === 'range' ? read.entries[0]!.createRevision : done.revision;
-    return { prefix, key: keyFor(lease), createRevision, lease, header, existed: createRevision !== done.revision };
+    const key = keyFor(lease);
+    const users = this.#users.get(key) ?? { count: 0 };
+    this.#users.set(key, users);
+    users.count++;
+    try {
+      const { done, header } = await write(txnFor(lease), user);
+      const [read] = done.results;
+      const ticket = { key, createRevision: read?.kind === 'range' ? read.entries[0]!.createRevision : done.revision };
+      // An earlier call may hold the lock with a key that existed.
+      if (done.succeeded) users.leave = () => user.write(removal(ticket), defaultControl);
+      else if (value !== undefined) await write(update(ticket, value, lease), user);
+      const wait = (): Promise<Outcome> => this.#queuesOf(user).wait(prefix, ticket, user.control.signal);
+      const outcome = await wait();
+      users.leave = outcome.state === 'canceled' ? () => this.#leave(ticket, outcome, wait, user) : undefined;
+      if (outcome.state === 'canceled') throw etcdError('timeout');
+      if (outcome.state === 'deleted') throw failure(value === undefined ? 'mutex: session is expired' : notLeader);
+      return { ...ticket, lease, header, revision: Math.max(outcome.revision, done.revision) };
+    } finally {
+      // If the removal fails, the key ends with its lease.
+      if (--users.count === 0 && this.#users.delete(key)) await users.leave?.().catch(() => undefined);
+    }
+  }
+
+  /**
+   * Removes a key only while an older one exists: a retry through another member may hold the lock with the oldest.
+   * Each repetition follows the removal of an older key.
+   */
+  async #leave(ticket: Ticket, outcome: Outcome, wait: () => Promise<Outcome>, user: User): Promise<void> {
+    for (let now = outcome; now.state === 'canceled' && !this.#users.has(ticket.key); now = await wait()) {
+      const { result } = await user.write(ifCurrent(now.oldest, removal(ticket)), defaultControl);
+      if ((result as TxnDone).succeeded) return;
+    }
   }
 
   /** Grants a lease if the request has none, unless the write that needs it would be refused. */
@@ -129,27 +158,6 @@ export class LockService {
     checkWrite(txnFor(noSuchLease));
     await user.authorize(txnFor(noSuchLease));
     return (await this.#leases.grant({ ID: 0, TTL: defaultTtlSeconds }, user)).ID;
-  }
-
-  /** @param lost the error if the key is deleted meanwhile. @returns a revision at which the key was the oldest */
-  async #waitForTurn(entered: Entered, user: User, lost: string): Promise<number> {
-    const { prefix, key, createRevision, existed, header } = entered;
-    // A retry may have taken the key over, through any member, and may already hold the lock.
-    const compare = [{ target: 'modRevision', range: keyAlone(key), sign: '==', operand: header.revision! }] as const;
-    // Outlasts the call. If it fails, the key ends with its lease.
-    const leave = (): Promise<unknown> =>
-      user.write({ ...removal(entered), compare }, defaultControl).catch(() => undefined);
-    const { state, revision } = await this.#queuesOf(user)
-      .wait(prefix, { key, createRevision }, user.control.signal)
-      .catch(async (error: unknown) => {
-        // An earlier call may hold the lock with this key.
-        if (!existed) await leave();
-        throw error;
-      });
-    if (state === 'first') return Math.max(revision, header.revision!);
-    if (state === 'deleted') throw failure(lost);
-    await leave();
-    throw etcdError('timeout');
   }
 
   #queuesOf({ rights }: User): WaitQueues {
@@ -186,6 +194,26 @@ function put(key: string, value: Bytes, lease: number): Operation {
 function ifCurrent({ key, createRevision: operand }: Ticket, operation: Operation): TxnOperation {
   const compare = [{ target: 'createRevision', range: keyAlone(key), sign: '==', operand }] as const;
   return { kind: 'txn', compare, success: [operation], failure: [] };
+}
+
+/** Creates a key, or reads its create revision. */
+function entry(key: string, value: Bytes | undefined, lease: number): TxnOperation {
+  const read = {
+    kind: 'range',
+    range: keyAlone(key),
+    limit: 1,
+    reverse: false,
+    keysOnly: true,
+    countOnly: false,
+  } as const;
+  return { ...ifCurrent({ key, createRevision: 0 }, put(key, value ?? [], lease)), failure: [read] };
+}
+
+/** Writes the value of a repeated campaign, if it differs. */
+function update(ticket: Ticket, value: Bytes, lease: number): TxnOperation {
+  const txn = ifCurrent(ticket, put(ticket.key, value, lease));
+  const differs = { target: 'value', range: keyAlone(ticket.key), sign: '!=', operand: bufferOf(value) } as const;
+  return value.length > comparedBytesMax ? txn : { ...txn, compare: [...txn.compare, differs] };
 }
 
 function removal(ticket: Ticket): TxnOperation {

@@ -14,6 +14,7 @@ export interface Ticket {
 export interface Outcome {
   readonly state: 'first' | 'deleted' | 'canceled';
   readonly revision: number;
+  readonly oldest: Ticket;
 }
 
 interface Waiter extends Ticket {
@@ -111,26 +112,28 @@ class WaitQueue {
       else if (!this.#keys.has(event.entry.key)) this.#add(event.entry);
     }
     this.#revision = revision;
-    for (const createRevision of affected.add(this.#oldest())) this.#settle(createRevision);
+    for (const createRevision of affected.add(this.#oldest().createRevision)) this.#settle(createRevision);
   }
 
   /** Ends the waits of a create revision that can end. */
   #settle(createRevision: number, only?: Waiter): void {
     const waiters = this.#waiters.get(createRevision);
     if (waiters === undefined || this.#revision < createRevision) return;
-    const first = this.#oldest() === createRevision;
+    const oldest = this.#oldest();
+    const first = oldest.createRevision === createRevision;
     for (const waiter of only === undefined ? waiters : [only]) {
       const exists = this.#keys.get(waiter.key) === createRevision;
       if (exists && !first && waiter.signal?.aborted !== true) continue;
       waiters.delete(waiter);
-      waiter.resolve({ state: exists ? (first ? 'first' : 'canceled') : 'deleted', revision: this.#revision });
+      waiter.resolve({ state: exists ? (first ? 'first' : 'canceled') : 'deleted', revision: this.#revision, oldest });
     }
     if (waiters.size === 0) this.#waiters.delete(createRevision);
     if (this.#waiters.size === 0) this.#idle.abort();
   }
 
-  #oldest(): number {
-    return this.#keys.values().next().value ?? 0;
+  #oldest(): Ticket {
+    const [key, createRevision] = this.#keys.entries().next().value ?? ['', 0];
+    return { key, createRevision };
   }
 
   #add({ key, createRevision }: Ticket): void {
