@@ -3,8 +3,10 @@ import { request } from 'node:http';
 import { constants } from 'node:http2';
 import { connect } from 'node:net';
 import { gzipSync } from 'node:zlib';
+import { CoterieError } from '@coterie/errors';
 import type { Peer } from '@coterie/peer';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { gatewayHostOf } from '@coterie/peer/gateway';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { schemaOf } from '../src/wire/schema.js';
 import { EtcdClient, serve, type Message } from './gateway.js';
 import { framed, RawClient } from './raw-client.js';
@@ -104,6 +106,36 @@ describe('the budget', () => {
     const success = [{ request_put: { key: 'k2' } }, { request_range: { ...all, limit: 1 } }];
     await Promise.all([1, 2, 3].map(() => client.call('KV/Txn', { success })));
     expect(await client.call('KV/DeleteRange', { ...all, prev_kv: true })).toMatchObject({ deleted: 3 });
+  });
+
+  it('makes a burst of small calls wait, also behind many open streams', async () => {
+    const { gateway } = await serve({ limits: { memoryBytes: 6 << 20 } });
+    const raw = new RawClient(gateway.port);
+    for (let at = 0; at < 120; at++) raw.open('Lease/LeaseKeepAlive');
+    const body = framed(encoded('KV/Put', { key: Buffer.from('a') }));
+    const statuses = await Promise.all(Array.from({ length: 700 }, () => raw.call('KV/Put', body)));
+    expect(statuses.filter(({ code }) => code !== 0)).toEqual([]);
+  });
+
+  it('admits watches as small calls, and serves concurrent reads beside them', async () => {
+    const { client } = await serve({ limits: { memoryBytes: 1 << 20 } });
+    const watch = client.stream();
+    for (let at = 0; at < 135; at++)
+      expect(await watch.ask({ create_request: { key: 'a' } })).not.toHaveProperty('canceled');
+    await Promise.all(Array.from({ length: 10 }, () => client.call('KV/Range', { key: 'a' })));
+  });
+
+  it('releases what an attempt held when a compaction makes a read start again', async () => {
+    const { client, peer } = await serve({ limits: { memoryBytes: 4 << 20 } });
+    await fill(peer, 12, 100_000);
+    const { engine } = gatewayHostOf(peer);
+    const original = engine.range.bind(engine);
+    const compacted = new CoterieError('ERR_COMPACTED', { message: 'compacted', compactRevision: 4 });
+    let pages = 0;
+    vi.spyOn(engine, 'range').mockImplementation((...read) =>
+      ++pages <= 12 && pages % 4 === 0 ? Promise.reject(compacted) : original(...read),
+    );
+    expect(await client.call('KV/Range', all)).toMatchObject({ count: 12 });
   });
 
   it('counts a response until the client has read it', async () => {

@@ -35,9 +35,10 @@ const defaultWaitMs = 10_000;
 const streamWaitMs = 60_000;
 /** Below this part of the budget, an account's pinned events and its stream responses may each exceed its share. */
 const streamReserve = 1 / 16;
-/** How many times the free memory an account may hold, by what it asks for. */
-const priorities = { large: 1, small: 2, streamRequest: 3 } as const;
+/** How many times the free memory an account may hold, by what it asks for. A stream's request gets one more. */
+const priorities = { large: 1, small: 2 } as const;
 
+const pause = (): Promise<unknown> => new Promise((resolve) => setTimeout(resolve, retryMs));
 const priorityOf = (bytes: number): number => (bytes <= smallCallBytes ? priorities.small : priorities.large);
 
 /** The budget's refusal. */
@@ -83,6 +84,7 @@ export class Allowance {
   readonly #share: Share;
   readonly #connection: Holder;
   #bytes = 0;
+  #startBytes: number | undefined;
   #sendingBytes = 0;
   #closed = false;
   #abandoned = false;
@@ -94,10 +96,14 @@ export class Allowance {
     this.#connection = connection;
   }
 
-  /** @throws StatusError ResourceExhausted */
-  hold(bytes: number): void {
-    if (!this.#fits(bytes, priorityOf(this.#bytes + bytes))) throw this.#exhausted();
-    this.add(bytes);
+  /** @param sizeBytes decides the priority. Default: all that the call then holds. @throws StatusError */
+  hold(bytes: number, sizeBytes = this.#bytes + bytes): void {
+    if (!this.#take(bytes, priorityOf(sizeBytes))) throw this.#exhausted();
+  }
+
+  /** Starts an attempt of the call, and releases what the previous one has held. */
+  attempt(): void {
+    this.add(Math.min(0, (this.#startBytes ??= this.#bytes) - this.#bytes));
   }
 
   /** Holds or releases the difference to `bytes`. @throws StatusError ResourceExhausted */
@@ -107,26 +113,23 @@ export class Allowance {
 
   /** Like `hold`, with priority: an open stream must not end because other calls are busy. @throws StatusError */
   holdForStream(bytes: number): void {
-    if (!this.#fits(bytes, bytes <= smallCallBytes ? priorities.streamRequest : priorities.small))
-      throw this.#exhausted();
-    this.add(bytes);
+    if (!this.#take(bytes, priorityOf(bytes) + 1)) throw this.#exhausted();
   }
 
   /** Waits until a stream can hold `bytes`. @throws StatusError */
   async wait(bytes: number): Promise<void> {
-    if (!this.#take(bytes)) await this.#retry(() => this.#take(bytes));
+    await this.#retry(() => this.#take(bytes));
   }
 
   /** Waits until a stream may build a response of any size, and counts it with `addSending`. @throws StatusError */
   async waitToSend(bytes: number): Promise<void> {
-    const take = (): boolean => {
-      // Pinned events are released only by sending them, so they must not be able to prevent that.
-      const reserved = this.#share.sendingBytes < this.#budget.bytesMax * streamReserve;
-      if (!reserved && !this.#fits(bytes, priorities.small)) return false;
-      this.addSending(bytes);
-      return true;
-    };
-    if (!take()) await this.#retry(take);
+    // Pinned events are released only by sending them, so they must not be able to prevent that.
+    const reserved = (): boolean => this.#share.sendingBytes < this.#budget.bytesMax * streamReserve;
+    await this.#retry(() => {
+      const fits = reserved() || this.#fits(bytes, priorities.small);
+      if (fits) this.addSending(bytes);
+      return fits;
+    });
   }
 
   /** Like `add`, for the responses of a stream. */
@@ -170,6 +173,8 @@ export class Allowance {
   /** Waits until `bytes` of events can be pinned, and reserves them while `read` runs. @throws StatusError */
   async waitForEvents(bytes: number, canceled: () => boolean, read: () => Promise<void>): Promise<void> {
     let reading: Promise<void> | undefined;
+    // The caller has just found no space. Without a pause, it could read and drop the same events in a loop.
+    await pause();
     await this.#retry(() => canceled() || (reading = this.pinEvents([{}], () => bytes, read)) !== undefined);
     await reading;
   }
@@ -181,12 +186,7 @@ export class Allowance {
 
   /** Runs a read that returns up to `bytes`, once the account's earlier ones leave space for that. */
   fetch<T>(lane: 'quorum' | 'local', bytes: number, work: (time: CallControl) => Promise<T>): Promise<T> {
-    return this.#inLane(lane, bytes, (deadlineMs) => {
-      // Thousands of results that are read only to be refused would outrun garbage collection.
-      const busy = this.#connection.heldBytes - this.#bytes > guaranteedBytes;
-      if (busy && !this.#fits(Math.min(bytes, this.#budget.bytesMax / 16), priorities.large)) throw this.#exhausted();
-      return work(this.#timeUntil(deadlineMs));
-    });
+    return this.#inLane(lane, bytes, (deadlineMs) => work(this.#timeUntil(deadlineMs)));
   }
 
   /**
@@ -256,16 +256,16 @@ export class Allowance {
     return { timeoutMs: Math.ceil(Math.max(deadlineMs - monotonicNow(), this.#budget.waitMs / 4)) };
   }
 
-  /** Repeats an attempt that has failed until it succeeds. @throws StatusError ResourceExhausted */
+  /** Repeats an attempt until it succeeds. @throws StatusError ResourceExhausted */
   async #retry(attempt: () => boolean, deadlineMs = monotonicNow() + streamWaitMs): Promise<void> {
-    do {
-      await new Promise((resolve) => setTimeout(resolve, retryMs));
+    while (!attempt()) {
+      await pause();
       if (this.#abandoned || monotonicNow() > deadlineMs) throw this.#exhausted();
-    } while (!attempt());
+    }
   }
 
-  #take(bytes: number): boolean {
-    const fits = this.#fits(bytes, priorities.small);
+  #take(bytes: number, priority: number = priorities.small): boolean {
+    const fits = this.#fits(bytes, priority);
     if (fits) this.add(bytes);
     return fits;
   }

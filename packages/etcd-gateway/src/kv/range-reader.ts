@@ -70,7 +70,9 @@ export class RangeReader {
     this.#limits = limits;
   }
 
+  /** Starts an attempt. The call must have dropped its previous reply. */
   newReply(call: Call): Reply {
+    call.memory.attempt();
     return { call, bytes: this.#limits.responseBytes };
   }
 

@@ -4,7 +4,7 @@
  * stream and has no option against that. So the header is replaced in the connection's first request, before Node's
  * HTTP/2 server receives the bytes. The gateway does not use it.
  *
- * A Go client sends no request until it has the server's SETTINGS frame. The listener therefore sends an empty one
+ * A Go client sends no request until it has the server's SETTINGS frame. The listener therefore sends one
  * itself, and removes the client's acknowledgement, which Node's server would not expect.
  */
 
@@ -13,7 +13,12 @@ const frameHeadBytes = 9;
 const frameTypes = { headers: 1, settings: 4, windowUpdate: 8 } as const;
 const flags = { ack: 0x01, paddedOrPriority: 0x28 } as const;
 
-export const emptySettings = Buffer.of(0, 0, 0, frameTypes.settings, 0, 0, 0, 0, 0);
+const emptySettings = Buffer.of(0, 0, 0, frameTypes.settings, 0, 0, 0, 0, 0);
+
+/** The concurrent streams that clients expect at least (RFC 9113 §6.5.2). */
+export const streamsMin = 100;
+/** Limits the streams until the server's own settings arrive. Go would otherwise open more than the server accepts. */
+export const firstSettings = Buffer.of(0, 0, 6, frameTypes.settings, 0, 0, 0, 0, 0, 0, 3, 0, 0, 0, streamsMin);
 
 /** How many bytes of an HTTP/2 connection `startsLikeGo` needs. */
 export const openingBytes = prefaceBytes + frameHeadBytes;

@@ -12,6 +12,7 @@ import { schemaOf } from '../wire/schema.js';
 import { gatewayError, StatusError } from '../wire/status.js';
 import type { Dispatcher } from './dispatcher.js';
 import type { Channel, ServedRoute } from './exchange.js';
+import { streamsMin } from './first-request.js';
 import { PacedSocket } from './paced-socket.js';
 
 /** The receive windows. Requests are read as they arrive, so a window limits the rate and holds no memory. */
@@ -27,6 +28,13 @@ const lingerMs = 1_000;
 const resetsMax = 800;
 const resetsPerMs = 30 / 1_000;
 
+/**
+ * An open call takes memory even if it waits, so a burst must wait in the client. A connection starts with one stream
+ * for this much of the budget. The number doubles whenever calls that may last have taken half of it.
+ */
+const bytesPerStream = 256 << 10;
+const lastingCalls = /\/(?:Watch|LeaseKeepAlive|Snapshot|Lock|Campaign|Observe)$/;
+
 const encodings = ['identity', 'deflate', 'gzip'];
 const responseHeaders = { ':status': 200, 'content-type': 'application/grpc' };
 /** Node would add a date to each response. Its types lack the option. */
@@ -41,16 +49,19 @@ export class GrpcTransport {
   readonly #dispatcher: Dispatcher;
   readonly #sessions = new Set<ServerHttp2Session>();
   readonly #pacer = new Pacer();
+  readonly #streams: { readonly first: number; readonly max: number };
 
   constructor(routes: readonly Route[], dispatcher: Dispatcher, limits: EtcdLimits) {
     this.#dispatcher = dispatcher;
+    const first = Math.min(limits.streams, Math.max(streamsMin, Math.floor(limits.memoryBytes / bytesPerStream)));
+    this.#streams = { first, max: limits.streams };
     for (const { name, error } of unimplementedCalls()) this.#routes.set(`/${name}`, error);
     for (const route of routes) this.#routes.set(`/${route.name}`, { ...route, ...schemaOf(route.name) });
     this.#server = createServer({
       // In MB. The budget limits responses. Node's own limit would reset new streams without a reason.
       maxSessionMemory: 2 ** 20,
       settings: {
-        maxConcurrentStreams: limits.streams,
+        maxConcurrentStreams: first,
         initialWindowSize: streamWindowBytes,
         maxHeaderListSize: headerBytesMax,
       },
@@ -69,7 +80,15 @@ export class GrpcTransport {
       session = opened;
       this.#sessions.add(opened);
       opened.on('error', ignore).once('close', () => this.#sessions.delete(opened));
-      opened.on('stream', (stream, headers) => this.#serve(stream, headers, connection));
+      let [lasting, streams] = [0, this.#streams.first];
+      opened.on('stream', (stream, headers) => {
+        this.#serve(stream, headers, connection);
+        if (stream.destroyed || !lastingCalls.test(headers[':path'] ?? '')) return;
+        stream.once('close', () => lasting--);
+        if (++lasting <= streams / 2 || streams === this.#streams.max) return;
+        streams = Math.min(2 * streams, this.#streams.max);
+        opened.settings({ maxConcurrentStreams: streams });
+      });
       opened.setLocalWindowSize(connectionWindowBytes);
     });
     this.#server.emit('connection', new PacedSocket(socket, this.#pacer, onReset));

@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net';
 import { clearTimeout, setTimeout } from '@coterie/system';
-import { emptySettings, openingBytes, repairOpening, startsLikeGo } from './first-request.js';
+import { firstSettings, openingBytes, repairOpening, startsLikeGo } from './first-request.js';
 
 /** Every HTTP/2 connection starts with these bytes, and no HTTP/1.1 request does (RFC 9113 §3.4). */
 const http2Preface = 'PRI ';
@@ -40,7 +40,7 @@ export function sniff(socket: Socket, decided: (protocol: 'http1' | 'http2') => 
     else if (head.length < openingBytes) return;
     else if (!startsLikeGo(head)) pass('http2', head);
     else {
-      if (!repairing) socket.write(emptySettings);
+      if (!repairing) socket.write(firstSettings);
       repairing = true;
       repair(false);
     }

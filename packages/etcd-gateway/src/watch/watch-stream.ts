@@ -150,7 +150,7 @@ export class WatchStream {
     if (this.#call.connection.watches >= watches)
       return `coterie: the connection has ${watches} watches (limit watches)`;
     try {
-      this.#call.memory.hold(heldBytesOf(range));
+      this.#call.memory.hold(heldBytesOf(range), watchBytes);
     } catch (error) {
       return statusOf(error).message;
     }
