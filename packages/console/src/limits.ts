@@ -40,6 +40,8 @@ export const limits = Object.freeze({
   largeRequests: 4,
   waitingRequests: 8,
   waitMs: 4_000,
+  /** Bytes of large bodies in memory for one account. All accounts may have `largeRequests` times as much. */
+  heldBodyBytes: 16 * 1024 * 1024,
   /** The time to receive a request's body, and to send its response. */
   transferMs: 30_000,
   /** The time for which the rest of a refused request is discarded. */

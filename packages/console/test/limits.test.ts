@@ -3,9 +3,10 @@ import { request, type ClientRequest, type IncomingMessage } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { createConsole } from '@coterie/console';
 import { openPeer, type Peer } from '@coterie/peer';
+import { gatewayHostOf } from '@coterie/peer/gateway';
 import { createConfig } from '@coterie/recipes';
 import { configKeysOf } from '@coterie/recipes/layout';
-import { afterEach, beforeEach, expect, it, onTestFinished } from 'vitest';
+import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import type { Reads } from '../src/protocol.js';
 import { listen, Visitor } from './served-console.js';
 
@@ -52,19 +53,28 @@ it('logs a write with only the fields that it used, in bounded size', async () =
 
 it('serves every account while one has many unfinished bodies', async () => {
   const small = Array.from({ length: 70 }, () => unfinished('eve', 10));
-  const large = Array.from({ length: 20 }, () => unfinished('eve', 100_000));
+  const large = Array.from({ length: 20 }, () => unfinished('eve', 1_000_000));
   await Promise.all(small.map((each) => once(each, 'socket')));
   const [refusal] = (await Promise.any(large.map((each) => once(each, 'response')))) as [IncomingMessage];
-  expect([refusal.statusCode, await text(refusal)]).toEqual([429, expect.stringContaining('limit of 8')]);
+  expect([refusal.statusCode, await text(refusal)]).toEqual([429, expect.stringContaining('16777216 bytes')]);
   await page.act('put', { key: 'k', text: 'x'.repeat(500_000), ifRevision: 0 });
   expect((await page.call('status', {}, headersOf('eve'))).status).toBe(200);
+});
+
+it('serves large requests while the same account uploads slowly', async () => {
+  await new Promise((resolve) => unfinished('ann', 1_000_000).write('x', resolve));
+  await page.read('status');
+  await page.act('put', { key: 'k', text: 'x'.repeat(500_000), ifRevision: 0 });
+  expect(await peer.get('k')).toBeDefined();
 });
 
 it('refuses a list of namespaces that it has no capacity to read, and does not show them as empty', async () => {
   const draft = await createConfig(peer).namespace('app').draft({ author: 'ann' });
   draft.set('a', 'v'.repeat(100_000));
   await draft.publish({ author: 'ann', comment: 'large' });
-  await Promise.any(Array.from({ length: 20 }, () => once(unfinished('eve', 100_000), 'response')));
+  vi.spyOn(gatewayHostOf(peer).engine, 'write').mockReturnValue(new Promise(() => undefined));
+  const large = { key: 'k', text: 'x'.repeat(100_000), ifRevision: 0 };
+  await Promise.any(Array.from({ length: 10 }, () => page.call('put', large, headersOf('eve'))));
   expect((await page.call('namespaces', {}, headersOf('eve'))).status).toBe(429);
 });
 

@@ -4,6 +4,8 @@ import { limits } from '../limits.js';
 
 /** One request's use of the member. */
 export interface Pass {
+  /** Reports the bytes of the body so far. It takes memory but no turn while it arrives. @throws HttpError 429 */
+  readonly receive: (bytes: number) => void;
   /** Call it once the body has arrived, so that a slow sender holds no place. @throws HttpError 429 */
   start(): void;
   /** Counts bytes that the request has received or read. A large request waits here. @throws HttpError 429 */
@@ -21,6 +23,7 @@ const busy = (limit: string): HttpError =>
  */
 export class Admission {
   readonly #started = new Set<{ readonly user: string }>();
+  readonly #bodies = new Map<{ readonly user: string }, number>();
   /** The users who have a large request running. */
   readonly #large = new Set<string>();
   readonly #waiting = new Set<{ readonly user: string; readonly admit: () => void }>();
@@ -31,6 +34,15 @@ export class Admission {
     let total = 0;
     let turn: Promise<void> | undefined;
     return {
+      receive: (bytes) => {
+        if (bytes <= limits.smallBytes || total < 0) return;
+        let [own, all] = [0, 0];
+        for (const [other, held] of this.#bodies.set(place, bytes))
+          [own, all] = [other.user === user ? own + held : own, all + held];
+        if (own <= limits.heldBodyBytes && all <= limits.largeRequests * limits.heldBodyBytes) return;
+        this.#bodies.delete(place);
+        throw busy(`${limits.heldBodyBytes} bytes of requests for each of ${limits.largeRequests} accounts`);
+      },
       start: () => {
         const most = this.#started.size < limits.requests ? limits.userRequests : limits.reservedRequests;
         if (countOf(this.#started, user) >= most) throw busy(`${most} requests at a time for this account`);
@@ -43,6 +55,7 @@ export class Admission {
       },
       end: () => {
         this.#started.delete(place);
+        this.#bodies.delete(place);
         // A refused turn has nothing to release.
         turn?.then(() => this.#release(user)).catch(() => undefined);
         // Parallel reads may outlive a failed request, and must not take a turn that is never released.

@@ -116,7 +116,7 @@ export class Api {
     if (route === undefined) throw new HttpError(404, 'the console has no such call: reload the page');
     if (action !== undefined && this.#settings.readOnly) throw new HttpError(403, 'the console is read-only');
     const bytesMax = name === 'put' ? limits.putBodyBytes : limits.bodyBytes;
-    const input = new Input(await readJson(request, original.body, bytesMax, pass.charge));
+    const input = new Input(await readJson(request, original.body, bytesMax, pass));
     pass.start();
     await pass.charge(0);
     const call = this.#callOf(identity, action !== undefined, pass.charge);

@@ -1,40 +1,40 @@
 import type { IncomingMessage } from 'node:http';
 import { isPlainObject } from '@coterie/kv';
 import { clearTimeout, setTimeout } from '@coterie/system';
+import type { Pass } from '../access/admission.js';
 import { limits } from '../limits.js';
 import { HttpError } from './http-error.js';
-
-type Charge = (bytes: number) => Promise<void>;
 
 /**
  * Reads a JSON object.
  *
  * @param parsed the `body` of the framework's request, which is used if its parser has consumed the stream
- * @param charge is awaited for each part that arrives
  * @throws HttpError
  */
 export async function readJson(
   request: IncomingMessage,
   parsed: unknown,
   bytesMax: number,
-  charge?: Charge,
+  pass?: Pass,
 ): Promise<Readonly<Record<string, unknown>>> {
   let body = parsed;
-  if (request.readableEnded) await charge?.(Number(request.headers['content-length']) || 0);
+  if (request.readableEnded) await pass?.charge(Number(request.headers['content-length']) || 0);
   else {
     let timer: NodeJS.Timeout | undefined;
     const late = new Promise<never>((_, reject) => {
       const message = `the request did not arrive within the limit of ${limits.transferMs} ms`;
       timer = setTimeout(() => reject(new HttpError(408, message)), limits.transferMs);
     });
-    body = await Promise.race([readText(request, bytesMax, charge), late]).finally(() => clearTimeout(timer));
+    const bytes = await Promise.race([readBytes(request, bytesMax, pass), late]).finally(() => clearTimeout(timer));
+    await pass?.charge(bytes.length);
+    body = bytes;
   }
   if (typeof body === 'string' || Buffer.isBuffer(body)) body = parseJson('the request body', body.toString());
   if (!isPlainObject(body)) throw new HttpError(400, 'the request body must be a JSON object');
   return body;
 }
 
-async function readText(request: IncomingMessage, bytesMax: number, charge: Charge | undefined): Promise<string> {
+async function readBytes(request: IncomingMessage, bytesMax: number, pass: Pass | undefined): Promise<Buffer> {
   const chunks: Buffer[] = [];
   let bytes = 0;
   try {
@@ -42,12 +42,12 @@ async function readText(request: IncomingMessage, bytesMax: number, charge: Char
       if ((bytes += chunk.length) > bytesMax)
         throw new HttpError(413, `the request exceeds the limit of ${bytesMax} bytes`);
       chunks.push(chunk);
-      await charge?.(chunk.length);
+      pass?.receive(bytes);
     }
   } catch (error) {
     throw error instanceof HttpError ? error : new HttpError(400, 'the request was aborted');
   }
-  return Buffer.concat(chunks).toString();
+  return Buffer.concat(chunks);
 }
 
 /**
