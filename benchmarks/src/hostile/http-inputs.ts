@@ -10,10 +10,10 @@ async function call(attempt: Attempt, name: string, body: string, count = 1, mis
 const putWith = (extra: string): string =>
   `{"key":"new/${performance.now()}","text":"v","hex":false,"ifRevision":0,"name":${extra}}`;
 
-/** Sends requests on 50 connections without waiting for the responses, and reads none. */
-async function pipeline(attempt: Attempt, port: number): Promise<void> {
-  const requests = Buffer.from('GET /metrics HTTP/1.1\r\nhost:a\r\n\r\n'.repeat(50_000));
-  for (const socket of await Promise.all(times(50, () => attempt.socket(port, false)))) socket.write(requests);
+/** Sends requests on many connections without waiting for the responses, and reads none. */
+async function pipeline(attempt: Attempt, port: number, connections = 50, count = 50_000): Promise<void> {
+  const requests = Buffer.from('GET /metrics HTTP/1.1\r\nhost:a\r\n\r\n'.repeat(count));
+  for (const socket of await Promise.all(times(connections, () => attempt.socket(port, false)))) socket.write(requests);
   await attempt.hold();
 }
 
@@ -54,6 +54,10 @@ export const httpInputs: readonly Input[] = [
   },
   { name: 'http-pipelining', accounts: [undefined], send: (attempt) => pipeline(attempt, attempt.cluster.ports.http) },
   { name: 'json-pipelining', accounts: [undefined], send: (attempt) => pipeline(attempt, attempt.cluster.ports.etcd) },
+  {
+    ...{ name: 'json-pipelining-connections', accounts: [undefined] },
+    send: (attempt) => pipeline(attempt, attempt.cluster.ports.etcd, 500, 100),
+  },
   {
     name: 'peer-pipelining',
     accounts: [undefined],

@@ -152,6 +152,18 @@ describe('the budget', () => {
   });
 });
 
+it("leaves a part of the member's watches to other accounts", async () => {
+  const { gateway } = await serve({}, { clients, limits: { watches: 8 } });
+  const streamOf = async (name: string) => (await new EtcdClient(gateway.port).login(name, secret)).stream();
+  const [first, second, other] = [await streamOf('one'), await streamOf('one'), await streamOf('two')];
+  const create = { create_request: { key: 'a' } };
+  for (let at = 0; at < 7; at++) await first.ask(create);
+  expect(await second.ask(create)).toMatchObject({ cancel_reason: expect.stringContaining('(limit watches)') });
+  expect(await other.ask(create)).not.toHaveProperty('canceled');
+  await first.ask({ cancel_request: { watch_id: 0 } });
+  expect(await second.ask(create)).not.toHaveProperty('canceled');
+});
+
 it('sends ranges that were encoded in pages, also sorted and in nested transactions', async () => {
   const { gateway, client, peer } = await serve();
   await fill(peer, 30, 20_000);
@@ -191,6 +203,21 @@ describe('a connection', () => {
     socket.write('GET /health HTTP/1.1\r\nhost: a\r\n\r\n'.repeat(100));
     await new Promise((resolve) => socket.resume().once('close', resolve));
     expect(socket.bytesRead).toBe(0);
+  });
+
+  it('is closed if it pipelines while other connections have many requests pipelined', async () => {
+    let arrived = 0;
+    const { gateway } = await serve({ fallback: () => arrived++ });
+    const pipelining = (requests: number) => {
+      const socket = connect(gateway.port, '127.0.0.1').on('error', () => undefined);
+      onTestFinished(() => void socket.destroy());
+      socket.resume().write('GET /unanswered HTTP/1.1\r\nhost: a\r\n\r\n'.repeat(requests));
+      return socket;
+    };
+    for (let at = 0; at < 34; at++) pipelining(32);
+    await expect.poll(() => arrived, { timeout: 20_000 }).toBe(34 * 32);
+    const last = pipelining(32);
+    await expect.poll(() => last.closed, { timeout: 20_000 }).toBe(true);
   });
 
   it('that has not authenticated makes way for a new one', async () => {

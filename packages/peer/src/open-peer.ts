@@ -5,6 +5,7 @@ import type { Peer } from './api/peer.js';
 import { preparePeer, startEngine, type OpenEngine, type PreparedPeer } from './assembly/start-engine.js';
 import { PeerGatewayEngine } from './calls/peer-gateway-engine.js';
 import { PeerHandle } from './calls/peer-handle.js';
+import { accountPartOf } from './clients/client-reads.js';
 import { withGatewayHost } from './clients/gateway-host.js';
 import { diskStorage, memoryStorage } from './data-dir/port-storage.js';
 import type { PeerOptions, ReplicaOptions } from './options/peer-options.js';
@@ -56,6 +57,7 @@ async function openPeerHandle(options: PeerOptions | ReplicaOptions): Promise<Pe
     url: options.advertise ?? options.cluster.peers?.[peer.name] ?? '',
     logger,
     requestTimeoutMs: options.requestTimeoutMs,
+    accountWatches: accountPartOf(limits.kv.watches),
   });
 }
 

@@ -2,6 +2,7 @@ import dns from 'node:dns';
 import { fileURLToPath } from 'node:url';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { lacks } from '../../system/test/requirements.js';
+import type { ClientPort } from '../src/clients/client-port.js';
 import { lastingFault, MemberDialler, type MemberDiallerOptions } from '../src/clients/member-dialler.js';
 import { closeAfterwards, Journal, open, type End } from './ends.js';
 
@@ -24,6 +25,20 @@ it('tells a client before it is let in that there is no room for it', async () =
   const dial = dialFrom(await open(1, { clients, limits: { maxClients: 1 } }));
   await dial();
   await expect(dial()).rejects.toThrow('1 clients are connected here (limit maxClients)');
+});
+
+it('closes a connection of the account that has the most, to admit another account', async () => {
+  const secret = 'a secret that is long enough for a client';
+  const ports: ClientPort[] = [];
+  const service = { proofOf: () => [secret], accept: (port: ClientPort) => void ports.push(port) };
+  const end = await open(1, { clients: service, limits: { maxClients: 3 } });
+  const [one, two] = [
+    dialFrom(end, { name: 'one', secrets: [secret] }),
+    dialFrom(end, { name: 'two', secrets: [secret] }),
+  ];
+  for (const dial of [one, one, one, two]) await dial();
+  await expect.poll(() => ports.map(({ whyClosed }) => whyClosed !== undefined)).toEqual([false, false, true, false]);
+  for (const dial of [one, two]) await expect(dial()).rejects.toThrow('limit maxClients');
 });
 
 it('takes the certificate of any peer for that of a client without a name, its own too', async () => {

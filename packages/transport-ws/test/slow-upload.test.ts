@@ -4,9 +4,10 @@ import type { AddressInfo } from 'node:net';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { WebSocket, WebSocketServer } from 'ws';
 import { SocketPort } from '../src/clients/socket-port.js';
+import { Connection } from '../src/connection/connection.js';
 import { Keepalive } from '../src/connection/keepalive.js';
 
-it('shows the sender that it is alive while a large message is still arriving', async () => {
+async function connected() {
   const server = new WebSocketServer({ host: '127.0.0.1', port: 0 });
   await once(server, 'listening');
   const sender = new WebSocket(`ws://127.0.0.1:${(server.address() as AddressInfo).port}`);
@@ -20,6 +21,22 @@ it('shows the sender that it is alive while a large message is still arriving', 
     server.close();
   });
   await opened;
+  return { sender, ws, socket, keepalive };
+}
+
+it('does not count missed pings while it does not read', async () => {
+  const { ws, socket, keepalive } = await connected();
+  const connection = new Connection({ ws, socket }, keepalive, { message: vi.fn(), closed: vi.fn() });
+  ws.pause();
+  for (let at = 0; at < 3; at++) connection.tick(1);
+  expect(connection.open).toBe(true);
+  ws.resume();
+  for (let at = 0; at < 3; at++) connection.tick(1);
+  expect(connection.open).toBe(false);
+});
+
+it('shows the sender that it is alive while a large message is still arriving', async () => {
+  const { sender } = await connected();
   let pongs = 0;
   sender.on('pong', () => pongs++);
   await vi.waitFor(

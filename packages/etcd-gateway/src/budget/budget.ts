@@ -19,6 +19,7 @@ interface Share extends Holder {
   /** The parts of `heldBytes` that are pinned, and that are responses of streams. */
   pinnedBytes: number;
   sendingBytes: number;
+  watches: number;
   /** Only for callers without credentials: how to end each call, oldest first. */
   readonly evictable: Map<Allowance, (error: StatusError) => void> | undefined;
 }
@@ -68,7 +69,7 @@ export class Budget implements Holder {
     if (share === undefined) {
       const lane = (parts: number): Lane => new Lane(this.bytesMax / parts);
       const lanes = { write: lane(4), quorum: lane(4), local: lane(8) };
-      const counts = { heldBytes: 0, pinnedBytes: 0, sendingBytes: 0 };
+      const counts = { heldBytes: 0, pinnedBytes: 0, sendingBytes: 0, watches: 0 };
       share = { ...counts, pacer: new Pacer(), lanes, pins: new Map(), evictable: account ? undefined : new Map() };
       this.#shares.set(account, share);
     }
@@ -94,6 +95,11 @@ export class Allowance {
     this.#budget = budget;
     this.#share = share;
     this.#connection = connection;
+  }
+
+  /** What all calls of the account have open. */
+  get account(): { watches: number } {
+    return this.#share;
   }
 
   /** @param sizeBytes decides the priority. Default: all that the call then holds. @throws StatusError */

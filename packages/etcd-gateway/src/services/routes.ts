@@ -41,14 +41,14 @@ function unary(
 
 /** All calls that the gateway serves. */
 export function routesOf({ peer, host, authenticator, health, limits, splitDeletes }: RouteParts): readonly Route[] {
-  const { engine } = host;
+  const { engine, accountWatches = Infinity } = host;
   const kv = new KvService(engine, limits, splitDeletes);
   const leases = new LeaseService(engine);
   const cluster = new ClusterService(host, peer);
   const maintenance = new MaintenanceService(engine, peer);
   const snapshots = new SnapshotService(engine, peer);
   const locks = new LockService(engine, leases);
-  const watchParts = { engine, limits, term: () => peer.status().term };
+  const watchParts = { engine, limits, accountWatches, term: () => peer.status().term };
   const leasePaths = (name: string): string[] => [`lease/${name}`, `kv/lease/${name}`];
   return [
     route('KV/Range', 'kv/range', { unary: (request, call) => kv.range(request, call) }),

@@ -31,6 +31,8 @@ const watchBytes = 4 << 10;
 export interface WatchParts {
   readonly engine: GatewayEngine;
   readonly limits: EtcdLimits;
+  /** The most watches of a named account. */
+  readonly accountWatches: number;
   /** The member's current term. */
   readonly term: () => number;
 }
@@ -149,6 +151,8 @@ export class WatchStream {
       return 'mvcc: duplicate watch ID provided on the WatchStream';
     if (this.#call.connection.watches >= watches)
       return `coterie: the connection has ${watches} watches (limit watches)`;
+    if (this.#call.user().rights !== undefined && this.#call.memory.account.watches >= this.#parts.accountWatches)
+      return `coterie: the account has its share of ${this.#parts.accountWatches} watches (limit watches)`;
     try {
       this.#call.memory.hold(heldBytesOf(range), watchBytes);
     } catch (error) {
@@ -183,6 +187,7 @@ export class WatchStream {
     });
     this.#watchers.set(id.toString(), watcher);
     this.#call.connection.watches++;
+    this.#call.memory.account.watches++;
     return watcher;
   }
 
@@ -191,6 +196,7 @@ export class WatchStream {
     watcher.close();
     this.#watchers.delete(watcher.parts.id.toString());
     this.#call.connection.watches--;
+    this.#call.memory.account.watches--;
     this.#call.memory.add(-watcher.parts.heldBytes);
   }
 

@@ -95,7 +95,7 @@ export async function startEngine(prepared: PreparedPeer, storage: PeerStorage):
     observer: (event) => meter.raft.observe(event),
   });
   await storage.untilLeft();
-  clients.open(engine);
+  clients.open(engine, limits.kv);
   await engine.start();
   meter.runUntil(engine.stopped(null, {}));
   const keepAlive = (on: boolean): void => {

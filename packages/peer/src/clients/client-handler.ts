@@ -36,6 +36,7 @@ import {
   type MemberNews,
   type SessionNews,
 } from '@coterie/session';
+import { behind } from '@coterie/store';
 import type { PeerEngine } from '../calls/peer-engine.js';
 import { deferredStream } from '../calls/deferred-stream.js';
 import { withLeaseId } from '../calls/lease-ids.js';
@@ -123,7 +124,9 @@ export class ClientHandler extends ClientManagement implements MemberEngine {
       );
       // Each page carries the revision, so that the client can resume on another member.
       const revision = request.revision ?? replica.machine.revision;
-      const stream = this.#reads.pages(this.#engine.iterateOn(replica, { ...request, revision }));
+      const opener = (range: KeyRange) => () => this.#engine.iterateOn(replica, { ...request, range, revision });
+      const reopen = ({ key }: RawEntry) => opener(behind(request.range, key, request.reverse));
+      const stream = this.#reads.pages(opener(request.range)(), { reopen });
       return {
         next: async () => {
           const entries = await stream.next();
@@ -152,7 +155,7 @@ export class ClientHandler extends ClientManagement implements MemberEngine {
         if (revision < minRevision) throw new CoterieError('ERR_FUTURE_REVISION', { message, revision });
       }
       const stream = this.#engine.watch({ ...watch, remote: true });
-      return watch.initial ? this.#reads.pages(stream, ({ kind }) => kind === 'synced') : stream;
+      return watch.initial ? this.#reads.pages(stream, { endsScan: ({ kind }) => kind === 'synced' }) : stream;
     });
   }
 

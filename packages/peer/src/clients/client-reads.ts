@@ -12,14 +12,21 @@ const readsPerAccount = { get: 16, scan: 32, keys: 4 } as const;
 const readsPerConnection = { get: 8, scan: 8, keys: 2 } as const;
 /** Those figures fit a heap of 256 MiB. A larger heap multiplies them up to this. Pages also cost CPU time. */
 const scaleMax = { get: 8, scan: 2, keys: 8 } as const;
-/** The memory of an open call or stream, without its request. */
-const openBytes = 4_096;
+/** The memory of an idle watch, and of any other open call or stream, without the request. */
+const openBytes = { watch: 2_048, other: 4_096 } as const;
 /** A client needs these to connect, write and renew its leases, so a few small ones per connection are not counted. */
 const control = { methods: new Set(['news', 'session', 'status']), open: 8, messageBytes: 1_024 } as const;
-/** Watches stay open for long, so they leave a part of the account's memory to reads. */
-const watchShare = 7 / 8;
+/** Watches stay open for long, so they leave a part of the account's memory to reads. So do the pages of iterations. */
+const shares = { watch: 7 / 8, page: 1 / 2 } as const;
+
+/** The limits that all callers of a member share. */
+export type SharedLimits = Readonly<Record<'watches' | 'revisionWaiters', number>>;
+
+/** How much of such a limit a named account may use. */
+export const accountPartOf = (limit = Infinity): number => Math.ceil((limit * 7) / 8);
 
 type Kind = keyof typeof readsPerConnection;
+type Limit = keyof SharedLimits | 'accountBytes';
 type Port = Pick<ClientPort, 'room' | 'whyClosed'>;
 
 const byKind = <T>(make: (kind: Kind) => T): Record<Kind, T> => ({
@@ -41,12 +48,15 @@ interface Queue {
 class Lane {
   readonly #ready: Queue[] = [];
   readonly #perConnection: number;
+  /** Slots for connections that have none. A read in pages keeps its slot for as long as its client takes. */
+  readonly #reserved: number;
   #free: number;
 
   constructor(kind: Kind, heapBytes: number) {
     const scale = Math.min(scaleMax[kind], Math.max(1, Math.floor(heapBytes / 2 ** 28)));
     this.#free = scale * readsPerAccount[kind];
     this.#perConnection = scale * readsPerConnection[kind];
+    this.#reserved = kind === 'get' ? 0 : this.#free / 2;
   }
 
   turns(port: Port): ReadTurn {
@@ -87,7 +97,8 @@ class Lane {
       }
       queue.lined = false;
       const [start] = queue.waiting;
-      if (start === undefined) continue;
+      // Such a connection is offered again when one of its reads ends.
+      if (start === undefined || (queue.free < this.#perConnection && this.#free <= this.#reserved)) continue;
       queue.waiting.delete(start);
       queue.free--;
       this.#free--;
@@ -106,31 +117,43 @@ class Lane {
 /** What the connections of one account share: slots for reads, and memory for open requests. */
 export class AccountLoad {
   readonly lanes: Readonly<Record<Kind, Lane>>;
-  readonly #bytesMax: number;
-  #bytes = 0;
-  #refusal: CoterieError | undefined;
+  readonly #max: SharedLimits & { readonly accountBytes: number };
+  readonly #used = { accountBytes: 0, watches: 0, revisionWaiters: 0 };
+  /** One error serves a whole flood: a stack trace costs more than a request. */
+  readonly #refusals: Partial<Record<Limit, CoterieError>> = {};
 
-  constructor(heapBytes: number) {
+  constructor(heapBytes: number, { watches, revisionWaiters }: Partial<SharedLimits> = {}) {
     this.lanes = byKind((kind) => new Lane(kind, heapBytes));
-    this.#bytesMax = Math.floor(heapBytes / 4);
+    const accountBytes = Math.floor(heapBytes / 4);
+    this.#max = { accountBytes, watches: accountPartOf(watches), revisionWaiters: accountPartOf(revisionWaiters) };
+  }
+
+  fits(bytes: number, share: number): boolean {
+    return this.#used.accountBytes + bytes <= share * this.#max.accountBytes;
   }
 
   /**
-   * Counts data that stays in memory for a client.
+   * Counts bytes that stay in memory for a client, and one use of a shared limit.
    *
    * @param share the part of the account's memory that may be in use afterwards
-   * @returns the function that releases it
+   * @returns the function that releases them
    * @throws CoterieError ERR_OVERLOADED
    */
-  hold(data: unknown, share = 1): () => void {
-    const bytes = openBytes + sizeOf(data);
-    if (this.#bytes + bytes > share * this.#bytesMax) {
-      const message = `this account's open requests have used their share of ${this.#bytesMax} bytes (limit accountBytes)`;
-      // One error serves a whole flood: a stack trace costs more than a request.
-      throw (this.#refusal ??= new CoterieError('ERR_OVERLOADED', { message, outcome: 'not-applied' }));
-    }
-    this.#bytes += bytes;
-    return () => (this.#bytes -= bytes);
+  hold(bytes: number, share = 1, limit?: keyof SharedLimits): () => void {
+    const used = this.#used;
+    if (!this.fits(bytes, share)) throw this.#refusal('accountBytes');
+    if (limit !== undefined && used[limit] >= this.#max[limit]) throw this.#refusal(limit);
+    used.accountBytes += bytes;
+    if (limit !== undefined) used[limit]++;
+    return () => {
+      used.accountBytes -= bytes;
+      if (limit !== undefined) used[limit]--;
+    };
+  }
+
+  #refusal(limit: Limit): CoterieError {
+    const message = `this account's open requests have used their share of ${this.#max[limit]} (limit ${limit})`;
+    return (this.#refusals[limit] ??= new CoterieError('ERR_OVERLOADED', { message, outcome: 'not-applied' }));
   }
 }
 
@@ -138,19 +161,24 @@ export class AccountLoad {
 export class ClientReads {
   readonly #account: AccountLoad;
   readonly turns: Readonly<Record<Kind, ReadTurn>>;
+  readonly #revision: () => number;
   #controls = 0;
 
-  constructor(account: AccountLoad, port: Port) {
+  /** @param revision the member's current one */
+  constructor(account: AccountLoad, port: Port, revision = (): number => Infinity) {
     this.#account = account;
+    this.#revision = revision;
     this.turns = byKind((kind) => account.lanes[kind].turns(port));
   }
 
   /** Counts the message that opens a call or stream, as {@link AccountLoad.hold} does. */
   readonly hold = (message: unknown): (() => void) => {
-    const { method } = message as { readonly method: string };
-    const exempt =
-      control.methods.has(method) && this.#controls < control.open && sizeOf(message) <= control.messageBytes;
-    if (!exempt) return this.#account.hold(message, method === 'watch' ? watchShare : 1);
+    const { method, request } = message as { method: string; request?: { minRevision?: number } | null };
+    const bytes = sizeOf(message);
+    if (method === 'watch') return this.#account.hold(openBytes.watch + bytes, shares.watch, 'watches');
+    const exempt = control.methods.has(method) && this.#controls < control.open && bytes <= control.messageBytes;
+    const waits = (request?.minRevision ?? 0) > this.#revision();
+    if (!exempt) return this.#account.hold(openBytes.other + bytes, 1, waits ? 'revisionWaiters' : undefined);
     this.#controls++;
     return () => this.#controls--;
   };
@@ -162,26 +190,39 @@ export class ClientReads {
   /**
    * Paces a stream that scans the store. The scan keeps its last page until the next one is read.
    *
-   * @param endsScan whether an item is the last that comes from the scan
+   * @param options `endsScan`: whether an item is the last that comes from the scan. `reopen`: continues after an item,
+   *   so that a scan whose page does not fit can be closed while it is idle
    */
-  pages<T>(stream: EngineStream<T>, endsScan?: (item: T) => boolean): EngineStream<T> {
+  pages<T>(
+    first: EngineStream<T>,
+    { endsScan, reopen }: { endsScan?: (item: T) => boolean; reopen?: (last: T) => () => EngineStream<T> },
+  ): EngineStream<T> {
+    let stream: EngineStream<T> | (() => EngineStream<T>) = first;
     let scanning = true;
     let release: (() => void) | undefined;
     const page = async (): Promise<readonly T[] | undefined> => {
-      const items = await stream.next();
+      if (typeof stream === 'function' && !scanning) return undefined;
+      const open = (stream = typeof stream === 'function' ? stream() : stream);
+      const items = await open.next();
       release?.();
       release = undefined;
       if (items === undefined || (endsScan !== undefined && items.some(endsScan))) scanning = false;
-      if (scanning) release = this.#account.hold(items);
+      if (!scanning) return items;
+      const bytes = openBytes.other + sizeOf(items);
+      if (reopen === undefined || this.#account.fits(bytes, shares.page)) release = this.#account.hold(bytes);
+      else {
+        open.close();
+        stream = reopen(items!.at(-1)!);
+      }
       return items;
     };
     return {
-      next: () => (scanning ? this.scan(page) : stream.next()),
+      next: () => (scanning || typeof stream === 'function' ? this.scan(page) : stream.next()),
       close: () => {
         scanning = false;
         release?.();
         release = undefined;
-        stream.close();
+        if (typeof stream !== 'function') stream.close();
       },
     };
   }

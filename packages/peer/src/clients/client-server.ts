@@ -5,7 +5,7 @@ import type { ClientPort, ClientService, RemoteClient } from '@coterie/transport
 import type { PeerEngine } from '../calls/peer-engine.js';
 import type { ClientAccount } from '../options/client-accounts.js';
 import { ClientHandler } from './client-handler.js';
-import { AccountLoad, ClientReads } from './client-reads.js';
+import { AccountLoad, ClientReads, type SharedLimits } from './client-reads.js';
 import { Rights } from './rights.js';
 
 /** Accepts the remote clients of one peer, and gives each connection a {@link ClientHandler}. */
@@ -15,6 +15,7 @@ export class ClientServer implements ClientService {
   readonly #logger: Logger;
   readonly #peersProveSecret: boolean;
   #engine: PeerEngine | undefined;
+  #limits: Partial<SharedLimits> = {};
 
   /** @param peersProveSecret false if a certificate alone authenticates a peer */
   constructor(accounts: Readonly<Record<string, ClientAccount>> = {}, logger: Logger, peersProveSecret = false) {
@@ -24,7 +25,8 @@ export class ClientServer implements ClientService {
   }
 
   /** Starts serving. Connections that arrive earlier are closed. */
-  open(engine: PeerEngine): void {
+  open(engine: PeerEngine, limits: Partial<SharedLimits>): void {
+    this.#limits = limits;
     this.#engine = engine;
   }
 
@@ -42,9 +44,9 @@ export class ClientServer implements ClientService {
     }
     const account = this.#accounts.get(name);
     const passesAsPeer = this.#peersProveSecret ? undefined : isCertifiedFor;
-    const load = this.#loads.get(name) ?? new AccountLoad(heapLimitBytes());
+    const load = this.#loads.get(name) ?? new AccountLoad(heapLimitBytes(), account && this.#limits);
     this.#loads.set(name, load);
-    const reads = new ClientReads(load, port);
+    const reads = new ClientReads(load, port, () => engine.replica?.machine.revision ?? Infinity);
     const handler = new ClientHandler(engine, account && new Rights(name, account), passesAsPeer, reads);
     serveEngine<MemberEngine>(handler, port, { surface: memberSurface, limits: memberPortLimits, hold: reads.hold });
     this.#logger.debug({ client: name, remote: address }, 'client connected');

@@ -19,6 +19,8 @@ export interface GatewayHost {
   readonly logger: Logger;
   /** The peer's `requestTimeoutMs` option, if it was given. */
   readonly requestTimeoutMs?: number | undefined;
+  /** How many of the member's watches a named account may have. */
+  readonly accountWatches?: number;
 }
 
 // Registered, so that a gateway also works with a peer from another copy of this package.

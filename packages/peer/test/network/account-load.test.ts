@@ -29,3 +29,29 @@ it.each(['news', 'session', 'status'])('admits a few small %s requests per conne
   releases[0]!();
   expect(fill(first, method)).toHaveLength(1);
 });
+
+it('starts the scan of a new connection while slow ones have many', async () => {
+  const account = new AccountLoad(2 ** 28);
+  for (const slow of Array.from({ length: 6 }, () => connectionOf(account)))
+    for (let at = 0; at < 10; at++) void slow.scan(() => new Promise(() => undefined));
+  expect(await connectionOf(account).scan(() => Promise.resolve('read'))).toBe('read');
+});
+
+it('closes an idle scan whose page does not fit, and continues it after that page', async () => {
+  const connection = connectionOf(new AccountLoad(4 << 20));
+  let open = 0;
+  const scan = (page: number) => {
+    open++;
+    const next = () => Promise.resolve([{ page: page++, value: new Uint8Array(200_000) }]);
+    return { next, close: () => void open-- };
+  };
+  const reopen =
+    ({ page }: { page: number }) =>
+    () =>
+      scan(page + 1);
+  const streams = Array.from({ length: 20 }, () => connection.pages(scan(0), { reopen }));
+  for (const page of [0, 1, 2]) for (const stream of streams) expect((await stream.next())?.[0]?.page).toBe(page);
+  expect(open).toBe(2);
+  for (const stream of streams) stream.close();
+  expect(open).toBe(0);
+});

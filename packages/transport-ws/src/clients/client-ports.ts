@@ -18,7 +18,7 @@ export class ClientPorts {
   readonly #max: number;
   readonly #open = new Set<SocketPort>();
   /** By the name of the account. */
-  readonly #shares = new Map<string, ClientShare>();
+  readonly #accounts = new Map<string, { readonly share: ClientShare; readonly ports: Set<SocketPort> }>();
 
   constructor(gate: ClientGate, keepalive: Keepalive, max: number) {
     this.#gate = gate;
@@ -33,20 +33,25 @@ export class ClientPorts {
   /** Also checks capacity before the welcome: a client that is accepted and then dropped would redial immediately. */
   async judge(hello: Hello, handshake: Handshake): Promise<Handshake | ClientRefusal> {
     const verdict = await this.#gate.judge(hello, handshake);
-    return 'code' in verdict ? verdict : (this.#whyFull() ?? verdict);
+    return 'code' in verdict ? verdict : (this.#whyFull(hello.from.name) ?? verdict);
   }
 
   accept(socket: OpenSocket, name: string): void {
-    const refusal = this.#whyFull();
+    const refusal = this.#whyFull(name);
     if (refusal !== undefined) {
       socket.ws.close(refusal.code, refusal.reason);
       return;
     }
-    const share = this.#shares.get(name) ?? new ClientShare();
-    this.#shares.set(name, share);
+    const { share, ports } = this.#accounts.get(name) ?? { share: new ClientShare(), ports: new Set<SocketPort>() };
+    this.#accounts.set(name, { share, ports });
+    if (this.#open.size >= this.#max) {
+      const most = this.#most();
+      const newest = [...most].at(-1)!;
+      for (const each of [most, this.#open]) each.delete(newest);
+      newest.terminate('another account needs a connection (limit maxClients)');
+    }
     const port = new SocketPort(socket, { backlogBytesMax, keepalive: this.#keepalive, share });
-    this.#open.add(port);
-    port.on('close', () => this.#open.delete(port));
+    for (const each of [ports, this.#open]) each.add(port.on('close', () => each.delete(port)));
     const tcp = socket.socket;
     // Read now: a closed socket no longer has it, and the client's last requests may still be running.
     const certificate = name === '' ? undefined : trustedCertificateOf(tcp);
@@ -55,8 +60,15 @@ export class ClientPorts {
     this.#gate.accept(port, { name, address: tcp.remoteAddress ?? '', isCertifiedFor });
   }
 
-  #whyFull(): ClientRefusal | undefined {
-    if (this.#open.size < this.#max) return undefined;
+  /** The connections of the account that has the most. */
+  #most(): Set<SocketPort> {
+    return [...this.#accounts.values()].reduce((most, each) => (each.ports.size > most.ports.size ? each : most)).ports;
+  }
+
+  /** At the limit, an account takes a connection from one that has at least two more, so that none is locked out. */
+  #whyFull(name: string): ClientRefusal | undefined {
+    const own = this.#accounts.get(name)?.ports.size ?? 0;
+    if (this.#open.size < this.#max || this.#most().size >= own + 2) return undefined;
     return { code: closeCodes.full, reason: `${this.#max} clients are connected here (limit maxClients)` };
   }
 

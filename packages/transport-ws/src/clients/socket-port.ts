@@ -176,7 +176,7 @@ export class SocketPort implements ClientPort {
     this.#postPaced();
   };
 
-  /** Unread data waits in the kernel. A connection that is paused for long misses its pings, and is closed. */
+  /** Unread data waits in the kernel. */
   readonly #adjustReading = (): void => {
     const { share } = this.#options;
     if (share === undefined || this.#why !== undefined) return;

@@ -92,7 +92,8 @@ export class Connection {
   tick(missesMax: number): void {
     if (!this.open) return;
     const { bytesRead } = this.#socket;
-    this.#missed = bytesRead === this.#bytesRead ? this.#missed + 1 : 0;
+    // While this end does not read, silence says nothing about the other.
+    this.#missed = bytesRead === this.#bytesRead && !this.#ws.isPaused ? this.#missed + 1 : 0;
     this.#bytesRead = bytesRead;
     if (this.#missed > missesMax) this.terminate(`no sign of life for ${this.#missed} beats`);
     else this.#ws.ping();

@@ -1,0 +1,38 @@
+import { freePort } from '@coterie/examples/free-ports';
+import { openPeer } from '@coterie/peer';
+import { expect, it, onTestFinished } from 'vitest';
+import { connect } from '../src/index.js';
+
+const secret = 'a secret that is long enough for a client';
+
+it('leaves a part of the watches and revision waiters of a member to other accounts', async () => {
+  const port = await freePort();
+  const url = `ws://127.0.0.1:${port}`;
+  const account = { secret, roles: { '': 'write' } } as const;
+  const peer = await openPeer({
+    ...{ name: 'a', listen: { port }, cluster: { id: 'c', secret: `${secret}, or a peer`, peers: { a: url } } },
+    ...{ clients: { one: account, two: account }, limits: { watches: 8, revisionWaiters: 8 } },
+  });
+  onTestFinished(() => peer.close());
+  await peer.ready();
+  const open = async (name: string) => {
+    const client = await connect({ name, urls: [url], cluster: { id: 'c', secret } });
+    onTestFinished(() => client.close());
+    return client;
+  };
+  const [one, two] = [await open('one'), await open('two')];
+  const minRevision = (await one.put('k', 'before')).revision + 1;
+  const refusal = { code: 'ERR_OVERLOADED', message: expect.stringContaining('(limit watches)') };
+
+  for (let at = 0; at < 7; at++) await one.watch('k').ready;
+  await expect(one.watch('k').ready).rejects.toMatchObject(refusal);
+  await two.watch('k').ready;
+
+  // The client repeats the read that is refused.
+  const waiting = Array.from({ length: 8 }, () => one.get('k', { minRevision }));
+  await one.get('k');
+  waiting.push(peer.get('k', { minRevision }));
+  await peer.get('k');
+  await peer.put('k', 'after');
+  expect((await Promise.all(waiting)).map((entry) => entry?.value)).toEqual(Array(9).fill('after'));
+}, 30_000);
