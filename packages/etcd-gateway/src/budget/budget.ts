@@ -20,6 +20,8 @@ interface Share extends Holder {
   pinnedBytes: number;
   sendingBytes: number;
   watches: number;
+  /** How many reads may be refused before they start. Each large refusal adds 32, up to 1,024. */
+  earlyRefusals: number;
   /** Only for callers without credentials: how to end each call, oldest first. */
   readonly evictable: Map<Allowance, (error: StatusError) => void> | undefined;
 }
@@ -69,7 +71,7 @@ export class Budget implements Holder {
     if (share === undefined) {
       const lane = (parts: number): Lane => new Lane(this.bytesMax / parts);
       const lanes = { write: lane(4), quorum: lane(4), local: lane(8) };
-      const counts = { heldBytes: 0, pinnedBytes: 0, sendingBytes: 0, watches: 0 };
+      const counts = { heldBytes: 0, pinnedBytes: 0, sendingBytes: 0, watches: 0, earlyRefusals: 0 };
       share = { ...counts, pacer: new Pacer(), lanes, pins: new Map(), evictable: account ? undefined : new Map() };
       this.#shares.set(account, share);
     }
@@ -104,7 +106,9 @@ export class Allowance {
 
   /** @param sizeBytes decides the priority. Default: all that the call then holds. @throws StatusError */
   hold(bytes: number, sizeBytes = this.#bytes + bytes): void {
-    if (!this.#take(bytes, priorityOf(sizeBytes))) throw this.#exhausted();
+    if (this.#take(bytes, priorityOf(sizeBytes))) return;
+    if (sizeBytes > smallCallBytes) this.#share.earlyRefusals = Math.min(this.#share.earlyRefusals + 32, 1_024);
+    throw this.#exhausted();
   }
 
   /** Starts an attempt of the call, and releases what the previous one has held. */
@@ -192,7 +196,16 @@ export class Allowance {
 
   /** Runs a read that returns up to `bytes`, once the account's earlier ones leave space for that. */
   fetch<T>(lane: 'quorum' | 'local', bytes: number, work: (time: CallControl) => Promise<T>): Promise<T> {
-    return this.#inLane(lane, bytes, (deadlineMs) => work(this.#timeUntil(deadlineMs)));
+    return this.#inLane(lane, bytes, (deadlineMs) => {
+      // Thousands of results that are read only to be refused would outrun garbage collection.
+      const share = this.#share;
+      if (share.earlyRefusals > 0 && this.#connection.heldBytes - this.#bytes > guaranteedBytes) {
+        const fits = this.#fits(Math.min(bytes, this.#budget.bytesMax / 16), priorities.large);
+        share.earlyRefusals = fits ? 0 : share.earlyRefusals - 1;
+        if (!fits) throw this.#exhausted();
+      }
+      return work(this.#timeUntil(deadlineMs));
+    });
   }
 
   /**
