@@ -20,16 +20,17 @@ interface Share extends Holder {
   pinnedBytes: number;
   sendingBytes: number;
   watches: number;
-  /** How many reads may be refused before they start. Each large refusal adds 32, up to 1,024. */
+  /** How many reads may still be refused before they start, since a large call was refused. */
   earlyRefusals: number;
   /** Only for callers without credentials: how to end each call, oldest first. */
   readonly evictable: Map<Allowance, (error: StatusError) => void> | undefined;
 }
 
 /** A connection may always hold this much, so that no load locks out a caller who asks for little. */
-export const guaranteedBytes = 32 << 10;
+const guaranteedBytes = 32 << 10;
 /** Up to this size, a call has priority over larger ones. */
 const smallCallBytes = 64 << 10;
+const earlyRefusalsMax = 1_024;
 /** How often a call that waits for memory tries again. */
 const retryMs = 100;
 /** How long a call waits for its lane and its memory, unless the peer has a `requestTimeoutMs`. */
@@ -107,7 +108,7 @@ export class Allowance {
   /** @param sizeBytes decides the priority. Default: all that the call then holds. @throws StatusError */
   hold(bytes: number, sizeBytes = this.#bytes + bytes): void {
     if (this.#take(bytes, priorityOf(sizeBytes))) return;
-    if (sizeBytes > smallCallBytes) this.#share.earlyRefusals = Math.min(this.#share.earlyRefusals + 32, 1_024);
+    if (sizeBytes > smallCallBytes) this.#share.earlyRefusals = earlyRefusalsMax;
     throw this.#exhausted();
   }
 
@@ -215,10 +216,9 @@ export class Allowance {
   write<T>(bytes: number, responseBytes: number, work: (time: CallControl) => Promise<T>): Promise<T> {
     const reserved = Math.min(responseBytes, Math.floor(this.#budget.bytesMax / 8));
     return this.#inLane('write', bytes, async (deadlineMs) => {
-      const take = (): boolean => this.#take(reserved);
-      const waits = !take();
+      const waits = !this.#take(reserved);
       const untilMs = deadlineMs ?? monotonicNow() + this.#budget.waitMs;
-      if (waits) await this.#retry(take, untilMs);
+      if (waits) await this.#retry(() => this.#take(reserved), untilMs);
       try {
         return await work(this.#timeUntil(waits ? untilMs : deadlineMs));
       } finally {

@@ -26,11 +26,6 @@ export class Inbox {
     this.#memory = memory;
   }
 
-  /** Whether the client has sent everything. */
-  get ended(): boolean {
-    return this.#ended;
-  }
-
   /** @throws StatusError ResourceExhausted */
   push(chunk: Buffer): void {
     if (this.#ended) return;

@@ -82,9 +82,6 @@ export class JsonTransport {
   async #serve(request: IncomingMessage, response: ServerResponse, connection: Connection): Promise<void> {
     await pacer.turn();
     if (request.socket.destroyed) return;
-    // Only pipelining can reach this limit.
-    if (this.#connections.get(request.socket)!.calls.size > this.#settings.limits.streams)
-      throw etcdError('tooManyRequests');
     const [, path = '', query = ''] = /^([^?]*)\??(.*)$/.exec(request.url ?? '') ?? [];
     const name = apiPath.exec(path)?.[1];
     if (name === undefined && path !== '/version' && path !== '/health') {

@@ -56,7 +56,7 @@ class Lane {
     const scale = Math.min(scaleMax[kind], Math.max(1, Math.floor(heapBytes / 2 ** 28)));
     this.#free = scale * readsPerAccount[kind];
     this.#perConnection = scale * readsPerConnection[kind];
-    this.#reserved = kind === 'get' ? 0 : this.#free / 2;
+    this.#reserved = kind === 'scan' ? this.#free / 8 : 0;
   }
 
   turns(port: Port): ReadTurn {
