@@ -48,15 +48,12 @@ interface Queue {
 class Lane {
   readonly #ready: Queue[] = [];
   readonly #perConnection: number;
-  /** Slots for connections that have none. A read in pages keeps its slot for as long as its client takes. */
-  readonly #reserved: number;
   #free: number;
 
   constructor(kind: Kind, heapBytes: number) {
     const scale = Math.min(scaleMax[kind], Math.max(1, Math.floor(heapBytes / 2 ** 28)));
     this.#free = scale * readsPerAccount[kind];
     this.#perConnection = scale * readsPerConnection[kind];
-    this.#reserved = kind === 'scan' ? this.#free / 8 : 0;
   }
 
   turns(port: Port): ReadTurn {
@@ -97,8 +94,7 @@ class Lane {
       }
       queue.lined = false;
       const [start] = queue.waiting;
-      // Such a connection is offered again when one of its reads ends.
-      if (start === undefined || (queue.free < this.#perConnection && this.#free <= this.#reserved)) continue;
+      if (start === undefined) continue;
       queue.waiting.delete(start);
       queue.free--;
       this.#free--;

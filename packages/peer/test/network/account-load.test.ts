@@ -30,13 +30,6 @@ it.each(['news', 'session', 'status'])('admits a few small %s requests per conne
   expect(fill(first, method)).toHaveLength(1);
 });
 
-it('starts the scan of a new connection while slow ones have many', async () => {
-  const account = new AccountLoad(2 ** 28);
-  for (const slow of Array.from({ length: 6 }, () => connectionOf(account)))
-    for (let at = 0; at < 10; at++) void slow.scan(() => new Promise(() => undefined));
-  expect(await connectionOf(account).scan(() => Promise.resolve('read'))).toBe('read');
-});
-
 it('closes an idle scan whose page does not fit, and continues it after that page', async () => {
   const connection = connectionOf(new AccountLoad(4 << 20));
   let open = 0;
