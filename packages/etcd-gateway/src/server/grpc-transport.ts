@@ -51,7 +51,7 @@ export class GrpcTransport {
   readonly #pacer = new Pacer();
   readonly #streams: { readonly first: number; readonly max: number };
 
-  constructor(routes: readonly Route[], dispatcher: Dispatcher, limits: EtcdLimits) {
+  constructor(routes: readonly Route[], dispatcher: Dispatcher, limits: Required<EtcdLimits>) {
     this.#dispatcher = dispatcher;
     const first = Math.min(limits.streams, Math.max(streamsMin, Math.floor(limits.memoryBytes / bytesPerStream)));
     this.#streams = { first, max: limits.streams };
