@@ -67,7 +67,8 @@ function entriesOf(folder: string): string[] {
 
 /** Source files that no entry leads to. A package whose index does not exist yet is left out. */
 export function unreachableSources(): string[] {
-  const load = (file: string): string | undefined => (exists(file) ? read(file).text : undefined);
+  const load = (file: string): string | undefined =>
+    file.includes('/src/') && exists(file) ? read(file).text : undefined;
   const packages = packageFolders().filter((folder) => exists(`${folder}/src/index.ts`));
   return [...packages, 'examples', 'benchmarks'].flatMap((folder) => {
     const sources = filesBelow(`${folder}/src`, ['.ts']);

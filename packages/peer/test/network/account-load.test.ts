@@ -36,7 +36,10 @@ it('closes an idle scan whose page does not fit, and continues it after that pag
   const scan = (page: number) => {
     open++;
     const next = () => Promise.resolve([{ page: page++, value: new Uint8Array(200_000) }]);
-    return { next, close: () => void open-- };
+    const close = () => {
+      open--;
+    };
+    return { next, close };
   };
   const reopen =
     ({ page }: { page: number }) =>

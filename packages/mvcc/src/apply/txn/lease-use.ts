@@ -38,7 +38,7 @@ export class LeaseUse {
     return lease;
   }
 
-  /** The `remainingMs` of an add's result. Only an add with `ttlMs` has it, so that older levels store what they did. */
+  /** The `remainingMs` of an add's result. Only an add with `ttlMs` has it, so that older levels' data is unchanged. */
   remaining({ ttlMs }: AddOperation, before: KeyRecord | undefined): { readonly remainingMs: number } | undefined {
     if (ttlMs === undefined) return undefined;
     if (before === undefined) return { remainingMs: ttlMs };

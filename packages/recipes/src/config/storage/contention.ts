@@ -20,7 +20,9 @@ export async function waitForTurn({ sessions, name, clock }: Context, over: Abor
   const start = turns.get(name) ?? Promise.resolve();
   const end: Promise<void> = start
     .then(() => sleep(turnMsMax, clock, over))
-    .then(() => void (turns.get(name) === end && turns.delete(name)));
+    .then(() => {
+      if (turns.get(name) === end) turns.delete(name);
+    });
   lastTurns.set(sessions, turns.set(name, end));
   await start;
 }
