@@ -43,7 +43,15 @@ class RootView extends KvView {
     const limits = resolveKvLimits(options.limits);
     const lifecycle = options.lifecycle ?? new KvLifecycle();
     const clock = options.clock ?? systemClock;
-    const traced = tracedEngine(engine, options.member);
+    const uncounted = tracedEngine(engine, options.member);
+    let answered = 0;
+    const [count, ignore] = [() => answered++, () => undefined];
+    const write: KvEngine['write'] = (request, control) => {
+      const written = uncounted.write(request, control);
+      written.then(count, ignore);
+      return written;
+    };
+    const traced = { ...uncounted, write };
     const core: SharedContext = {
       engine: traced,
       lifecycle,
@@ -52,6 +60,7 @@ class RootView extends KvView {
       random: options.random ?? systemRandom,
       member: options.member,
       sharedName: options.sharedName,
+      answeredWrites: () => answered,
     };
     options.trackLeases?.(core.leases);
     super(core, new ViewCodec(engine, limits, '', keyCodec('utf8'), valueCodec('utf8')));

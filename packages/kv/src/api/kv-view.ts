@@ -48,6 +48,7 @@ export interface SharedContext {
   /** The peer's name, if the store is a peer. */
   readonly member: string | undefined;
   readonly sharedName?: boolean | undefined;
+  readonly answeredWrites: () => number;
 }
 
 /**
@@ -75,6 +76,7 @@ export class KvView implements Placed {
       member: this.#core.member,
       sharedName: this.#core.sharedName,
       scheduler: this.#core.pacer.scheduler,
+      answeredWrites: this.#core.answeredWrites,
     };
   }
 

@@ -16,6 +16,8 @@ export interface Place {
   readonly sharedName?: boolean | undefined;
   /** Yields to the store's event loop, which may be a simulated one. */
   readonly scheduler?: KvScheduler | undefined;
+  /** Counts the writes, lease renewals included, that the store has answered through any of its views. */
+  readonly answeredWrites?: (() => number) | undefined;
 }
 
 /** Something that knows its place: every view of this package does. */

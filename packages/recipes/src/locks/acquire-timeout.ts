@@ -9,7 +9,7 @@ const silentSteps = 10;
 /** The timeout of one acquisition: first for the cluster to respond, then for the lock. */
 export class AcquireTimeout {
   readonly timeoutMs: number;
-  /** Why it expired: the cluster did not respond, or the lock stayed held. */
+  /** Why it expired: the cluster answered no write of this process, or the lock was not granted in time. */
   over: 'silent' | 'busy' | undefined;
   readonly #abort = new AbortController();
   readonly #clock: RecipeClock;
@@ -17,8 +17,12 @@ export class AcquireTimeout {
   readonly #startMs: number;
   #timer: unknown;
 
-  /** A call without a timeout waits one session TTL for a response. */
-  constructor(call: Call, { clock, ttlMs }: Sessions) {
+  /**
+   * A call without a timeout waits until a whole session TTL passes without a response.
+   *
+   * @param heard whether the cluster has answered any write of this process since the wait began or this was last asked
+   */
+  constructor(call: Call, { clock, ttlMs }: Sessions, heard: () => boolean) {
     const { signal, timeoutMs = Infinity } = call.rest();
     this.timeoutMs = timeoutMs;
     this.#clock = clock;
@@ -27,7 +31,12 @@ export class AcquireTimeout {
       signal === undefined ? () => undefined : onceAborted(signal, () => this.#abort.abort(signal.reason));
     let steps = 0;
     // Counted instead of measured, because a suspended process could not receive a response.
-    const step = () => ++steps < silentSteps || this.#end('silent');
+    const step = (): void => {
+      if (++steps % silentSteps > 0) return;
+      // The call's own write may only be waiting behind others.
+      if (!heard()) this.#end('silent');
+      else if (timeoutMs !== Infinity) this.#end('busy');
+    };
     this.#timer = startTimer(clock, step, (timeoutMs === Infinity ? ttlMs : timeoutMs) / silentSteps);
   }
 

@@ -5,7 +5,7 @@ import { Call } from '../kernel/call.js';
 import type { Hold } from '../kernel/hold.js';
 import type { Holding } from '../kernel/holding.js';
 import type { Sessions } from '../kernel/sessions.js';
-import { unfenced } from '../kernel/unfenced.js';
+import { placeIn, unfenced } from '../kernel/unfenced.js';
 import { timedOut } from '../kernel/waiting.js';
 import { LocalHolding } from './local-holding.js';
 import { AcquireTimeout } from './acquire-timeout.js';
@@ -38,26 +38,29 @@ export class Degrading {
 
   /** @throws CoterieError as `take`, but for a cluster that does not answer */
   async acquire(take: typeof acquire, wanted: Wanted, call: Call): Promise<Hold> {
-    return (await this.#behind(await this.#localMutex.enter(wanted.name, call), take, wanted, call))!;
+    return (await this.#behind(take, wanted, call))!;
   }
 
   /** @returns undefined when somebody has it, here or elsewhere */
   async tryAcquire(take: typeof tryAcquire, wanted: Wanted, call: Call): Promise<Hold | undefined> {
-    const localMutex = this.#localMutex;
-    if (!localMutex.free) return undefined;
-    return this.#behind(await localMutex.enter(wanted.name, call), take, wanted, call);
+    return this.#localMutex.free ? this.#behind(take, wanted, call) : undefined;
   }
 
-  async #behind(
-    leave: () => void,
-    take: typeof acquire | typeof tryAcquire,
-    wanted: Wanted,
-    call: Call,
-  ): Promise<Hold | undefined> {
+  /** @returns a function that reports whether a write was answered since now, or since its previous call */
+  #listen(): () => boolean {
+    const { answeredWrites } = placeIn(this.#kv);
+    let seen = answeredWrites?.();
+    return () => seen !== (seen = answeredWrites?.());
+  }
+
+  async #behind(take: typeof acquire | typeof tryAcquire, wanted: Wanted, call: Call): Promise<Hold | undefined> {
+    // The wait for other local callers counts, because it may leave too little time for a round trip.
+    const heard = this.#listen();
+    const leave = await this.#localMutex.enter(wanted.name, call);
     try {
-      let holding = await this.#reach(take, wanted, call);
+      let holding = await this.#reach(take, wanted, call, heard);
       // Ends: each round a session was lost, which takes its time.
-      while (holding === 'lost') holding = await this.#reach(take, wanted, call);
+      while (holding === 'lost') holding = await this.#reach(take, wanted, call, this.#listen());
       if (holding === 'silent') {
         tell(this.#logger, wanted.name);
         return new LocalHolding(this.#kv, wanted.name, this.#sessions.clock, leave);
@@ -76,8 +79,9 @@ export class Degrading {
     take: typeof acquire | typeof tryAcquire,
     wanted: Wanted,
     call: Call,
+    heard: () => boolean,
   ): Promise<Holding | undefined | 'lost' | 'silent'> {
-    const timeout = new AcquireTimeout(call, this.#sessions);
+    const timeout = new AcquireTimeout(call, this.#sessions, heard);
     const meet: Wanted['meet'] = (...found) => {
       timeout.answered();
       wanted.meet?.(...found);

@@ -1,5 +1,5 @@
 import { createLocks } from '@coterie/recipes';
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { failure, type Process, threeProcesses } from '../world.js';
 
 const ttlMs = 10_000;
@@ -118,4 +118,50 @@ test('by default a call fails', async () => {
   await world.pass(600);
   expect((await call).code).toBe('ERR_TIMEOUT');
   expect(() => createLocks(a.kv).mutex('x', { onUnavailable: 'maybe' as 'local' })).toThrow(/onUnavailable/);
+});
+
+test.each([
+  ['acquire', 500, 'ERR_TIMEOUT'],
+  ['tryAcquire', 500, 'ERR_TIMEOUT'],
+  ['tryAcquire', undefined, undefined],
+] as const)(
+  '%s with timeout %s does not fall back while other writes are answered',
+  async (method, timeoutMs, code) => {
+    const { world, a, b } = threeProcesses();
+    await mutexOf(b).acquire();
+    const write = world.engine.write.bind(world.engine);
+    let resume!: () => void;
+    const backlog = new Promise<void>((resolve) => (resume = resolve));
+    vi.spyOn(world.engine, 'write').mockImplementation(async (request, control) => {
+      if (request.kind === 'txn') await backlog;
+      return write(request, control);
+    });
+    const locks = createLocks(a.kv, { clock: a.clock, ttlMs });
+    const burst = Array.from({ length: 130 }, (_, n) => locks.mutex(`row/${n}`).run(() => undefined));
+    await world.settle();
+    const result = mutexOf(a)
+      [method]({ timeoutMs })
+      .then(
+        (lock) => lock?.mode,
+        (error: unknown) => (error as { code: string }).code,
+      );
+    await a.kv.put('k', 'v');
+    await world.pass(timeoutMs ?? 2.5 * ttlMs);
+    resume();
+    expect(await result).toBe(code);
+    await Promise.all(burst);
+  },
+);
+
+test('in an outage, calls that wait behind many others end at their own timeout', async () => {
+  const { world, a } = threeProcesses();
+  const locks = createLocks(a.kv, { clock: a.clock, ttlMs });
+  await locks.mutex('warm').run(() => undefined);
+  a.cut = true;
+  const opts = { timeoutMs: 500 };
+  const failed = Array.from({ length: 300 }, (_, n) => failure(locks.mutex(`row/${n}`).tryAcquire(opts)));
+  const local = mutexOf(a).tryAcquire(opts);
+  await world.pass(600);
+  expect(new Set((await Promise.all(failed)).map(({ code }) => code))).toEqual(new Set(['ERR_TIMEOUT']));
+  expect((await local)?.mode).toBe('degraded');
 });
