@@ -82,15 +82,13 @@ describe('beside many holders', () => {
   });
 });
 
-test('parties of one process that count a latch down together need one write each', async () => {
+test('parties of one process that count a latch down together share one write', async () => {
   const a = new World().process('a');
   const latch = () => createBarriers(a.kv, { clock: a.clock }).latch('warm');
   await latch().init(50);
   const counted = many(50, (n) => latch().countDown(`party-${n}`));
-  await vi.waitFor(() => expect(a.writes).toBeGreaterThan(50), { timeout: 30_000 });
-  await turn();
-  expect(a.writes).toBe(51);
-  expect(Math.min(...(await counted))).toBe(0);
+  expect(await counted).toEqual(Array.from({ length: 50 }, (_, n) => 49 - n));
+  expect(a.writes).toBe(2);
 });
 
 /** The most that a counter grows in one event-loop iteration until the work has ended. */

@@ -3,6 +3,7 @@ import type { CallOptions, Kv } from '@coterie/kv';
 import { callOptions, checkText } from '../kernel/arguments.js';
 import { Call } from '../kernel/call.js';
 import type { RecipeClock } from '../kernel/system-clock.js';
+import { unfenced } from '../kernel/unfenced.js';
 import { until, type Entries } from '../kernel/until.js';
 import { localMutexOf } from '../locks/local-mutex.js';
 
@@ -49,11 +50,33 @@ const partyLengthMax = 256;
 /** How long waiters outlast a deletion, so that `delete` followed by `init` resets a latch without failing them. */
 const recreateMs = 2_000;
 
+/** A `countDown` call. */
+interface Counting {
+  readonly party: string;
+  readonly hasTimeout: boolean;
+  /** The parties that remain after this one. */
+  left: number;
+  /** The finished update of another call that included this party. */
+  shared?: Promise<unknown>;
+}
+
+/** The calls that wait for their turn and may share an update. */
+const waitingAt = new WeakMap<object, Set<Counting>>();
+
 /** Makes the latch of a key. */
 export function latchAt(kv: Kv<string, LatchState>, name: string, key: string, clock: RecipeClock): Latch {
   const conflict = (what: string) =>
     new CoterieError('ERR_CONFLICT', { message: `${name} ${what}`, outcome: 'not-applied', retryable: false });
   const missing = ({ count, done }: LatchState) => Math.max(0, count - done.length);
+  const add = (state: LatchState | undefined, batch: readonly Counting[]): LatchState | undefined => {
+    if (state === undefined) throw conflict('does not exist yet: call init() first');
+    const done = new Set(state.done);
+    for (const each of batch) {
+      if (done.size < state.count) done.add(each.party);
+      each.left = Math.max(0, state.count - done.size);
+    }
+    return done.size > state.done.length ? { ...state, done: [...done] } : undefined;
+  };
   return {
     async init(count, opts) {
       if (!Number.isSafeInteger(count) || count < 1 || count > partiesMax)
@@ -72,17 +95,27 @@ export function latchAt(kv: Kv<string, LatchState>, name: string, key: string, c
       checkText(party, 'party', partyLengthMax);
       const limits = callOptions(opts);
       const call = new Call(limits, clock);
-      const add = (state: LatchState | undefined): LatchState | undefined => {
-        if (state === undefined) throw conflict('does not exist yet: call init() first');
-        if (missing(state) === 0 || state.done.includes(party)) return undefined;
-        return { ...state, done: [...state.done, party] };
-      };
-      const leave = await localMutexOf(kv, key).enter(name, call);
+      const mutex = localMutexOf(kv, key);
+      // A fenced call must not be written through another view.
+      const group = unfenced(kv) === kv ? mutex : kv;
+      const own: Counting = { party, hasTimeout: limits.timeoutMs !== undefined, left: 0 };
+      const waiting = (waitingAt.get(group) ?? new Set<Counting>()).add(own);
+      waitingAt.set(group, waiting);
+      const leave = await mutex.enter(name, call).finally(() => waiting.delete(own));
       try {
-        const rest = limits.timeoutMs === undefined ? limits : call.rest();
+        if (own.shared !== undefined) return await own.shared.then(() => own.left);
+        const batch = [own, ...waiting];
         // An attempt fails only because another party has finished.
-        const { value } = await kv.update(key, add, { ...rest, maxAttempts: partiesMax });
-        return missing(value!);
+        const rest = { ...(own.hasTimeout ? call.rest() : limits), maxAttempts: partiesMax };
+        const wanted = () => batch.filter((each) => each === own || waiting.has(each));
+        const updated = kv.update(key, (state) => add(state, wanted()), rest);
+        const [{ status }] = await Promise.allSettled([updated]);
+        // One call's timeout or abort is not another's failure, and a call with a timeout may use all of it.
+        const ownFailure = own.hasTimeout || call.signal?.aborted === true;
+        for (const each of batch)
+          if ((status === 'fulfilled' || !(ownFailure || each.hasTimeout)) && waiting.delete(each))
+            each.shared = updated;
+        return await updated.then(() => own.left);
       } finally {
         leave();
       }

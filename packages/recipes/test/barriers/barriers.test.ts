@@ -1,4 +1,4 @@
-import { createBarriers, type Round } from '@coterie/recipes';
+import { createBarriers, createLocks, type Round } from '@coterie/recipes';
 import { describe, expect, test } from 'vitest';
 import { failure, type Process, threeProcesses, World } from '../world.js';
 
@@ -79,6 +79,43 @@ describe('a latch', () => {
     await latch.wait();
     expect([await latch.delete(), await latch.delete()]).toEqual([true, false]);
     expect(await world.keys()).toEqual([]);
+  });
+
+  test('calls that wait together share one failure, unless they have a timeout of their own', async () => {
+    const { a } = threeProcesses();
+    const latch = () => barriersOf(a).latch('boot');
+    await latch().init(9);
+    a.fates.push('lost');
+    const failed = ['a', 'b', 'c'].map((party) => failure(latch().countDown(party)));
+    const patient = latch().countDown('d', { timeoutMs: 60_000 });
+    expect((await Promise.all(failed)).map(({ code }) => code)).toEqual(Array(3).fill('ERR_TIMEOUT'));
+    expect(await patient).toBe(8);
+  });
+
+  test("one call's abort or timeout does not fail the others", async () => {
+    const { world, a } = threeProcesses();
+    const latch = barriersOf(a).latch('boot');
+    await latch.init(9);
+    a.cut = true;
+    const abort = new AbortController();
+    const failed = [{ signal: abort.signal }, { timeoutMs: 100 }].map((opts) => failure(latch.countDown('a', opts)));
+    const other = latch.countDown('b');
+    await world.settle();
+    abort.abort();
+    await world.pass(200);
+    a.cut = false;
+    expect((await Promise.all(failed)).map(({ code }) => code)).toEqual(['ERR_ABORTED', 'ERR_TIMEOUT']);
+    expect(await other).toBe(8);
+  });
+
+  test("a party behind a lost lock is not counted by another call's write", async () => {
+    const { a } = threeProcesses();
+    const lock = await createLocks(a.kv, { clock: a.clock, ttlMs }).mutex('x').acquire();
+    const [open, fenced] = [barriersOf(a).latch('boot'), createBarriers(lock.kv).latch('boot')];
+    await open.init(9);
+    await lock.release();
+    const [, error] = await Promise.all([open.countDown('a'), failure(fenced.countDown('b'))]);
+    expect([error.code, await open.countDown('a')]).toEqual(['ERR_LOCK_LOST', 8]);
   });
 });
 
