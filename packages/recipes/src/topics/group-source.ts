@@ -1,11 +1,14 @@
-import { placeOf } from '@coterie/kv';
+import { placeOf, type CallOptions } from '@coterie/kv';
 import { callOptions } from '../kernel/arguments.js';
+import { Backoff } from '../kernel/backoff.js';
+import { storeIsClosed, storeIsFull } from '../kernel/lasting-faults.js';
 import { integerIn } from '../kernel/numbers.js';
-import { within } from '../kernel/waiting.js';
+import { sleep, within } from '../kernel/waiting.js';
 import { startingPoint } from './broadcast-source.js';
 import { Group, type Claim, type GroupContext } from './group.js';
 import type { MessageSource, TopicMessage } from './message.js';
 import { revisionAt, type Position } from './positions.js';
+import { isTransient } from './subscription.js';
 import type { TopicPlace } from './topic-options.js';
 
 /** The longest wait of `close` for releasing messages. Their claims expire anyway. */
@@ -54,14 +57,28 @@ export class GroupSource implements MessageSource {
     return {
       ...{ data: JSON.parse(text) as unknown, id: position, revision: revisionAt(position), attempt: attempts },
       ack: async (opts) => {
-        await group.ack(claim, callOptions(opts));
+        await this.#settle(callOptions(opts), (limits) => group.ack(claim, limits));
         this.#claims.delete(position);
       },
       nack: async (opts) => {
         const { delayMs = 0, ...limits } = callOptions(opts, ['delayMs']);
-        await group.nack(claim, integerIn(delayMs, 'delayMs', 0, 86_400_000), limits);
+        await this.#settle(limits, () => group.nack(claim, integerIn(delayMs, 'delayMs', 0, 86_400_000), limits));
       },
     };
+  }
+
+  /** Waits through an outage. A repeat is safe, because an ack is idempotent and a nack compares its claim. */
+  async #settle(limits: CallOptions, write: (limits: CallOptions) => Promise<void>): Promise<void> {
+    for (const backoff = new Backoff(); ;) {
+      try {
+        return await write(limits);
+      } catch (error) {
+        const isLimited = limits.signal !== undefined || limits.timeoutMs !== undefined;
+        if (isLimited || !isTransient(error) || storeIsClosed(error) || storeIsFull(error)) throw error;
+        await sleep(backoff.next(), this.#place.clock, this.#signal);
+        if (this.#signal.aborted) throw error;
+      }
+    }
   }
 
   async release(undelivered?: TopicMessage<unknown>): Promise<void> {

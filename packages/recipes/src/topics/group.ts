@@ -1,5 +1,6 @@
 import { op, type AnyOp, type CallOptions, type Entry } from '@coterie/kv';
 import { ClaimLoop, type ClaimLayout } from '../claims/claim-loop.js';
+import { Isolation } from '../claims/isolation.js';
 import { Settlements } from '../claims/settlements.js';
 import { warn } from '../kernel/report.js';
 import { GroupView } from './group-view.js';
@@ -28,13 +29,13 @@ export interface GroupContext {
 
 /** Claims and settles messages for a process's subscribers of one group. Processes compete by compare-and-swap. */
 export class Group implements ClaimLayout<Claim> {
-  /** Two puts per message and one for the cursor must fit a transaction of 128 operations. */
-  readonly batchMax = 63;
+  readonly batchMax: number;
   readonly loop: ClaimLoop<Claim>;
   subscribers = 0;
   readonly #place: TopicPlace;
   readonly #context: GroupContext;
   readonly #settlements: Settlements;
+  readonly #isolation = new Isolation<Claim>();
   #view: GroupView;
   /** A cursor that a claim has replaced, or found replaced. The view will report the next one. */
   #outdated: GroupView['cursor'] | undefined;
@@ -46,6 +47,9 @@ export class Group implements ClaimLayout<Claim> {
     this.#place = place;
     this.#context = context;
     this.#settlements = new Settlements(place.kv);
+    // Two puts per message and one for the cursor must fit a transaction of 128 operations. Without a second attempt,
+    // a crash would cost the rest of a batch its only delivery.
+    this.batchMax = context.settings.maxAttempts === 1 ? 1 : 63;
     this.loop = new ClaimLoop(this, place.clock, context.random);
     this.#view = new GroupView(place, context.keys, position, () => this.loop.wake());
   }
@@ -56,9 +60,19 @@ export class Group implements ClaimLayout<Claim> {
   }
 
   async claim(wanted: () => number): Promise<readonly Claim[] | 'lost'> {
-    const view = await this.#openView();
+    const [view, { held }] = [await this.#openView(), this.#isolation];
     const due = await view.unclaimed();
-    if (due.length > 0) return this.#redeliver(view, due.slice(0, wanted()));
+    for (const claim of held.values()) if (this.hasEnded(claim)) held.delete(claim.position);
+    const limit = this.#isolation.limit(due[0]);
+    if (limit === 0) return [];
+    const claims = await (due.length > 0
+      ? this.#redeliver(view, due.slice(0, Math.min(limit, wanted())))
+      : this.#claimNew(view, wanted));
+    if (claims !== 'lost') for (const claim of claims) held.set(claim.position, claim);
+    return claims;
+  }
+
+  async #claimNew(view: GroupView, wanted: () => number): Promise<readonly Claim[] | 'lost'> {
     const { cursor } = view;
     const count = Math.min(wanted(), this.#context.settings.maxInFlight - view.flights.size);
     if (count <= 0 || cursor === this.#outdated) return [];
@@ -125,7 +139,11 @@ export class Group implements ClaimLayout<Claim> {
       this.#view = new GroupView(this.#place, this.#context.keys, cursor.position, () => this.loop.wake());
       if (failure !== undefined) throw failure;
     }
-    if (this.#reached !== undefined) await this.#view.open(this.#reached);
+    if (this.#reached === undefined) return this.#view;
+    await this.#view.open(this.#reached);
+    // A store that went back would never report the end of these claims.
+    const { held } = this.#isolation;
+    for (const claim of held.values()) if (claim.revision > this.#view.revision) held.delete(claim.position);
     this.#reached = undefined;
     return this.#view;
   }
@@ -135,7 +153,7 @@ export class Group implements ClaimLayout<Claim> {
     const entries = await Promise.all(due.map((position) => kv.get(keys.pending + position, view.fresh)));
     if (entries.includes(undefined)) this.loop.wake();
     // An entry that is newer than the view has a claim that the view will report.
-    const candidates = due.flatMap((position, index) => {
+    const available = due.flatMap((position, index) => {
       const entry: Entry | undefined = entries[index];
       if (entry === undefined || entry.modRevision > view.revision || view.flights.get(position)?.claimed === true)
         return [];
@@ -143,8 +161,11 @@ export class Group implements ClaimLayout<Claim> {
       const [claim, isDead] = [{ position, attempts: attempts + 1, text }, attempts >= settings.maxAttempts];
       const success = isDead ? [kv.op.delete(entry.key), deadLetter(text)] : this.#puts(claim);
       const compare = [kv.cmp.modRevision(entry.key, '==', entry.modRevision)];
-      return [{ claim, isDead, operation: op.txn({ compare, success }) }];
+      const isSuspect =
+        claim.attempts === settings.maxAttempts && attempts > 0 && view.flights.get(position)?.nacked !== true;
+      return [{ id: position, claim, isDead, isSuspect, operation: op.txn({ compare, success }) }];
     });
+    const candidates = this.#isolation.admit(available);
     if (candidates.length === 0) return [];
     const { revision, results } = await kv.txn({ success: candidates.map(({ operation }) => operation) });
     view.written = revision;

@@ -1,3 +1,6 @@
+import { EventEmitter } from 'node:events';
+import { readFileSync } from 'node:fs';
+import { runInNewContext } from 'node:vm';
 import { createKv, type KvEngine } from '@coterie/kv';
 import { expect, it } from 'vitest';
 import { createTopics, type SubscribeOptions, type TopicMessage } from '../../src/index.js';
@@ -136,18 +139,112 @@ it('applies the settlements of one message in order, and sends them before close
   await settled;
 });
 
-it("fails every acknowledgement of a lost write, but not because of another one's signal", async () => {
+it('repeats settlements through an outage, unless they have their own limits or the subscription closes', async () => {
   const { world, a } = threeProcesses();
   await publish(a, upTo(4));
-  const [one, two, three, four] = await take(a, 4, { ackTimeoutMs: 500 });
-  a.fates.push('lost');
-  const lost = { code: 'ERR_TIMEOUT', outcome: 'unknown' };
-  expect(await Promise.all([failure(one!.ack()), failure(two!.ack())])).toMatchObject([lost, lost]);
-  const [aborted] = await Promise.all([failure(three!.ack({ signal: AbortSignal.abort() })), four!.ack()]);
-  expect(aborted.code).toBe('ERR_ABORTED');
-  const received = work(a, 4);
-  await world.pass(700);
-  expect(received.sort()).toEqual([0, 1, 2]);
+  const stop = new AbortController();
+  const [one, two, three] = await take(a, 3);
+  const [four] = await take(a, 1, { signal: stop.signal });
+  a.fates.push(...Array<'lost'>(100).fill('lost'));
+  const settled = Promise.allSettled([one!.ack(), two!.nack()]);
+  const closed = failure(four!.ack());
+  expect((await failure(three!.ack({ timeoutMs: 5_000 }))).code).toBe('ERR_TIMEOUT');
+  await world.pass(1_000);
+  stop.abort();
+  expect((await closed).code).toBe('ERR_TIMEOUT');
+  await world.settle();
+  a.fates.length = 0;
+  await world.pass(2_000);
+  expect(await settled).toMatchObject([{ status: 'fulfilled' }, { status: 'fulfilled' }]);
+  expect(await take(a, 1)).toMatchObject([{ data: 1, attempt: 2 }]);
+});
+
+it.each([1, 2, 3])(
+  'makes only the message that kills its process a dead letter: maxAttempts %i',
+  async (maxAttempts) => {
+    const { world, a } = threeProcesses();
+    await publish(a, upTo(8));
+    const handled: unknown[] = [];
+    for (const n of upTo(maxAttempts + 1)) {
+      const process = world.process(`worker ${n}`);
+      for (const subscription of subscribe(process, 8, { maxAttempts, ackTimeoutMs: 1_000 }))
+        void (async () => {
+          for await (const message of subscription) {
+            if (message.data === 0) process.kill();
+            if (process.blocked) return;
+            handled.push(message.data);
+            await message.ack();
+          }
+        })();
+      await world.settle();
+      await world.pass(1_200);
+      process.kill();
+      // Fails the writes that would wait for ever.
+      process.fates.push(...Array<'lost'>(100).fill('lost'));
+      process.cut = false;
+      await process.close();
+    }
+    expect(handled.sort()).toEqual([1, 2, 3, 4, 5, 6, 7]);
+    expect((await world.keys()).filter((key) => key.includes('/dead/'))).toHaveLength(1);
+  },
+);
+
+it('runs a last attempt alone after a timeout, but not after a nack', async () => {
+  const { world, a } = threeProcesses();
+  const opts = { maxAttempts: 2, ackTimeoutMs: 1_000 };
+  await publish(a, upTo(3));
+  const [, second, third] = await take(a, 3, opts);
+  await world.pass(500);
+  await Promise.all([second!.nack(), third!.nack({ delayMs: 100 })]);
+  await world.pass(200);
+  const retried = await take(a, 2, opts);
+  await world.pass(500);
+  await publish(a, [3, 4]);
+  const received: TopicMessage<unknown>[] = [];
+  for (let n = 0; n < 3; n++) void take(a, 1, opts).then((messages) => received.push(...messages));
+  const afterAck = async (messages: TopicMessage<unknown>[]) => {
+    await Promise.all(messages.map((message) => message.ack()));
+    await world.pass(100);
+    return received.map(({ data }) => data);
+  };
+  expect(await afterAck([])).toEqual([]);
+  expect(await afterAck(retried)).toEqual([0]);
+  expect(await afterAck(received)).toEqual([0, 3, 4]);
+});
+
+it("runs the manual's workers, which survive a failure and finish their messages at shutdown", async () => {
+  const { world, a } = threeProcesses();
+  const page = readFileSync(new URL('../../../../docs/recipes/topics.md', import.meta.url), 'utf8');
+  const sample = /### Parallel workers.*?```js(.*?)```/s.exec(page)![1]!;
+  await publish(a, upTo(3));
+  const [process, sent] = [new EventEmitter(), [] as number[]];
+  const send = async (data: number) => {
+    sent.push(data);
+    if (data === 0) throw new Error('refused');
+    await new Promise((resolve) => process.once('sent', resolve));
+  };
+  const scope = { orders: topicIn(a), send, process, console: { error: () => undefined } };
+  const ended = runInNewContext(`(async () => {${sample}})()`, scope) as Promise<void>;
+  await world.settle();
+  process.emit('SIGTERM');
+  await world.settle();
+  const claims = async () => (await world.keys()).filter((key) => key.includes('/claims/')).length;
+  expect(await claims()).toBe(3);
+  process.emit('sent');
+  await ended;
+  expect([sent, await claims()]).toEqual([[0, 1, 2], 1]);
+});
+
+it('spreads a burst of publishes over iterations of the event loop, in order', async () => {
+  const { world, a } = threeProcesses();
+  const deferred: (() => void)[] = [];
+  const kv = createKv(world.engine, { scheduler: { defer: (fn) => void deferred.push(fn) } });
+  const published = publish({ kv, clock: a.clock }, upTo(100));
+  await world.settle();
+  expect(await world.keys()).toHaveLength(32);
+  for (const resume of deferred) resume();
+  await published;
+  expect((await take(a, 100)).map(({ data }) => data)).toEqual(upTo(100));
 });
 
 it('redelivers a batch whose claim was not answered, and continues after a broken watch', async () => {
