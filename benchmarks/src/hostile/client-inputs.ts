@@ -91,6 +91,7 @@ const limit = /\(limit \w+\)/;
 
 /** Different ranges that each have nearly all keys of a prefix. */
 const from = (name: string, at: number) => ({ gte: `${name}/0${at}`, lt: `${name}0` });
+const large = (at: number): string => `large/${at % 200}`;
 
 /** Sends transactions through `connect()`, all at once. */
 function transactions(
@@ -100,12 +101,12 @@ function transactions(
   spec: (at: number) => TxnSpec<readonly AnyOp[], []>,
 ): Input {
   return {
-    ...{ name, accounts, ...(refused ? { limit: /16777216/, refused } : {}) },
+    ...{ name, accounts, ...(refused ? { limit: /resultBytes|revisionBytes/, refused } : {}) },
     async send(attempt) {
       const client = await attempt.cluster.connect('reader');
       attempt.defer(() => client.close());
       const refuse = (error: unknown): void => void attempt.refusals.add(String(error));
-      await Promise.all(times(count, (at) => client.txn(spec(at), { timeoutMs: 60_000 }).catch(refuse)));
+      await Promise.all(times(count, (at) => client.txn(spec(at), { timeoutMs: 100_000 }).catch(refuse)));
     },
   };
 }
@@ -163,7 +164,22 @@ export const clientInputs: readonly Input[] = [
   transactions('connect-txn-without-values', false, 1, () => ({
     success: [{ keysOnly: true }, { countOnly: true }].map((options) => op.range({ prefix: 'large/1' }, options)),
   })),
-  transactions('connect-many-txns-of-ranges', true, 10, (at) => ({ success: [op.range(from('large', at))] })),
+  transactions('connect-many-txns-of-ranges', true, 40, (at) => ({ success: [op.range(from('large', at))] })),
+  // Every other one is just below the limit.
+  transactions('connect-txns-of-counts', true, 4, (nth) => ({
+    success: times(nth % 2 === 0 ? 14 : 80, (at) =>
+      op.range({ gte: `small/0${at % 14}`, lt: 'small/18' }, { countOnly: true }),
+    ),
+  })),
+  transactions('connect-txns-of-gets', true, 20, (first) => ({
+    success: times(128, (at) => op.get(large(first * 10 + at))),
+  })),
+  transactions('connect-txns-of-large-results', false, 20, (first) => ({
+    success: times(15, (at) => op.get(large(first * 15 + at))),
+  })),
+  transactions('connect-txns-of-nested-compares', true, 5, () => ({
+    success: times(64, (outer) => op.txn({ compare: times(64, (at) => cmp.value(large(outer * 64 + at), '!=', '')) })),
+  })),
   { name: 'connect-large-ranges', accounts, send: sending(1, true, () => times(100, (id) => range(id, 'large'))) },
   { name: 'connect-small-entries', accounts, send: sending(8, true, () => times(100, (id) => range(id, 'small'))) },
   { name: 'connect-unread-ranges', accounts, send: sending(40, false, () => times(20, (id) => range(id, 'large'))) },

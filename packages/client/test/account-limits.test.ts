@@ -36,3 +36,18 @@ it('leaves a part of the watches and revision waiters of a member to other accou
   await peer.put('k', 'after');
   expect((await Promise.all(waiting)).map((entry) => entry?.value)).toEqual(Array(9).fill('after'));
 }, 30_000);
+
+it('returns complete results when more of them are ready than a member queues for one client', async () => {
+  const port = await freePort();
+  const url = `ws://127.0.0.1:${port}`;
+  const peer = await openPeer({ name: 'a', listen: { port }, cluster: { id: 'c', secret, peers: { a: url } } });
+  onTestFinished(() => peer.close());
+  await peer.ready();
+  const client = await connect({ urls: [url], cluster: { id: 'c', secret } });
+  onTestFinished(() => client.close());
+  await client.put('k', 'v'.repeat(1_000_000));
+  const misses = await Promise.all(
+    Array.from({ length: 25 }, () => client.put('k', '', { ifRevision: 1, timeoutMs: 25_000 })),
+  );
+  expect(misses.map((miss) => !miss.ok && miss.current?.value.length)).toEqual(Array(25).fill(1_000_000));
+}, 30_000);

@@ -109,8 +109,8 @@ export interface StoreView {
    * @throws CoterieError ERR_CORRUPT when a record fails its checksum
    */
   scan(what: ViewRange & PageSize): AsyncIterableIterator<readonly KeyedRecord[]>;
-  /** Counts keys, if that costs less than a scan. */
-  count?(range: KeyRange): Promise<number>;
+  /** Counts keys, if that costs less than a scan. @param check called for each page; throws to stop */
+  count?(range: KeyRange, check?: () => void): Promise<number>;
   close(): Promise<void>;
 }
 

@@ -59,6 +59,20 @@ test('a store all of whose keys are in memory knows what is absent; one that let
   expect(writer.store.lookup('key-0')).toBeDefined();
 });
 
+test('a prefetch of keys stops within prefetchBytes', async () => {
+  const world = new World(12);
+  const writer = new Writer(await world.open({ checkpointBytes: 1 << 24 }));
+  const keys = Array.from({ length: 128 }, (_, at) => `key-${at}`);
+  for (const key of keys) writer.apply([[key, bytes('v'.repeat(100))]]);
+  writer.store.logDurable(writer.index);
+  await world.schedule.until(writer.store.checkpointNow());
+  await world.schedule.until(writer.store.close());
+  const store = await world.open({ cacheBytes: 1 << 24, prefetchBytes: 1_000 });
+  await world.schedule.until(new Promise<void>((ready) => store.prefetch({ keys, ranges: [] }, ready)));
+  expect(keys.filter((key) => store.peek(key) !== 'on-disk')).toHaveLength(8);
+  expect(store.lookup('key-127')?.value).toHaveLength(100);
+});
+
 test('a prefetch keeps no values beyond the wanted bytes, and reads them on access', async () => {
   const world = new World(1);
   const writer = new Writer(await world.open({ checkpointBytes: 1 << 24, prefetchBytes: 1 }));

@@ -92,12 +92,18 @@ export class Allowance {
   #sendingBytes = 0;
   #closed = false;
   #abandoned = false;
+  #gone: AbortController | undefined;
   #leaveLane: ((error: Error) => void) | undefined;
 
   constructor(budget: Budget, share: Share, connection: Holder) {
     this.#budget = budget;
     this.#share = share;
     this.#connection = connection;
+  }
+
+  /** Aborts when the client has gone. */
+  get signal(): AbortSignal {
+    return this.#abandoned ? AbortSignal.abort() : (this.#gone ??= new AbortController()).signal;
   }
 
   /** What all calls of the account have open. */
@@ -230,6 +236,7 @@ export class Allowance {
   /** Ends the call's waits, because the client has gone. Its memory counts until its work has stopped too. */
   abandon(): void {
     this.#abandoned = true;
+    this.#gone?.abort();
     this.#leaveLane?.(etcdError('timeout'));
   }
 

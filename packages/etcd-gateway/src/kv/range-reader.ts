@@ -1,7 +1,6 @@
 import type { Consistency } from '@coterie/kv';
 import { replicatedLimits, type KeyRange, type RawRange } from '@coterie/kv/commands';
 import type { GatewayEngine, Positioned } from '@coterie/peer/gateway';
-import { defaultControl } from '../access/user.js';
 import type { Call } from '../call.js';
 import type { EtcdLimits } from '../options.js';
 import { lengthOf } from '../wire/codec.js';
@@ -84,7 +83,7 @@ export class RangeReader {
   ): Promise<Positioned<{ readonly revision: number; readonly body: RangeBody }>> {
     const { range, revision, reverse } = query;
     if (query.countOnly) {
-      const { result, position } = await this.#count(range, revision, consistency);
+      const { result, position } = await this.#count(range, revision, consistency, reply);
       return { result: { revision: result.revision, body: { kvs: [], more: false, count: result.count! } }, position };
     }
     const plain = query.order === undefined && query.filter === undefined;
@@ -118,7 +117,7 @@ export class RangeReader {
     }
     if (pages.length > 0 || selection.large) await encode();
     else reply.bytes -= selection.bytes;
-    const count = page.result.more ? await this.#total(range, page) : seen;
+    const count = page.result.more ? await this.#total(range, page, reply) : seen;
     const body = selection.body(count, pages);
     return { result: { revision: page.result.revision, body }, position: page.position };
   }
@@ -156,9 +155,9 @@ export class RangeReader {
    * Counts the keys of a range. Each page of a listing reports the count from its first key to the end. Subtracting the
    * keys since the previous page makes the whole listing linear instead of quadratic.
    */
-  async #total(range: KeyRange, { result: { revision }, position }: Page): Promise<number> {
+  async #total(range: KeyRange, { result: { revision }, position }: Page, reply: Reply): Promise<number> {
     const count = async (part: KeyRange): Promise<number> =>
-      (await this.#count(part, revision, 'serializable')).result.count!;
+      (await this.#count(part, revision, 'serializable', reply)).result.count!;
     const listing = `${position.clusterUid} ${revision} ${range.end ?? ''}`;
     const known = this.#counts.get(listing);
     const total =
@@ -171,9 +170,9 @@ export class RangeReader {
     return total;
   }
 
-  #count(range: KeyRange, revision: number | undefined, consistency: Consistency): Promise<Page> {
+  #count(range: KeyRange, revision: number | undefined, consistency: Consistency, { call }: Reply): Promise<Page> {
     const at = revision === undefined ? undefined : { revision };
     const request = { range, consistency, limit: 0, reverse: false, keysOnly: true, countOnly: true, ...at };
-    return this.#engine.range(request, defaultControl);
+    return this.#engine.range(request, { signal: call.memory.signal });
   }
 }

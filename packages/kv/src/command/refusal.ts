@@ -39,11 +39,20 @@ const texts: Readonly<Record<Refusal['code'], string>> = {
   ERR_ABORTED: 'the call was canceled before it was sent',
 };
 
+/** A refusal stores only the value of its limit, which several limits share. */
+const limitNames: Readonly<Record<number, string>> = {
+  [replicatedLimits.resultBytes]: 'resultBytes or scanBytes',
+  [replicatedLimits.revisionBytes]: 'revisionBytes',
+  [replicatedLimits.changesPerRevision]: 'changesPerRevision, txnRangeEntries or leaseKeys',
+};
+
 /** The error that a caller sees. Its outcome is always known: not applied. */
 export function refusalError(refusal: Refusal): CoterieError {
   const { kind: _, code, ...fields } = refusal;
   const figures = Object.entries(fields).map(([name, value]) => ` (${name} ${value})`);
-  const message = texts[code] + figures.join('');
+  const name = refusal.code === 'ERR_TOO_LARGE' ? limitNames[refusal.limit] : undefined;
+  const advice = name === undefined ? '' : `; this is ${name}: split the operation or narrow its ranges`;
+  const message = texts[code] + figures.join('') + advice;
   // Leases do not end because somebody tries again: whoever holds too many has to do something.
   const lasting = code === 'ERR_OVERLOADED' ? { retryable: false } : {};
   return new CoterieError(code, { message, outcome: 'not-applied', ...lasting, ...fields });

@@ -262,10 +262,11 @@ function checkRevision(revision: number, current: number, compactRevision: numbe
 
 async function count(view: StoreView, request: LocalRange): Promise<RawRange> {
   const { range } = request;
-  if (view.count !== undefined) return { entries: [], more: false, count: await view.count(range) };
+  const check = (): void => checkWanted(request);
+  if (view.count !== undefined) return { entries: [], more: false, count: await view.count(range, check) };
   let total = 0;
   for await (const page of view.scan({ range, reverse: false, pageBytes })) {
-    checkWanted(request);
+    check();
     total += page.length;
   }
   return { entries: [], more: false, count: total };

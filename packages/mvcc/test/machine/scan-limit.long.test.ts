@@ -1,4 +1,11 @@
-import { featureLevels, type KeyRequest, type Operation, replicatedLimits } from '@coterie/kv/commands';
+import {
+  encodeWrite,
+  featureLevels,
+  keyAlone,
+  type KeyRequest,
+  type Operation,
+  replicatedLimits,
+} from '@coterie/kv/commands';
 import { expect, test } from 'vitest';
 import { DiskMember } from './disk-member.js';
 import { LogWriter } from './log-writer.js';
@@ -10,6 +17,7 @@ const whole = { kind: 'range', limit: 0, reverse: false, keysOnly: false, countO
 /** Different ranges that each have all keys. */
 const read = (at: number, options = {}): Operation => ({ ...whole, range: { start: `a${at}` }, ...options });
 const counts = (length: number, from = 0) => txn(...times(length, (at) => read(from + at, { countOnly: true })));
+const exists = (key: string) => ({ target: 'version', range: keyAlone(key), sign: '>', operand: 0 }) as const;
 const tooLarge = { kind: 'refused', code: 'ERR_TOO_LARGE', limit: replicatedLimits.scanBytes };
 /** About 1 MiB of keys, and 20 MB of values. */
 const longKeys = times(256, (at) => put(`k${at}`.padEnd(4_000, '.')));
@@ -33,6 +41,13 @@ test('a command whose ranges exceed scanBytes is refused, from level 7 on', () =
   expect(outcomes(filled(longKeys), counts(16))).toMatchObject([{ succeeded: true }]);
   expect(outcomes(filled(longKeys), counts(17), put('x'))).toMatchObject([tooLarge, { ok: true }]);
   expect(outcomes(filled(longKeys, featureLevels.expiry), counts(17))).toMatchObject([{ succeeded: true }]);
+});
+
+test('every visit of a key counts for scanBytes, also in equal ranges', () => {
+  const shortKeys = times(2_048, (at) => put(`k${at}`));
+  const equal = (length: number) => txn(...times(length, () => read(0, { countOnly: true })));
+  expect(outcomes(filled(shortKeys), equal(64))).toMatchObject([{ succeeded: true }]);
+  expect(outcomes(filled(shortKeys), equal(65))).toEqual([tooLarge]);
 });
 
 test('compared values count fully for scanBytes, and others an eighth', () => {
@@ -73,6 +88,63 @@ test('a command that only exceeds the limits of its entry is resent', () => {
   expect(kinds).toEqual([false, false, true]);
 });
 
+test('a transaction is refused once the values of its single keys exceed revisionBytes, from level 7 on', () => {
+  const puts = times(68, (at) => put(`k${at}`, 'v'.repeat(1_000_000)));
+  const comparing = (keys: number) => ({ ...txn(), compare: times(128, (at) => exists(`k${at % keys}`)) });
+  expect(outcomes(filled(puts), comparing(67))).toMatchObject([{ succeeded: true }]);
+  expect(outcomes(filled(puts), comparing(68))).toEqual([{ ...tooLarge, limit: replicatedLimits.revisionBytes }]);
+  expect(outcomes(filled(puts, featureLevels.expiry), comparing(68))).toMatchObject([{ succeeded: true }]);
+});
+
+test('writes are resent once their entry has looked up resultBytes, but transactions delay no plain write', () => {
+  const resent = (level: number, ...requests: KeyRequest[]): number =>
+    outcomes(filled(largeValues, level), ...requests).indexOf('gap');
+  const overwrites = times(20, (at) => put(`k${at}`));
+  const comparing = { ...txn(), compare: times(20, (at) => exists(`k${at}`)) };
+  expect(resent(featureLevels.counters, ...overwrites)).toBe(17);
+  expect(resent(featureLevels.counters, comparing, put('x'), comparing)).toBe(2);
+  expect(resent(featureLevels.expiry, comparing, comparing, ...overwrites)).toBe(-1);
+});
+
+test.each([
+  [2, featureLevels.counters],
+  [3, featureLevels.expiry],
+])(
+  'members with different caches and restarts agree; seed %i, level %i',
+  async (seed, level) => {
+    const writer = filled([...longKeys, ...largeValues], level);
+    const small = { cacheBytes: 1_000, prefetchBytes: 1_000 };
+    const members = [await new DiskMember(seed, small).open(), await new DiskMember(seed, {}).open()];
+    const draw = (below: number): number => members[0]!.world.random.nextInt(below);
+    const large = (): string => `k${draw(20)}`;
+    const requests: (() => KeyRequest)[] = [
+      () => txn(...counts(1 + draw(6), draw(3)).success, put('x') as Operation),
+      () => txn(read(draw(3), { limit: 1 + draw(300), keysOnly: draw(2) === 0 }), put('y') as Operation),
+      () => ({ ...txn(put('z') as Operation), compare: times(draw(60), () => exists(large())) }),
+      () => txn(...times(draw(20), (): Operation => ({ kind: 'get', key: large() })), put('w') as Operation),
+      () => deleteAll(`k${draw(256)}.`, `k${draw(256)}/`),
+      () => put(large(), 'v'.repeat(draw(1_000_000))),
+    ];
+    const replica = new Replica().apply(...writer.log);
+    for (const member of members) for (const entry of writer.log) await member.apply(entry);
+    for (let step = 0; step < 15; step++) {
+      const next = replica.machine.sessions.lastSequence(writer.session) + 1;
+      const commands = times(1 + draw(4), (at) => encodeWrite(writer.session, next + at, next, requests[draw(6)]!()));
+      replica.apply(writer.append(commands));
+      for (const member of members) {
+        if (draw(4) === 0) await member.world.schedule.until(member.machine.checkpointNow());
+        if (draw(6) === 0) await member.world.schedule.until(member.machine.close()).then(() => member.open());
+        for (const entry of writer.log.slice(member.machine.applied().index)) await member.apply(entry);
+        expect(member.machine.stateHash()).toEqual(replica.machine.stateHash());
+        const kept = ({ machine }: Pick<Replica, 'machine'>) => machine.sessions.outcome(writer.session, next);
+        expect(kept(member)).toEqual(kept(replica));
+      }
+    }
+    expect(replica.told.some(([what]) => what === 'gap')).toBe(level === featureLevels.counters);
+  },
+  120_000,
+);
+
 test('a member that loads from disk decides as one that has everything in memory', async () => {
   const writer = filled([...longKeys, ...largeValues]);
   const member = await new DiskMember(1, { cacheBytes: 1_000, prefetchBytes: 1 << 20 }).open();
@@ -93,15 +165,18 @@ test('a member that loads from disk decides as one that has everything in memory
   expect(member.machine.stateHash()).toEqual(replica.machine.stateHash());
 });
 
-test.each([true, false])('a scan stops when its caller has stopped waiting; countOnly: %s', async (countOnly) => {
-  const member = await new DiskMember(1, {}).open();
-  for (const entry of filled(largeValues).log) await member.apply(entry);
-  let pages = 0;
-  const scan = member.machine.range({ ...whole, range: { start: 'a' }, countOnly, abandoned: () => ++pages === 2 });
-  const ended = scan.catch((error: unknown) => error);
-  expect(await member.world.schedule.until(ended)).toMatchObject({ code: 'ERR_ABORTED' });
-  expect(pages).toBe(2);
-});
+test.each([{}, { countOnly: true }, { countOnly: true, revision: 20 }])(
+  'a scan stops when its caller has gone: %o',
+  async (options) => {
+    const member = await new DiskMember(1, {}).open();
+    for (const entry of filled(largeValues).log) await member.apply(entry);
+    let pages = 0;
+    const scan = member.machine.range({ ...whole, range: { start: 'a' }, ...options, abandoned: () => ++pages === 2 });
+    const ended = scan.catch((error: unknown) => error);
+    expect(await member.world.schedule.until(ended)).toMatchObject({ code: 'ERR_ABORTED' });
+    expect(pages).toBe(2);
+  },
+);
 
 test('a reconstruction loads only what its result needs, up to a limit', async () => {
   const { machine } = new Replica().apply(...filled(largeValues).log);

@@ -239,7 +239,7 @@ export class ClientHandler extends ClientManagement implements MemberEngine {
   recall({ request, kept }: Parameters<MemberEngine['recall']>[0]): Promise<WriteResult> {
     checkRequest(request);
     this.#rights?.check(needsOf(request));
-    return this.#reads.scan(async () => this.#replica.machine.recall(request, kept));
+    return this.#reads.inTurn('keys', async () => this.#replica.machine.recall(request, kept));
   }
 
   async deleteCompacted({ revision }: { readonly revision: number }): Promise<null> {

@@ -179,8 +179,8 @@ export class ClientReads {
     return () => this.#controls--;
   };
 
-  scan<T>(read: () => Promise<T>): Promise<T> {
-    return new Promise((resolve, reject) => void this.turns.scan(read, resolve, reject));
+  inTurn<T>(kind: Kind, read: () => Promise<T>): Promise<T> {
+    return new Promise((resolve, reject) => void this.turns[kind](read, resolve, reject));
   }
 
   /**
@@ -213,7 +213,7 @@ export class ClientReads {
       return items;
     };
     return {
-      next: () => (scanning || typeof stream === 'function' ? this.scan(page) : stream.next()),
+      next: () => (scanning || typeof stream === 'function' ? this.inTurn('scan', page) : stream.next()),
       close: () => {
         scanning = false;
         release?.();

@@ -1,5 +1,5 @@
 import { CoterieError } from '@coterie/errors';
-import { replicatedLimits } from '@coterie/kv/commands';
+import { keptForm, type RawEntry, replicatedLimits } from '@coterie/kv/commands';
 import type { EngineStream } from '@coterie/kv';
 import type { KeptOutcome, SessionListener, SessionLookup, SessionNews } from '@coterie/session';
 
@@ -12,6 +12,7 @@ export class SessionSubscriber implements EngineStream<SessionNews> {
   readonly #sessions = new Set<number>();
   #nonce: string | undefined;
   #news: SessionNews[] = [];
+  #resultBytes = 0;
   #waiting: ((news: readonly SessionNews[] | undefined) => void) | undefined;
   #ended: { readonly error: CoterieError | undefined } | undefined;
 
@@ -41,7 +42,7 @@ export class SessionSubscriber implements EngineStream<SessionNews> {
 
   tell(news: SessionNews): void {
     if (this.#ended !== undefined) return;
-    this.#news.push(news);
+    this.#news.push(this.#withinBudget(news));
     if (this.#news.length > newsMax) {
       this.#news = [];
       const message = `more than ${newsMax} responses are waiting for a client that is not reading them`;
@@ -71,11 +72,34 @@ export class SessionSubscriber implements EngineStream<SessionNews> {
     this.#waiting?.(undefined);
   }
 
+  /** Beyond `resultBytes` of undelivered entries, the client reads them from history, as after a reconnect. */
+  #withinBudget(news: SessionNews): SessionNews {
+    if (news.kind !== 'settled' || typeof news.outcome === 'string') return news;
+    const bytes = returnedBytes(news.outcome);
+    const full = bytes > 0 && this.#resultBytes > replicatedLimits.resultBytes;
+    if (full) return { kind: 'state', session: news.session, last: news.sequence, outcomes: [keptForm(news.outcome)] };
+    this.#resultBytes += bytes;
+    return news;
+  }
+
   #take(): readonly SessionNews[] {
+    this.#resultBytes = 0;
     const news = this.#news;
     this.#news = [];
     return news;
   }
+}
+
+type Returned = Partial<Record<'entries' | 'entry' | 'prev' | 'current', RawEntry | readonly RawEntry[]>>;
+
+/** About the memory of the entries in a result. */
+function returnedBytes(result: object): number {
+  const { results, entries, entry, prev, current } = result as Returned & { readonly results?: readonly object[] };
+  if (results !== undefined) return results.reduce<number>((sum, each) => sum + returnedBytes(each), 0);
+  const found = entries ?? entry ?? prev ?? current;
+  return found === undefined
+    ? 0
+    : [found].flat().reduce((sum, { key, value }) => sum + key.length + value.length + 200, 0);
 }
 
 const isRefusal = (outcome: KeptOutcome): boolean => typeof outcome === 'object' && outcome.kind === 'refused';

@@ -19,10 +19,11 @@ const aheadBytesMax = 256 * 1024;
  */
 const stretchBytes = 1024 * 1024;
 /**
- * Time for them, since code that has just been loaded takes ten times as long: no entry is begun after it. A leader is
- * not held to it: its clients are answered together and write together again, in one append.
+ * Time for them, since code that has just been loaded takes ten times as long: no entry is begun after it. A leader
+ * gets at least `leaderStretchMs`: its clients are answered together and write together again, in one append.
  */
 const stretchMs = 4;
+const leaderStretchMs = 50;
 /**
  * Beside an application with long turns such stretches would be too few to keep up. So a stretch grows to this part of
  * the time for which entries have waited for it, up to `stretchMsMax`.
@@ -101,6 +102,7 @@ export class Applier {
     this.#pausedAtMs = undefined;
     this.#stretchLeftMs = Math.min(stretchMsMax, Math.max(stretchMs, waitedMs * waitedShare));
     this.#stretch = (stretchBytes * this.#stretchLeftMs) / stretchMs;
+    if (this.#core.isLeader) this.#stretchLeftMs = Math.max(this.#stretchLeftMs, leaderStretchMs);
   }
 
   push(entries: readonly Entry[]): void {
@@ -144,7 +146,7 @@ export class Applier {
       this.#decoded = undefined;
       this.#applied = entry.index;
       const now = this.#clock.now();
-      if (!this.#core.isLeader) this.#stretchLeftMs -= now - fromMs;
+      this.#stretchLeftMs -= now - fromMs;
       fromMs = now;
     }
     if (this.#head >= this.backlog) {

@@ -9,7 +9,10 @@ function entry(index: number): Entry {
 }
 
 /** A machine whose entries wait for what they read until somebody says that it has come. */
-function world(applyMs = 0): {
+function world(
+  applyMs = 0,
+  isLeader = false,
+): {
   readonly applier: Applier;
   readonly foreseen: number[];
   readonly loaded: () => void;
@@ -36,7 +39,7 @@ function world(applyMs = 0): {
     },
     apply: () => (now += applyMs),
   };
-  const core = { conf: undefined, applied: () => undefined };
+  const core = { conf: undefined, isLeader, applied: () => undefined };
   const applier: Applier = new Applier(
     core as never,
     machine as never,
@@ -69,6 +72,15 @@ it('gives the event loop back before a thousand commands are through, and goes o
   expect(stretch).toBeGreaterThan(100);
   expect(stretch).toBeLessThan(1_000);
   expect(seen).toEqual(seen.map((_, i) => Math.min(2_500, (i + 1) * stretch)));
+});
+
+it('ends the stretch of a leader too if entries are slow', () => {
+  const { applier, loaded } = world(10, true);
+  applier.push(Array.from({ length: 20 }, (_, i) => entry(i + 1)));
+  applier.beginStretch();
+  applier.run();
+  for (let at = 0; at < 20; at++) loaded();
+  expect(applier.applied).toBe(5);
 });
 
 it('gives it back after some milliseconds too, where entries take long, and not for time that has passed elsewhere', () => {

@@ -82,9 +82,12 @@ export class PastView implements StoreView {
     }
   }
 
-  async count(range: KeyRange): Promise<number> {
+  async count(range: KeyRange, check?: () => void): Promise<number> {
     let total = 0;
-    for await (const { length } of this.#members({ range, reverse: false, pageBytes: countPageBytes })) total += length;
+    for await (const { length } of this.#members({ range, reverse: false, pageBytes: countPageBytes })) {
+      check?.();
+      total += length;
+    }
     return total;
   }
 

@@ -1,4 +1,5 @@
 import { InvariantError } from '@coterie/errors';
+import { ByteQueue } from '../history/byte-queue.js';
 import type { DiskImage, RecordCursor } from '../images/disk-image.js';
 import type { Layers } from '../memory/layers.js';
 import { mergeOrdered, newest } from '../memory/memtable-stack.js';
@@ -21,8 +22,12 @@ interface LoadedRange {
 /** The ranges of one entry by id. */
 type Needed = ReadonlyMap<string, Required<WantedRange>>;
 
-/** Keys per disk read. Each value may have 1 MiB. */
+/** The most keys per disk read. */
 const readKeys = 128;
+/** The expected size of all values that are being read by key. */
+const readingBytes = 8 << 20;
+/** The size of a value is unknown until it is read. The estimate starts at the largest, and falls with each read. */
+const estimate = { max: 1 << 20, min: 16 << 10, decay: 1 / 8 } as const;
 /** A shared read accepts no more entries once it has this many keys, because its first entry waits for all. */
 const gatheredKeys = 64;
 /** How many images one load tries. After that, apply reads the keys synchronously. */
@@ -49,6 +54,8 @@ export class Prefetch {
   #gatheredLoad = Promise.resolve();
   /** The ranges of the entry that is applied next. */
   #wanted: Wanted['ranges'] | undefined;
+  readonly #keyReads = new ByteQueue(readingBytes);
+  #valueBytes: number = estimate.max;
   #bytes = 0;
   #loads = 0;
   #steps = 0;
@@ -141,17 +148,13 @@ export class Prefetch {
     needed: Needed,
   ): Promise<void> {
     image.hold();
-    this.#loads++;
+    if (this.#loads++ === 0) this.#valueBytes = estimate.max;
     try {
       if (keys === this.#gathered) {
         await Promise.resolve();
         if (keys === this.#gathered) this.#gathered = undefined;
       }
-      const distinct = [...new Set(keys)];
-      for (let at = 0; at < distinct.length; at += readKeys) {
-        await readAndCache(this.#layers, image, distinct.slice(at, at + readKeys));
-        this.#steps++;
-      }
+      await this.#loadKeys(image, [...new Set(keys)]);
       let bytes = 0;
       for (const wanted of ranges) {
         // The applier requests the rest next. A checkpoint may invalidate all of this before then.
@@ -164,6 +167,19 @@ export class Prefetch {
     } finally {
       this.#loads--;
       image.release();
+    }
+  }
+
+  /** Stops after half of `prefetchBytes`: more values would evict the first ones, and apply may never ask for them. */
+  async #loadKeys(image: DiskImage, keys: readonly BinaryKey[]): Promise<void> {
+    for (let at = 0, bytes = 0; at < keys.length && bytes <= this.#limits.prefetchBytes / 2;) {
+      const some = keys.slice(at, (at += Math.min(readKeys, Math.ceil(readingBytes / this.#valueBytes))));
+      const read = (): ReturnType<typeof readAndCache> => readAndCache(this.#layers, image, some);
+      const records = await this.#keyReads.run(some.length * this.#valueBytes, read);
+      const size = records.reduce((sum, record) => sum + (record?.value.length ?? 0), 0);
+      this.#valueBytes = Math.ceil(Math.max(estimate.min, this.#valueBytes * estimate.decay, size / some.length));
+      bytes += size;
+      this.#steps++;
     }
   }
 

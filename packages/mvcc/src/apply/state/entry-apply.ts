@@ -60,6 +60,8 @@ class EntryApply {
   #deletes = 0;
   /** Keys deleted with their leases. They are not known before apply. */
   #leaseDeletes = 0;
+  /** Bytes of values that were looked up. A read-only account can send transactions, so they delay only each other. */
+  readonly #lookupBytes = { txn: 0, other: 0 };
 
   constructor(state: ReplicatedState, index: number, scanLimit: ScanLimit) {
     this.#state = state;
@@ -153,12 +155,20 @@ class EntryApply {
   }
 
   #needsLaterEntry(request: WriteRequest): boolean {
-    const { featureLevel, readBytes } = this.#state;
+    if (this.#lookedUpTooMuch(request.kind === 'txn' ? 'txn' : 'other')) return true;
     // The results of an entry are all in memory until it ends.
-    const full = readBytes > replicatedLimits.resultBytes && featureLevel >= featureLevels.counters;
+    const full = this.#state.readBytes > replicatedLimits.resultBytes && this.#readsLimited;
     if (full && request.kind === 'txn') return true;
     // Deletes per entry are bounded, so that the reads of its later commands can be prefetched.
     return (full || this.#deletedTooMany || this.#at >= this.#scanLimit.command) && readsRanges(request);
+  }
+
+  get #readsLimited(): boolean {
+    return this.#state.featureLevel >= featureLevels.counters;
+  }
+
+  #lookedUpTooMuch(kind: 'txn' | 'other'): boolean {
+    return this.#lookupBytes[kind] > replicatedLimits.resultBytes && this.#readsLimited;
   }
 
   get #deletedTooMany(): boolean {
@@ -186,7 +196,10 @@ class EntryApply {
       state.chain.mix(mark.setting);
       return applySetting(request, state);
     }
+    state.limitLookups(request.kind === 'txn' && this.#readsLimited);
     const { outcome, change, compact, leases } = execute(request, state);
+    this.#lookupBytes[request.kind === 'txn' ? 'txn' : 'other'] += state.lookupBytes;
+    state.limitLookups(false);
     const growth = change === undefined ? undefined : state.quotas.measure(change);
     // The proposer checked quotas on an older state, so apply decides. A refused command changes nothing.
     const exceeded = growth !== undefined && this.#quotasCount ? state.quotas.exceeded(growth) : undefined;
@@ -243,12 +256,15 @@ class EntryApply {
 
   /**
    * Ends a lease that a leader proposed as expired, if the state agrees. A stale leader proposes from outdated state
-   * (etcd issues #12528, #15247). Leases beyond the entry's delete limit are proposed again.
+   * (etcd issues #12528, #15247). Leases beyond the entry's limits are proposed again.
    */
   #expire(lease: LeaseHandle): void {
     const { leases, logTimeMs } = this.#state;
     if (this.#leaseDeletes > replicatedLimits.leaseDeletesPerEntry || !leases.due(lease, logTimeMs)) return;
+    if (this.#lookedUpTooMuch('other')) return;
+    this.#state.limitLookups(false);
     const change = endOfLease(this.#state, lease.id, 'expired');
+    this.#lookupBytes.other += this.#state.lookupBytes;
     if (change !== undefined) this.#commit(change);
     this.#end(lease.id);
   }

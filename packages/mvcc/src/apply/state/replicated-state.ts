@@ -1,6 +1,6 @@
 import { CoterieError, invariant } from '@coterie/errors';
 import type { CommittedEntry } from '@coterie/raft';
-import { type BinaryKey, featureLevels, type KeyRange } from '@coterie/kv/commands';
+import { type BinaryKey, featureLevels, type KeyRange, replicatedLimits } from '@coterie/kv/commands';
 import { LeaseTable } from '../lease/lease-table.js';
 import { type Growth, Quotas } from '../quota/quotas.js';
 import { SessionTable } from '../session/session-table.js';
@@ -13,7 +13,7 @@ import {
   type Store,
   type StoreState,
 } from '@coterie/store';
-import type { TxnState } from '../txn/execution.js';
+import { tooLarge, type TxnState } from '../txn/execution.js';
 import { HashChain, type StateHash } from './hash-chain.js';
 import { forNewHistory } from './new-history.js';
 import { RevisionTimes, withoutTimes } from './revision-times.js';
@@ -33,6 +33,10 @@ const hashesMax = 16;
 export class ReplicatedState implements TxnState {
   /** What `countRead` has reported for the entry that is being applied. */
   readBytes = 0;
+  /** The size of the values that were looked up since `limitLookups`. */
+  lookupBytes = 0;
+  /** The records of a transaction whose lookups are limited. Each counts once, and is read once whatever is cached. */
+  #lookedUp: Map<BinaryKey, KeyRecord> | undefined;
   readonly #store: Store;
   readonly #hashEvery: number;
   /** The hashes at the last indexes at which members compare, oldest first. */
@@ -215,8 +219,21 @@ export class ReplicatedState implements TxnState {
 
   // ------------------------------------------------------------------------------------- what a command reads and does
 
+  /** Starts a new count of `lookupBytes`. While `limited`, a lookup beyond `revisionBytes` refuses its command. */
+  limitLookups(limited: boolean): void {
+    this.lookupBytes = 0;
+    this.#lookedUp = limited ? new Map() : undefined;
+  }
+
   lookup(key: BinaryKey): KeyRecord | undefined {
-    return this.#store.lookup(key);
+    const known = this.#lookedUp?.get(key);
+    const record = known ?? this.#store.lookup(key);
+    if (record === undefined || known !== undefined) return record;
+    this.lookupBytes += record.value.length;
+    const { revisionBytes } = replicatedLimits;
+    this.#lookedUp?.set(key, record);
+    if (this.#lookedUp !== undefined && this.lookupBytes > revisionBytes) throw tooLarge(revisionBytes);
+    return record;
   }
 
   scan(range: KeyRange, limit: number): readonly KeyedRecord[] {

@@ -14,7 +14,8 @@ export const noScanLimit: ScanLimit = { command: Infinity };
 
 /** Values that are not compared need not stay in memory, but apply waits while they are read from disk. */
 const valueShare = 1 / 8;
-/** A range that the entry has read before takes no more memory, only time. */
+/** A range that the entry has read before takes no more memory, only time: for each key, and for compared values. */
+const visitBytes = 128;
 const repeatedShare = 1 / 4;
 
 /** Loading stops within a range whose command needs it whole, once it is too large for any command. */
@@ -50,7 +51,7 @@ export function findScanLimit(ranges: readonly CommandRange[], store: Pick<Store
     const id = `${range.start}\u0100${range.end ?? '\u0101'}`;
     const before = charged.get(id) ?? 0;
     charged.set(id, Math.max(before, bytes));
-    total += Math.max(bytes - before, (values === 'compared' ? allBytes : Math.min(keyBytes, bytes)) * repeatedShare);
+    total += Math.max(bytes - before, records.length * visitBytes, values === 'compared' ? bytes * repeatedShare : 0);
     if (total > scanBytes) return limitAt(wanted);
   }
   return noScanLimit;
