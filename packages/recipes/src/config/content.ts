@@ -29,13 +29,15 @@ export interface ConfigChange {
 /** The content of a namespace without a release. */
 export const noContent: Content = new Map();
 
-function identityOf(item: Item): string {
-  return item.secret === undefined ? canonicalJson(item.value) : `secret ${item.secret.id}`;
+function identityOf(item: Item, encode: (value: unknown) => string = canonicalJson): string {
+  return item.secret === undefined ? encode(item.value) : `secret ${item.secret.id}`;
 }
 
-/** Whether two items are equal, or both are absent. */
+/** Whether two items are equal, including the order of their keys, or both are absent. */
 export function sameItem(a: Item | undefined, b: Item | undefined): boolean {
-  return a === b || (a !== undefined && b !== undefined && identityOf(a) === identityOf(b));
+  return (
+    a === b || (a !== undefined && b !== undefined && identityOf(a, JSON.stringify) === identityOf(b, JSON.stringify))
+  );
 }
 
 /** A hash that depends neither on the order of keys nor on the encryption key. */

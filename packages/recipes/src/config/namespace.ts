@@ -1,9 +1,9 @@
 import { invalidWrite } from '@coterie/errors';
-import type { CallOptions, Closable, EndlessOptions } from '@coterie/kv';
+import type { CallOptions, EndlessOptions } from '@coterie/kv';
 import { callOptions, checkFlag, endlessOptions } from '../kernel/arguments.js';
 import { auditOf, verifyAudit, type AuditAnchor, type AuditOptions, type AuditVerification } from './audit.js';
 import type { ConfigClient } from './client/client.js';
-import { Feed, runningFeed } from './client/feed.js';
+import { runningFeed, type Feed } from './client/feed.js';
 import { listInstances, type ConfigInstance } from './client/instances.js';
 import type { Assignment } from './client/live-state.js';
 import { openClient, type ConfigClientOptions } from './client/open-client.js';
@@ -207,21 +207,15 @@ export class Namespace<C extends object> implements ConfigNamespace<C> {
   }
 
   client(opts?: ConfigClientOptions): Promise<ConfigClient<C>> {
-    return this.#onFeed((feedOf) => openClient<C>(this.#context, feedOf, opts));
+    return openClient<C>(this.#context, (catchUp, open) => this.#onFeed(catchUp, open), opts);
   }
 
   async follow(opts?: CallOptions): Promise<ConfigView<C>> {
     const deadline = new Deadline(callOptions(opts), this.#context.clock);
-    return this.#onFeed(async (feedOf) => {
-      const view = new FeedView<C>(this.#context, feedOf);
-      try {
-        await feedOf().catchUp(deadline);
-        return view;
-      } catch (error) {
-        await view.close();
-        throw error;
-      }
-    });
+    return this.#onFeed(
+      (feed) => feed.catchUp(deadline),
+      (feed) => new FeedView<C>(this.#context, feed),
+    );
   }
 
   async resolve(opts?: CallOptions & ConfigTarget): Promise<Assignment<C>> {
@@ -244,17 +238,16 @@ export class Namespace<C extends object> implements ConfigNamespace<C> {
   }
 
   /** Opens a reader on this handle's feed, or on the one that it shares with others. */
-  async #onFeed<T extends Closable>(open: (feedOf: () => Feed) => Promise<T>): Promise<T> {
-    const own = (): Feed => (this.#feed?.stopped === false ? this.#feed : (this.#feed = new Feed(this.#context)));
-    if (this.#feed?.stopped === false) return open(own);
-    let shared: Feed | undefined;
-    const reader = await open(() => (shared ??= runningFeed(this.#context)));
-    if (shared?.state?.outlived !== true) {
-      this.#feed = shared;
-      return reader;
+  async #onFeed<T>(catchUp: (feed: Feed) => Promise<void>, open: (feed: Feed) => T): Promise<T> {
+    const feed = this.#feed?.stopped === false ? this.#feed : runningFeed(this.#context);
+    const unsubscribe = feed.subscribe(() => undefined);
+    try {
+      await catchUp(feed);
+      // A new handle must not start on a release that other handles only keep for lack of a usable one.
+      if (feed !== this.#feed && feed.state?.outlived === true) return await this.#onFeed(catchUp, open);
+      return open((this.#feed = feed));
+    } finally {
+      unsubscribe();
     }
-    // A new handle must not start on a release that other handles only keep for lack of a usable one.
-    await reader.close();
-    return open(own);
   }
 }

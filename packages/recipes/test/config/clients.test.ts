@@ -30,7 +30,7 @@ describe('following', () => {
     const calls: unknown[] = [];
     const subscription = client.on('a', (value, old, release) => calls.push([value, old, release?.version]));
     await publish(editor, { a: { x: 1, y: 2 } });
-    await publish(editor, { a: { y: 2, x: 1 }, b: false });
+    await publish(editor, { a: { x: 1, y: 2 }, b: false });
     await (await editor.draft()).delete('a').publish({ author: 'ann' });
     await world.settle();
     subscription.close();
@@ -48,7 +48,9 @@ describe('following', () => {
     constructor(text: string) {
       this.#text = text;
     }
-    readonly read = (): string => this.#text;
+    read(): string {
+      return this.#text;
+    }
   }
   const blockListOf = (address: string): BlockList => {
     const list = new BlockList();
@@ -66,7 +68,6 @@ describe('following', () => {
   it.each<[string, (text: string) => unknown, boolean]>([
     ['a BlockList', blockListOf, false],
     ['private fields', (text) => new Hidden(text), false],
-    ['a function', (text) => () => text, false],
     ['a nested instance', (text) => ({ list: [new Map([[1, new Hidden(text)]])] }), false],
     ['a hidden property', (text) => Object.defineProperty({}, 'text', { value: text }), false],
     ['a Map', (text) => new Map([[text, 1]]), true],
@@ -99,6 +100,69 @@ describe('following', () => {
     await publish(editor, { port: '2' });
     await world.settle();
     expect(changed).toHaveBeenCalledOnce();
+  });
+
+  it('reports a function that depends on another item', async () => {
+    const { world, b, configOf, editor } = scene();
+    await publish(editor, { allow: 'bob', nested: '', deny: '' });
+    const schema = schemaOf(({ deny }) => ({ allow: () => deny, nested: [{ may: () => deny }] }));
+    const client = await configOf(b).namespace('app', { schema }).client();
+    const changed = vi.fn();
+    for (const key of ['allow', 'nested']) client.on(key, changed);
+    await publish(editor, { deny: 'bob' });
+    await world.settle();
+    expect(changed).toHaveBeenCalledTimes(2);
+  });
+
+  it('treats a new order of keys as a change, with the same hash', async () => {
+    const { world, b, configOf, editor, follower } = scene();
+    const first = await publish(editor, { routes: [{ x: 1, y: 2 }] });
+    const schema = schemaOf(({ routes }) => ({ table: new Hidden(JSON.stringify(routes)) }));
+    const changed = vi.fn();
+    const client = await follower.client();
+    client.on('routes', changed);
+    (await configOf(b).namespace('app', { schema }).client()).on('table', changed);
+    const second = await (await editor.draft()).replace({ routes: [{ y: 2, x: 1 }] }).publish({ author: 'ann' });
+    await world.settle();
+    expect(JSON.stringify(client.get('routes'))).toBe('[{"y":2,"x":1}]');
+    expect(await editor.diff(1, 2)).toMatchObject([{ key: 'routes', type: 'changed' }]);
+    expect([changed.mock.calls.length, second.hash]).toEqual([2, first.hash]);
+  });
+
+  it.each([false, true])('does not start a new handle on a removed release (the watch lags: %s)', async (lags) => {
+    const { world, b, configOf, editor, follower, store } = scene();
+    const directory = await temporaryDirectory();
+    await publish(editor, { n: 1 });
+    const running = await follower.client({ report: false });
+    b.cut = lags;
+    await store.delete({ prefix: '~config/' });
+    await world.settle();
+    const open = (opts = {}) =>
+      configOf(b)
+        .namespace('app')
+        .client({ report: false, ...opts });
+    const opening = Promise.all([open(), open({ fallbackFile: join(directory, 'app.json') })]);
+    await world.settle();
+    b.cut = false;
+    expect([running, ...(await opening)].map((client) => client.get('n'))).toEqual([1, undefined, undefined]);
+    expect(await readdir(directory)).toEqual([]);
+  });
+
+  it('opens a burst of clients over several event-loop iterations', async () => {
+    const { follower } = scene();
+    let opened = 0;
+    const opening = Array.from({ length: 200 }, () => follower.client({ report: false }).then(() => opened++));
+    for (let microtasks = 0; microtasks < 5_000; microtasks++) await Promise.resolve();
+    expect(opened).toBeLessThan(100);
+    await Promise.all(opening);
+  });
+
+  it('reads nothing for each idle client', async () => {
+    const { world, follower } = scene();
+    await Promise.all(Array.from({ length: 20 }, () => follower.client()));
+    const get = vi.spyOn(world.engine, 'get');
+    await world.pass(11_000);
+    expect(get.mock.calls.length).toBeLessThan(5);
   });
 
   it('shares one watch among handles with the same options', async () => {

@@ -92,6 +92,23 @@ test('a namespace that is removed and published again reaches readers that send 
   expect((await request(`${path}?version=2`)).status).toBe(304);
 });
 
+test('a server that starts after a version was used again finds that in the history of the store', async () => {
+  const { request, publish, gateway } = await serve();
+  await gateway.kv.compact((await gateway.kv.put('other', '')).revision);
+  await gateway.kv.delete({ prefix: '~config/' });
+  await publish('new');
+  expect(await request(`${path}?version=1`)).toMatchObject({ status: 200, body: { items: { a: 'new' } } });
+  await publish('next');
+  expect((await request(`${path}?version=2`)).status).toBe(304);
+});
+
+test('a long poll gets a release that only reorders keys', async () => {
+  const { open, publish } = await serve();
+  const { hash } = await publish({ x: 1, y: 2 });
+  await publish({ y: 2, x: 1 });
+  expect(await text(await open(`${path}?version=2`, 'GET', { 'if-none-match': hash }))).toContain('{"y":2,"x":1}');
+});
+
 test('If-None-Match tells releases with one version apart, on a server that saw only one of them', async () => {
   const [before, after] = [await serve(), await serve()];
   const poll = async (etag: unknown) =>

@@ -70,12 +70,12 @@ export class FeedClient<C> implements ConfigClient<C> {
   #problem: Error | undefined;
   #sequence = 0;
 
-  constructor(context: Context, feedOf: () => Feed, settings: ClientSettings) {
+  constructor(context: Context, feed: Feed, settings: ClientSettings) {
     this.#context = context;
     this.#settings = settings;
     // First, because it throws if the store is closed.
     this.#onStoreClose = context.kv.onClose(() => this.close());
-    this.feed = feedOf();
+    this.feed = feed;
     this.#unsubscribe = this.feed.subscribe(() => this.#update());
     this.#update();
     if (!this.#closed.signal.aborted) meterOf(context.kv).configClients.add(this.#reading);

@@ -4,15 +4,19 @@ import { inRootContext } from '@coterie/system';
 import { storeIsClosed } from '../../kernel/lasting-faults.js';
 import { Backoff } from '../../kernel/backoff.js';
 import { placeIn } from '../../kernel/unfenced.js';
-import { sleep } from '../../kernel/waiting.js';
+import { sleep, within } from '../../kernel/waiting.js';
 import type { Context } from '../context.js';
 import { Deadline } from '../deadline.js';
+import type { Release } from '../release.js';
 import { decodeHead, decodeRelease, type Head, type ReleaseRef } from '../storage/records.js';
-import { withSnapshot } from '../storage/snapshot.js';
-import { LiveState } from './live-state.js';
+import { highestRemoved, withSnapshot } from '../storage/snapshot.js';
+import { LiveState, reusedVersions } from './live-state.js';
 
 /** A watch is silent both when nothing changes and when the quorum is lost. A periodic read tells the two apart. */
 const probeIntervalMs = 5_000;
+
+/** How long a caller waits for the search of the store's history, which then continues. */
+const historyWaitMs = 1_000;
 
 const refsOf = ({ current, grays }: Head): ReleaseRef[] => [
   ...(current ? [current] : []),
@@ -22,11 +26,12 @@ const refsOf = ({ current, grays }: Head): ReleaseRef[] => [
 /** The running feeds by store and by `Context.readerId`. */
 const feeds = new WeakMap<object, Map<string, Feed>>();
 
-/** The feed that all handles with the same options share. It starts if none is running. */
+/** The feed that all handles with the same options share. It starts if none is running with a current release. */
 export function runningFeed(context: Context): Feed {
   const { store } = placeIn(context.kv);
   const running = feeds.get(store) ?? new Map<string, Feed>();
-  const feed = running.get(context.readerId) ?? new Feed(context);
+  const known = running.get(context.readerId);
+  const feed = known === undefined || known.state?.outlived === true ? new Feed(context) : known;
   feeds.set(store, running.set(context.readerId, feed));
   return feed;
 }
@@ -58,6 +63,7 @@ export class Feed {
   /** Why the last read failed. */
   #failure: { readonly error: unknown } | undefined;
   #logged = new Set<string>();
+  #highestRemoved: Promise<number> | undefined;
 
   constructor(context: Context) {
     this.#context = context;
@@ -81,7 +87,11 @@ export class Feed {
   /** Resolves when `state` includes every change that was acknowledged before the call. */
   async catchUp(deadline: Deadline): Promise<void> {
     const { kv, keys } = this.#context;
-    const revision = (await kv.get(keys.head, deadline.rest()))?.modRevision ?? 0;
+    const read = await kv.range({ gte: keys.head, lte: keys.head }, { ...deadline.rest(), keysOnly: true });
+    const [head] = read.entries;
+    // The revision of a deletion is unknown, so the feed must have seen that the head is missing, or a later head.
+    const isCurrent = (): boolean =>
+      this.#revision >= (head?.modRevision ?? read.revision) || (head === undefined && this.#headText === undefined);
     const earlier = this.#failure;
     // The store just answered, so there is no reason to wait out a backoff.
     if (!this.connected && (earlier !== undefined || this.state !== undefined)) this.#round.abort();
@@ -89,7 +99,7 @@ export class Feed {
     const failure = new Promise<{ readonly error: unknown } | undefined>((resolve) => {
       const check = (): void => {
         if (this.stopped) resolve({ error: new CoterieError('ERR_CLOSED', { message: 'the store is closed' }) });
-        else if (this.connected && this.#revision >= revision) resolve(undefined);
+        else if (this.connected && isCurrent()) resolve(undefined);
         else if (this.#failure !== undefined && this.#failure !== earlier) resolve(this.#failure);
       };
       unsubscribe = this.subscribe(check);
@@ -97,6 +107,17 @@ export class Feed {
     });
     const failed = await deadline.wait(failure).finally(unsubscribe);
     if (failed !== undefined) throw failed.error;
+  }
+
+  /** Whether the version of a release may have named another one, also before this feed started. Never rejects. */
+  async isReused(release: Release): Promise<boolean> {
+    if (reusedVersions.has(release) || !this.connected) return reusedVersions.has(release);
+    this.#highestRemoved ??= highestRemoved(this.#context, this.#stop.signal).catch(() => {
+      this.#highestRemoved = undefined;
+      return 0;
+    });
+    const highest = within(this.#highestRemoved, { signal: undefined, timeoutMs: historyWaitMs }, this.#context.clock);
+    return release.version <= (await highest.catch(() => 0));
   }
 
   async #run(): Promise<void> {

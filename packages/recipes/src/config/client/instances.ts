@@ -1,7 +1,9 @@
-import { onceAborted, type CallOptions, type Kv } from '@coterie/kv';
+import type { CallOptions, Kv } from '@coterie/kv';
 import { inRootContext } from '@coterie/system';
 import { isForbidden, storeIsClosed } from '../../kernel/lasting-faults.js';
 import { Backoff } from '../../kernel/backoff.js';
+import { Call } from '../../kernel/call.js';
+import { paced } from '../../kernel/pacing.js';
 import { readRange } from '../../kernel/read-range.js';
 import type { Session } from '../../kernel/session.js';
 import { unfenced } from '../../kernel/unfenced.js';
@@ -51,7 +53,8 @@ export class InstanceReporter {
   /** A plain callback, because it runs for each client before its listeners, and aborting a signal is slow. */
   #wake: (() => void) | undefined;
   #entry: { readonly session: Session; readonly key: string } | undefined;
-  #written: string | undefined;
+  /** The last report that was sent, and whether the store confirmed it. */
+  #written: { readonly text: string; readonly confirmed: boolean } | undefined;
 
   constructor(context: Context, describe: () => ConfigInstance) {
     this.#context = context;
@@ -79,10 +82,6 @@ export class InstanceReporter {
     const { clock, logger, name, sessions } = this.#context;
     const { signal } = this.#stop;
     const backoff = new Backoff();
-    // Restores a report that was deleted from outside.
-    const timer = clock.setInterval(() => this.update(), sessions.ttlMs);
-    (timer as { unref?: () => void } | undefined)?.unref?.();
-    onceAborted(signal, () => clock.clearInterval(timer));
     while (!signal.aborted) {
       const woken = new Promise<void>((resolve) => (this.#wake = resolve));
       try {
@@ -113,11 +112,12 @@ export class InstanceReporter {
     }
     const { key } = this.#entry;
     const text = encodeRecord(this.#describe());
-    // An unchanged report is written again only if it was deleted from outside or its write failed.
-    if (text === this.#written && (await this.#kv.get(key, { signal, consistency: 'serializable' }))?.value === text)
-      return;
-    if (signal.aborted) return;
-    this.#written = text;
-    await this.#kv.put(key, text, { lease: session.lease });
+    if (this.#written?.confirmed === true && text === this.#written.text) return;
+    await paced(this.#kv, new Call({ signal }, this.#context.clock), async () => {
+      if (signal.aborted) return;
+      this.#written = { text, confirmed: false };
+      await this.#kv.put(key, text, { lease: session.lease });
+      this.#written = { text, confirmed: true };
+    });
   }
 }

@@ -1,5 +1,5 @@
 import { inspect, isDeepStrictEqual } from 'node:util';
-import { sameItem } from '../content.js';
+import { sameItem, type Item } from '../content.js';
 import { configLimits } from '../limits.js';
 import type { Accepted } from './live-state.js';
 
@@ -30,16 +30,26 @@ export function itemChanged(key: string, before: Accepted | undefined, after: Ac
 function differs(key: string, before: Accepted, after: Accepted): boolean {
   const [old, now] = [before.values.get(key), after.values.get(key)];
   try {
-    if (isComparable(old, 0) && isComparable(now, 0)) return !isDeepStrictEqual(old, now);
-    if (inspect(old, { sorted: true }) !== inspect(now, { sorted: true })) return true;
+    // Functions are compared by identity, because a closure can depend on any item.
+    if (!isDeepStrictEqual(old, now)) return true;
+    if (isComparable(old, 0) && isComparable(now, 0)) return orderOf(old) !== orderOf(now);
+    if (inspect(old) !== inspect(now)) return true;
   } catch {
     // A getter or an inspector of the application threw. The stored items still decide.
   }
   // The schema's output may have hidden state, so its input decides: all of it for a key that the schema made up.
   const [from, to] = [before.stored.content.get(key), after.stored.content.get(key)];
   if (from !== undefined || to !== undefined) return !sameItem(from, to);
-  return old !== now && before.release.hash !== after.release.hash;
+  if (old === now) return false;
+  const reordered = ([name, item]: [string, Item]): boolean => !sameItem(item, after.stored.content.get(name));
+  return before.release.hash !== after.release.hash || [...before.stored.content].some(reordered);
 }
+
+/** A text that shows the order of keys and entries, which `isDeepStrictEqual` ignores. */
+const orderOf = (value: unknown): string =>
+  JSON.stringify(value, (_, part: unknown) =>
+    part instanceof Map || part instanceof Set ? [...(part as Iterable<unknown>)] : typeof part === 'bigint' ? 0 : part,
+  );
 
 function isComparable(value: unknown, depth: number): boolean {
   if (typeof value !== 'object' || value === null) return typeof value !== 'function';

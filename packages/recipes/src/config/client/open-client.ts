@@ -4,6 +4,7 @@ import type { CallOptions } from '@coterie/kv';
 import { callOptions, checkFlag, isDuration } from '../../kernel/arguments.js';
 import { isForbidden, storeIsClosed } from '../../kernel/lasting-faults.js';
 import { wellFormed } from '../../kernel/names.js';
+import { pauseOf } from '../../kernel/pacing.js';
 import { placeIn } from '../../kernel/unfenced.js';
 import { within } from '../../kernel/waiting.js';
 import type { Context } from '../context.js';
@@ -35,7 +36,7 @@ const firstReportMs = 1_000;
 /** Opens a client on the newest release, or on its last-good file. */
 export async function openClient<C>(
   context: Context,
-  feedOf: () => Feed,
+  onFeed: <T>(catchUp: (feed: Feed) => Promise<void>, open: (feed: Feed) => T) => Promise<T>,
   opts: ConfigClientOptions | undefined,
 ): Promise<ConfigClient<C>> {
   const checked = callOptions(opts, ['labels', 'instanceId', 'fallbackFile', 'fallbackAfterMs', 'report']);
@@ -46,6 +47,7 @@ export async function openClient<C>(
   checkFlag(report, 'report');
   const { clock } = context;
   let deadline = new Deadline(checked, clock);
+  await pauseOf(context.kv);
 
   const file = fallbackFile === undefined ? undefined : new LastGoodFile(context, fallbackFile);
   const lastGood = file && (await lastGoodOf(context, file, signal));
@@ -54,13 +56,17 @@ export async function openClient<C>(
       { signal, timeoutMs: Math.max(1, Math.min(fallbackAfterMs, timeoutMs ?? Infinity)) },
       clock,
     );
-  const client = new FeedClient<C>(context, feedOf, { target: { labels, instanceId }, file });
-  try {
-    await client.feed.catchUp(deadline).catch((error: unknown) => {
+  const catchUp = (feed: Feed): Promise<void> =>
+    feed.catchUp(deadline).catch((error: unknown) => {
       // The file bridges an outage. It must not hide missing permissions.
       if (lastGood === undefined || signal?.aborted === true || isForbidden(error) || storeIsClosed(error)) throw error;
       context.logger.warn({ namespace: context.name, error: String(error) }, 'starting from the last-good file');
     });
+  const client = await onFeed(
+    catchUp,
+    (feed) => new FeedClient<C>(context, feed, { target: { labels, instanceId }, file }),
+  );
+  try {
     if (lastGood !== undefined) client.startFrom(lastGood);
     if (client.release === undefined && client.problem !== undefined) throw client.problem;
     const reported = report ? client.startReporting() : undefined;

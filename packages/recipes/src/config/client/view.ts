@@ -26,18 +26,18 @@ export interface ConfigView<C = ConfigItems> extends Closable {
 
 /** The implementation of `ConfigView`. */
 export class FeedView<C> implements ConfigView<C> {
-  readonly #feed: Feed;
+  readonly feed: Feed;
   readonly #listeners: Listeners<[]>;
   readonly #onStoreClose: Disposable;
   readonly #unsubscribe: () => void;
   #state: LiveState;
   #closed = false;
 
-  constructor(context: Context, feedOf: () => Feed) {
+  constructor(context: Context, feed: Feed) {
     this.#listeners = new Listeners(context.logger, `a subscriber of '${context.name}'`);
     // First, because it throws if the store is closed.
     this.#onStoreClose = context.kv.onClose(() => this.close());
-    const feed = (this.#feed = feedOf());
+    this.feed = feed;
     this.#state = feed.state ?? LiveState.empty;
     this.#unsubscribe = feed.subscribe(() => {
       this.#state = feed.state ?? this.#state;
@@ -51,7 +51,7 @@ export class FeedView<C> implements ConfigView<C> {
   }
 
   get stale(): boolean {
-    return this.#closed || !this.#feed.connected;
+    return this.#closed || !this.feed.connected;
   }
 
   get closed(): boolean {

@@ -48,10 +48,10 @@ export async function parseConfig(source: string | Uint8Array, format: ConfigFor
   const text = decodeFile(source, format === 'properties', warn);
   // A file without items usually comes from a failed command or a template, and importing it would delete every item.
   if (text.trim() === '') throw badLine(1, 'the file is empty');
-  const fence = text.search(/^(?:```|~~~)[`~\w. ]*$/m);
+  const opening = /^(\s*)(?:```|~~~(?!\S*\s*[=:]))/.exec(text)?.[1]?.length;
   // A quoted value in `.env` can contain such a line.
-  if (fence !== -1 && (format !== 'env' || fence === text.search(/\S/)))
-    throw badLine(lineAt(text, fence), 'remove the Markdown code fence');
+  const fence = opening ?? (format === 'env' ? -1 : text.search(/^(?:```|~~~)[`~\w. ]*$/m));
+  if (fence !== -1) throw badLine(lineAt(text, fence), 'remove the Markdown code fence');
   const entries = await syntax.parse(text, warn);
   if (format === 'json' || format === 'yaml')
     for (const [at, line] of text.split('\n').entries()) if (/"[a-z]:\\\w/i.test(line)) warn(at + 1, lostBackslash);

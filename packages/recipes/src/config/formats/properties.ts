@@ -62,7 +62,7 @@ function hasBadEscape(text: string): boolean {
 /** Whether an escape is more likely a separator of a Windows path or account, as in `C:\temp` or `CORP\nina`. */
 function losesBackslash({ escapedValue, startingLineNumber, endingLineNumber }: PropertyNode): boolean {
   const text = escapedValue.replace(/\\(?:\\|u[\da-fA-F]{4})/g, '/');
-  if (!/(?<![a-z])[a-z]\\?:[\\/]|^[a-z]:/i.test(text)) return !text.includes(' ') && /\\[tnrf][a-z]/.test(text);
+  if (!/(?<![a-z])[a-z]\\?:[\\/]|^[a-z]:/i.test(text)) return /^[^ ]*\\[tnrf][a-z]/.test(text);
   // A final backslash joins the next line to the path.
   return /\\[^:=#! ]/.test(text) || (endingLineNumber > startingLineNumber && text.includes('='));
 }

@@ -25,6 +25,8 @@ export const yaml: Syntax = {
       const space = misplacedSpace(library, document, text);
       if (space !== undefined)
         throw badLine(lineAt(space), 'replace the no-break space with a space, or quote the text');
+      if (error !== undefined && /^(?:```|~~~)/.test(text.slice(error.pos[0])))
+        throw badLine(lineAt(error.pos[0]), 'remove the Markdown code fence');
       if (error !== undefined) throw badLine(lineAt(error.pos[0]), `invalid YAML: ${causes[error.code] ?? anyCause}`);
       const { contents } = document;
       return contents !== null && contents.range[0] < contents.range[1];
@@ -60,10 +62,14 @@ function isSafeWord(text: string): boolean {
  * pasted `key: value` gives a misleading error, or other items without any error.
  */
 function misplacedSpace(library: Yaml, document: Document.Parsed, text: string): number | undefined {
-  const ranges: (readonly number[])[] = document.errors.slice(0, 1).map(({ pos }) => pos);
+  const failed = document.errors[0]?.pos;
+  const ranges: (readonly number[])[] = failed === undefined ? [] : [failed];
   library.visit(document, { Scalar: (_, { type, range }) => void (type === 'PLAIN' && range && ranges.push(range)) });
-  for (const [start = 0, end] of ranges) {
-    const at = text.slice(start, end).search(/(?! )\p{Zs}(?<=^ *(?:-|[\w.-]+:)?.)/mu);
+  for (const range of ranges) {
+    const [start = 0, end] = range;
+    // Valid text is refused only after something that looks like a key.
+    const space = range === failed ? /(?! )\p{Zs}(?<=(?:^ *-?|:).)/mu : /(?! )\p{Zs}(?<=^ *(?:-|[\w./-]+:)?.)/mu;
+    const at = text.slice(start, end).search(space);
     if (at !== -1) return start + at;
   }
   return undefined;

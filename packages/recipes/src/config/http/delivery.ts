@@ -1,5 +1,5 @@
-import { reusedVersions, type Assignment } from '../client/live-state.js';
-import type { ConfigView } from '../client/view.js';
+import type { Assignment } from '../client/live-state.js';
+import { FeedView, type ConfigView } from '../client/view.js';
 import type { Release } from '../release.js';
 import { commonHeaders, writeTimeoutMs, type Exchange } from './exchange.js';
 import type { ConfigQuery } from './query.js';
@@ -32,14 +32,14 @@ export function longPoll(delivery: Delivery, waitMs: number): void {
     else send(assignment, release);
   });
   // After the wait and not at once, because a caller that has the release would then poll without a pause.
-  const expire = (): void => {
+  const expire = async (): Promise<void> => {
     const assignment = view.resolve(query.target);
-    const { release } = assignment;
-    if (query.hash === undefined && release !== undefined && reusedVersions.has(release)) send(assignment, release);
+    const release = exchange.open && query.hash === undefined ? assignment.release : undefined;
+    if (release && view instanceof FeedView && (await view.feed.isReused(release))) send(assignment, release);
     else exchange.reply(304);
   };
-  if (waitMs === 0) expire();
-  else if (exchange.open) exchange.every(waitMs, expire);
+  if (waitMs === 0) void expire();
+  else if (exchange.open) exchange.every(waitMs, () => void expire());
 }
 
 /** Sends the present release and each later one as server-sent events. A slow reader skips to the newest. */

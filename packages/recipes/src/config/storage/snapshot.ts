@@ -125,3 +125,24 @@ export async function withSnapshot<T>(
     }
   }
 }
+
+/** The highest version that the namespace had before its head was created, as far as the store's history reaches. */
+export async function highestRemoved({ kv, keys }: Context, signal: AbortSignal): Promise<number> {
+  const created = (await kv.get(keys.head, { signal }))?.createRevision ?? 0;
+  let highest = 0;
+  for (let fromRevision = 1; fromRevision < created; fromRevision++) {
+    try {
+      for await (const { revision, events } of kv.watch(keys.head, { fromRevision, prev: true, signal })) {
+        if (revision >= created) return highest;
+        // Not decoded, because a head is also deleted when it is damaged.
+        for (const { prev } of events)
+          highest = Math.max(highest, Number(/"latest":(\d+)/.exec(prev?.value ?? '')?.[1] ?? 0));
+      }
+      break;
+    } catch (error) {
+      if (!(error instanceof CoterieError && error.code === 'ERR_COMPACTED')) throw error;
+      fromRevision = Math.max(fromRevision, error.compactRevision);
+    }
+  }
+  return highest;
+}
