@@ -134,7 +134,11 @@ describe('services', () => {
     await shown().toMatchObject([{ status: 'passing', held: false, reason: '' }]);
     await page.act('deregister', target);
     await shown().toEqual([]);
-    await expect(registration.setStatus('passing')).rejects.toMatchObject({ code: 'ERR_CLOSED' });
+    const { revision } = await peer.put('before', '');
+    await registration.setStatus('passing');
+    expect([registration.deregistered, registration.status]).toEqual([true, 'maintenance']);
+    await registration.drain();
+    expect((await peer.put('after', '')).revision).toBe(revision + 1);
   });
 
   it('can only delete the instance of an older release, and need write access', async () => {

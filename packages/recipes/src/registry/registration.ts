@@ -45,6 +45,11 @@ export interface Registration extends Closable {
   /** `replaced` means that another registration has taken over the id. That is final, and is also logged. */
   readonly status: InstanceStatus | 'replaced';
   /**
+   * Whether an operator has removed the instance in the console. That is final, and is also logged. `status` is then
+   * `maintenance` or `draining`, and `setStatus()` and `drain()` resolve without writing.
+   */
+  readonly deregistered: boolean;
+  /**
    * `'maintenance'` takes the instance out of rotation. `'passing'` lets its checks decide again, and is the heartbeat
    * for `ttl` checks. Resolves when the status is stored.
    *
@@ -96,6 +101,7 @@ interface Written {
  */
 export class StoredRegistration implements Registration, SessionDependent {
   readonly id: string;
+  deregistered = false;
   readonly #kv: Kv<string, RegistryRecord>;
   readonly #sessions: Sessions;
   readonly #logger: Logger | undefined;
@@ -165,6 +171,7 @@ export class StoredRegistration implements Registration, SessionDependent {
     if (status !== 'passing' && status !== 'maintenance')
       throw invalidWrite('status', "must be 'passing' or 'maintenance'; other statuses are set by checks and drain()");
     const call = new Call(callOptions(opts), this.#sessions.clock);
+    if (this.deregistered) return;
     if (this.#replaced) throw this.#why();
     if (this.#said === 'draining') throw this.#conflict('its status cannot be changed after drain()');
     this.#said = status === 'maintenance' ? status : undefined;
@@ -180,9 +187,9 @@ export class StoredRegistration implements Registration, SessionDependent {
     const call = new Call(rest, clock);
     if (this.#replaced) throw this.#why();
     this.#said = 'draining';
-    await call.wait(this.settled());
+    if (!this.deregistered) await call.wait(this.settled());
     const { revision, status } = this.#written!;
-    if (awaitPeers && status === 'draining')
+    if (awaitPeers && status === 'draining' && !this.deregistered)
       await until(this.#kv, { prefix: readersArea }, allHaveSeen(revision), call, clock);
     const grace = new AbortController();
     const unlisten = onceAborted(this.#over.signal, () => grace.abort());
@@ -325,6 +332,9 @@ export class StoredRegistration implements Registration, SessionDependent {
   #obey(record: Partial<InstanceRecord> | null): void {
     if (record?.order === undefined || this.#over.signal.aborted) return;
     if (record.order === 'deregister') {
+      this.deregistered = true;
+      this.#said ??= 'maintenance';
+      for (const settling of this.#settling) settling.resolve();
       this.#log('was deregistered', 'an operator has removed it');
       void this.close();
       return;
