@@ -25,10 +25,14 @@ const instance = (n: number) => ({
 });
 
 /** A service with `size` instances. */
-async function serviceOf({ peer, size, own }: Scene, balancer?: coterie.Balancer): Promise<coterie.Service> {
+async function serviceOf(
+  { peer, size, own }: Scene,
+  balancer?: coterie.Balancer,
+  resilience?: coterie.Resilience,
+): Promise<coterie.Service> {
   const registry = createRegistry(peer);
   await fill(size, (n) => registry.register(instance(n)));
-  const service = own(registry.service('pay', { balancer }));
+  const service = own(registry.service('pay', { balancer, resilience }));
   await service.ready();
   return service;
 }
@@ -47,6 +51,38 @@ export const registryCases: readonly GrowthCase[] = [
       const service = await serviceOf(scene, coterie.consistentHash());
       let next = 0;
       return looping(1_000, () => service.pick({ hashKey: `user-${next++}` }).done({ ok: true }));
+    },
+  },
+  {
+    ...{ name: 'consistent-hash-in-flight', operation: 'pick', size: 100 },
+    async prepare(scene) {
+      const service = await serviceOf(scene, coterie.consistentHash());
+      const active: ReturnType<coterie.Service['pick']>[] = [];
+      return looping(1_000, (n) => {
+        active[n % 200]?.done({ ok: true });
+        active[n % 200] = service.pick({ hashKey: `user-${n}` });
+      });
+    },
+  },
+  {
+    ...{ name: 'registry-outage', operation: 'failed pick', size: 100 },
+    async prepare(scene) {
+      const service = await serviceOf(scene);
+      const fail = () => service.pick().done({ ok: false });
+      // Ejects half of the instances.
+      await inTurn(10 * scene.size, fail);
+      return looping(1_000, fail);
+    },
+  },
+  {
+    ...{ name: 'registry-open-breakers', operation: 'call', size: 100 },
+    async prepare(scene) {
+      const { once } = coterie.resilience;
+      const resilience = { ...once, breaker: { ...once.breaker, callsPerSecond: 0, restMs: 600_000 } };
+      const service = await serviceOf(scene, roundRobin(), resilience);
+      const fail = () => Promise.reject(new Error('down'));
+      await inTurn(scene.size / 2, () => service.call(fail, { fallback: () => undefined }));
+      return () => inTurn(1_000, () => service.call(() => undefined));
     },
   },
   {

@@ -90,6 +90,8 @@ export interface ServiceParts {
 const outliersOf = 2;
 /** How many `exclude` lists a handle remembers the remaining instances for. */
 const exclusionsMax = 16;
+/** The text of frozen `exclude` lists that were checked, so that the list of open breakers is read only once. */
+const exclusionKeys = new WeakMap<readonly string[], string>();
 
 /** One handle on a service. */
 export class PickedService<M> implements Service<M>, Callable<M> {
@@ -101,6 +103,8 @@ export class PickedService<M> implements Service<M>, Callable<M> {
   readonly #over = new AbortController();
   readonly #exclusionsOf = perList(() => new Map<string, readonly Instance[]>());
   #selection: Selection = { instances: [], panic: false, untilMs: -Infinity };
+  /** The selection for which ejections were last counted. An ejection replaces it, so the limit was reached. */
+  #ejectionsFullIn: Selection | undefined;
 
   constructor(parts: ServiceParts) {
     this.#parts = parts;
@@ -237,13 +241,15 @@ export class PickedService<M> implements Service<M>, Callable<M> {
 
   #changed(): void {
     this.#selection = { ...this.#selection, untilMs: -Infinity };
+    this.#caller.breakers.changed();
   }
 
   /** The same array each time: an open breaker excludes its instance from every call, and balancers cache by list. */
   #without(instances: readonly Instance[], exclude: readonly string[]): readonly Instance[] {
     const lists = this.#exclusionsOf(instances);
-    const key = JSON.stringify(exclude);
-    const list = lists.get(key) ?? instances.filter(({ id }) => !exclude.includes(id));
+    const key = exclusionKeys.get(exclude) ?? JSON.stringify(exclude);
+    if (Object.isFrozen(exclude)) exclusionKeys.set(exclude, key);
+    const list = lists.get(key) ?? except(instances, new Set(exclude));
     lists.delete(key);
     if (lists.size >= exclusionsMax) lists.delete(lists.keys().next().value!);
     lists.set(key, list);
@@ -259,6 +265,8 @@ export class PickedService<M> implements Service<M>, Callable<M> {
 
   /** At most half of the instances may be ejected at a time. */
   #mayLeaveOut(now: number): boolean {
+    if (this.#ejectionsFullIn === this.#selection && now < this.#selection.untilMs) return false;
+    this.#ejectionsFullIn = this.#selection;
     const all = this.instances.filter(({ status }) => status === 'passing' || status === 'warning');
     const out = all.filter(({ id }) => this.#outliers.untilMs(id) > now).length;
     return all.length >= outliersOf && out + 1 <= all.length / 2;
@@ -272,6 +280,9 @@ export class PickedService<M> implements Service<M>, Callable<M> {
   }
 }
 
+const except = (instances: readonly Instance[], ids: ReadonlySet<string>): readonly Instance[] =>
+  instances.filter(({ id }) => !ids.has(id));
+
 /** Waits for `work`, or until the signal aborts. */
 async function beforeAbort(signal: AbortSignal, work: Promise<void>): Promise<void> {
   if (signal.aborted) return;
@@ -284,7 +295,8 @@ async function beforeAbort(signal: AbortSignal, work: Promise<void>): Promise<vo
 function checkPick(opts: PickOptions): void {
   const { hashKey, exclude } = optionsOf(opts, ['hashKey', 'exclude']);
   checkHashKey(hashKey);
-  if (exclude !== undefined && !(Array.isArray(exclude) && exclude.every((id) => typeof id === 'string')))
+  if (exclude === undefined || exclusionKeys.has(exclude)) return;
+  if (!(Array.isArray(exclude) && exclude.every((id) => typeof id === 'string')))
     throw invalidWrite('exclude', 'must be an array of ids');
 }
 

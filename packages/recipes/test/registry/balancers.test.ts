@@ -11,7 +11,7 @@ import {
   type Balancer,
   type Instance,
 } from '@coterie/recipes';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 
 /** Chance that is the same in every run. */
 function chance(seed = 1): () => number {
@@ -164,6 +164,40 @@ describe('balancers', () => {
       const picks = Array.from({ length: 84 }, () => balancer.choose(copy ? [...instances] : instances, {}));
       for (const each of instances) expect(picks.filter((pick) => pick === each)).toHaveLength(each.weight);
     }
+  });
+
+  test('weighted uses every instance behind a filter that alternates between new arrays', () => {
+    const [balancer, instances] = [weighted(), ['a1', 'a2', 'b1', 'b2'].map((id) => instance(id))];
+    const choose: Balancer['choose'] = (list, { hashKey }) =>
+      balancer.choose(
+        list.filter(({ id }) => id.startsWith(hashKey!)),
+        {},
+      );
+    expect(Object.values(shares({ choose }, instances, (n) => 'ab'[n % 2]!))).toEqual([0.25, 0.25, 0.25, 0.25]);
+  });
+
+  test('consistentHash goes down the ranking of a key whose instances are busy, and remembers it', () => {
+    const [balancer, instances] = [consistentHash(), fleet(300)];
+    const hints = { hashKey: 'hot' };
+    let rest = instances;
+    for (let rank = 0; rank < 20; rank++) {
+      const chosen = balancer.choose(instances, hints)!;
+      expect(chosen).toBe(consistentHash().choose(rest, hints));
+      const log = vi.spyOn(Math, 'log');
+      balancer.choose(instances, hints);
+      const scored = log.mock.calls.length;
+      log.mockRestore();
+      if (rank < 4) expect(scored).toBe(0);
+      balancer.began!(chosen);
+      rest = rest.filter((each) => each !== chosen);
+    }
+  });
+
+  test.each([() => sticky(roundRobin()), consistentHash])('zoneAware keeps a key in its zone: %#', (make) => {
+    const instances = ['n', 's', 's', 's', 's'].map((zone, n) => instance(zone + String(n), { zone }));
+    const balancer = zoneAware(make(), { zone: 'n' }, chance());
+    expect(Object.values(shares(balancer, instances, () => 'ann'))).toContain(1);
+    expect(shares(balancer, instances, String).n0).toBeCloseTo(0.8, 1);
   });
 
   test('sticky stays, and subset is another one for each process', () => {

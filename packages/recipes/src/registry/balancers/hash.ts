@@ -8,21 +8,23 @@ import { placeByWeight } from './draw.js';
 /** `sticky` remembers at least this many keys, and at most twice as many. */
 const stickyLeast = 100_000;
 
-/** `consistentHash` remembers the instances of this many keys for each list. */
+/** For each list, `consistentHash` remembers this many choices in all, and up to `ranksMax` of them for one key. */
 const rememberedMax = 100_000;
+const ranksMax = 8;
+
+const fnvPrime = 0x01000193;
 
 /** Continues an FNV-1a hash. */
 function extend(state: number, text: string): number {
-  for (let i = 0; i < text.length; i++) state = Math.imul(state ^ text.charCodeAt(i), 0x01000193);
+  for (let i = 0; i < text.length; i++) state = Math.imul(state ^ text.charCodeAt(i), fnvPrime);
   return state;
 }
 
 /** All that the mapping needs of a key. Every release must compute the same mapping. */
-const seedOf = (key: string): number => extend(extend(0x811c9dc5 | 0, key), '\n');
+export const seedOf = (key: string): number => extend(extend(0x811c9dc5 | 0, key), '\n');
 
-/** A number above 0 and below 1 for a key and an instance, the same in every process. */
-function hashOf(seed: number, id: string): number {
-  let hash = extend(seed, id);
+/** Turns a hash into a number above 0 and below 1. */
+export function mixed(hash: number): number {
   // Without this mixing, ids that differ only in their last character get similar hashes.
   hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b);
   hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35);
@@ -32,19 +34,42 @@ function hashOf(seed: number, id: string): number {
 /** The score of weighted rendezvous hashing. A key belongs to the instance with the highest one. */
 const scoreOf = (hash: number, weight: number): number => -weight / Math.log(hash);
 
+/** For each id: the length of the prefix that it shares with the one before, its own length, and its other codes. */
+const packedOf = perList((instances) => {
+  const codes = new Int32Array(instances.reduce((sum, { id }) => sum + 2 + id.length, 0));
+  let [last, next] = ['', 0];
+  for (const { id } of instances) {
+    let at = 0;
+    while (at < last.length && id[at] === last[at]) at++;
+    codes[next++] = at;
+    codes[next++] = id.length;
+    while (at < id.length) codes[next++] = id.charCodeAt(at++);
+    last = id;
+  }
+  return { codes, states: new Int32Array(1 + instances.reduce((max, { id }) => Math.max(max, id.length), 0)) };
+});
+
 function highest(
   instances: readonly Candidate[],
   seed: number,
-  hasRoom?: (instance: Candidate) => boolean,
+  allowed: (instance: Candidate) => boolean,
 ): Candidate | undefined {
+  // `states` holds the hash of each prefix of the previous id.
+  const { codes, states } = packedOf(instances);
+  states[0] = seed;
   let best: Candidate | undefined;
   let bestScore = -Infinity;
+  let next = 0;
   for (const instance of instances) {
-    const hash = hashOf(seed, instance.id);
+    let at = codes[next++]!;
+    let state = states[at]!;
+    for (const length = codes[next++]!; at < length;)
+      states[++at] = state = Math.imul(state ^ codes[next++]!, fnvPrime);
+    const hash = mixed(state);
     // A score is at most weight / (1 - hash), which spares most logarithms. The factor covers rounding.
     if (instance.weight < bestScore * (1 - hash) * 0.999) continue;
     const score = scoreOf(hash, instance.weight);
-    if (score > bestScore && hasRoom?.(instance) !== false) [best, bestScore] = [instance, score];
+    if (score > bestScore && allowed(instance)) [best, bestScore] = [instance, score];
   }
   return best;
 }
@@ -62,22 +87,30 @@ export function consistentHash(opts: { load?: number | undefined } = {}, chance?
   const pending = new Pending();
   const tableOf = perList((instances) => ({
     weights: instances.reduce((sum, { weight }) => sum + weight, 0),
-    owners: new Map<number, Candidate | undefined>(),
+    // The first choice of each key, the second of those keys that needed one, and so on.
+    ranks: Array.from({ length: Math.min(ranksMax, instances.length) }, () => new Map<number, Candidate>()),
   }));
   return {
     choose(instances, { hashKey }) {
       if (hashKey === undefined) return instances[placeByWeight(instances, chance ?? systemRandom) ?? 0];
-      const { weights, owners } = tableOf(instances);
+      const { weights, ranks } = tableOf(instances);
       const seed = seedOf(hashKey);
-      let owner = owners.get(seed);
-      if (owner === undefined) {
-        if (owners.size >= rememberedMax) owners.clear();
-        owners.set(seed, (owner = highest(instances, seed)));
-      }
       const each = (load * (pending.total + 1)) / weights;
       // Negated, because the share is NaN if no instance has a weight.
       const hasRoom = ({ id, weight }: Candidate): boolean => !(pending.of(id) >= Math.ceil(each * weight));
-      return owner === undefined || hasRoom(owner) ? owner : highest(instances, seed, hasRoom);
+      const busy: Candidate[] = [];
+      for (const rank of ranks) {
+        let choice = rank.get(seed);
+        if (choice === undefined) {
+          if (ranks.reduce((sum, { size }) => sum + size, 0) >= rememberedMax) for (const full of ranks) full.clear();
+          choice = highest(instances, seed, (instance) => !busy.includes(instance));
+          if (choice === undefined) break;
+          rank.set(seed, choice);
+        }
+        if (hasRoom(choice)) return choice;
+        busy.push(choice);
+      }
+      return highest(instances, seed, hasRoom);
     },
     began: ({ id }) => pending.began(id),
     ended: ({ id }) => pending.ended(id),
@@ -120,7 +153,7 @@ export function subset(size: number, inner: Balancer, opts: { of: string }): Bal
   const subsetOf = perList((instances) => {
     const scored = instances.map((instance) => ({
       instance,
-      score: scoreOf(hashOf(seed, instance.id), instance.weight),
+      score: scoreOf(mixed(extend(seed, instance.id)), instance.weight),
     }));
     scored.sort((a, b) => b.score - a.score);
     return scored.slice(0, size).map(({ instance }) => instance);

@@ -1,6 +1,10 @@
 import { systemRandom } from '../../kernel/system-random.js';
 import { perList, type Balancer, type Candidate, type Chance } from './balancer.js';
 import { placeByWeight } from './draw.js';
+import { seedOf } from './hash.js';
+
+/** `weighted` remembers its position in this many lists. */
+const positionsMax = 10_000;
 
 /** Picks each instance in turn and ignores weights. Each process starts at a random position. */
 export function roundRobin(chance: Chance = systemRandom): Balancer {
@@ -18,11 +22,17 @@ export function random(chance: Chance = systemRandom): Balancer {
  */
 export function weighted(): Balancer {
   let last: Turn = { at: 0, index: 0 };
-  const scheduleOf = perList((instances) => turnsAfter(last, instances));
+  // By the ids of a list, because a filter in front may alternate between lists and pass a new array each time.
+  const positions = new Map<number, Turn>();
+  const scheduleOf = perList((instances) => {
+    if (positions.size >= positionsMax) positions.clear();
+    const key = seedOf(instances.map(({ id }) => id).join());
+    return { key, turns: turnsAfter(positions.get(key) ?? last, instances) };
+  });
   return {
     choose(instances) {
-      const turns = scheduleOf(instances);
-      last = turns.pop() ?? last;
+      const { key, turns } = scheduleOf(instances);
+      positions.set(key, (last = turns.pop() ?? last));
       if (turns.length === 0) for (const turn of turnsAfter(last, instances)) turns.push(turn);
       return instances[last.index];
     },

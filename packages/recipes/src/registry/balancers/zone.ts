@@ -3,6 +3,7 @@ import { checkObject, optionsOf } from '../../kernel/arguments.js';
 import { wellFormed } from '../../kernel/names.js';
 import { systemRandom } from '../../kernel/system-random.js';
 import { before, perList, type Balancer, type Candidate, type Chance } from './balancer.js';
+import { mixed, seedOf } from './hash.js';
 
 /** Options of {@link zoneAware}. */
 export interface ZoneOptions {
@@ -31,7 +32,9 @@ export function zoneAware(inner: Balancer, opts: ZoneOptions, chance: Chance = s
   const splitOf = perList((instances) => splitBy(instances, zone, minHealthyLocal));
   return before(inner, (instances, hints) => {
     const { local, others, stay } = splitOf(instances);
-    return inner.choose(others.length === 0 || chance() < stay ? local : others, hints);
+    // A key always falls on the same side, so that `inner` can keep it on one instance.
+    const draw = (): number => (hints.hashKey === undefined ? chance() : mixed(seedOf(hints.hashKey)));
+    return inner.choose(others.length === 0 || draw() < stay ? local : others, hints);
   });
 }
 

@@ -31,8 +31,8 @@ class Breaker {
     return this.#openUntilMs === undefined;
   }
 
-  blocks(nowMs: number): boolean {
-    return this.#inTrial || (this.#openUntilMs ?? -Infinity) > nowMs;
+  get blocksUntilMs(): number {
+    return this.#inTrial ? Infinity : (this.#openUntilMs ?? -Infinity);
   }
 
   begin(): EndAttempt {
@@ -76,6 +76,8 @@ export class Breakers {
   readonly #tripped = new Map<string, Breaker>();
   /** Breakers of removed instances are dropped at this size. */
   #pruneAt = 0;
+  #blocked: readonly string[] = [];
+  #blockedUntilMs = -Infinity;
 
   constructor(settings: Resilience['breaker'], world: BreakerWorld) {
     this.#settings = settings;
@@ -87,21 +89,33 @@ export class Breakers {
     const known = this.#breakers.get(id);
     const breaker = known !== undefined && this.#isCurrent(id, known) ? known : this.#add(id);
     const end = breaker.begin();
+    if (!breaker.closed) this.changed();
     return (ok) => {
       end(ok);
       if (!breaker.closed && this.#breakers.get(id) === breaker) this.#tripped.set(id, breaker);
+      if (this.#tripped.has(id)) this.changed();
     };
   }
 
-  /** Ids of the instances that must not be called now. */
+  /** A breaker or the list of instances has changed. */
+  changed(): void {
+    this.#blockedUntilMs = -Infinity;
+  }
+
+  /** Ids of the instances that must not be called now. The same frozen array is returned until they may differ. */
   blocked(): readonly string[] {
     const nowMs = this.#world.now();
+    if (nowMs < this.#blockedUntilMs) return this.#blocked;
+    this.#blockedUntilMs = Infinity;
     const ids: string[] = [];
     for (const [id, breaker] of this.#tripped) {
       if (breaker.closed || !this.#isCurrent(id, breaker)) this.#tripped.delete(id);
-      else if (breaker.blocks(nowMs)) ids.push(id);
+      else if (breaker.blocksUntilMs > nowMs) {
+        ids.push(id);
+        this.#blockedUntilMs = Math.min(this.#blockedUntilMs, breaker.blocksUntilMs);
+      }
     }
-    return ids;
+    return (this.#blocked = Object.freeze(ids));
   }
 
   #add(id: string): Breaker {

@@ -76,7 +76,7 @@ export class Caller<M> {
   readonly #service: Callable<M>;
   readonly #settings: Resilience;
   readonly #budget: RetryBudget;
-  readonly #breakers: Breakers;
+  readonly breakers: Breakers;
   readonly #meters: NamedMeters | undefined;
   #policies: Policies | undefined;
 
@@ -85,7 +85,7 @@ export class Caller<M> {
     this.#service = service;
     this.#settings = settings;
     this.#budget = new RetryBudget(settings.retryShare);
-    this.#breakers = new Breakers(settings.breaker, {
+    this.breakers = new Breakers(settings.breaker, {
       now: () => service.clock.now(),
       incarnationOf: (id) => service.incarnationOf(id),
     });
@@ -150,7 +150,7 @@ export class Caller<M> {
     fn: (signal: AbortSignal) => PromiseLike<R> | R,
     { over, signal }: Attempts,
   ): Promise<R> {
-    const endAttempt = this.#breakers.begin(picked.instance.id);
+    const endAttempt = this.breakers.begin(picked.instance.id);
     let ok = false;
     try {
       const result = await inTime(fn, this.#settings.attemptTimeoutMs, this.#service.clock, over);
@@ -178,9 +178,9 @@ export class Caller<M> {
 
   /** Prefers an instance that this call has not tried yet. */
   #pick(hashKey: string | undefined, tried: readonly string[]): Pick<M> {
-    const blocked = this.#breakers.blocked();
+    const blocked = this.breakers.blocked();
     try {
-      return this.#service.pick({ hashKey, exclude: [...blocked, ...tried] });
+      return this.#service.pick({ hashKey, exclude: tried.length === 0 ? blocked : [...blocked, ...tried] });
     } catch (error) {
       if (tried.length === 0 || !isNone(error)) throw error;
       return this.#service.pick({ hashKey, exclude: blocked });
