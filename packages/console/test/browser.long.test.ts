@@ -377,6 +377,38 @@ describe.skipIf(lacks({ chromium: chromiumPath !== undefined }))(
       await tab.row('invoices').waitFor();
     });
 
+    test('keeps the key prefix between views, and shows the services of a limited user', async () => {
+      const instance = { name: 'tax', id: 'x'.repeat(200), address: '127.0.0.1', port: 80 };
+      const billing = client.namespace('teams/billing/');
+      await createRegistry(billing).register({ ...instance, zone: 'eu-west-1a', version: '1.2.3-rc-1' });
+      const tab = await signedIn('billing', 'coordination?scope=other/');
+      const prefix = tab.page.getByLabel('Key prefix', { exact: true });
+      for (const [open, expected] of [
+        [() => tab.follow('Services'), 'other/'],
+        [() => tab.go('cluster').then(() => tab.go('services')), 'teams/billing/'],
+      ] as const) {
+        await open();
+        await tab.card('Registered services').waitFor();
+        expect.soft(await prefix.inputValue()).toBe(expected);
+      }
+      await tab.go('services?scope=teams/billing/&service=tax');
+      await tab.row('eu-west-1a').waitFor();
+      const heights = await tab.page.evaluate(`['Zone', 'Version', 'Weight']
+        .map((label) => document.querySelector('td[data-label=' + label + '] div').offsetHeight)`);
+      expect(new Set(heights as number[]).size).toBe(1);
+    });
+
+    test('does not call an import without changes a warning', async () => {
+      await (await createConfig(client).namespace('same').draft()).set('a', 1).publish({ author: 'ann' });
+      const tab = await signedIn('admin', 'config?namespace=same');
+      await tab.button('Import').click();
+      const file = { name: 'a.json', buffer: Buffer.from('{"a": 1}'), mimeType: 'text/plain' };
+      await tab.page.locator('[name=file]').setInputFiles(file);
+      await tab.submit('Add to draft');
+      await tab.sees('changes no item');
+      expect(await tab.dialog.innerText()).toMatch(/^Nothing to import/);
+    });
+
     test('demotes, promotes and removes a member, and keeps showing data without a quorum', async () => {
       const tab = await signedIn('admin', 'cluster');
       for (const [action, role] of [

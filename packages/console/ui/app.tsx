@@ -82,7 +82,10 @@ function Shell({ user, signsOut }: { user: SessionUser; signsOut: boolean }): VN
         </a>
         <nav aria-label="Views">
           {views.map(({ name, title }) => (
-            <a href={href(name)} aria-current={name === current.name ? 'page' : undefined}>
+            <a
+              href={href(name, { scope: route.param('scope') })}
+              aria-current={name === current.name ? 'page' : undefined}
+            >
               {title}
             </a>
           ))}

@@ -8,7 +8,7 @@ import { Card, Choice, Heading, Search } from '../parts/layout.js';
 import { Badge, TallyBadges, type Tone } from '../parts/states.js';
 import { PagedTable, usePages, type Columns } from '../parts/table.js';
 import { go, href, type Route } from '../route.js';
-import { ScopeField } from './scope.js';
+import { ScopeField, scopesOf } from './scope.js';
 
 const healthTones = new Map<string, Tone>([
   ['passing', 'good'],
@@ -20,7 +20,8 @@ const healthTones = new Map<string, Tone>([
 const toneOf = (status: string): Tone => healthTones.get(status) ?? 'plain';
 
 export function ServicesView({ route, user }: { route: Route; user: SessionUser }): VNode {
-  const [scope, service] = [route.param('scope'), route.param('service')];
+  const own = scopesOf(user);
+  const [scope, service] = [route.param('scope') || (own.length === 1 ? own[0]! : ''), route.param('service')];
   return service === '' ? (
     <>
       <Heading title="Services">

@@ -68,7 +68,8 @@ export function askToImport(place: Place, edits: readonly Edit[], setEdits: (edi
       if (preview.changes.length === 0) notes.push('the file changes no item');
       if (notes.length > 0)
         ask({
-          title: `Imported with ${plural(notes.length, 'warning')}`,
+          title:
+            preview.changes.length === 0 ? 'Nothing to import' : `Imported with ${plural(notes.length, 'warning')}`,
           body: notes.map((note) => <Notice tone="warn">{sentence(note)}</Notice>),
         });
     },
