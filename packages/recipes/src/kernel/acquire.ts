@@ -8,7 +8,7 @@ import { lockMeterOf } from './meters.js';
 import { limitKey, type Queue, type Ticket } from './queue.js';
 import { viewOf } from './queue-views.js';
 import type { Session, SessionDependent } from './session.js';
-import type { Sessions } from './sessions.js';
+import { sessionKeysMax, type Sessions } from './sessions.js';
 import { paced, pauseOf } from './pacing.js';
 
 /** Sessions that may turn out to be gone, one after the other, before an acquisition gives up. */
@@ -218,7 +218,10 @@ async function enterWith(wanted: Wanted, session: Session, call: Call, ifFree: b
     done = await kv.txn({ compare, success: [...first, ...limits, ...puts, ...(beside?.success ?? [])] }, call.rest());
   } catch (error) {
     if (mayBeApplied(error)) session.remove(...keys.map((key) => kv.op.delete(key)));
-    throw error;
+    if (!(error instanceof CoterieError && error.code === 'ERR_TOO_LARGE' && error.limit === sessionKeysMax))
+      throw error;
+    const message = `${wanted.name}: the session is full: its limit is ${error.limit} locks, waits and instances`;
+    throw new CoterieError('ERR_TOO_LARGE', { message, limit: error.limit, outcome: 'not-applied', cause: error });
   }
   if (!done.succeeded) return undefined;
   const entries: Entries = { id, keys, token: done.revision, at: requestedAt };

@@ -24,6 +24,8 @@ const defaultTtlMs = 10_000;
 const ttlMsMax = 2 ** 31 - 1;
 /** Leases that may be over when their answer comes, one after the other, before one is taken as it is. */
 const grantsMax = 3;
+/** The most keys that one lease can have. */
+export const sessionKeysMax = 10_000;
 /** Those of one store, by time to live. A store that is gone takes them with it. */
 const byStore = new WeakMap<object, Map<number, Sessions>>();
 
@@ -36,6 +38,8 @@ export class Sessions {
   readonly ttlMs: number;
   #current: Session | undefined;
   #opening: Promise<Session> | undefined;
+  #forReports: Sessions | undefined;
+  #reports = 0;
 
   constructor(kv: AnyKv, ttlMs: number, clock: RecipeClock) {
     this.#kv = unfenced(kv).withEncoding({ key: 'utf8', value: 'utf8' });
@@ -47,6 +51,12 @@ export class Sessions {
   /** The session of the moment, if there is one. */
   get current(): Session | undefined {
     return this.#current;
+  }
+
+  /** Separate sessions with space for one more key, so that configuration reports never crowd out locks. */
+  forReport(): Sessions {
+    if (this.#reports++ % sessionKeysMax === 0) this.#forReports = undefined;
+    return (this.#forReports ??= new Sessions(this.#kv, this.ttlMs, this.clock));
   }
 
   /** Waits for a leader, however long that takes: whoever waits with it has limits of its own. */

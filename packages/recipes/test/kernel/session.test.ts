@@ -1,9 +1,33 @@
-import type { CoterieError } from '@coterie/errors';
-import { describe, expect, it } from 'vitest';
-import { createLocks, createRegistry, createSingletons } from '../../src/index.js';
+import { CoterieError } from '@coterie/errors';
+import { describe, expect, it, vi } from 'vitest';
+import { createConfig, createLocks, createRegistry, createSingletons } from '../../src/index.js';
+import { sessionsOf } from '../../src/kernel/sessions.js';
 import { failure, threeProcesses, World, type Process } from '../world.js';
 
 describe('a session', () => {
+  it('names its limit when it is full', async () => {
+    const { world, a } = threeProcesses();
+    const locks = createLocks(a.kv, { clock: a.clock });
+    await locks.mutex('first').acquire();
+    const full = new CoterieError('ERR_TOO_LARGE', { message: 'refused', limit: 10_000, outcome: 'not-applied' });
+    vi.spyOn(world.engine, 'write').mockRejectedValueOnce(full);
+    const error = await failure(locks.mutex('next').acquire());
+    expect(error).toMatchObject({ code: 'ERR_TOO_LARGE', limit: 10_000, outcome: 'not-applied' });
+    expect(error.message).toMatch(/'next'.*session is full.*10000/);
+  });
+
+  it('of locks holds no reports of configuration clients, which fill one session after another', async () => {
+    const { a } = threeProcesses();
+    const ns = createConfig(a.kv, { clock: a.clock }).namespace('pay');
+    await (await ns.draft()).set('x', 1).publish({ author: 'ann' });
+    await createLocks(a.kv, { clock: a.clock }).mutex('x').acquire();
+    await ns.client();
+    const sessions = sessionsOf(a.kv);
+    expect(await sessions.current!.lease.keys()).toHaveLength(1);
+    expect(await ns.instances()).toHaveLength(1);
+    expect(new Set(Array.from({ length: 10_000 }, () => sessions.forReport())).size).toBe(2);
+  });
+
   it('leaves no timer behind when it is granted to a store that has closed meanwhile', async () => {
     const world = new World();
     const process = world.process('a');

@@ -42,7 +42,7 @@ export async function listInstances({ kv, keys }: Context, opts: CallOptions): P
   return instances.sort((a, b) => Number(a.instanceId > b.instanceId) - Number(a.instanceId < b.instanceId));
 }
 
-/** Keeps the report of one client in the store, under the session of its process. */
+/** Keeps the report of one client in the store, under a session that only reports share. */
 export class InstanceReporter {
   /** Resolves when the first attempt to report has ended, whatever its result. */
   readonly attempted: Promise<void>;
@@ -57,7 +57,7 @@ export class InstanceReporter {
   #written: { readonly text: string; readonly confirmed: boolean } | undefined;
 
   constructor(context: Context, describe: () => ConfigInstance) {
-    this.#context = context;
+    this.#context = { ...context, sessions: context.sessions.forReport() };
     this.#kv = unfenced(context.kv) as Kv;
     this.#describe = describe;
     this.attempted = new Promise((resolve) => void inRootContext(() => this.#run(resolve)));
