@@ -1,5 +1,4 @@
 import { EventEmitter } from 'node:events';
-import { invalid } from '@coterie/errors';
 import { clear, type AnyKv, type Kv } from '@coterie/kv';
 import { CallOrder } from './call-order.js';
 import { adapterView, keysWith, readValues, storedTtlMs } from './text-store.js';
@@ -10,41 +9,19 @@ export interface KeyvCoterieOptions {
   prefix?: string | undefined;
 }
 
-const sharedProblem = 'is shared by Keyv instances with different namespaces: create one KeyvCoterie for each';
-
 /** A Keyv storage adapter. Create one for each `Keyv` instance, because Keyv sets its `namespace`. */
 export class KeyvCoterie extends EventEmitter {
   /** Keyv 5 offers `iterator()` only for the dialects on its own list, of which etcd is the closest. */
   readonly opts = { dialect: 'etcd', url: '' };
+  /** Set by Keyv. */
+  namespace: string | undefined;
   readonly #kv: Kv;
   readonly #order = new CallOrder();
-  #namespace: string | undefined;
-  /** The error listeners when the namespace was last set, and how many `Keyv` instances have set it. */
-  #listeners = 0;
-  #users = 0;
-  #isShared = false;
 
   /** @throws CoterieError ERR_INVALID_ARGUMENT */
   constructor(kv: AnyKv, options: KeyvCoterieOptions = {}) {
     super();
     this.#kv = adapterView(kv, options, { prefix: true }, 'keyv/');
-  }
-
-  /** Set by Keyv. */
-  get namespace(): string | undefined {
-    return this.#namespace;
-  }
-
-  set namespace(name: string | undefined) {
-    // A new Keyv adds an error listener first. One that only changes its namespace does not.
-    if (this.listenerCount('error') > this.#listeners) this.#users++;
-    this.#listeners = this.listenerCount('error');
-    if (this.#users > 1 && name !== this.#namespace && !this.#isShared) {
-      this.#isShared = true;
-      // By default, Keyv hides the error of `clear`.
-      process.emitWarning(`coterie/keyv: the store ${sharedProblem}`);
-    }
-    this.#namespace = name;
   }
 
   /** Returns the value as Keyv serialized it. */
@@ -72,10 +49,8 @@ export class KeyvCoterie extends EventEmitter {
     return (await this.#order.run('write', [key], () => view.delete(key))).deleted > 0;
   }
 
-  /** Deletes the keys of this namespace. @throws CoterieError ERR_INVALID_ARGUMENT if namespaces share the adapter */
+  /** Deletes the keys of this namespace. */
   async clear(): Promise<void> {
-    // Keyv does not say which instance calls.
-    if (this.#isShared) throw invalid('store', sharedProblem);
     const view = this.#view;
     await this.#order.clear(() => clear(view, { all: true }));
   }

@@ -1,4 +1,6 @@
 import { promisify } from 'node:util';
+import { CoterieError } from '@coterie/errors';
+import { systemWall } from '@coterie/system';
 import fastifyCookie from '@fastify/cookie';
 import fastifySession from '@fastify/session';
 import { createCache } from 'cache-manager';
@@ -7,6 +9,7 @@ import fastify from 'fastify';
 import Keyv from 'keyv';
 import { createStorage } from 'unstorage';
 import { afterAll, describe, expect, test, vi } from 'vitest';
+import { CallOrder } from '../../src/adapters/call-order.js';
 import { CoterieStore } from '../../src/express-session.js';
 import { KeyvCoterie } from '../../src/keyv.js';
 import { openStore } from '../../src/mvcc.js';
@@ -30,6 +33,21 @@ test.each([
       expect.objectContaining({ code: 'ERR_INVALID_ARGUMENT' }),
     );
   }
+});
+
+test.each(['ERR_TIMEOUT', 'ERR_NO_LEADER'] as const)('%s rejects the waiting calls, but no later one', async (code) => {
+  const order = new CallOrder();
+  const work = vi.fn(() => Promise.resolve());
+  const calls = [
+    order.run('write', ['k'], () => Promise.reject(new CoterieError(code, { message: 'down', outcome: 'unknown' }))),
+    ...[order.run('read', ['k'], work), order.run('write', ['k'], work), order.list(work), order.clear(work)],
+    order.run('read', ['other'], work),
+  ];
+  const errors = await Promise.all(calls.map((call) => call.catch((error: unknown) => error)));
+  expect(errors).toMatchObject(calls.map((_, at) => ({ code, outcome: at === 0 ? 'unknown' : 'not-applied' })));
+  expect(work).not.toHaveBeenCalled();
+  await Promise.all([order.run('write', ['k'], work), order.run('read', ['k'], work)]);
+  expect(work).toHaveBeenCalledTimes(2);
 });
 
 describe('keyv', () => {
@@ -59,18 +77,14 @@ describe('keyv', () => {
     expect(await store.get('k')).toBe('199');
   });
 
-  test('refuses to clear when two namespaces share the adapter', async () => {
-    const warning = vi.spyOn(process, 'emitWarning').mockImplementation(() => undefined);
+  test('clears after an error listener was added and the namespace changed', async () => {
     const store = new KeyvCoterie(view());
-    const first = new Keyv({ store, throwOnErrors: true });
-    first.namespace = 'renamed';
-    await first.clear();
-    const second = new Keyv({ store, namespace: 'second' });
-    await second.set('k', 'kept');
-    await expect(first.clear()).rejects.toMatchObject({ code: 'ERR_INVALID_ARGUMENT' });
-    expect(await second.get('k')).toBe('kept');
-    expect(warning).toHaveBeenCalledOnce();
-    warning.mockRestore();
+    const keyv = new Keyv({ store });
+    store.on('error', () => undefined);
+    keyv.namespace = 'renamed';
+    await keyv.set('k', 1);
+    await keyv.clear();
+    expect(await keyv.get('k')).toBeUndefined();
   });
 
   test('serves cache-manager, and the store frees expired values', async () => {
@@ -152,8 +166,8 @@ describe('express-session', () => {
     const lifetime = (ms: number | undefined) => (data: session.Session) => (data.cookie.maxAge = ms);
 
     /** Loads the session as the middleware does. The result ends the request without a change of data. */
-    async function request(kv: ReturnType<typeof view>) {
-      const store = new CoterieStore(kv);
+    async function request(kv: ReturnType<typeof view>, disableTouch = false) {
+      const store = new CoterieStore(kv, { disableTouch });
       const data = (await promisify(store.load.bind(store))('s')) as unknown as session.Session;
       return (change?: Change, method: 'touch' | 'set' = 'touch') => {
         change?.(data);
@@ -185,6 +199,32 @@ describe('express-session', () => {
       expect(newer).not.toEqual(before);
       await slow();
       expect(await stored()).toEqual(newer);
+    });
+
+    test('a slow request does not undo a logout, however often it saves', async () => {
+      const { kv, slow } = await begin(hour);
+      await promised(new CoterieStore(kv)).destroy('s');
+      await slow(undefined, 'set');
+      await slow(undefined, 'set');
+      expect(await kv.get('sessions/s')).toBeUndefined();
+    });
+
+    test('a slow request saves a session that has expired meanwhile', async () => {
+      const { kv, slow } = await begin(hour);
+      await kv.delete('sessions/s');
+      const now = vi.spyOn(systemWall, 'wallMs').mockReturnValue(Date.now() + 2 * hour);
+      await slow(lifetime(month), 'set').finally(() => now.mockRestore());
+      expect(await kv.get('sessions/s')).toBeDefined();
+    });
+
+    test('disableTouch skips only a request that leaves the cookie unchanged', async () => {
+      const { kv } = await begin(hour);
+      const [plain, remember] = [await request(kv, true), await request(kv, true)];
+      const before = await kv.get('sessions/s');
+      await plain();
+      expect(await kv.get('sessions/s')).toEqual(before);
+      await remember(lifetime(month));
+      expect(await kv.ttl('sessions/s')).toBeGreaterThan(2 * hour);
     });
 
     test('extends a session whose stored cookie lacks the defaults of express-session', async () => {
@@ -238,6 +278,29 @@ describe('express-session', () => {
     });
     const { name, value } = (await app.inject('/')).cookies[0]!;
     expect((await app.inject({ url: '/', cookies: { [name]: value } })).body).toBe('2');
+    await app.close();
+  });
+
+  test.each([
+    ['save', 0],
+    ['reload', 0],
+    ['regenerate', 1],
+  ] as const)('after %s and a logout elsewhere, @fastify/session leaves %i sessions', async (method, count) => {
+    const [app, kv] = [fastify(), view()];
+    const other = promised(new CoterieStore(kv));
+    await app.register(fastifyCookie);
+    const options = { secret: 's'.repeat(32), cookie: { secure: false } };
+    await app.register(fastifySession, { ...options, store: new CoterieStore(kv) });
+    app.get('/', () => Promise.resolve('in'));
+    app.get('/slow', async (request) => {
+      const id = request.session.sessionId;
+      await (request.session[method] as () => Promise<void>)();
+      await other.destroy(id);
+      return Object.keys(JSON.parse(JSON.stringify(request.session)) as object);
+    });
+    const { name, value } = (await app.inject('/')).cookies[0]!;
+    expect((await app.inject({ url: '/slow', cookies: { [name]: value } })).body).toBe('["cookie"]');
+    expect(await other.length()).toBe(count);
     await app.close();
   });
 });
