@@ -40,6 +40,8 @@ interface Waiter {
 
 /** How long takes are denied from memory before the record is read again. */
 const trustMs = 1_000;
+/** The same while the key has permits left, which other processes may take. It limits the reads of a denied flood. */
+const recheckMs = 100;
 /** The `retryAfterMs` of a take that is denied because the cluster is unavailable. */
 const outageRetryMs = 1_000;
 
@@ -52,6 +54,8 @@ export class KeyLimiter {
   #draining = false;
   /** When this key last left the admission queue. */
   #admittedAtMs = -Infinity;
+  /** When a take was last denied after a round trip. */
+  #deniedAtMs = -Infinity;
   /** Permits that are committed and not yet spent. */
   #leased = 0;
   #leasedUntilMs = -Infinity;
@@ -70,10 +74,13 @@ export class KeyLimiter {
       this.#leased -= cost;
       return this.#granted(0);
     }
-    // Other processes can only lower the level, so a denial needs no round trip.
+    // Other processes can only lower the level. That makes `retryAfterMs` too short, unless they had nothing to take.
+    const isCurrent = this.#shared.permits === 0 || nowMs - this.#deniedAtMs < recheckMs;
     const isKnown = !this.#shared.isUncertain && nowMs - this.#shared.seenAtMs < trustMs;
-    if (isKnown && cost > this.#leased + this.#shared.permits) return this.#denied(cost);
-    return this.#context.availability.isDown(nowMs) ? this.#degraded(cost) : undefined;
+    const isDenied = isKnown && cost > this.#leased + this.#shared.permits;
+    if (isDenied && isCurrent) return this.#denied(cost);
+    if (!this.#context.availability.isDown(nowMs)) return undefined;
+    return isDenied ? this.#denied(cost) : this.#degraded(cost);
   }
 
   take(cost: number): Promise<TakeResult> {
@@ -107,7 +114,9 @@ export class KeyLimiter {
           this.#degradeAll();
           continue;
         }
-        if (isFirst) await this.#shared.read(this.#call());
+        // No commit follows a denial, so nothing would reveal a stale read.
+        const mayDeny = this.#shared.permits > 0 && this.#waiters[0]!.cost > this.#leased + this.#shared.permits;
+        if (isFirst) await this.#shared.read(this.#call(), mayDeny ? 'linearizable' : 'serializable');
         let pauseMs: number | undefined;
         while (pauseMs === undefined) pauseMs = await this.#round();
         if (pauseMs > 0) await sleep(pauseMs, settings.clock, new AbortController().signal);
@@ -168,6 +177,7 @@ export class KeyLimiter {
       this.#leasedUntilMs = clock.now() + leaseMs;
     }
     this.#leased -= needed;
+    if (grants.includes(false)) this.#deniedAtMs = clock.now();
     this.#dequeue(grants.length).forEach(({ cost, resolve }, i) => {
       if (grants[i] === true) resolve(this.#granted((needed -= cost)));
       else resolve(this.#denied(cost));

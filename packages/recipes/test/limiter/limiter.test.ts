@@ -1,6 +1,6 @@
 import { CoterieError } from '@coterie/errors';
 import { createKv, type KvEngine } from '@coterie/kv';
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { createRateLimiter, type RateLimiter, type RateLimiterOptions, type TakeResult } from '../../src/index.js';
 import { failure, threeProcesses, type Process } from '../world.js';
 
@@ -52,6 +52,21 @@ it.each([
     expect(await alone.take('k'), `step ${step}`).toMatchObject({ ok, retryAfterMs });
     await world.pass(50 * Math.round((perMs / 50) * [0.25, 0.5, 0.3, 0.4, 0.1, 0, 0.6][step % 7]!));
   }
+});
+
+it('counts the takes of others when it denies a cost above 1, without a read for each denial', async () => {
+  const { world, a, b } = threeProcesses();
+  const [here, there] = [limiterIn(a, { burst: 100 }), limiterIn(b, { burst: 100 })];
+  await here.take('k', 82);
+  await there.take('k', 10);
+  expect(await here.take('k', 20)).toEqual({ ok: false, remaining: 8, retryAfterMs: 1_200 });
+  const get = vi.spyOn(world.engine, 'get');
+  for (let takes = 0; takes < 50; takes++) await here.take('k', 20);
+  expect(get).not.toHaveBeenCalled();
+  await there.take('k', 8);
+  await world.pass(100);
+  expect(await here.take('k', 20)).toEqual({ ok: false, remaining: 1, retryAfterMs: 1_900 });
+  expect(get).toHaveBeenCalled();
 });
 
 it('credits the refill when its replica lags behind', async () => {
