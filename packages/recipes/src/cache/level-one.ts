@@ -10,6 +10,8 @@ export interface LocalEntry {
   readonly revision: number;
   readonly freshUntilMs: number;
   readonly usableUntilMs: number;
+  /** Set when a reload has failed. */
+  backoff?: { readonly ms: number; readonly untilMs: number };
 }
 
 /** A load or a `set` in progress. Its value may be stored only if no later invalidation arrived meanwhile. */

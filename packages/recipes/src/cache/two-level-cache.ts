@@ -30,6 +30,8 @@ type Load = Fill & { revision: number };
 const firstWaitMs = 2_000;
 /** The most loads that one `get` waits for. A key may be invalidated faster than it can be loaded. */
 const flightsMax = 4;
+/** The pause after a failed reload of a stale value. It doubles with each failure. */
+const backoffMs = { first: 1_000, max: 30_000 };
 
 /** Implements `Cache`. */
 export class TwoLevelCache {
@@ -224,9 +226,13 @@ export class TwoLevelCache {
   }
 
   #revalidate(key: string, id: string): void {
-    if (this.#flights.has(id) || this.#settings.load === undefined) return;
+    const { load, clock, logger } = this.#settings;
+    const entry = this.#l1.get(id)!;
+    if (this.#flights.has(id) || load === undefined || clock.now() < (entry.backoff?.untilMs ?? -Infinity)) return;
     inRootContext(() => this.#fly(key, id, false)).result.catch((error: unknown) => {
-      report(this.#settings.logger, `the cache '${this.name}' failed to reload a stale value`, error);
+      const ms = entry.backoff === undefined ? backoffMs.first : Math.min(backoffMs.max, 2 * entry.backoff.ms);
+      entry.backoff = { ms, untilMs: clock.now() + ms };
+      report(logger, `the cache '${this.name}' failed to reload a stale value`, error);
     });
   }
 

@@ -266,6 +266,24 @@ describe('loading', () => {
     expect(await cache.get('k')).toBe('third');
   });
 
+  it('backs off while reloads fail', async () => {
+    const { world, a, cacheIn } = scene({ ttlMs: 100, staleWhileRevalidateMs: 60_000 });
+    let loads = 0;
+    const load = () => (++loads === 1 || loads > 4 ? Promise.resolve(loads) : Promise.reject(new Error('down')));
+    const cache = cacheIn(a, { load });
+    // The reloads fail after 0.2, 1.2 and 3.2 s.
+    for (let step = 0; step < 30; step++) {
+      expect(await cache.get('k')).toBe(1);
+      await world.settle();
+      await world.pass(200);
+    }
+    expect(loads).toBe(4);
+    await world.pass(2_000);
+    await cache.get('k');
+    await world.settle();
+    expect(await cache.get('k')).toBe(5);
+  });
+
   it('stops serving a stale value from level 2 once a reload finds that it is gone', async () => {
     const { world, a, source, cacheIn } = scene({ l2: new Map(), ttlMs: 100, staleWhileRevalidateMs: 10_000 });
     const cache = cacheIn(a);
