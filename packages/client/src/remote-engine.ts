@@ -99,6 +99,8 @@ export class RemoteEngine implements KvEngine {
     this.#queue = new WriteQueue({
       ...{ clock, turns: scheduler, requestTimeoutMs, patient, leaderKnown },
       featureLevel: () => this.pool.news?.featureLevel ?? featureLevels.base,
+      // Every client may make this linearizable read, because no lease has the id 0.
+      catchUp: () => this.#read('a write', {}, (engine, left) => engine.lease({ id: 0 }, left)),
       whyRefuse: (request) => this.#whyOutdated(request) ?? this.pool.refusal ?? this.#proposer.whyFull(request),
       take: (request, control) => this.#proposer.write(request, control),
     });

@@ -45,7 +45,13 @@ function world(options: { requestTimeoutMs?: number; patient?: boolean } = {}) {
   };
   const link = {
     ...{ url: 'a', member: 'a', closed: new Promise(nothing), close: nothing },
-    engine: { news: () => news.stream, session: () => session.stream, submit, status: () => Promise.resolve({}) },
+    engine: {
+      news: () => news.stream,
+      session: () => session.stream,
+      submit,
+      status: () => Promise.resolve({}),
+      lease: () => Promise.resolve(undefined),
+    },
     get backlogBytes() {
       return member.backlogBytes;
     },

@@ -37,6 +37,8 @@ export interface WriteQueueOptions {
   readonly leaderKnown?: () => boolean;
   /** The cluster's feature level. Default: every write is supported. */
   readonly featureLevel?: () => number;
+  /** Resolves when the member has applied everything that was committed before the call. Default: at once. */
+  readonly catchUp?: () => Promise<unknown>;
 }
 
 /** The precision of deadlines, in ms, and the poll interval for capacity that no queued write has freed. */
@@ -47,7 +49,7 @@ const sliceMs = 4;
 const stride = 32;
 /** The approximate size of an operation without its keys and values. */
 const operationBytes = 64;
-/** How long a cluster with a leader gets to reach the level that a write needs. A new one needs about a second. */
+/** How long a cluster gets to raise its level, once the member has caught up. A new one needs about a second. */
 const levelWaitMs = 3_000;
 
 interface Waiting {
@@ -82,8 +84,8 @@ export class WriteQueue {
   #bytes = 0;
   #why: CoterieError | undefined;
   #movedMs = -Infinity;
-  /** When the wait for the feature level ends. */
-  #levelDueMs = Infinity;
+  /** When the wait for the feature level ends. Infinity while the member catches up, and undefined before that. */
+  #levelDueMs: number | undefined;
   /** No deadline is earlier than this. */
   #nextDeadline = Infinity;
   #timer: unknown;
@@ -165,14 +167,22 @@ export class WriteQueue {
    * waits only once: in a cluster that stays below the level, further such writes are refused at once.
    */
   #whyLevelLow(request: WriteRequest): CoterieError | undefined {
-    const { clock, featureLevel, leaderKnown } = this.#options;
+    const { clock, featureLevel, leaderKnown, catchUp } = this.#options;
     const level = levelOf(request);
     const supported = level === firstFeatureLevel ? level : (featureLevel?.() ?? level);
     if (level <= supported) return undefined;
-    const now = clock.now();
-    this.#levelDueMs = leaderKnown?.() === false ? Infinity : Math.min(this.#levelDueMs, now + levelWaitMs);
-    const message = `this needs feature level ${level}, the cluster is at ${supported}: upgrade all members, and remove featureLevelMax`;
-    if (now < this.#levelDueMs) return new CoterieError('ERR_OVERLOADED', { message });
+    if (leaderKnown?.() === false) this.#levelDueMs = undefined;
+    else if (this.#levelDueMs === undefined) {
+      this.#levelDueMs = Infinity;
+      Promise.resolve(catchUp?.()).then(
+        () => (this.#levelDueMs = clock.now() + levelWaitMs),
+        () => (this.#levelDueMs = undefined),
+      );
+    }
+    const dueMs = this.#levelDueMs ?? Infinity;
+    const low = `the cluster is at ${supported}: upgrade all members, and remove featureLevelMax`;
+    const message = `this needs feature level ${level}, ${dueMs === Infinity ? 'and the member is catching up' : low}`;
+    if (clock.now() < dueMs) return new CoterieError('ERR_OVERLOADED', { message });
     return new CoterieError('ERR_FEATURE_LEVEL', { message, level, supported, outcome: 'not-applied' });
   }
 

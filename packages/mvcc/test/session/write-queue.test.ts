@@ -51,6 +51,24 @@ function setUp(options: Partial<WriteQueueOptions> = {}) {
   return { clock, taken, said, way, line, write, pass, names: () => taken.map(({ name }) => name) };
 }
 
+test.each([
+  [7, ['add'], []],
+  [6, [], ['add ERR_FEATURE_LEVEL not-applied']],
+])('a write of level 7 waits until the member has caught up with a cluster at level %i', async (reached, ...result) => {
+  let level = 1;
+  let caughtUp!: () => void;
+  const catchUp = () => new Promise<void>((resolve) => (caughtUp = resolve));
+  const { said, write, pass, names } = setUp({ featureLevel: () => level, catchUp });
+  write({ kind: 'add', key: 'n', delta: 1, ttlMs: 1_000 });
+  await pass(5_000);
+  expect([names(), said]).toEqual([[], []]);
+  level = reached;
+  caughtUp();
+  await pass(0);
+  await pass(3_100);
+  expect([names(), said]).toEqual(result);
+});
+
 describe('writes for which there is no room', () => {
   test('wait for it in the order of their calls, and none overtakes', async () => {
     const { taken, said, way, line, write, pass, names } = setUp();

@@ -154,6 +154,10 @@ export class Replica implements MaintenanceHost {
     this.queue = new WriteQueue({
       ...writes,
       featureLevel: () => this.machine.featureLevel,
+      catchUp: () =>
+        new Promise<void>((resolve, reject) => {
+          this.node.read({ cancelled: false, settle: (error) => (error === undefined ? resolve() : reject(error)) });
+        }),
       whyRefuse: (request) => {
         const paused = parts.whyPaused();
         if (paused !== undefined) return errorForCall(paused, 'not-applied');
