@@ -161,6 +161,7 @@ describe('ambiguous and invalid files', () => {
     expect(await warnedLines('a=1\n#---\n# Database\n#---\nb\u00a0=2', 'properties')).toEqual([2, 5]);
     const yaml = 'a: 10\u00a0kg\nb: "x:\u00a0y"\nc: |\n  ```\n  \u00a0x\n  ```\nd: 80\u00a0\n# e:\u00a0f';
     expect(await warnedLines(yaml, 'yaml')).toEqual([7]);
+    expect(await itemsOf('a: Prix:\u00a010\nb: \u3000x', 'yaml')).toEqual({ a: 'Prix:\u00a010', b: '\u3000x' });
     expect(await itemsOf('a="x\n```\n"', 'env')).toEqual({ a: 'x\n```\n' });
   });
 

@@ -64,7 +64,13 @@ function isSafeWord(text: string): boolean {
 function misplacedSpace(library: Yaml, document: Document.Parsed, text: string): number | undefined {
   const failed = document.errors[0]?.pos;
   const ranges: (readonly number[])[] = failed === undefined ? [] : [failed];
-  library.visit(document, { Scalar: (_, { type, range }) => void (type === 'PLAIN' && range && ranges.push(range)) });
+  library.visit(document, {
+    Scalar(place, { type, range }) {
+      if (type !== 'PLAIN' || !range) return;
+      // After a key and a plain space, any text is a value.
+      if (place !== 'value' || !/: +$/.test(text.slice(Math.max(0, range[0] - 80), range[0]))) ranges.push(range);
+    },
+  });
   for (const range of ranges) {
     const [start = 0, end] = range;
     // Valid text is refused only after something that looks like a key.
