@@ -1,5 +1,6 @@
 import fs from 'node:fs';
 import path from 'node:path';
+import { openPeer } from '@coterie/peer';
 import { describe, expect, test } from 'vitest';
 import { temporaryPaths } from '../../../wal/test/files/temporary-paths.js';
 import { inTermsOfFlags } from '../../src/cli/serve/flag-names.js';
@@ -144,6 +145,15 @@ describe("etcd's flags", () => {
       { host: '10.0.1.10', port: 2379, open: true, advertise: ['http://10.0.1.10:2379'] },
       { host: '127.0.0.1', port: 2379, open: true },
     ]);
+  });
+
+  test("a token that differs from the directory's cluster id is ignored with a warning", async () => {
+    const dataDir = fresh();
+    await (await openPeer({ name: 'a', dataDir, cluster: { id: 'old', solo: true } })).close();
+    const flags = `${local} --name a --data-dir "${dataDir}" --initial-cluster-token`;
+    expect((await plan(`${flags} old`)).warnings).toEqual([]);
+    const warnings = [expect.stringMatching(/^--initial-cluster-token 'new' is ignored: .* 'old'/)];
+    expect(await plan(`${flags} new`)).toMatchObject({ peer: { cluster: { id: 'old' } }, warnings });
   });
 
   test('--split-deletes applies to the gateways', async () => {

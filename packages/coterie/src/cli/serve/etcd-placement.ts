@@ -48,10 +48,15 @@ export async function etcdPlacement(settings: Settings, logger: Logger): Promise
   const { tls: secure, ...listen } = await peerEndpoint(settings, known, logger);
   const dialed = isWildcard(listen.host) ? { ...listen, host: loopback } : listen;
   const advertise = known ?? `${secure ? 'wss' : 'ws'}://${hostAndPort(dialed)}`;
-  const placement = {
-    ...{ name, dataDir, listen, advertise, tls: peerTls(settings, secure) },
-    clusterId: settings.text('cluster') ?? stored?.clusterId ?? settings.text('initial-cluster-token') ?? defaultToken,
-  };
+  const token = settings.text('initial-cluster-token');
+  const clusterId = settings.text('cluster') ?? stored?.clusterId ?? token ?? defaultToken;
+  if (token !== undefined && token !== clusterId && clusterId === stored?.clusterId) {
+    const ignored = `${settings.origin('initial-cluster-token')} '${token}' is ignored`;
+    const reason = `${dataDir} has the cluster id '${clusterId}', so new members with this token cannot join`;
+    const remedy = `Start every member with the token '${clusterId}', or restore with --cluster ${token}`;
+    logger.warn({}, `${ignored}: ${reason}. ${remedy}`);
+  }
+  const placement = { name, dataDir, listen, advertise, tls: peerTls(settings, secure), clusterId };
   if (storedUrls.size > 0) return { ...placement, join: [...storedUrls.values()] };
   if (state === 'new') return { ...placement, peers: Object.fromEntries(initial ?? [[name, advertise]]) };
   const others = [...(initial ?? [])].flatMap(([each, url]) => (each === name ? [] : [url]));
