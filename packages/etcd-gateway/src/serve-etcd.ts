@@ -19,8 +19,8 @@ export interface EtcdGateway extends AsyncDisposable {
   /** The endpoint for clients, such as `http://127.0.0.1:2379`. */
   readonly url: string;
   /**
-   * Stops listening and ends streams, so that clients move to another member. Other calls get one second to finish.
-   * The peer stays open. Idempotent.
+   * Stops listening and ends streams and waiting calls, so that clients move to another member. Other
+   * calls get one second to finish. The peer stays open. Idempotent.
    */
   close(): Promise<void>;
 }
@@ -43,11 +43,11 @@ export async function serveEtcd(peer: Peer, options: EtcdOptions = {}): Promise<
   const settings = settingsOf(options);
   const authenticator = new Authenticator(peer, host, settings);
   const health = new HealthService(engine, peer);
-  const routes = routesOf({ ...settings, peer, host, authenticator, health });
+  const stopping = new AbortController();
+  const routes = routesOf({ ...settings, peer, host, authenticator, health, stopping: stopping.signal });
   const dispatcher = new Dispatcher(peer, authenticator, settings, host);
   const http2 = new GrpcTransport(routes, dispatcher, settings.limits);
   const http1 = new JsonTransport(routes, dispatcher, health, settings);
-  const stopping = new AbortController();
   let listener: Listener | undefined;
   let hook: Disposable | undefined;
   let closing: Promise<void> | undefined;

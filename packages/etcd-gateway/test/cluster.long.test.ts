@@ -147,8 +147,14 @@ describe('a cluster with a gateway on every member', () => {
     client.metadata.set('hasleader', 'true');
     const stream = client.stream();
     await stream.ask({ create_request: { key: 'a' } });
+    await client.call('KV/Put', { key: 'q/holder' });
+    const waiter = client.call('v3lockpb.Lock/Lock', { name: btoa('q') }).catch((error: unknown) => error);
+    await expect
+      .poll(() => client.call('KV/Range', { key: 'q/', range_end: 'q0' }), { timeout: 20_000 })
+      .toMatchObject({ count: 2 });
     await Promise.all(peers.filter((_, at) => at !== targetID - 1).map((peer) => peer.close()));
     await expect(stream.next()).rejects.toMatchObject(etcdStatus(14, 'no leader'));
+    expect(await waiter).toMatchObject(etcdStatus(14, 'no leader'));
     await expect(client.call('KV/Put', { key: 'a' })).rejects.toMatchObject(etcdStatus(14, 'no leader'));
     client.metadata.remove('hasleader');
     expect(await client.call('KV/Range', { key: 'a', serializable: true })).toMatchObject({ count: 1 });

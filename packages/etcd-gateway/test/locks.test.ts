@@ -1,7 +1,9 @@
+import type { Peer } from '@coterie/peer';
 import { gatewayHostOf } from '@coterie/peer/gateway';
 import { CoterieError } from '@coterie/errors';
 import { describe, expect, it, vi } from 'vitest';
-import { etcdStatus, serve, type EtcdClient, type Message } from './gateway.js';
+import { serveEtcd } from '../src/index.js';
+import { EtcdClient, etcdStatus, serve, type Message } from './gateway.js';
 
 const [lock, unlock] = ['v3lockpb.Lock/Lock', 'v3lockpb.Lock/Unlock'];
 const election = (method: string): string => `v3electionpb.Election/${method}`;
@@ -21,7 +23,36 @@ async function queue(...options: Parameters<typeof serve>) {
 const outcome = (client: EtcdClient, method: string, request: Message): Promise<unknown> =>
   client.call(method, request).catch((error: unknown) => error);
 
+/** Runs `before` ahead of the next write. Resolves when that write has ended. */
+function beforeNextWrite(peer: Peer, before: () => Promise<unknown>): Promise<unknown> {
+  const { engine } = gatewayHostOf(peer);
+  const original = engine.write.bind(engine);
+  return new Promise((resolve) => {
+    vi.spyOn(engine, 'write').mockImplementationOnce((...write) => {
+      const written = before().then(() => original(...write));
+      resolve(written.catch(() => undefined));
+      return written;
+    });
+  });
+}
+
 describe('Lock', () => {
+  it.each([
+    ['memoryBytes', 400_000],
+    ['streams', 16],
+  ])('leaves a part of %s to short calls', async (limit, value) => {
+    const { client } = await queue({ limits: { [limit]: value } });
+    await client.call(lock, { name, lease: 1 });
+    const waiters: Promise<unknown>[] = [];
+    while (waiters.length < 40) {
+      waiters.push(outcome(client, lock, { name, lease: 2 }));
+      await client.call('Auth/AuthStatus');
+    }
+    expect(await Promise.race(waiters)).toMatchObject({ code: 8, details: expect.stringContaining(`limit ${limit}`) });
+    await client.call(unlock, { key: 'q/1' });
+    expect(await waiters[0]).toMatchObject({ key: 'q/2' });
+  });
+
   it('grants in the order of arrival, again to the same lease, and after a key of a client recipe', async () => {
     const { client, holds } = await queue();
     await client.call('KV/Put', { key: 'q/recipe' });
@@ -37,7 +68,7 @@ describe('Lock', () => {
     await client.call('Lease/LeaseRevoke', { ID: 3 });
     await second;
     const at = (key: string, revision: number): Message => ({ key, header: { revision } });
-    expect(granted).toMatchObject([at('q/3', 5), at('q/3', 5), at('q/1', 6)]);
+    expect(granted).toMatchObject([at('q/3', 5), at('q/3', 6), at('q/1', 7)]);
   });
 
   it('gives a request without a lease one of 60 s, unless the request is refused', async () => {
@@ -105,34 +136,75 @@ describe.each([
     const earlier = client.stream(method).call;
     earlier.end({ name, lease: 2 });
     await holds('1', '2');
-    const write = vi.spyOn(gatewayHostOf(peer).engine, 'write');
     const retry = outcome(client, method, { name, lease: 2 });
-    await expect.poll(() => write.mock.settledResults[0]?.type, patiently).toBe('fulfilled');
+    await expect.poll(() => peer.get('q/2'), patiently).toMatchObject({ version: 2 });
     earlier.cancel();
     await client.call('KV/Put', { key: 'behind the cancellation' });
     await client.call(unlock, { key: 'q/1' });
     expect(await retry).toHaveProperty('header');
-    expect(await peer.get('q/2')).toMatchObject({ version: 1 });
+    expect(await peer.get('q/2')).toMatchObject({ createRevision: 3 });
   });
 
-  it.each([
-    ['keeps a key that has become the oldest', ['q/1', 'q/2'], ['3']],
-    ['deletes a key that is still behind another', ['q/1'], ['2']],
-  ])('%s while its removal is on the way', async (_, released, left) => {
-    const { client, peer, holds } = await queue();
-    for (const key of ['q/1', 'q/2']) await peer.put(key, '');
-    const { call } = client.stream(method);
-    call.end({ name, lease: 3 });
-    await holds('1', '2', '3');
-    const { engine } = gatewayHostOf(peer);
-    const original = engine.write.bind(engine);
-    const write = vi.spyOn(engine, 'write').mockImplementationOnce(async (...removal) => {
-      for (const key of released) await peer.delete(key);
-      return original(...removal);
+  /** Lease 1 has the lock, and lease 2 waits. */
+  async function waiting() {
+    const served = await queue();
+    await served.client.call(method, { name, lease: 1 });
+    const { call } = served.client.stream(method);
+    call.end({ name, lease: 2 });
+    await served.holds('1', '2');
+    return { ...served, call };
+  }
+
+  it('deletes a key that becomes the oldest while its removal is on the way', async () => {
+    const { peer, holds, call } = await waiting();
+    void beforeNextWrite(peer, () => peer.delete('q/1'));
+    call.cancel();
+    await holds();
+  });
+
+  it('repeats a removal that fails', async () => {
+    const { peer, holds, call } = await waiting();
+    void beforeNextWrite(peer, () => Promise.reject(new CoterieError('ERR_NO_LEADER', { message: 'no leader' })));
+    call.cancel();
+    await holds('1');
+  });
+
+  it.each([false, true])('keeps a key that another gateway has granted (compacted: %s)', async (compacted) => {
+    const { peer, client, holds, call } = await waiting();
+    const other = new EtcdClient((await serveEtcd(peer, { port: 0, open: true })).port);
+    const removal = beforeNextWrite(peer, async () => {
+      await peer.delete('q/1');
+      if (compacted) await client.call('KV/Compact', { revision: 4 });
+      await other.call(method, { name, lease: 2 });
     });
     call.cancel();
-    await expect.poll(() => write.mock.settledResults[0]?.type, patiently).toBe('fulfilled');
-    await holds(...left);
+    expect(await removal).toMatchObject({ result: { succeeded: false } });
+    await holds('2');
+  });
+
+  it('deletes its key if it is canceled during the write, unless a retry may have it without a trace', async () => {
+    const { peer, client, holds } = await queue();
+    for (const lease of [1, 2]) {
+      const { call } = client.stream(method);
+      const written = beforeNextWrite(peer, () => {
+        call.cancel();
+        return client.call('KV/Range', { key: 'behind the cancellation' });
+      });
+      call.end({ name, lease });
+      expect(await written).toMatchObject({ result: { succeeded: true } });
+    }
+    await holds('1');
+    await client.call(method, { name, lease: 1 });
+    expect(await peer.get('q/1')).toMatchObject({ version: 1 });
+  });
+
+  it('ends with Unavailable when the gateway closes', async () => {
+    const { client, gateway, holds } = await queue();
+    await client.call(method, { name, lease: 1 });
+    const json = fetch(`${gateway.url}/v3/${path}`, { method: 'POST', body: JSON.stringify({ name, lease: 2 }) });
+    await holds('1', '2');
+    void gateway.close();
+    expect(await (await json).json()).toMatchObject({ code: 14, message: 'etcdserver: server stopped' });
   });
 
   it('deletes its key and closes its watch when it is canceled', async () => {

@@ -132,12 +132,13 @@ describe('the surface', () => {
       literal(1, gateway.url),
       literal(31, 'application/grpc'),
     ];
-    socket.write(
-      frame(4, 1, 0) + frame(1, 4, 1, `\x83\x86${fields.join('')}`) + frame(0, 1, 1, '\0\0\0\0\0'),
-      'latin1',
-    );
+    const request = frame(1, 4, 1, `\x83\x86${fields.join('')}`) + frame(0, 1, 1, '\0\0\0\0\0');
     let received = '';
     socket.on('data', (bytes: Buffer) => (received += bytes.toString('latin1')));
+    // An idle client pings before its first request, which here arrives in two parts.
+    socket.write(frame(4, 1, 0) + frame(6, 0, 0, 'any ping') + request.slice(0, 20), 'latin1');
+    await expect.poll(() => received, { interval: 5, timeout: 20_000 }).toContain('any ping');
+    socket.write(request.slice(20), 'latin1');
     await expect.poll(() => received, { interval: 5, timeout: 20_000 }).toContain('3.5.13');
   });
 

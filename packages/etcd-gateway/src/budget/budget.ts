@@ -40,7 +40,7 @@ const streamWaitMs = 60_000;
 /** Below this part of the budget, an account's pinned events and its stream responses may each exceed its share. */
 const streamReserve = 1 / 16;
 /** How many times the free memory an account may hold, by what it asks for. A stream's request gets one more. */
-const priorities = { large: 1, small: 2 } as const;
+const priorities = { large: 1, lasting: 1.5, small: 2 } as const;
 
 const pause = (): Promise<unknown> => new Promise((resolve) => setTimeout(resolve, retryMs));
 const priorityOf = (bytes: number): number => (bytes <= smallCallBytes ? priorities.small : priorities.large);
@@ -84,6 +84,8 @@ export class Budget implements Holder {
 
 /** One call's use of the budget. */
 export class Allowance {
+  /** The call waits for other clients, so it must leave memory for their short calls. */
+  lasting = false;
   readonly #budget: Budget;
   readonly #share: Share;
   readonly #connection: Holder;
@@ -113,7 +115,7 @@ export class Allowance {
 
   /** @param sizeBytes decides the priority. Default: all that the call then holds. @throws StatusError */
   hold(bytes: number, sizeBytes = this.#bytes + bytes): void {
-    if (this.#take(bytes, priorityOf(sizeBytes))) return;
+    if (this.#take(bytes, Math.min(priorityOf(sizeBytes), this.lasting ? priorities.lasting : Infinity))) return;
     if (sizeBytes > smallCallBytes) this.#share.earlyRefusals = earlyRefusalsMax;
     throw this.#exhausted();
   }
@@ -332,7 +334,8 @@ export class Allowance {
   #fits(bytes: number, priority: number): boolean {
     if (bytes <= 0) return true;
     const [share, { bytesMax, heldBytes }] = [this.#share, this.#budget];
-    const guaranteed = this.#connection.heldBytes + bytes <= guaranteedBytes;
+    const guaranteed =
+      this.#connection.heldBytes + bytes <= guaranteedBytes / (priority === priorities.lasting ? 2 : 1);
     if (share.evictable === undefined)
       return guaranteed || share.heldBytes + bytes <= (bytesMax - heldBytes - bytes) * priority;
     // Callers without credentials cannot be told apart. Refusing the newest would let idle calls prevent every login.

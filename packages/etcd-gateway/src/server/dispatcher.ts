@@ -68,7 +68,7 @@ export class Dispatcher implements ExchangeHost {
     return status;
   }
 
-  /** Refuses new calls, and ends streams with an error after which clients use another member. */
+  /** Refuses new calls, and ends streams and waits with an error after which clients use another member. */
   close(): void {
     this.#closing.abort();
     for (const stream of this.streams) stream.end(etcdError('stopped'));

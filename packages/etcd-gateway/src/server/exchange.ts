@@ -35,11 +35,13 @@ export type ServedRoute = Method & MethodSchema & { readonly name: string };
 /** What an exchange needs of its gateway. */
 export interface ExchangeHost {
   readonly budget: Budget;
-  /** The open streaming calls. */
+  /** The open streams, locks and campaigns. */
   readonly streams: Set<Exchange>;
   statusOf(error: unknown): StatusError;
 }
 
+/** Calls that wait for other clients, so they must leave capacity for the calls that end the wait. */
+export const waitingCalls = /\/(?:Watch|Lock|Campaign|Observe)$/;
 /** The objects of an open call, those of the HTTP server included. */
 const callBytes = 8 << 10;
 /** How long the request of a unary call may take to arrive. */
@@ -98,7 +100,9 @@ export class Exchange implements Call {
       this.#release();
     });
     try {
+      this.memory.lasting = waitingCalls.test(route.name);
       this.memory.hold(callBytes);
+      if (this.memory.lasting || 'stream' in route) this.#host.streams.add(this);
       if (timeout !== undefined) this.#deadline = setTimeout(() => this.end(this.channel.expired()), msOf(timeout));
       source.on('data', (chunk: Buffer) => this.#receive(chunk)).on('end', () => this.#inbox.end());
       await ('unary' in route ? this.#unary(route.unary) : this.#stream(route.stream));
@@ -150,7 +154,6 @@ export class Exchange implements Call {
 
   #stream(run: Extract<Method, { stream: unknown }>['stream']): Promise<void> {
     const outbox = this.#openOutbox();
-    this.#host.streams.add(this);
     const requests = this.#inbox as AsyncIterable<unknown> as AsyncIterable<never>;
     return run({ requests, signal: this.#abort.signal, send: (...responses) => outbox.send(responses) }, this);
   }

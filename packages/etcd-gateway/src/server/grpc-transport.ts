@@ -11,8 +11,7 @@ import { grpcCodec } from '../wire/grpc-codec.js';
 import { schemaOf } from '../wire/schema.js';
 import { gatewayError, StatusError } from '../wire/status.js';
 import type { Dispatcher } from './dispatcher.js';
-import type { Channel, ServedRoute } from './exchange.js';
-import { streamsMin } from './first-request.js';
+import { waitingCalls, type Channel, type ServedRoute } from './exchange.js';
 import { PacedSocket } from './paced-socket.js';
 
 /** The receive windows. Requests are read as they arrive, so a window limits the rate and holds no memory. */
@@ -33,6 +32,8 @@ const resetsPerMs = 30 / 1_000;
  * for this much of the budget. The number doubles whenever calls that may last have taken half of it.
  */
 const bytesPerStream = 256 << 10;
+/** The concurrent streams that clients expect at least (RFC 9113 §6.5.2). */
+const streamsMin = 100;
 const lastingCalls = /\/(?:Watch|LeaseKeepAlive|Snapshot|Lock|Campaign|Observe)$/;
 
 const encodings = ['identity', 'deflate', 'gzip'];
@@ -82,7 +83,7 @@ export class GrpcTransport {
       opened.on('error', ignore).once('close', () => this.#sessions.delete(opened));
       let [lasting, streams] = [0, this.#streams.first];
       opened.on('stream', (stream, headers) => {
-        this.#serve(stream, headers, connection);
+        this.#serve(stream, headers, connection, lasting);
         if (stream.destroyed || !lastingCalls.test(headers[':path'] ?? '')) return;
         stream.once('close', () => lasting--);
         if (++lasting <= streams / 2 || streams === this.#streams.max) return;
@@ -99,7 +100,7 @@ export class GrpcTransport {
     for (const session of this.#sessions) session.close();
   }
 
-  #serve(stream: ServerHttp2Stream, headers: IncomingHttpHeaders, connection: Connection): void {
+  #serve(stream: ServerHttp2Stream, headers: IncomingHttpHeaders, connection: Connection, lasting: number): void {
     stream.on('error', ignore);
     // The client may have cancelled the call in the same packet.
     if (stream.closed || stream.destroyed) return;
@@ -109,7 +110,10 @@ export class GrpcTransport {
     if (headers['content-type']?.startsWith('application/grpc') !== true)
       stream.respond({ ':status': 415 }, { endStream: true });
     else if (route instanceof StatusError) channel.end(route);
-    else if (encodings.includes(encoding)) this.#dispatcher.serve(route, channel);
+    else if (lasting >= Math.max(1, Math.floor((this.#streams.max * 7) / 8)) && waitingCalls.test(route.name)) {
+      const text = `the connection has ${lasting} streams and waiting calls (limit streams)`;
+      channel.end(gatewayError('unary' in route ? 'ResourceExhausted' : 'Unavailable', text));
+    } else if (encodings.includes(encoding)) this.#dispatcher.serve(route, channel);
     else channel.end(gatewayError('Unimplemented', `grpc-encoding must be one of ${encodings.join(', ')}`));
   }
 }

@@ -1,8 +1,8 @@
 import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import type { Pacer } from '../budget/pacer.js';
+import { authorityRepair, prefaceBytes } from './first-request.js';
 
-const prefaceBytes = 24;
 const resetStream = 3;
 /** The frames that Node receives at a time. */
 const sliceFrames = 128;
@@ -28,7 +28,8 @@ export class PacedSocket extends Duplex {
     this.#socket = socket;
     this.#pacer = pacer;
     this.#onReset = onReset;
-    socket.on('data', (chunk: Buffer) => void this.#forward(chunk));
+    const repaired = authorityRepair();
+    socket.on('data', (chunk: Buffer) => void this.#forward(repaired(chunk)));
     socket.once('close', () => this.destroy()).resume();
   }
 

@@ -22,6 +22,8 @@ export interface RouteParts {
   readonly authenticator: Authenticator;
   readonly health: HealthService;
   readonly limits: EtcdLimits;
+  /** Aborts when the gateway closes. */
+  readonly stopping: AbortSignal;
   readonly splitDeletes?: boolean;
 }
 
@@ -40,14 +42,15 @@ function unary(
 }
 
 /** All calls that the gateway serves. */
-export function routesOf({ peer, host, authenticator, health, limits, splitDeletes }: RouteParts): readonly Route[] {
+export function routesOf(parts: RouteParts): readonly Route[] {
+  const { peer, host, authenticator, health, limits, splitDeletes, stopping } = parts;
   const { engine, accountWatches = Infinity } = host;
   const kv = new KvService(engine, limits, splitDeletes);
   const leases = new LeaseService(engine);
   const cluster = new ClusterService(host, peer);
   const maintenance = new MaintenanceService(engine, peer);
   const snapshots = new SnapshotService(engine, peer);
-  const locks = new LockService(engine, leases);
+  const locks = new LockService(engine, leases, stopping);
   const watchParts = { engine, limits, accountWatches, term: () => peer.status().term };
   const leasePaths = (name: string): string[] => [`lease/${name}`, `kv/lease/${name}`];
   return [

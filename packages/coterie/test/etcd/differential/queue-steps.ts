@@ -18,6 +18,10 @@ const places = [
   key: Buffer.from(`${name}/${Number(lease).toString(16)}`),
 }));
 const values = ['', 'x', '1'].map((text) => Buffer.from(text));
+const rangeOf = (name: Buffer) => ({
+  key: Buffer.from(`${name.toString()}/`),
+  range_end: Buffer.from(`${name.toString()}0`),
+});
 
 /** The Lock and Election calls of a program. A call that waits is finished within its step. */
 export class QueueSteps {
@@ -45,9 +49,10 @@ export class QueueSteps {
     const queue = await this.#queue(name);
     const own = queue.find((kv) => kv.key.equals(key));
     const others = queue.filter((kv) => kv !== own);
-    if (others.length === 0 || own?.create_revision === queue[0]!.create_revision) return this.#call(method, request);
-    // Only a new key shows that the server has received the call.
-    if (own !== undefined) await this.#call('Unlock', { key });
+    // Repeating a call on any other key is an intended difference: Coterie writes the key again.
+    const repeats = own !== undefined && (await this.#wasAlone(name, own.create_revision));
+    if (own !== undefined && !repeats) await this.#call('Unlock', { key });
+    if (others.length === 0 || repeats) return this.#call(method, request);
     const { answer, cancel } = this.#client.start(method, request);
     let answered = false;
     void answer.then(() => (answered = true));
@@ -112,10 +117,15 @@ export class QueueSteps {
     this.#record(method, request, await this.#client.start(method, request).answer);
   }
 
+  /** Whether a name had one key at a revision that is not compacted. */
+  async #wasAlone(name: Buffer, revision: string): Promise<boolean> {
+    const response = await this.#etcd.kv.range({ ...rangeOf(name), revision }).catch(() => undefined);
+    return response?.kvs.length === 1;
+  }
+
   /** Records and returns the keys of a name, oldest first. */
   async #queue(name: Buffer): Promise<etcd.IKeyValue[]> {
-    const [key, range_end] = [Buffer.from(`${name.toString()}/`), Buffer.from(`${name.toString()}0`)];
-    const response = await this.#etcd.kv.range({ key, range_end, sort_order: 'Ascend', sort_target: 'Create' });
+    const response = await this.#etcd.kv.range({ ...rangeOf(name), sort_order: 'Ascend', sort_target: 'Create' });
     this.#record('queue', { name }, response);
     return response.kvs;
   }

@@ -1,16 +1,17 @@
 import { keyAlone, prefixRange, replicatedLimits } from '@coterie/kv/commands';
 import type { KeyRange, Operation, RawEntry, TxnOperation, WriteResult } from '@coterie/kv/commands';
 import type { GatewayEngine, Position } from '@coterie/peer/gateway';
+import { setTimeout } from '@coterie/system';
 import { defaultControl, type User } from '../../access/user.js';
 import type { Call, MessageStream } from '../../call.js';
 import { checkWrite, noSuchLease } from '../../kv/txn-plan.js';
 import { heapBytesOf } from '../../watch/watcher.js';
 import { bufferOf, headerOf, keyBytes, keyOf, keyValueOf, leaseIdOf, numberOf, sizeOf } from '../../wire/messages.js';
 import type { Bytes, Header, Int64 } from '../../wire/messages.js';
-import { etcdError, hasCode, StatusError } from '../../wire/status.js';
+import { etcdError, hasCode, statusOf, StatusError } from '../../wire/status.js';
 import type { LeaseService } from '../lease-service.js';
 import { QueueReader } from './queue-reader.js';
-import { WaitQueues, type Outcome, type Ticket } from './wait-queue.js';
+import { WaitQueues, type Place, type Ticket } from './wait-queue.js';
 
 interface Named {
   readonly name: Bytes;
@@ -27,8 +28,10 @@ interface LeaderRequest {
 /** The calls in progress that use one key. */
 interface Users {
   count: number;
-  /** Removes the key after the last of them, if one has given up and none has won. */
-  leave?: (() => Promise<unknown>) | undefined;
+  /** The create revision with which one of them has won. */
+  won?: number;
+  /** The latest write of those that have given up. The last call undoes it, unless one has won. */
+  abandoned?: Place;
 }
 
 type TxnDone = Extract<WriteResult, { kind: 'txn' }>;
@@ -37,6 +40,10 @@ type TxnDone = Extract<WriteResult, { kind: 'txn' }>;
 const defaultTtlSeconds = 60;
 /** A larger value cannot be sent twice, so a repeated campaign writes it without a comparison. */
 const comparedBytesMax = 256 << 10;
+/** The pause before the removal of an abandoned key is repeated. */
+const removalRetryMs = 500;
+/** Only a call that learns the outcome of its write can undo it. */
+const untilAnswered = { timeoutMs: 0 } as const;
 
 /** etcd's Lock and Election services report their errors, and those of the calls that they make, as `Unknown`. */
 const failure = (text: string): StatusError => new StatusError('Unknown', text);
@@ -45,17 +52,23 @@ const notLeader = 'election: not leader';
 /**
  * The Lock and Election services. Both use the keys of etcd's client recipes: each caller creates `NAME/LEASE`, with
  * the lease id in hexadecimal, and the oldest key wins. So callers of any member and `etcdctl lock` share one queue.
+ *
+ * The removal of an abandoned key can arrive after a retry, on any member, has won with that key. So the removal
+ * compares the mod revision, and a repeated call writes the key again. A key that was granted at once is exempt from
+ * both, so that repeating such a call creates no revision, as in etcd.
  */
 export class LockService {
   readonly #engine: GatewayEngine;
   readonly #leases: LeaseService;
+  readonly #stopping: AbortSignal;
   /** By account. */
   readonly #queues = new WeakMap<object, WaitQueues>();
   readonly #users = new Map<string, Users>();
 
-  constructor(engine: GatewayEngine, leases: LeaseService) {
+  constructor(engine: GatewayEngine, leases: LeaseService, stopping: AbortSignal) {
     this.#engine = engine;
     this.#leases = leases;
+    this.#stopping = stopping;
   }
 
   async lock(request: LockRequest, user: User): Promise<object> {
@@ -114,8 +127,8 @@ export class LockService {
     value: Bytes | undefined,
     user: User,
   ): Promise<Ticket & { readonly lease: number; readonly header: Header; readonly revision: number }> {
-    const { start: prefix } = readableRange(request, user);
-    const keyFor = (lease: number): string => prefix + lease.toString(16);
+    const range = readableRange(request, user);
+    const keyFor = (lease: number): string => range.start + lease.toString(16);
     const txnFor = (lease: number): TxnOperation => entry(keyFor(lease), value, lease);
     const lease = await this.#leaseFor(request.lease, txnFor, user);
     const key = keyFor(lease);
@@ -123,33 +136,72 @@ export class LockService {
     this.#users.set(key, users);
     users.count++;
     try {
-      const { done, header } = await write(txnFor(lease), user);
-      const [read] = done.results;
-      const ticket = { key, createRevision: read?.kind === 'range' ? read.entries[0]!.createRevision : done.revision };
+      const { place, header, created } = await this.#enter(range, key, value, lease, user);
+      const queues = this.#queuesOf(user);
+      const { signal } = user.control;
+      const abandon = (): void => {
+        if (place.modRevision > (users.abandoned?.modRevision ?? 0)) users.abandoned = place;
+      };
       // An earlier call may hold the lock with a key that existed.
-      if (done.succeeded) users.leave = () => user.write(removal(ticket), defaultControl);
-      else if (value !== undefined) await write(update(ticket, value, lease), user);
-      const wait = (): Promise<Outcome> => this.#queuesOf(user).wait(prefix, ticket, user.control.signal);
-      const outcome = await wait();
-      users.leave = outcome.state === 'canceled' ? () => this.#leave(ticket, outcome, wait, user) : undefined;
-      if (outcome.state === 'canceled') throw etcdError('timeout');
-      if (outcome.state === 'deleted') throw failure(value === undefined ? 'mutex: session is expired' : notLeader);
-      return { ...ticket, lease, header, revision: Math.max(outcome.revision, done.revision) };
+      const removable = async (): Promise<boolean> =>
+        created && (await queues.reader.hadToWait(range, place.createRevision)) === true;
+      const { state, revision } = await queues.wait(range.start, place, signal).catch(async (error: unknown) => {
+        if (await removable()) abandon();
+        throw error;
+      });
+      if (state === 'deleted') throw failure(value === undefined ? 'mutex: session is expired' : notLeader);
+      if (state === 'canceled' || (signal?.aborted === true && (await removable()))) {
+        abandon();
+        throw etcdError('timeout');
+      }
+      users.won = place.createRevision;
+      return { ...place, lease, header, revision: Math.max(revision, Number(header.revision)) };
     } finally {
-      // If the removal fails, the key ends with its lease.
-      if (--users.count === 0 && this.#users.delete(key)) await users.leave?.().catch(() => undefined);
+      const { abandoned, won } = users;
+      if (--users.count === 0 && this.#users.delete(key) && abandoned !== undefined && abandoned.createRevision !== won)
+        await this.#remove(abandoned, user);
     }
   }
 
-  /**
-   * Removes a key only while an older one exists: a retry through another member may hold the lock with the oldest.
-   * Each repetition follows the removal of an older key.
-   */
-  async #leave(ticket: Ticket, outcome: Outcome, wait: () => Promise<Outcome>, user: User): Promise<void> {
-    for (let now = outcome; now.state === 'canceled' && !this.#users.has(ticket.key); now = await wait()) {
-      const { result } = await user.write(ifCurrent(now.oldest, removal(ticket)), defaultControl);
-      if ((result as TxnDone).succeeded) return;
+  /** Creates the key or takes it over. Starts again if a removal comes between the two writes. */
+  async #enter(
+    range: KeyRange,
+    key: string,
+    value: Bytes | undefined,
+    lease: number,
+    user: User,
+  ): Promise<{ readonly place: Place; readonly header: Header; readonly created: boolean }> {
+    const send = async (txn: TxnOperation): ReturnType<typeof write> => {
+      // The write outlives a canceled call. Without a quorum such writes would pile up, so calls fail here instead.
+      await this.#engine.position({ consistency: 'linearizable' }, user.control);
+      return write(txn, user, untilAnswered);
+    };
+    for (;;) {
+      const { done, header } = await send(entry(key, value, lease));
+      const found = done.results[0]?.kind === 'range' ? done.results[0].entries[0] : undefined;
+      const { createRevision = done.revision, modRevision = done.revision } = found ?? {};
+      const place = { key, createRevision, modRevision };
+      if (found === undefined) return { place, header, created: true };
+      if ((await this.#queuesOf(user).reader.hadToWait(range, createRevision)) === false) {
+        if (value !== undefined) await write(update(place, value, lease), user);
+        return { place, header, created: false };
+      }
+      const { succeeded, revision } = (await send(ifCurrent(place, put(key, value ?? [], lease)))).done;
+      if (succeeded) return { place: { ...place, modRevision: revision }, header, created: false };
     }
+  }
+
+  /** Tries until the cluster has answered, or the gateway closes. The key then ends with its lease. */
+  async #remove(place: Place, user: User): Promise<void> {
+    const compare = [
+      { target: 'modRevision', range: keyAlone(place.key), sign: '==', operand: place.modRevision },
+    ] as const;
+    const isTransient = (error: unknown): boolean =>
+      ['Unavailable', 'ResourceExhausted'].includes(statusOf(error).status);
+    const fails = (): Promise<boolean> =>
+      user.write({ ...removal(place), compare }, defaultControl).then(() => false, isTransient);
+    while ((await fails()) && !this.#stopping.aborted)
+      await new Promise((resolve) => setTimeout(resolve, removalRetryMs));
   }
 
   /** Grants a lease if the request has none, unless the write that needs it would be refused. */
@@ -220,9 +272,13 @@ function removal(ticket: Ticket): TxnOperation {
   return ifCurrent(ticket, { kind: 'delete', range: keyAlone(ticket.key), prev: false });
 }
 
-async function write(txn: TxnOperation, user: User): Promise<{ readonly done: TxnDone; readonly header: Header }> {
+async function write(
+  txn: TxnOperation,
+  user: User,
+  control = user.control,
+): Promise<{ readonly done: TxnDone; readonly header: Header }> {
   checkWrite(txn);
-  const { result, position } = await user.write(txn).catch((error: unknown) => {
+  const { result, position } = await user.write(txn, control).catch((error: unknown) => {
     throw hasCode(error, 'ERR_LEASE_NOT_FOUND') ? failure(etcdError('leaseNotFound').message) : error;
   });
   return { done: result as TxnDone, header: headerOf(position, result.revision) };

@@ -40,6 +40,16 @@ export class QueueReader {
     }
   }
 
+  /** Whether the queue had other keys when one was created at this revision. Undefined after a compaction. */
+  async hadToWait(range: KeyRange, revision: number): Promise<boolean | undefined> {
+    try {
+      return (await this.#range({ ...forward, range, limit: 2, keysOnly: true, revision })).result.entries.length > 1;
+    } catch (error) {
+      if (hasCode(error, 'ERR_COMPACTED')) return undefined;
+      throw error;
+    }
+  }
+
   /** The key that was created first, with its value. Linearizable. */
   oldest(range: KeyRange): Promise<Positioned<RawEntry | undefined>> {
     return despiteCompaction(async () => {

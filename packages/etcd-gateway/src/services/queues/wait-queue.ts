@@ -10,14 +10,18 @@ export interface Ticket {
   readonly createRevision: number;
 }
 
+/** A ticket with the write that its call has made or found. */
+export interface Place extends Ticket {
+  readonly modRevision: number;
+}
+
 /** How a wait ended, and at which revision. A wait is only `canceled` while an older key exists. */
 export interface Outcome {
   readonly state: 'first' | 'deleted' | 'canceled';
   readonly revision: number;
-  readonly oldest: Ticket;
 }
 
-interface Waiter extends Ticket {
+interface Waiter extends Place {
   readonly signal: AbortSignal | undefined;
   readonly resolve: (outcome: Outcome) => void;
   readonly reject: (error: unknown) => void;
@@ -39,7 +43,7 @@ export class WaitQueues {
   }
 
   /** Waits until no key with the prefix is older than the ticket, which this member has already applied. */
-  wait(prefix: string, ticket: Ticket, signal: AbortSignal | undefined): Promise<Outcome> {
+  wait(prefix: string, ticket: Place, signal: AbortSignal | undefined): Promise<Outcome> {
     let queue = this.#queues.get(prefix);
     queue ??= new WaitQueue(this.reader, prefixRange(prefix), this.#memory, () => this.#queues.delete(prefix));
     this.#queues.set(prefix, queue);
@@ -67,7 +71,7 @@ class WaitQueue {
     void this.#follow(reader, range);
   }
 
-  wait(ticket: Ticket, signal: AbortSignal | undefined): Promise<Outcome> {
+  wait(ticket: Place, signal: AbortSignal | undefined): Promise<Outcome> {
     const { createRevision } = ticket;
     let unlisten: (() => void) | undefined;
     return new Promise<Outcome>((resolve, reject) => {
@@ -106,34 +110,34 @@ class WaitQueue {
   }
 
   #apply({ revision, events }: RawBatch): void {
-    const affected = new Set([revision]);
+    const affected = new Set<number>();
     for (const event of events) {
-      if (event.type === 'delete') affected.add(this.#remove(event.key));
-      else if (!this.#keys.has(event.entry.key)) this.#add(event.entry);
+      affected.add(event.type === 'delete' ? this.#remove(event.key) : event.entry.createRevision);
+      if (event.type === 'put' && !this.#keys.has(event.entry.key)) this.#add(event.entry);
     }
     this.#revision = revision;
-    for (const createRevision of affected.add(this.#oldest().createRevision)) this.#settle(createRevision);
+    for (const createRevision of affected.add(this.#oldest())) this.#settle(createRevision);
   }
 
   /** Ends the waits of a create revision that can end. */
   #settle(createRevision: number, only?: Waiter): void {
     const waiters = this.#waiters.get(createRevision);
-    if (waiters === undefined || this.#revision < createRevision) return;
-    const oldest = this.#oldest();
-    const first = oldest.createRevision === createRevision;
+    if (waiters === undefined) return;
+    const first = this.#oldest() === createRevision;
     for (const waiter of only === undefined ? waiters : [only]) {
+      // An older copy could show a key as waiting that has already won on another member.
+      if (this.#revision < waiter.modRevision) continue;
       const exists = this.#keys.get(waiter.key) === createRevision;
       if (exists && !first && waiter.signal?.aborted !== true) continue;
       waiters.delete(waiter);
-      waiter.resolve({ state: exists ? (first ? 'first' : 'canceled') : 'deleted', revision: this.#revision, oldest });
+      waiter.resolve({ state: exists ? (first ? 'first' : 'canceled') : 'deleted', revision: this.#revision });
     }
     if (waiters.size === 0) this.#waiters.delete(createRevision);
     if (this.#waiters.size === 0) this.#idle.abort();
   }
 
-  #oldest(): Ticket {
-    const [key, createRevision] = this.#keys.entries().next().value ?? ['', 0];
-    return { key, createRevision };
+  #oldest(): number {
+    return this.#keys.values().next().value ?? 0;
   }
 
   #add({ key, createRevision }: Ticket): void {
