@@ -79,7 +79,7 @@ export class InstanceReporter {
   }
 
   async #run(attempted: () => void): Promise<void> {
-    const { clock, logger, name, sessions } = this.#context;
+    const { clock, logger, name } = this.#context;
     const { signal } = this.#stop;
     const backoff = new Backoff();
     while (!signal.aborted) {
