@@ -7,6 +7,7 @@ import type { FileWalk } from './ordered/ordered-store.js';
 import { readChanges, type ChangesRead } from './read/change-reads.js';
 import { contentHash, type ContentHash } from './read/content-hash.js';
 import { SnapshotExports } from './snapshot/exports.js';
+import { largeValueBytes } from './read/prefetch.js';
 import { SnapshotImport } from './snapshot/snapshot-import.js';
 import type { StoreDirectory } from './store-directory.js';
 import { closedError } from './store-errors.js';
@@ -78,7 +79,7 @@ export class LevelStore implements Store {
     const known = layers.peek(key);
     if (known !== 'on-disk') return known;
     const record = layers.image.getSync(key);
-    layers.cache.put(key, record);
+    if ((record?.value.length ?? 0) < largeValueBytes) layers.cache.put(key, record);
     return record;
   }
 

@@ -87,6 +87,13 @@ export class RecordCache {
     this.#reclaim(Math.max(reclaimFactor * (bytes + stepBytes), this.#full ? fullReclaimBytes : 0));
   }
 
+  evict(key: BinaryKey): void {
+    const address = this.#index.get(key);
+    if (address === none) return;
+    this.#index.delete(key);
+    this.#discard(address);
+  }
+
   /** Called about once a second, so that reclaiming continues after the last write. */
   tick(): void {
     this.#reclaim(tickReclaimBytes);

@@ -28,6 +28,8 @@ const readKeys = 128;
 const readingBytes = 8 << 20;
 /** The size of a value is unknown until it is read. The estimate starts at the largest, and falls with each read. */
 const estimate = { max: 1 << 20, min: 16 << 10, decay: 1 / 8 } as const;
+/** Values of this size stay in the cache only briefly if apply has read them. */
+export const largeValueBytes = 64 << 10;
 /** A shared read accepts no more entries once it has this many keys, because its first entry waits for all. */
 const gatheredKeys = 64;
 /** How many images one load tries. After that, apply reads the keys synchronously. */
@@ -56,6 +58,8 @@ export class Prefetch {
   #wanted: Wanted['ranges'] | undefined;
   readonly #keyReads = new ByteQueue(readingBytes);
   #valueBytes: number = estimate.max;
+  readonly #large: { readonly key: BinaryKey; readonly bytes: number }[] = [];
+  #largeBytes = 0;
   #bytes = 0;
   #loads = 0;
   #steps = 0;
@@ -180,6 +184,21 @@ export class Prefetch {
       this.#valueBytes = Math.ceil(Math.max(estimate.min, this.#valueBytes * estimate.decay, size / some.length));
       bytes += size;
       this.#steps++;
+      for (const [nth, record] of records.entries()) this.#limitLarge(some[nth]!, record?.value.length ?? 0);
+    }
+  }
+
+  /**
+   * Evicts the large values that were loaded earliest. If they passed through the whole cache, they would displace all
+   * else, and stay in memory until a full garbage collection.
+   */
+  #limitLarge(key: BinaryKey, bytes: number): void {
+    if (bytes < largeValueBytes) return;
+    this.#large.push({ key, bytes });
+    for (this.#largeBytes += bytes; this.#largeBytes > this.#limits.prefetchBytes / 2 && this.#large.length > 1;) {
+      const earliest = this.#large.shift()!;
+      this.#layers.cache.evict(earliest.key);
+      this.#largeBytes -= earliest.bytes;
     }
   }
 
