@@ -35,17 +35,33 @@ export class Settlements {
 
   async #sendAll(): Promise<void> {
     this.#sending = true;
+    const onClose = this.#flushOnClose();
     // Consumers that were resumed together join the same batch.
     await Promise.resolve();
-    while (this.#queue.length > 0) {
-      const ids = new Set<string>();
-      for (const { id } of this.#queue) {
-        if (ids.has(id) || ids.size === batchMax) break;
-        ids.add(id);
-      }
-      await this.#send(this.#queue.splice(0, ids.size));
-    }
+    while (this.#queue.length > 0) await this.#send(this.#nextBatch());
+    onClose?.[Symbol.dispose]();
     this.#sending = false;
+  }
+
+  /** A closing store completes the writes that it has been given, in order, and refuses later ones. */
+  #flushOnClose(): Disposable | undefined {
+    try {
+      return this.#kv.onClose(() => {
+        while (this.#queue.length > 0) void this.#send(this.#nextBatch());
+      });
+    } catch {
+      // The store is closed, which the write will report.
+      return undefined;
+    }
+  }
+
+  #nextBatch(): Settlement[] {
+    const ids = new Set<string>();
+    for (const { id } of this.#queue) {
+      if (ids.has(id) || ids.size === batchMax) break;
+      ids.add(id);
+    }
+    return this.#queue.splice(0, ids.size);
   }
 
   async #send(batch: readonly Settlement[]): Promise<void> {

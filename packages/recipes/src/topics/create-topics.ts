@@ -3,7 +3,6 @@ import { callOptions, checkFunction, checkKv, optionsOf } from '../kernel/argume
 import { backgroundOf, type BackgroundOptions } from '../kernel/background.js';
 import { Call } from '../kernel/call.js';
 import { keyOf } from '../kernel/names.js';
-import { pauseOf } from '../kernel/pacing.js';
 import { systemRandomBytes } from '../kernel/system-random-bytes.js';
 import { BroadcastSource } from './broadcast-source.js';
 import { GroupSource } from './group-source.js';
@@ -74,9 +73,7 @@ function topicAt<T>(place: TopicPlace, publisher: Publisher, random: () => numbe
     publishOp,
     async publish(data, opts) {
       const call = new Call(callOptions(opts), place.clock);
-      const [text, pause] = [jsonText(data, 'data'), pauseOf(place.kv)];
-      if (pause !== undefined) await pause;
-      const { revision } = await place.kv.txn({ success: [publisher.operation(place, text)] }, opts);
+      const { revision } = await place.kv.txn({ success: [publishOp(data)] }, opts);
       // The message is stored, so a timeout or an abort only ends this wait.
       await call.wait(publisher.keepUp(place)).catch(() => undefined);
       return { revision };

@@ -1,18 +1,25 @@
+import { CoterieError, type ErrorCode } from '@coterie/errors';
 import { placeOf, type CallOptions } from '@coterie/kv';
 import { callOptions } from '../kernel/arguments.js';
 import { Backoff } from '../kernel/backoff.js';
-import { storeIsClosed, storeIsFull } from '../kernel/lasting-faults.js';
 import { integerIn } from '../kernel/numbers.js';
 import { sleep, within } from '../kernel/waiting.js';
 import { startingPoint } from './broadcast-source.js';
 import { Group, type Claim, type GroupContext } from './group.js';
 import type { MessageSource, TopicMessage } from './message.js';
 import { revisionAt, type Position } from './positions.js';
-import { isTransient } from './subscription.js';
 import type { TopicPlace } from './topic-options.js';
 
 /** The longest wait of `close` for releasing messages. Their claims expire anyway. */
 const releaseTimeoutMs = 1_000;
+/** The errors of an outage, which ends without an operator. */
+const outage = new Set<ErrorCode>([
+  'ERR_NO_LEADER',
+  'ERR_OVERLOADED',
+  'ERR_RESULT_GONE',
+  'ERR_SESSION_EXPIRED',
+  'ERR_TIMEOUT',
+]);
 /** The groups that have subscribers, by store. A fenced view counts as a store of its own. */
 const byStore = new WeakMap<object, Map<string, Group>>();
 
@@ -74,7 +81,7 @@ export class GroupSource implements MessageSource {
         return await write(limits);
       } catch (error) {
         const isLimited = limits.signal !== undefined || limits.timeoutMs !== undefined;
-        if (isLimited || !isTransient(error) || storeIsClosed(error) || storeIsFull(error)) throw error;
+        if (isLimited || !(error instanceof CoterieError && outage.has(error.code))) throw error;
         await sleep(backoff.next(), this.#place.clock, this.#signal);
         if (this.#signal.aborted) throw error;
       }

@@ -9,8 +9,6 @@ import type { TopicPlace } from './topic-options.js';
 interface Flight {
   readonly claimed: boolean;
   readonly revision: number;
-  /** The view saw its last delivery end with a nack, so that delivery did not crash a process. */
-  readonly nacked?: boolean;
 }
 
 /** Acknowledged messages are dropped from the view at this size, even if no consumer waits. */
@@ -126,16 +124,12 @@ export class GroupView {
     const { prefix, cursor, claims } = this.#keys;
     const opts = { fromRevision: this.revision + 1, signal: this.signal };
     for await (const { revision, events } of this.#place.kv.watch({ prefix, lte: cursor }, opts)) {
-      for (const event of events) {
-        const at = event.entry.key.slice(claims.length);
-        if (event.entry.key !== cursor) {
-          const [flight, claimed] = [this.flights.get(at), event.type === 'put'];
-          // A nack deletes the claim, or overwrites it to expire after the delay.
-          const nacked =
-            event.type === 'put' ? event.entry.version > 1 : event.reason === 'deleted' || flight?.nacked === true;
-          if (claimed || flight !== undefined) this.flights.set(at, { claimed, revision, nacked });
-        } else if (event.type === 'delete') this.cursor = { position: this.cursor.position, revision: 0 };
-        else if (event.entry.value >= this.cursor.position) this.cursor = { position: event.entry.value, revision };
+      for (const { type, entry } of events) {
+        const at = entry.key.slice(claims.length);
+        if (entry.key !== cursor) {
+          if (type === 'put' || this.flights.has(at)) this.flights.set(at, { claimed: type === 'put', revision });
+        } else if (type === 'delete') this.cursor = { position: this.cursor.position, revision: 0 };
+        else if (entry.value >= this.cursor.position) this.cursor = { position: entry.value, revision };
         // The group was deleted and created again. A new view reads from its position.
         else this.close();
       }

@@ -1,6 +1,5 @@
 import { op, type AnyOp, type CallOptions, type Entry } from '@coterie/kv';
 import { ClaimLoop, type ClaimLayout } from '../claims/claim-loop.js';
-import { Isolation } from '../claims/isolation.js';
 import { Settlements } from '../claims/settlements.js';
 import { warn } from '../kernel/report.js';
 import { GroupView } from './group-view.js';
@@ -35,12 +34,13 @@ export class Group implements ClaimLayout<Claim> {
   readonly #place: TopicPlace;
   readonly #context: GroupContext;
   readonly #settlements: Settlements;
-  readonly #isolation = new Isolation<Claim>();
   #view: GroupView;
   /** A cursor that a claim has replaced, or found replaced. The view will report the next one. */
   #outdated: GroupView['cursor'] | undefined;
   /** The revision of the previous view, until the current one is open. */
   #reached: number | undefined = 0;
+  /** Last attempts are claimed one by one, so that a crash does not affect messages that have not started. */
+  #atLastAttempts = false;
 
   /** @param position where the group continues if its cursor has expired */
   constructor(place: TopicPlace, context: GroupContext, position: Position) {
@@ -60,19 +60,10 @@ export class Group implements ClaimLayout<Claim> {
   }
 
   async claim(wanted: () => number): Promise<readonly Claim[] | 'lost'> {
-    const [view, { held }] = [await this.#openView(), this.#isolation];
+    const view = await this.#openView();
     const due = await view.unclaimed();
-    for (const claim of held.values()) if (this.hasEnded(claim)) held.delete(claim.position);
-    const limit = this.#isolation.limit(due[0]);
-    if (limit === 0) return [];
-    const claims = await (due.length > 0
-      ? this.#redeliver(view, due.slice(0, Math.min(limit, wanted())))
-      : this.#claimNew(view, wanted));
-    if (claims !== 'lost') for (const claim of claims) held.set(claim.position, claim);
-    return claims;
-  }
-
-  async #claimNew(view: GroupView, wanted: () => number): Promise<readonly Claim[] | 'lost'> {
+    if (due.length > 0)
+      return this.#redeliver(view, due.slice(0, Math.min(wanted(), this.#atLastAttempts ? 1 : Infinity)));
     const { cursor } = view;
     const count = Math.min(wanted(), this.#context.settings.maxInFlight - view.flights.size);
     if (count <= 0 || cursor === this.#outdated) return [];
@@ -139,11 +130,7 @@ export class Group implements ClaimLayout<Claim> {
       this.#view = new GroupView(this.#place, this.#context.keys, cursor.position, () => this.loop.wake());
       if (failure !== undefined) throw failure;
     }
-    if (this.#reached === undefined) return this.#view;
-    await this.#view.open(this.#reached);
-    // A store that went back would never report the end of these claims.
-    const { held } = this.#isolation;
-    for (const claim of held.values()) if (claim.revision > this.#view.revision) held.delete(claim.position);
+    if (this.#reached !== undefined) await this.#view.open(this.#reached);
     this.#reached = undefined;
     return this.#view;
   }
@@ -153,7 +140,7 @@ export class Group implements ClaimLayout<Claim> {
     const entries = await Promise.all(due.map((position) => kv.get(keys.pending + position, view.fresh)));
     if (entries.includes(undefined)) this.loop.wake();
     // An entry that is newer than the view has a claim that the view will report.
-    const available = due.flatMap((position, index) => {
+    const candidates = due.flatMap((position, index) => {
       const entry: Entry | undefined = entries[index];
       if (entry === undefined || entry.modRevision > view.revision || view.flights.get(position)?.claimed === true)
         return [];
@@ -161,11 +148,10 @@ export class Group implements ClaimLayout<Claim> {
       const [claim, isDead] = [{ position, attempts: attempts + 1, text }, attempts >= settings.maxAttempts];
       const success = isDead ? [kv.op.delete(entry.key), deadLetter(text)] : this.#puts(claim);
       const compare = [kv.cmp.modRevision(entry.key, '==', entry.modRevision)];
-      const isSuspect =
-        claim.attempts === settings.maxAttempts && attempts > 0 && view.flights.get(position)?.nacked !== true;
-      return [{ id: position, claim, isDead, isSuspect, operation: op.txn({ compare, success }) }];
+      return [{ claim, isDead, operation: op.txn({ compare, success }) }];
     });
-    const candidates = this.#isolation.admit(available);
+    this.#atLastAttempts = candidates.some(({ claim }) => claim.attempts === settings.maxAttempts);
+    if (this.#atLastAttempts) candidates.length = 1;
     if (candidates.length === 0) return [];
     const { revision, results } = await kv.txn({ success: candidates.map(({ operation }) => operation) });
     view.written = revision;

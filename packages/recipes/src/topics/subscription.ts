@@ -105,4 +105,4 @@ export class Subscription implements TopicSubscription<unknown> {
   }
 }
 
-export const isTransient = (error: unknown): boolean => error instanceof CoterieError && !lasting.has(error.code);
+const isTransient = (error: unknown): boolean => error instanceof CoterieError && !lasting.has(error.code);

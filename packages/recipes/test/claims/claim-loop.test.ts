@@ -17,11 +17,13 @@ it('pauses longer after each lost claim, up to a limit, and stops pausing once i
   const { signal } = new AbortController();
   const claimed = Promise.all(Array.from({ length: 20 }, () => loop.next(signal)));
   const pauses: number[] = [];
-  for (await world.settle(); a.clock.timers.size > 0; await world.settle()) {
+  await world.settle();
+  while (a.clock.timers.size > 0) {
     const { everyMs } = [...a.clock.timers][0]!;
     pauses.push(everyMs);
     a.clock.ms += everyMs;
     a.clock.fire();
+    await world.settle();
   }
   expect(await claimed).toHaveLength(20);
   expect(pauses.slice(0, 7)).toEqual([10, 30, 70, 150, 150, 118, 93]);

@@ -1,8 +1,9 @@
 import { EventEmitter } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { runInNewContext } from 'node:vm';
+import { CoterieError } from '@coterie/errors';
 import { createKv, type KvEngine } from '@coterie/kv';
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { createTopics, type SubscribeOptions, type TopicMessage } from '../../src/index.js';
 import { failure, threeProcesses, type Process } from '../world.js';
 
@@ -189,27 +190,46 @@ it.each([1, 2, 3])(
   },
 );
 
-it('runs a last attempt alone after a timeout, but not after a nack', async () => {
+it('keeps delivering while last attempts are unacknowledged', async () => {
   const { world, a } = threeProcesses();
   const opts = { maxAttempts: 2, ackTimeoutMs: 1_000 };
   await publish(a, upTo(3));
-  const [, second, third] = await take(a, 3, opts);
-  await world.pass(500);
-  await Promise.all([second!.nack(), third!.nack({ delayMs: 100 })]);
-  await world.pass(200);
-  const retried = await take(a, 2, opts);
-  await world.pass(500);
-  await publish(a, [3, 4]);
+  await take(a, 3, opts);
+  await world.pass(1_200);
+  await publish(a, [3]);
   const received: TopicMessage<unknown>[] = [];
-  for (let n = 0; n < 3; n++) void take(a, 1, opts).then((messages) => received.push(...messages));
-  const afterAck = async (messages: TopicMessage<unknown>[]) => {
-    await Promise.all(messages.map((message) => message.ack()));
-    await world.pass(100);
-    return received.map(({ data }) => data);
-  };
-  expect(await afterAck([])).toEqual([]);
-  expect(await afterAck(retried)).toEqual([0]);
-  expect(await afterAck(received)).toEqual([0, 3, 4]);
+  for (let n = 0; n < 4; n++) void take(a, 1, opts).then((messages) => received.push(...messages));
+  await world.pass(200);
+  expect(received.map(({ attempt }) => attempt)).toEqual([2, 2, 2, 1]);
+});
+
+it.each(['ERR_PERMISSION', 'ERR_UNAUTHENTICATED', 'ERR_REMOVED', 'ERR_STORAGE', 'ERR_NO_SPACE'] as const)(
+  'does not repeat a settlement after %s',
+  async (code) => {
+    const { world, a } = threeProcesses();
+    await publish(a, upTo(1));
+    const [message] = await take(a, 1);
+    vi.spyOn(world.engine, 'write').mockRejectedValue(new CoterieError(code, { message: 'refused' }));
+    const codes: string[] = [];
+    for (const call of [message!.ack(), message!.nack()]) void failure(call).then((error) => codes.push(error.code));
+    await world.settle();
+    expect(codes).toEqual([code, code]);
+  },
+);
+
+it('sends queued acknowledgements when the store closes, also those of a closed subscription', async () => {
+  const { world, a } = threeProcesses();
+  await publish(a, upTo(2));
+  const stop = new AbortController();
+  const [first, second] = await take(a, 2, { signal: stop.signal });
+  stop.abort();
+  await world.settle();
+  a.nextAnswerTurns = 3;
+  const acked = Promise.all([first!.ack(), first!.ack(), second!.ack()]);
+  await a.close();
+  await acked;
+  expect((await world.keys()).filter((key) => key.includes('/pending/'))).toEqual([]);
+  expect((await failure(first!.ack())).code).toBe('ERR_CLOSED');
 });
 
 it("runs the manual's workers, which survive a failure and finish their messages at shutdown", async () => {
@@ -235,16 +255,13 @@ it("runs the manual's workers, which survive a failure and finish their messages
   expect([sent, await claims()]).toEqual([[0, 1, 2], 1]);
 });
 
-it('spreads a burst of publishes over iterations of the event loop, in order', async () => {
+it('sends a burst of publishes at once, so that closing the store drops none', async () => {
   const { world, a } = threeProcesses();
-  const deferred: (() => void)[] = [];
-  const kv = createKv(world.engine, { scheduler: { defer: (fn) => void deferred.push(fn) } });
+  const kv = createKv(world.engine, { lifecycle: a.lifecycle, scheduler: { defer: (fn) => void setImmediate(fn) } });
   const published = publish({ kv, clock: a.clock }, upTo(100));
-  await world.settle();
-  expect(await world.keys()).toHaveLength(32);
-  for (const resume of deferred) resume();
+  a.lifecycle.close();
   await published;
-  expect((await take(a, 100)).map(({ data }) => data)).toEqual(upTo(100));
+  expect(await world.keys()).toHaveLength(100);
 });
 
 it('redelivers a batch whose claim was not answered, and continues after a broken watch', async () => {
