@@ -12,7 +12,7 @@ import { Call } from '../kernel/call.js';
 import { endless } from '../kernel/observing.js';
 import { report } from '../kernel/report.js';
 import type { RecipeClock } from '../kernel/system-clock.js';
-import { perList, type Balancer } from './balancers/balancer.js';
+import { perList, unchanging, type Balancer } from './balancers/balancer.js';
 import { Caller, type CallAttempt, type Callable, type CallServiceOptions } from './calls/caller.js';
 import type { Resilience } from './calls/resilience.js';
 import type { Instance } from './instance.js';
@@ -249,7 +249,7 @@ export class PickedService<M> implements Service<M>, Callable<M> {
     const lists = this.#exclusionsOf(instances);
     const key = exclusionKeys.get(exclude) ?? JSON.stringify(exclude);
     if (Object.isFrozen(exclude)) exclusionKeys.set(exclude, key);
-    const list = lists.get(key) ?? except(instances, new Set(exclude));
+    const list = lists.get(key) ?? unchanging(except(instances, new Set(exclude)));
     lists.delete(key);
     if (lists.size >= exclusionsMax) lists.delete(lists.keys().next().value!);
     lists.set(key, list);
@@ -261,6 +261,7 @@ export class PickedService<M> implements Service<M>, Callable<M> {
     this.#outliers.tidy();
     const field = { known: view.known, expired: view.expired.values(), outliers: this.#outliers };
     this.#selection = this.#selector.select(field, now);
+    unchanging(this.#selection.instances);
   }
 
   /** At most half of the instances may be ejected at a time. */

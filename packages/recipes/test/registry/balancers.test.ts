@@ -235,3 +235,18 @@ describe('balancers', () => {
     expect(local(0)).toBe(0);
   });
 });
+
+test.each<[string, Balancer]>([
+  ['consistentHash', consistentHash()],
+  ['random', random(chance())],
+  ['sticky', sticky(roundRobin())],
+  ['subset', subset(2, roundRobin(), { of: 'me' })],
+  ['weighted', weighted()],
+  ['zoneAware', zoneAware(roundRobin(), { zone: 'z' })],
+])("%s follows changes to the caller's own array", (_, balancer) => {
+  const list: Instance[] = [];
+  for (const ids of ['abc', 'def', 'gh']) {
+    list.splice(0, 3, ...ids.split('').map((id, at) => instance(id, { weight: 1 + at })));
+    for (let n = 0; n < 20; n++) expect(list).toContain(balancer.choose(list, { hashKey: `user ${n}` }));
+  }
+});

@@ -48,19 +48,32 @@ export function before(inner: Balancer, choose: Balancer['choose']): Balancer {
   };
 }
 
-/** Computes something once for each list of instances. A service passes the same array until the list changes. */
+const unchangingLists = new WeakSet<readonly Candidate[]>();
+
+/** Marks a list that is never changed. It is not frozen, because a custom balancer may sort it in place. */
+export function unchanging<L extends readonly Candidate[]>(list: L): L {
+  unchangingLists.add(list);
+  return list;
+}
+
+/** Computes something once for each list of instances. A caller may refill its own array, so that is compared. */
 export function perList<T>(compute: (instances: readonly Candidate[]) => T): (instances: readonly Candidate[]) => T {
-  const results = new WeakMap<readonly Candidate[], T>();
+  const results = new WeakMap<readonly Candidate[], { readonly list: readonly Candidate[]; readonly result: T }>();
   // Most picks use the same list as the one before, and a weak map would take a tenth of their time.
-  let last: readonly Candidate[] | undefined;
-  let result: T;
+  let last: ReturnType<typeof results.get>;
   return (instances) => {
-    if (instances === last) return result;
-    result = results.get(instances) ?? compute(instances);
-    results.set((last = instances), result);
-    return result;
+    if (instances === last?.list) return last.result;
+    last = results.get(instances);
+    if (last === undefined || !isSame(last.list, instances)) {
+      const list = unchangingLists.has(instances) || Object.isFrozen(instances) ? instances : [...instances];
+      results.set(instances, (last = { list, result: compute(list) }));
+    }
+    return last.result;
   };
 }
+
+const isSame = (a: readonly Candidate[], b: readonly Candidate[]): boolean =>
+  a === b || (a.length === b.length && a.every((each, at) => each === b[at]));
 
 /** Removes the entries of removed instances, once there are many of them. */
 export function forget<T>(map: Map<string, T>, instances: readonly Candidate[]): void {

@@ -2,7 +2,7 @@ import { invalidWrite } from '@coterie/errors';
 import { checkObject, optionsOf } from '../../kernel/arguments.js';
 import { wellFormed } from '../../kernel/names.js';
 import { systemRandom } from '../../kernel/system-random.js';
-import { before, Pending, perList, type Balancer, type Candidate, type Chance } from './balancer.js';
+import { before, Pending, perList, unchanging, type Balancer, type Candidate, type Chance } from './balancer.js';
 import { placeByWeight } from './draw.js';
 
 /** `sticky` remembers at least this many keys, and at most twice as many. */
@@ -156,7 +156,7 @@ export function subset(size: number, inner: Balancer, opts: { of: string }): Bal
       score: scoreOf(mixed(extend(seed, instance.id)), instance.weight),
     }));
     scored.sort((a, b) => b.score - a.score);
-    return scored.slice(0, size).map(({ instance }) => instance);
+    return unchanging(scored.slice(0, size).map(({ instance }) => instance));
   });
   return before(inner, (instances, hints) => inner.choose(subsetOf(instances), hints));
 }

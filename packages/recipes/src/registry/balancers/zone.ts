@@ -2,7 +2,7 @@ import { invalidWrite } from '@coterie/errors';
 import { checkObject, optionsOf } from '../../kernel/arguments.js';
 import { wellFormed } from '../../kernel/names.js';
 import { systemRandom } from '../../kernel/system-random.js';
-import { before, perList, type Balancer, type Candidate, type Chance } from './balancer.js';
+import { before, perList, unchanging, type Balancer, type Candidate, type Chance } from './balancer.js';
 import { mixed, seedOf } from './hash.js';
 
 /** Options of {@link zoneAware}. */
@@ -45,5 +45,5 @@ function splitBy(instances: readonly Candidate[], zone: string, least: number): 
   const zones = new Set([zone, ...others.map((instance) => instance.zone)]).size;
   const share = weightOf(instances) / zones;
   const stay = local.length === 0 ? 0 : share === 0 ? 1 : weightOf(local) / share / least;
-  return { local, others, stay: Math.min(1, stay) };
+  return { local: unchanging(local), others: unchanging(others), stay: Math.min(1, stay) };
 }
