@@ -38,8 +38,7 @@ export class Sessions {
   readonly ttlMs: number;
   #current: Session | undefined;
   #opening: Promise<Session> | undefined;
-  #forReports: Sessions | undefined;
-  #reports = 0;
+  readonly #forReports: { readonly sessions: Sessions; reports: number }[] = [];
 
   constructor(kv: AnyKv, ttlMs: number, clock: RecipeClock) {
     this.#kv = unfenced(kv).withEncoding({ key: 'utf8', value: 'utf8' });
@@ -53,10 +52,13 @@ export class Sessions {
     return this.#current;
   }
 
-  /** Separate sessions with space for one more key, so that configuration reports never crowd out locks. */
-  forReport(): Sessions {
-    if (this.#reports++ % sessionKeysMax === 0) this.#forReports = undefined;
-    return (this.#forReports ??= new Sessions(this.#kv, this.ttlMs, this.clock));
+  /** Reserves a key in separate sessions, so that configuration reports never crowd out locks. Call `release` once. */
+  forReport(): { readonly sessions: Sessions; readonly release: () => void } {
+    const found = this.#forReports.find(({ reports }) => reports < sessionKeysMax);
+    const share = found ?? { sessions: new Sessions(this.#kv, this.ttlMs, this.clock), reports: 0 };
+    if (found === undefined) this.#forReports.push(share);
+    share.reports++;
+    return { sessions: share.sessions, release: () => void share.reports-- };
   }
 
   /** Waits for a leader, however long that takes: whoever waits with it has limits of its own. */

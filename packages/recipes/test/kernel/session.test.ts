@@ -25,7 +25,17 @@ describe('a session', () => {
     const sessions = sessionsOf(a.kv);
     expect(await sessions.current!.lease.keys()).toHaveLength(1);
     expect(await ns.instances()).toHaveLength(1);
-    expect(new Set(Array.from({ length: 10_000 }, () => sessions.forReport())).size).toBe(2);
+    expect(new Set(Array.from({ length: 10_000 }, () => sessions.forReport().sessions)).size).toBe(2);
+  });
+
+  it('of reports is reused after a configuration client has closed', async () => {
+    const { a } = threeProcesses();
+    const ns = createConfig(a.kv, { clock: a.clock }).namespace('pay');
+    await (await ns.draft()).set('x', 1).publish({ author: 'ann' });
+    for (let n = 0; n < 9_998; n++) sessionsOf(a.kv).forReport();
+    await ns.client();
+    for (let n = 0; n < 3; n++) await (await ns.client()).close();
+    expect(await a.kv.leases()).toHaveLength(1);
   });
 
   it('leaves no timer behind when it is granted to a store that has closed meanwhile', async () => {

@@ -57,7 +57,9 @@ export class InstanceReporter {
   #written: { readonly text: string; readonly confirmed: boolean } | undefined;
 
   constructor(context: Context, describe: () => ConfigInstance) {
-    this.#context = { ...context, sessions: context.sessions.forReport() };
+    const { sessions, release } = context.sessions.forReport();
+    this.#stop.signal.addEventListener('abort', release);
+    this.#context = { ...context, sessions };
     this.#kv = unfenced(context.kv) as Kv;
     this.#describe = describe;
     this.attempted = new Promise((resolve) => void inRootContext(() => this.#run(resolve)));

@@ -25,6 +25,8 @@ const syntaxes: Readonly<Record<ConfigFormat, Syntax>> = { json, yaml, env, prop
 const noItemsComment = 'No items.';
 /** A line which shows that a file has no items on purpose. */
 const noItems = /^[- \t]*(?:\{|# No items\.)/m;
+/** A Windows path in double quotes that starts with a drive, a dot or a variable. */
+const quotedPath = /"(?:[^" ]*[=:])?(?:[a-z]:|\.\.?|%\w+%)\\\w/i;
 
 /** The content of a configuration file. */
 export interface ParsedConfig {
@@ -54,7 +56,7 @@ export async function parseConfig(source: string | Uint8Array, format: ConfigFor
   if (fence !== -1) throw badLine(lineAt(text, fence), 'remove the Markdown code fence');
   const entries = await syntax.parse(text, warn);
   if (format === 'json' || format === 'yaml')
-    for (const [at, line] of text.split('\n').entries()) if (/"[a-z]:\\\w/i.test(line)) warn(at + 1, lostBackslash);
+    for (const [at, line] of text.split('\n').entries()) if (quotedPath.test(line)) warn(at + 1, lostBackslash);
   if (entries.size === 0 && !noItems.test(text))
     throw badLine(1, `the file has no items: to import none, write {} or the comment "# ${noItemsComment}"`);
   return { items: Object.fromEntries(entries), warnings: warnings.sort((a, b) => a.line - b.line) };

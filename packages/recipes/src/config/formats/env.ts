@@ -76,7 +76,7 @@ function warnOfDialects(key: string, raw: string, line: number, warn: Warn): voi
   if (raw.startsWith("'")) return;
   if (/\$[{(\w]/.test(raw)) note('"$" is kept as text, although some .env dialects expand variables');
   if (/^[‘“„]/.test(raw)) note('typographic quotes are part of the value');
-  if (raw.startsWith('"') && /\\[^nr]|^"[A-Za-z]:\\/.test(raw))
+  if (raw.startsWith('"') && /\\[^nr]|^"(?:[A-Za-z]:|\.\.?|%\w+%)\\/.test(raw))
     note('in double quotes, \\n and \\r are line breaks and other backslashes are kept; single quotes keep all');
   if (raw.endsWith('\\')) note('the final backslash is part of the value and does not continue the line');
 }

@@ -60,11 +60,14 @@ function hasBadEscape(text: string): boolean {
 }
 
 /** Whether an escape is more likely a separator of a Windows path or account, as in `C:\temp` or `CORP\nina`. */
-function losesBackslash({ escapedValue, startingLineNumber, endingLineNumber }: PropertyNode): boolean {
+function losesBackslash({ escapedValue, rawLines }: PropertyNode): boolean {
   const text = escapedValue.replace(/\\(?:\\|u[\da-fA-F]{4})/g, '/');
-  if (!/(?<![a-z])[a-z]\\?:[\\/]|^[a-z]:/i.test(text)) return /^[^ ]*\\[tnrf][a-z]/.test(text);
   // A final backslash joins the next line to the path.
-  return /\\[^:=#! ]/.test(text) || (endingLineNumber > startingLineNumber && text.includes('='));
+  if (/\w\\\n[\w.-]+ ?=/.test(rawLines.join('\n'))) return true;
+  if (/(?<![a-z])[a-z]\\?:[\\/]|^[a-z]:/i.test(text))
+    return /\\[^:=#! ]/.test(text) || (rawLines.length > 1 && text.includes('='));
+  // A line break in a sentence is intended, unless the word after it ends the value or looks like a file name.
+  return /\\[^tnrf:=#! "']|\\[trf][a-z\d]|^[^ ]*\\n[a-z\d]|\\n[a-z][\w-]*(?:$|\/|\.\w)/.test(text);
 }
 
 function checkProperty(node: PropertyNode, warn: Warn): void {
