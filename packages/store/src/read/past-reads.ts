@@ -1,7 +1,6 @@
 import { CoterieError } from '@coterie/errors';
 import type { BinaryKey } from '@coterie/kv/commands';
 import type { Defer } from '../completion.js';
-import { ByteQueue } from '../history/byte-queue.js';
 import { ChangeIndexes, type IndexSources } from '../history/change-indexes.js';
 import { partitionPoint } from '../history/change-run.js';
 import type { Layers } from '../memory/layers.js';
@@ -12,6 +11,7 @@ import type { StoreLimits } from '../store-limits.js';
 import type { KeyVersion, PageSize, StoreView, VersionPage } from '../types.js';
 import { LaterChanges } from './later-changes.js';
 import { pageRecordBytes, type LiveView } from './live-view.js';
+import { PageQueue } from './page-queue.js';
 import { PastView } from './past-view.js';
 import type { Views } from './views.js';
 
@@ -23,11 +23,6 @@ export interface PastSources extends IndexSources {
 
 /** The share of `undoBytes` that caches replaced records. The indexes get the rest. */
 const cacheShare = 1 / 4;
-/**
- * Pages of old ranges that are read at once. With more, each takes so long that its temporary objects survive into V8's
- * old generation, which grows by tens of megabytes before it is collected.
- */
-const concurrentPages = 4;
 
 /** Opens reads of earlier revisions, and keeps the history that they need until they end. */
 export class PastReads {
@@ -36,7 +31,7 @@ export class PastReads {
   readonly #defer: Defer;
   readonly #indexes: ChangeIndexes;
   readonly #cache: RecordCache;
-  readonly #pageQueue = new ByteQueue(concurrentPages);
+  readonly #pageQueue = new PageQueue();
   /** The revision that each open read needs. */
   readonly #open = new Map<LiveView, number>();
 

@@ -1,13 +1,13 @@
 import { invariant } from '@coterie/errors';
 import type { BinaryKey, KeyRange } from '@coterie/kv/commands';
 import { nextTurn, type Defer } from '../completion.js';
-import type { ByteQueue } from '../history/byte-queue.js';
 import { behind } from '../images/deleted-runs.js';
 import type { Layers } from '../memory/layers.js';
 import { mergeOrdered } from '../memory/memtable-stack.js';
 import type { KeyedRecord, KeyRecord, PageSize, StoreView, ViewRange } from '../types.js';
 import type { Candidate, LaterChanges } from './later-changes.js';
 import { pageRecordBytes } from './live-view.js';
+import type { PageQueue } from './page-queue.js';
 
 /** A key that existed at the view's revision: with its newest record, or alone if it was deleted since. */
 type Member = KeyedRecord | BinaryKey;
@@ -25,7 +25,7 @@ export class PastView implements StoreView {
     private readonly later: StoreView,
     private readonly changes: LaterChanges,
     private readonly layers: Pick<Layers, 'peek'>,
-    private readonly pageQueue: ByteQueue,
+    private readonly pageQueue: PageQueue,
     private readonly defer: Defer,
   ) {}
 
@@ -50,7 +50,7 @@ export class PastView implements StoreView {
     try {
       for (;;) {
         // Indexing takes long, so a page that needs it must not hold a place that other scans wait for.
-        const page = await (this.changes.indexed ? this.pageQueue.run(1, next) : next());
+        const page = await (this.changes.indexed ? this.pageQueue.run(next) : next());
         if (page.done) return;
         if (page.value.length > 0) yield page.value;
       }
@@ -140,6 +140,7 @@ export class PastView implements StoreView {
     const { changes } = this;
     const records = new Map<BinaryKey, KeyRecord | undefined>();
     const uncached = page.flatMap((member) => candidates.get(keyOf(member)) ?? []);
+    this.pageQueue.lastReads = uncached.length;
     const read = async (each: Candidate): Promise<unknown> => records.set(each.key, await changes.replaced(each));
     while (uncached.length > 0) await Promise.all(uncached.splice(0, concurrentReads).map(read));
     return page.map((member) => {
