@@ -89,7 +89,7 @@ export class MvccStateMachine implements Required<StateMachine>, SnapshotStore, 
     this.#defer = (run) => scheduler.defer(run);
     this.#state = new ReplicatedState(store, supportedLevel(options.featureLevel), options.hashEvery);
     this.#commands = new EntryCommands((lease) => attachedKeys(this.#state.leases.find(lease)));
-    this.#loading = new EntryPrefetch(store, this.#commands, () => this.#state.featureLevel);
+    this.#loading = new EntryPrefetch(store, this.#commands, this.#state);
     this.#reads = new Reads(store, this.#state, limits, scheduler);
     this.#waiters = new RevisionWaiters(clock, limits.revisionWaiters);
     this.#leaseReads = new LeaseReads(this.#state, clock);
@@ -146,7 +146,7 @@ export class MvccStateMachine implements Required<StateMachine>, SnapshotStore, 
   apply(entry: CommittedEntry): void {
     const effects = applyEntry(this.#state, entry, this.#commands.take(entry));
     for (const change of effects.changes) this.#scrub.applied(change);
-    this.#store.entryApplied(entry.index, commandBytes(entry));
+    this.#store.entryApplied(entry.index, commandBytes(entry) + effects.replayBytes);
     this.#leaseReads.applied();
     // Only now, when the entry is applied as a whole, does anybody hear of it: none of them can see half an entry.
     this.#hub.applied(effects);

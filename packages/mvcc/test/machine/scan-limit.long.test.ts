@@ -1,4 +1,5 @@
 import {
+  encodeExpireLeases,
   encodeWrite,
   featureLevels,
   keyAlone,
@@ -46,8 +47,8 @@ test('a command whose ranges exceed scanBytes is refused, from level 7 on', () =
 test('every visit of a key counts for scanBytes, also in equal ranges', () => {
   const shortKeys = times(2_048, (at) => put(`k${at}`));
   const equal = (length: number) => txn(...times(length, () => read(0, { countOnly: true })));
-  expect(outcomes(filled(shortKeys), equal(64))).toMatchObject([{ succeeded: true }]);
-  expect(outcomes(filled(shortKeys), equal(65))).toEqual([tooLarge]);
+  expect(outcomes(filled(shortKeys), equal(32))).toMatchObject([{ succeeded: true }]);
+  expect(outcomes(filled(shortKeys), equal(33))).toEqual([tooLarge]);
 });
 
 test('compared values count fully for scanBytes, and others an eighth', () => {
@@ -104,6 +105,53 @@ test('writes are resent once their entry has looked up resultBytes, but transact
   expect(resent(featureLevels.counters, ...overwrites)).toBe(17);
   expect(resent(featureLevels.counters, comparing, put('x'), comparing)).toBe(2);
   expect(resent(featureLevels.expiry, comparing, comparing, ...overwrites)).toBe(-1);
+});
+
+test('a large value counts once for its entry, and delays no renewal', () => {
+  const guarded = times(40, (at) => ({ ...txn(put(`x${at}`) as Operation), compare: [exists('k0')] }));
+  expect(outcomes(filled(largeValues), ...guarded)).not.toContain('gap');
+  const overwrites = times(17, (at) => put(`k${at}`));
+  expect(outcomes(filled(largeValues), ...overwrites, { kind: 'renewLeases', leases: [] })).not.toContain('gap');
+});
+
+test('a small lease expires in an entry that has looked up resultBytes', () => {
+  const writer = filled([...largeValues, { kind: 'grantLease', id: 7, ttlMs: 100 }]);
+  const replica = new Replica().apply(...writer.log);
+  const next = replica.machine.sessions.lastSequence(writer.session) + 1;
+  const overwrites = times(17, (at) => encodeWrite(writer.session, next + at, next, put(`k${at}`)));
+  const expiry = encodeExpireLeases([{ id: 7, generation: replica.machine.lease(7)!.generation }]);
+  replica.apply({ ...writer.append([...overwrites, expiry]), stampMs: replica.machine.logTimeMs() + 1_000 });
+  expect(replica.machine.lease(7)).toBeUndefined();
+});
+
+test('a range is not refused for values that earlier writes of its session replace', () => {
+  const writer = filled(times(68, (at) => put(`k${at}`, 'v'.repeat(1_000_000))));
+  expect(outcomes(writer, put('k0'), put('k1'), deleteAll('a')).at(-1)).toBe('gap');
+});
+
+test('the ranges of a duplicate, or of a command after a gap, do not count', () => {
+  const writer = filled(longKeys);
+  const replica = new Replica().apply(...writer.log);
+  const next = replica.machine.sessions.lastSequence(writer.session) + 1;
+  const commands = [next - 1, next + 1, next].map((at, nth) =>
+    encodeWrite(writer.session, at, 1, counts(10, nth * 10)),
+  );
+  replica.apply(writer.append(commands));
+  expect(replica.machine.sessions.outcome(writer.session, next)).toMatchObject({ succeeded: true });
+});
+
+test.each([
+  ['ranges', counts(7)],
+  ['single keys', { ...txn(), compare: times(20, (at) => exists(`k${at}`)) }],
+])('a restart does not repeat unlimited reads of %s', async (_, request) => {
+  const writer = filled(largeValues);
+  const member = await new DiskMember(1, { checkpointBytes: 16 << 20 }).open();
+  for (const entry of writer.log) await member.apply(entry);
+  await member.world.schedule.until(member.machine.checkpointNow());
+  const before = member.machine.checkpointIndex;
+  for (let at = 0; at < 12; at++) await member.apply(writer.write(request));
+  await member.world.schedule.until(member.machine.checkpointIfWorth());
+  expect(member.machine.checkpointIndex).toBeGreaterThan(before);
 });
 
 test.each([

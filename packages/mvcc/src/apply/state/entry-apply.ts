@@ -27,6 +27,9 @@ const mark = {
   raised: 9,
 } as const;
 
+/** A lease with at most this many bytes of keys and values expires on time, whatever its entry has looked up. */
+const smallLeaseBytes = 16 << 10;
+
 type Sequenced = Extract<EntryCommand, { readonly sequence: number }>;
 
 /** The effects of one entry, for watches and session listeners. */
@@ -67,6 +70,11 @@ class EntryApply {
     this.#state = state;
     this.#index = index;
     this.#scanLimit = scanLimit;
+  }
+
+  /** What the entry has read, as the bytes of log that take about as long to replay. */
+  get replayBytes(): number {
+    return this.#scanLimit.bytes + this.#lookupBytes.txn / 4;
   }
 
   command(command: EntryCommand): void {
@@ -155,6 +163,7 @@ class EntryApply {
   }
 
   #needsLaterEntry(request: WriteRequest): boolean {
+    if (request.kind === 'renewLeases') return false;
     if (this.#lookedUpTooMuch(request.kind === 'txn' ? 'txn' : 'other')) return true;
     // The results of an entry are all in memory until it ends.
     const full = this.#state.readBytes > replicatedLimits.resultBytes && this.#readsLimited;
@@ -168,7 +177,7 @@ class EntryApply {
   }
 
   #lookedUpTooMuch(kind: 'txn' | 'other'): boolean {
-    return this.#lookupBytes[kind] > replicatedLimits.resultBytes && this.#readsLimited;
+    return this.#lookupBytes[kind] > replicatedLimits.resultBytes;
   }
 
   get #deletedTooMany(): boolean {
@@ -196,10 +205,10 @@ class EntryApply {
       state.chain.mix(mark.setting);
       return applySetting(request, state);
     }
-    state.limitLookups(request.kind === 'txn' && this.#readsLimited);
+    state.limitLookups(request.kind === 'txn' ? replicatedLimits.revisionBytes : Infinity);
     const { outcome, change, compact, leases } = execute(request, state);
     this.#lookupBytes[request.kind === 'txn' ? 'txn' : 'other'] += state.lookupBytes;
-    state.limitLookups(false);
+    state.limitLookups();
     const growth = change === undefined ? undefined : state.quotas.measure(change);
     // The proposer checked quotas on an older state, so apply decides. A refused command changes nothing.
     const exceeded = growth !== undefined && this.#quotasCount ? state.quotas.exceeded(growth) : undefined;
@@ -261,8 +270,8 @@ class EntryApply {
   #expire(lease: LeaseHandle): void {
     const { leases, logTimeMs } = this.#state;
     if (this.#leaseDeletes > replicatedLimits.leaseDeletesPerEntry || !leases.due(lease, logTimeMs)) return;
-    if (this.#lookedUpTooMuch('other')) return;
-    this.#state.limitLookups(false);
+    if (this.#lookedUpTooMuch('other') && leases.usage(lease.id)!.bytes > smallLeaseBytes) return;
+    this.#state.limitLookups();
     const change = endOfLease(this.#state, lease.id, 'expired');
     this.#lookupBytes.other += this.#state.lookupBytes;
     if (change !== undefined) this.#commit(change);

@@ -1,18 +1,23 @@
 import { invariant } from '@coterie/errors';
-import { featureLevels } from '@coterie/kv/commands';
+import { featureLevels, replicatedLimits } from '@coterie/kv/commands';
 import type { CommittedEntry } from '@coterie/raft';
+import type { SessionLookup } from '@coterie/session';
 import type { Store } from '@coterie/store';
+import type { CommandRange } from '../txn/read-set.js';
 import type { EntryCommands, ReadEntry } from './entry-commands.js';
-import { findScanLimit, noScanLimit, withStop } from './scan-limit.js';
+import type { ReplicatedState } from './replicated-state.js';
+import { findScanLimit, noScanLimit } from './scan-limit.js';
+
+type State = Pick<ReplicatedState, 'featureLevel' | 'sessions'>;
 
 /** Prefetches what entries will read, if possible before they are committed. */
 export class EntryPrefetch {
   readonly #store: Store;
   readonly #commands: EntryCommands;
-  readonly #featureLevel: () => number;
+  readonly #state: State;
 
-  constructor(store: Store, commands: EntryCommands, featureLevel: () => number) {
-    this.#featureLevel = featureLevel;
+  constructor(store: Store, commands: EntryCommands, state: State) {
+    this.#state = state;
     this.#store = store;
     this.#commands = commands;
   }
@@ -40,11 +45,13 @@ export class EntryPrefetch {
       return false;
     }
     const { keys, ranges } = read.wanted;
-    const limited = ranges.length > 0 && this.#featureLevel() >= featureLevels.counters;
-    const needed = limited ? (read.limitedRanges ??= ranges.map(withStop)) : ranges;
+    const limited = ranges.length > 0 && this.#state.featureLevel >= featureLevels.counters;
+    const needed = limited ? (read.limitedRanges ??= limitedRanges(read, this.#state.sessions)) : ranges;
     // The store loads ranges in order and in portions, so loading stops soon after the limit.
     const known = limited ? findScanLimit(needed, this.#store) : noScanLimit;
-    if (!this.#store.prefetch({ keys, ranges: known === undefined || known === noScanLimit ? needed : [] }, ready)) {
+    if (
+      !this.#store.prefetch({ keys, ranges: known === undefined || known.command === Infinity ? needed : [] }, ready)
+    ) {
       this.#commands.keysLoaded(entry);
       return false;
     }
@@ -53,4 +60,30 @@ export class EntryPrefetch {
     read.scanLimit = limit;
     return true;
   }
+}
+
+/**
+ * The ranges that an entry loads under a scan limit: none for a duplicate or a command after a gap, which cannot run.
+ * Otherwise each resend would load the ranges of all later commands of its session again.
+ */
+function limitedRanges({ commands, wanted }: ReadEntry, sessions: SessionLookup): readonly CommandRange[] {
+  const counts = new Map<number, number>();
+  // For each command that may run, how many of its session may run before it.
+  const earlier = commands.map((command) => {
+    if (command === undefined || !('sequence' in command)) return undefined;
+    const count = counts.get(command.session) ?? 0;
+    const ahead = command.sequence - sessions.lastSequence(command.session);
+    if (ahead < 1 || ahead > count + 1) return undefined;
+    counts.set(command.session, count + 1);
+    return count;
+  });
+  return wanted.ranges
+    .filter(({ command }) => earlier[command] !== undefined)
+    .map((each) => ({
+      ...each,
+      // An earlier write of the session may shrink the range. Those of other sessions are concurrent with a refusal.
+      first: each.first && earlier[each.command] === 0,
+      // Loading stops within a range whose command needs it whole, once it is too large for any command.
+      stopBytes: each.whole === true ? replicatedLimits.revisionBytes : Infinity,
+    }));
 }

@@ -1,6 +1,6 @@
 import { CoterieError, invariant } from '@coterie/errors';
 import type { CommittedEntry } from '@coterie/raft';
-import { type BinaryKey, featureLevels, type KeyRange, replicatedLimits } from '@coterie/kv/commands';
+import { type BinaryKey, featureLevels, type KeyRange } from '@coterie/kv/commands';
 import { LeaseTable } from '../lease/lease-table.js';
 import { type Growth, Quotas } from '../quota/quotas.js';
 import { SessionTable } from '../session/session-table.js';
@@ -33,9 +33,10 @@ const hashesMax = 16;
 export class ReplicatedState implements TxnState {
   /** What `countRead` has reported for the entry that is being applied. */
   readBytes = 0;
-  /** The size of the values that were looked up since `limitLookups`. */
+  /** The size of the values that were looked up since `limitLookups`. Always 0 below feature level 7. */
   lookupBytes = 0;
-  /** The records of a transaction whose lookups are limited. Each counts once, and is read once whatever is cached. */
+  #lookupBytesMax = Infinity;
+  /** The unchanged records that this entry has looked up. Each counts once, and is read once whatever is cached. */
   #lookedUp: Map<BinaryKey, KeyRecord> | undefined;
   readonly #store: Store;
   readonly #hashEvery: number;
@@ -206,6 +207,7 @@ export class ReplicatedState implements TxnState {
   }
 
   endEntry(): void {
+    this.#lookedUp = undefined;
     this.#times.note(this.#logTimeMs, this.#revision);
     this.#end();
   }
@@ -219,20 +221,19 @@ export class ReplicatedState implements TxnState {
 
   // ------------------------------------------------------------------------------------- what a command reads and does
 
-  /** Starts a new count of `lookupBytes`. While `limited`, a lookup beyond `revisionBytes` refuses its command. */
-  limitLookups(limited: boolean): void {
+  /** Starts a new count of `lookupBytes`. A lookup beyond `bytesMax` refuses its command. */
+  limitLookups(bytesMax = Infinity): void {
     this.lookupBytes = 0;
-    this.#lookedUp = limited ? new Map() : undefined;
+    this.#lookupBytesMax = bytesMax;
   }
 
   lookup(key: BinaryKey): KeyRecord | undefined {
     const known = this.#lookedUp?.get(key);
     const record = known ?? this.#store.lookup(key);
-    if (record === undefined || known !== undefined) return record;
+    if (record === undefined || known !== undefined || this.#featureLevel < featureLevels.counters) return record;
     this.lookupBytes += record.value.length;
-    const { revisionBytes } = replicatedLimits;
-    this.#lookedUp?.set(key, record);
-    if (this.#lookedUp !== undefined && this.lookupBytes > revisionBytes) throw tooLarge(revisionBytes);
+    (this.#lookedUp ??= new Map()).set(key, record);
+    if (this.lookupBytes > this.#lookupBytesMax) throw tooLarge(this.#lookupBytesMax);
     return record;
   }
 
@@ -261,6 +262,7 @@ export class ReplicatedState implements TxnState {
     this.#quotas.add(growth);
     for (const event of change.events) {
       const { key, after } = event;
+      this.#lookedUp?.delete(key);
       this.#content.change(event);
       // A record's checksum covers its key. A delete has no checksum, so its key is mixed in.
       if (after !== undefined) this.#chain.mix(after.crc32c);

@@ -8,20 +8,17 @@ export interface ScanLimit {
   readonly command: number;
   /** The limit, if that command exceeds it by itself and is refused. All others are resent. */
   readonly exceeded?: number;
+  /** What the ranges up to that command count for. */
+  readonly bytes: number;
 }
 
-export const noScanLimit: ScanLimit = { command: Infinity };
+export const noScanLimit: ScanLimit = { command: Infinity, bytes: 0 };
 
 /** Values that are not compared need not stay in memory, but apply waits while they are read from disk. */
 const valueShare = 1 / 8;
 /** A range that the entry has read before takes no more memory, only time: for each key, and for compared values. */
-const visitBytes = 128;
+const visitBytes = 256;
 const repeatedShare = 1 / 4;
-
-/** Loading stops within a range whose command needs it whole, once it is too large for any command. */
-export function withStop(wanted: CommandRange): CommandRange {
-  return wanted.whole === true ? { ...wanted, stopBytes: replicatedLimits.revisionBytes } : wanted;
-}
 
 /**
  * Finds the command at which the ranges of an entry exceed `scanBytes`. Later ranges need not be loaded.
@@ -54,9 +51,9 @@ export function findScanLimit(ranges: readonly CommandRange[], store: Pick<Store
     total += Math.max(bytes - before, records.length * visitBytes, values === 'compared' ? bytes * repeatedShare : 0);
     if (total > scanBytes) return limitAt(wanted);
   }
-  return noScanLimit;
+  return { ...noScanLimit, bytes: total };
 }
 
 function limitAt({ command, first }: CommandRange, exceeded: number = replicatedLimits.scanBytes): ScanLimit {
-  return first ? { command, exceeded } : { command };
+  return { command, bytes: replicatedLimits.scanBytes, ...(first ? { exceeded } : {}) };
 }
