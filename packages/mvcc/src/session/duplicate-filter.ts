@@ -18,6 +18,13 @@ interface Run {
   last: number;
 }
 
+/** A command that apply has left for a later entry. */
+interface Postponed {
+  readonly session: number;
+  readonly sequence: number;
+  readonly times: number;
+}
+
 /**
  * Lets a leader drop resent commands that it has already accepted.
  *
@@ -30,6 +37,9 @@ export class DuplicateFilter implements CommandFilter, SessionListener {
   readonly #runs = new Map<number, Run>();
   /** Nonces of sessions that are being opened. */
   readonly #openings = new Set<string>();
+  readonly #postponed = new Map<number, Postponed>();
+  /** The one that was postponed most often. If each of them started an entry, the work would have no bound. */
+  #oldest: Postponed | undefined;
 
   take(command: Uint8Array): boolean {
     if (isOpening(command)) return this.#takeOpening(command);
@@ -51,7 +61,16 @@ export class DuplicateFilter implements CommandFilter, SessionListener {
     return isOpening(command);
   }
 
+  /** Apply never postpones the first command of an entry. */
+  startsEntry(command: Uint8Array): boolean {
+    const oldest = this.#oldest;
+    if (oldest === undefined || !isSequenced(command)) return false;
+    return getU48(command, 2) === oldest.session && getU48(command, 8) === oldest.sequence;
+  }
+
   forget(): void {
+    this.#postponed.clear();
+    this.#oldest = undefined;
     this.#runs.clear();
     this.#openings.clear();
   }
@@ -62,6 +81,11 @@ export class DuplicateFilter implements CommandFilter, SessionListener {
    * not be accepted again for each of them.
    */
   gap(session: number, expected: number, refused: number): void {
+    if (refused === expected) {
+      const postponed = { session, sequence: refused, times: (this.#postponed.get(session)?.times ?? 0) + 1 };
+      this.#postponed.set(session, postponed);
+      if (postponed.times > (this.#oldest?.times ?? 0)) this.#oldest = postponed;
+    }
     const run = this.#runs.get(session);
     if (run === undefined) return;
     const comes = refused !== expected && run.first <= expected && expected <= run.last;
@@ -75,10 +99,15 @@ export class DuplicateFilter implements CommandFilter, SessionListener {
   }
 
   ended(session: number): void {
+    this.settled(session, Infinity);
     this.#runs.delete(session);
   }
 
-  settled(): void {}
+  settled(session: number, sequence: number): void {
+    if (sequence < (this.#postponed.get(session)?.sequence ?? Infinity)) return;
+    this.#postponed.delete(session);
+    if (this.#oldest?.session === session) this.#oldest = undefined;
+  }
 
   rebound(): void {}
 

@@ -24,6 +24,19 @@ const takenOf = (taken: DuplicateFilter, sequences: readonly number[]) =>
   sequences.filter((sequence) => taken.take(put(sequence)));
 
 describe('the commands that a leader has taken', () => {
+  it('starts an entry with the command that was postponed most often, until it is applied', () => {
+    const filter = new DuplicateFilter();
+    const starting = () => [7, 8].filter((of) => filter.startsEntry(put(5, of)));
+    filter.gap(7, 5, 6);
+    expect(starting()).toEqual([]);
+    for (const of of [7, 8, 8]) filter.gap(of, 5, 5);
+    filter.settled(8, 4);
+    expect(starting()).toEqual([8]);
+    filter.settled(8, 5);
+    filter.gap(7, 5, 5);
+    expect(starting()).toEqual([7]);
+  });
+
   it('passes over what is sent again, and takes what is new behind it', () => {
     const taken = new DuplicateFilter();
     expect(takenOf(taken, [1, 2, 3])).toEqual([1, 2, 3]);

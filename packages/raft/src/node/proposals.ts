@@ -103,7 +103,7 @@ export class ProposalQueue {
     while (this.#head < this.#commands.length && batch.length < entryCommands) {
       const command = this.#commands[this.#head]!;
       const cost = command.length + commandOverheadBytes;
-      if (batch.length > 0 && bytes + cost > entryBytes) break;
+      if (batch.length > 0 && (bytes + cost > entryBytes || filter?.startsEntry?.(command) === true)) break;
       if (filter?.oncePerEntry?.(command) === true) {
         if (had) break;
         had = true;

@@ -16,6 +16,8 @@ export interface CommandFilter {
    * Whether the state machine accepts only one command of this kind per entry. A second one then starts a new entry.
    */
   oncePerEntry?(command: Uint8Array): boolean;
+  /** Whether a command must be the first of its entry, because earlier commands kept postponing it. */
+  startsEntry?(command: Uint8Array): boolean;
   /** Called when the leader, role or term changes, because accepted commands may have been lost. */
   forget(): void;
 }
