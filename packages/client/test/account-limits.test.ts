@@ -51,3 +51,29 @@ it('returns complete results when more of them are ready than a member queues fo
   );
   expect(misses.map((miss) => !miss.ok && miss.current?.value.length)).toEqual(Array(25).fill(1_000_000));
 }, 30_000);
+
+it("applies another caller's write before an account's backlog of transactions, and those in call order", async () => {
+  const port = await freePort();
+  const url = `ws://127.0.0.1:${port}`;
+  let other: Promise<{ readonly revision: number }> | undefined;
+  // The other write is issued when the member has received the whole backlog.
+  const allow = ({ within }: { within: (prefix: string) => boolean }): boolean => {
+    if (within('last')) other ??= peer.put('other', '');
+    return true;
+  };
+  const peer = await openPeer({
+    ...{ name: 'a', listen: { port }, cluster: { id: 'c', secret: `${secret}, or a peer`, peers: { a: url } } },
+    clients: { one: { secret, allow } },
+  });
+  onTestFinished(() => peer.close());
+  await peer.ready();
+  const client = await connect({ name: 'one', urls: [url], cluster: { id: 'c', secret } });
+  onTestFinished(() => client.close());
+  await Promise.all([peer.put('k', ''), client.put('k', '')]);
+  const backlog = Array.from({ length: 1_000 }, (_, at) =>
+    at % 100 === 99 ? client.put(at === 999 ? 'last' : 'k', '') : client.txn({ success: [client.op.put('k', '')] }),
+  );
+  const revisions = (await Promise.all(backlog)).map(({ revision }) => revision);
+  expect(revisions).toEqual(revisions.toSorted((a, b) => a - b));
+  expect((await other)!.revision).toBeLessThan(revisions[990]!);
+}, 30_000);

@@ -16,6 +16,7 @@ export { classicOrderedStores } from './level/classic-ordered-store.js';
 export { completion } from './completion.js';
 export type { ContentHash } from './read/content-hash.js';
 export { ContentSum } from './memory/content-sum.js';
+export { ByteQueue } from './history/byte-queue.js';
 export { ChangeAssembler } from './history/change-assembler.js';
 export { ListedRun } from './history/change-run.js';
 export { emptyManifest } from './history/manifest.js';

@@ -46,10 +46,11 @@ import type { PeerStatus } from '../api/engine.js';
 import { backupPieces } from './backup-pieces.js';
 import { checkRead } from './check-read.js';
 import { ClientManagement } from './client-management.js';
-import { AccountLoad, ClientReads } from './client-reads.js';
+import { AccountLoad, ClientReads, sizeOf } from './client-reads.js';
 import type { PassesAsPeer } from './self-admission.js';
 import type { SessionSubscriber } from '../replica/client-sessions.js';
 import { leasesOf, needsOf, type Rights } from './rights.js';
+import { firstSequence, readsMuch, roundCommands, type TxnRounds } from './txn-rounds.js';
 
 const everything: KeyRange = { start: '' };
 /** The most that any release of the client submits at once. Decoded, a command can be 50 times as large. */
@@ -63,6 +64,7 @@ export class ClientHandler extends ClientManagement implements MemberEngine {
   readonly #engine: PeerEngine;
   readonly #rights: Rights | undefined;
   readonly #reads: ClientReads;
+  readonly #rounds: TxnRounds | undefined;
   #subscriber: SessionSubscriber | undefined;
   /** Resolves when the first session subscription has succeeded or failed. */
   #subscribing: Promise<unknown> | undefined;
@@ -75,10 +77,17 @@ export class ClientHandler extends ClientManagement implements MemberEngine {
   #backup: EngineStream<Uint8Array> | undefined;
 
   /** @param rights default: full client access */
-  constructor(engine: PeerEngine, rights?: Rights, passesAsPeer?: PassesAsPeer, reads?: ClientReads) {
+  constructor(
+    engine: PeerEngine,
+    rights?: Rights,
+    passesAsPeer?: PassesAsPeer,
+    reads?: ClientReads,
+    rounds?: TxnRounds,
+  ) {
     super(engine, rights, passesAsPeer);
     this.#engine = engine;
     this.#rights = rights;
+    this.#rounds = rounds;
     this.#reads = reads ?? new ClientReads(new AccountLoad(Infinity), { whyClosed: undefined });
   }
 
@@ -230,15 +239,40 @@ export class ClientHandler extends ClientManagement implements MemberEngine {
       await before;
     }
     const admitted = decoded.map((command, at) => this.#admit(command, commands[at]!, replica, subscriber));
-    const result = whySecondCluster(replica) ? replica.submitWithoutWrites(admitted) : replica.submit(admitted, traces);
-    if (result.ok) return;
-    const first = decoded.find((command) => 'sequence' in command);
-    subscriber.tell({ kind: 'refused', sequence: first?.sequence ?? 0, reason: result.reason });
+    const rounds = this.#rounds;
+    if (rounds === undefined || !(rounds.holds(this) || decoded.some(readsMuch))) {
+      this.#propose(admitted, traces, firstSequence(decoded));
+      return;
+    }
+    for (let at = 0; at < admitted.length; at += roundCommands) {
+      const part = <T>(all: readonly T[]): T[] => all.slice(at, at + roundCommands);
+      const sequence = firstSequence(part(decoded));
+      // Copies, because a view would keep its whole frame in memory.
+      const copies = part(admitted).map((bytes) => new Uint8Array(bytes));
+      const traced = Array.isArray(traces) ? part<unknown>(traces) : undefined;
+      const submit = this.#propose.bind(this, copies, traced, sequence);
+      if (rounds.add(this, { sequence, commands: copies.length, bytes: sizeOf([copies, traced]), submit })) continue;
+      subscriber.tell({ kind: 'refused', sequence, reason: 'overloaded' });
+      return;
+    }
   }
 
-  recall({ request, kept }: Parameters<MemberEngine['recall']>[0]): Promise<WriteResult> {
+  #propose(commands: readonly Uint8Array[], traces: unknown, sequence: number): void {
+    const { replica } = this.#engine;
+    if (replica === undefined) return;
+    const result = whySecondCluster(replica) ? replica.submitWithoutWrites(commands) : replica.submit(commands, traces);
+    if (!result.ok) this.#subscriber?.tell({ kind: 'refused', sequence, reason: result.reason });
+  }
+
+  async recall(
+    { request, kept }: Parameters<MemberEngine['recall']>[0],
+    control: CallControl = {},
+  ): Promise<WriteResult> {
     checkRequest(request);
     this.#rights?.check(needsOf(request));
+    // The client may have received the result from a member that is ahead of this one.
+    if (this.#replica.machine.revision < kept.revision)
+      await this.#engine.fresh('a result', { consistency: 'linearizable' }, control);
     return this.#reads.inTurn('keys', async () => this.#replica.machine.recall(request, kept));
   }
 

@@ -225,7 +225,7 @@ export class ClientReads {
 }
 
 /** About the memory that plain data takes. */
-function sizeOf(data: unknown): number {
+export function sizeOf(data: unknown): number {
   if (typeof data === 'string') return 16 + data.length;
   if (typeof data !== 'object' || data === null) return 8;
   if (isUint8Array(data)) return 100 + data.length;

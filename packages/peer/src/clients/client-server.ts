@@ -7,11 +7,13 @@ import type { ClientAccount } from '../options/client-accounts.js';
 import { ClientHandler } from './client-handler.js';
 import { AccountLoad, ClientReads, type SharedLimits } from './client-reads.js';
 import { Rights } from './rights.js';
+import { TxnRounds } from './txn-rounds.js';
 
 /** Accepts the remote clients of one peer, and gives each connection a {@link ClientHandler}. */
 export class ClientServer implements ClientService {
   readonly #accounts: ReadonlyMap<string, ClientAccount>;
   readonly #loads = new Map<string, AccountLoad>();
+  readonly #rounds = new Map<string, TxnRounds>();
   readonly #logger: Logger;
   readonly #peersProveSecret: boolean;
   #engine: PeerEngine | undefined;
@@ -47,7 +49,12 @@ export class ClientServer implements ClientService {
     const load = this.#loads.get(name) ?? new AccountLoad(heapLimitBytes(), account && this.#limits);
     this.#loads.set(name, load);
     const reads = new ClientReads(load, port, () => engine.replica?.machine.revision ?? Infinity);
-    const handler = new ClientHandler(engine, account && new Rights(name, account), passesAsPeer, reads);
+    if (account !== undefined && !this.#rounds.has(name)) {
+      // An empty renewal changes nothing and is never postponed. The member's session takes it across leader changes.
+      this.#rounds.set(name, new TxnRounds(() => engine.replica?.queue.write({ kind: 'renewLeases', leases: [] })));
+    }
+    const rights = account && new Rights(name, account);
+    const handler = new ClientHandler(engine, rights, passesAsPeer, reads, this.#rounds.get(name));
     serveEngine<MemberEngine>(handler, port, { surface: memberSurface, limits: memberPortLimits, hold: reads.hold });
     this.#logger.debug({ client: name, remote: address }, 'client connected');
     port.on('close', () => this.#logger.debug({ client: name, remote: address, why: port.whyClosed }, 'client gone'));

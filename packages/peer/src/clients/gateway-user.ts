@@ -1,9 +1,15 @@
 import type { CallControl } from '@coterie/kv';
-import { featureLevels, type WriteRequest, type WriteResult } from '@coterie/kv/commands';
+import { featureLevels, onlyKey, replicatedLimits, type WriteRequest, type WriteResult } from '@coterie/kv/commands';
+import { ByteQueue } from '@coterie/store';
 import { systemRandom } from '@coterie/system';
 import type { GatewayEngine, Positioned } from '../api/gateway-engine.js';
 import type { Peer } from '../api/peer.js';
 import { leasesOf, needsOf, type Rights } from './rights.js';
+
+/** A write that may read no more than this does not wait. */
+const smallReadBytes = 4 * replicatedLimits.valueBytes;
+/** By account: larger writes take turns, because all callers share the member's session and would wait behind them. */
+const largeWrites = new WeakMap<Rights, ByteQueue>();
 
 /** A gateway's authenticated caller. Its writes are authorized by the same rules as those of a `connect()` client. */
 export class GatewayUser {
@@ -31,7 +37,15 @@ export class GatewayUser {
     const { rights } = this;
     if (rights === undefined) return this.#engine.write(request, control);
     await this.authorize(request, control);
-    return this.#engine.write(this.#restricted(request, rights), control);
+    const write = (): Promise<Positioned<WriteResult>> =>
+      this.#engine.write(this.#restricted(request, rights), control);
+    const { valueBytes, scanBytes, revisionBytes } = replicatedLimits;
+    let bytes = 0;
+    for (const { range } of needsOf(request)) bytes += onlyKey(range) === undefined ? scanBytes : valueBytes;
+    if (bytes <= smallReadBytes) return write();
+    const queue = largeWrites.get(rights) ?? new ByteQueue(revisionBytes);
+    largeWrites.set(rights, queue);
+    return queue.run(bytes, write);
   }
 
   /** Checks every key and lease of a request, in both branches of a transaction. @throws CoterieError ERR_PERMISSION */
