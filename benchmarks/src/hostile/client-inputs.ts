@@ -167,7 +167,7 @@ export const clientInputs: readonly Input[] = [
   transactions('connect-many-txns-of-ranges', true, 40, (at) => ({ success: [op.range(from('large', at))] })),
   // Every other one is just below the limit.
   transactions('connect-txns-of-counts', true, 4, (nth) => ({
-    success: times(nth % 2 === 0 ? 14 : 80, (at) =>
+    success: times(nth % 2 === 0 ? 7 : 80, (at) =>
       op.range({ gte: `small/0${at % 14}`, lt: 'small/18' }, { countOnly: true }),
     ),
   })),

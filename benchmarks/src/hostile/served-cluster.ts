@@ -126,11 +126,14 @@ export class ServedCluster {
 
   async #untilLeader(): Promise<void> {
     const until = performance.now() + readyMs;
-    while ((await this.term().catch(() => undefined)) === undefined) {
+    // A member can be elected while it still replays its log.
+    const isReady = async (): Promise<boolean> =>
+      (await fetch(`http://${host}:${this.ports.http}/readyz`, { headers: { connection: 'close' } })).ok &&
+      (await this.term()) !== undefined;
+    while (!(await isReady().catch(() => false))) {
       if (this.crash !== undefined || performance.now() > until) throw new Error(`no leader: ${this.#log}`);
       await sleep(100);
     }
-    await this.#get('/readyz');
   }
 
   async #get(route: string): Promise<string> {
