@@ -1,75 +1,72 @@
 import { CoterieError } from '@coterie/errors';
+import type { Kv } from '@coterie/kv';
 
 /** A `refresh` reads a key and extends it with a compare-and-swap. */
 type Kind = 'read' | 'refresh' | 'write';
 
-/** The pending calls of one key. Each promise resolves when all calls of its kind so far have ended. */
+/** Pending changes. Each promise resolves when all calls of its kind so far have ended. */
 interface Lane extends Partial<Record<Kind, Promise<unknown>>> {
-  readonly key: string;
   calls: number;
-  writes: number;
-  /** What the last write had to wait for. */
-  beforeWrite: unknown[];
 }
 
 /**
- * With more pending writes of a key, a write does not wait for the latest reads, which may then return its value. This
- * limits how many commits a call waits for, and lets the writes of a busy key share commits.
- */
-const orderedWritesMax = 16;
-
-/**
- * Applies an adapter's calls in call order, because libraries do not always await them. A `Kv` orders only its writes:
- * a read overtakes a pending write.
+ * Makes an adapter read its own writes, because libraries do not always await them. A `Kv` keeps its writes in order
+ * and finishes them when it closes, so a write waits for nothing but a `clear`.
  */
 export class CallOrder {
+  readonly #kv: Kv;
   readonly #lanes = new Map<string, Lane>();
-  readonly #all: Partial<Record<Kind, Promise<unknown>>> = {};
+  readonly #all: Partial<Lane> = {};
   #clearing: Promise<unknown> | undefined;
   /** The error of the last call that timed out or found no leader. */
   #outage: CoterieError | undefined;
 
-  /** Runs after the earlier calls that could conflict on these keys, and at once if there are none. */
-  run<T>(kind: Kind, keys: readonly string[], work: () => Promise<T>, earlier: unknown[] = []): Promise<T> {
-    if (this.#clearing !== undefined) earlier.push(this.#clearing);
-    const lanes = keys.map((key) => {
-      const lane: Lane = this.#lanes.get(key) ?? { key, calls: 0, writes: 0, beforeWrite: [] };
-      this.#lanes.set(key, lane);
-      if (kind === 'write' && lane.writes++ < orderedWritesMax) lane.beforeWrite = [lane.read, lane.refresh];
-      if (lane.calls++ === 0) return lane;
-      earlier.push(...(kind === 'write' ? lane.beforeWrite : [lane.write, kind === 'read' && lane.refresh]));
-      return lane;
-    });
+  constructor(kv: Kv) {
+    this.#kv = kv;
+  }
+
+  /** Runs after the earlier calls that it must see, and at once if there are none. */
+  run<T>(kind: Kind, keys: readonly string[], work: () => Promise<T>): Promise<T> {
+    const pending = kind === 'write' ? [] : keys.flatMap((key) => this.#lanes.get(key) ?? []);
+    const earlier = pending.flatMap(({ write, refresh }) => (kind === 'read' ? [write, refresh] : [write]));
     const result = this.#after(earlier, work);
+    if (kind === 'read') return result;
     const release = (): void => {
-      for (const lane of lanes) {
-        if (kind === 'write') lane.writes--;
-        if (--lane.calls === 0) this.#lanes.delete(lane.key);
-      }
+      for (const key of keys) if (--this.#lanes.get(key)!.calls === 0) this.#lanes.delete(key);
     };
     const ended = result.then(release, release);
+    const lanes = keys.map((key) => {
+      const lane = this.#lanes.get(key) ?? { calls: 0 };
+      this.#lanes.set(key, lane);
+      lane.calls++;
+      return lane;
+    });
     for (const lane of [this.#all, ...lanes]) lane[kind] = lane[kind]?.then(() => ended) ?? ended;
     return result;
   }
 
-  /** Lists keys after all earlier writes. A listing can take long, so only a `clear` waits for it. */
+  /** Lists keys after all earlier writes. */
   list<T>(work: () => Promise<T>): Promise<T> {
-    return this.run('read', [], work, [this.#all.write, this.#all.refresh]);
+    return this.#after([this.#all.write, this.#all.refresh], work);
   }
 
-  /** Runs after all earlier calls and before all later ones, because a large range is deleted in several commits. */
+  /** Runs before all later calls, because a large range is deleted in several commits. */
   async clear(work: () => Promise<unknown>): Promise<void> {
-    const result = this.#after([this.#clearing, ...Object.values(this.#all)], work);
-    const release = (): void => {
-      if (this.#clearing === ended) this.#clearing = undefined;
-    };
-    const ended: Promise<void> = (this.#clearing = result.then(release, release));
+    // The writes that wait for `ended` are sent before this hook returns.
+    const hook = this.#kv.onClose(() => ended);
+    const result = this.#after([], work);
+    const ended: Promise<unknown> = (this.#clearing = Promise.allSettled([result]));
+    await ended;
+    if (this.#clearing === ended) this.#clearing = undefined;
+    hook[Symbol.dispose]();
     await result;
   }
 
   /** Rejects a call that was waiting when another one met an outage. Otherwise their timeouts would add up. */
   async #after<T>(earlier: unknown[], work: () => Promise<T>): Promise<T> {
     const before = this.#outage;
+    // Awaited directly, so that all waiting writes are sent before the caller of `clear` continues.
+    if (this.#clearing !== undefined) await this.#clearing;
     if (earlier.length > 0) await Promise.all(earlier);
     const cause = this.#outage;
     if (cause !== undefined && cause !== before) {

@@ -16,12 +16,13 @@ export class KeyvCoterie extends EventEmitter {
   /** Set by Keyv. */
   namespace: string | undefined;
   readonly #kv: Kv;
-  readonly #order = new CallOrder();
+  readonly #order: CallOrder;
 
   /** @throws CoterieError ERR_INVALID_ARGUMENT */
   constructor(kv: AnyKv, options: KeyvCoterieOptions = {}) {
     super();
     this.#kv = adapterView(kv, options, { prefix: true }, 'keyv/');
+    this.#order = new CallOrder(this.#kv);
   }
 
   /** Returns the value as Keyv serialized it. */
@@ -58,7 +59,6 @@ export class KeyvCoterie extends EventEmitter {
   /** Yields the keys and values of this namespace. */
   async *iterator<Value>(): AsyncGenerator<[string, Awaited<Value>], void> {
     const view = this.#view;
-    // Only the start is ordered, because the loop's body may call `clear`.
     await this.#order.list(() => Promise.resolve());
     for await (const keys of keysWith(view, '')) {
       for (const [at, value] of (await readValues(view, keys)).entries()) {

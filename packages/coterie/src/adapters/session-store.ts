@@ -9,18 +9,6 @@ const dayMs = 86_400_000;
 /** express-session recomputes `originalMaxAge` from the clock on each request, so it drifts by a few milliseconds. */
 const driftMs = 100;
 
-/**
- * `@fastify/session` copies the properties of loaded data into its own object, and tells the store nothing. So the data
- * carries a {@link Ticket} under this name, which is never stored.
- */
-const ticketKey = 'coterieTicket';
-
-class Ticket {
-  toJSON(): undefined {
-    return undefined;
-  }
-}
-
 /** Options of {@link CoterieStore}. */
 export interface CoterieStoreOptions {
   /** The prefix of all keys. Default `'sessions/'`. */
@@ -47,14 +35,15 @@ export class CoterieStore extends session.Store {
   readonly #kv: Kv;
   readonly #ttlMs: number;
   readonly #disableTouch: boolean;
-  readonly #order = new CallOrder();
-  /** For the session object of each request, the id that it was loaded under, and its last known cookie in JSON. */
-  readonly #loaded = new WeakMap<object, { readonly id: string | undefined; readonly cookie: string }>();
+  readonly #order: CallOrder;
+  /** For the session object of each request, its last known cookie in JSON. */
+  readonly #loaded = new WeakMap<object, string>();
 
   /** @throws CoterieError ERR_INVALID_ARGUMENT */
   constructor(kv: AnyKv, options: CoterieStoreOptions = {}) {
     super();
     this.#kv = adapterView(kv, options, { prefix: true, ttlMs: true, disableTouch: true }, 'sessions/');
+    this.#order = new CallOrder(this.#kv);
     const { ttlMs = dayMs, disableTouch = false } = options;
     if (typeof ttlMs !== 'number' || !(ttlMs > 0)) throw invalid('ttlMs', 'must be a positive number');
     if (typeof disableTouch !== 'boolean') throw invalid('disableTouch', 'must be true or false');
@@ -64,39 +53,30 @@ export class CoterieStore extends session.Store {
 
   /** Loads a session. The result is null if it does not exist or has expired. */
   override get(id: string, callback: SessionCallback): void {
-    const deliver: SessionCallback<SessionData | null> = (error, data) => {
-      if (data) Reflect.set(data, ticketKey, this.#remember(new Ticket(), id, data.cookie));
-      callback(error, data);
-      if (data) Reflect.deleteProperty(data, ticketKey);
-    };
-    settle(deliver, async () => {
+    settle(callback, async () => {
       const data = liveSession((await this.#order.run('read', [id], () => this.#kv.get(id)))?.value);
-      return data === undefined ? null : this.#remember(data, id, data.cookie);
+      return data === undefined ? null : this.#remember(data, data.cookie);
     });
   }
 
   /** Called by express-session to turn loaded data into `req.session`. */
   override createSession(...args: Parameters<session.Store['createSession']>): session.Session & SessionData {
     const { cookie } = args[1];
-    Reflect.deleteProperty(args[1], ticketKey);
-    return this.#remember(super.createSession(...args), this.#loaded.get(args[1])?.id, cookie);
+    return this.#remember(super.createSession(...args), cookie);
   }
 
-  /** Saves a session until its cookie expires. It does not restore one that was destroyed after it was loaded. */
+  /** Saves a session until its cookie expires. The last save wins, also over a logout. */
   override set(id: string, data: StoredSession, callback?: SessionCallback<void>): void {
     settle(callback, async () => {
       const [kv, leftMs, text] = [this.#kv, timeLeftMs(data) ?? this.#ttlMs, JSON.stringify(data)];
-      const loaded = this.#loaded.get(data) ?? this.#loaded.get((Reflect.get(data, ticketKey) ?? data) as object);
-      this.#remember(data, loaded?.id, data.cookie);
-      await this.#order.run<unknown>('write', [id], () => {
-        if (leftMs <= 0) return kv.delete(id);
-        const ttlMs = storedTtlMs(leftMs);
-        // The key is also missing if the loaded cookie has expired during the request, which is not a logout.
-        const mustExist =
-          loaded?.id === id && (timeLeftMs({ cookie: parseCookie(loaded.cookie) }) ?? Infinity) > driftMs;
-        if (!mustExist) return kv.put(id, text, { ttlMs });
-        return kv.txn({ compare: [kv.cmp.modRevision(id, '>', 0)], success: [kv.op.put(id, text, { ttlMs })] });
-      });
+      // Only this copy has run out, and other requests may have extended the session. An application that expires the
+      // cookie itself also resets `originalMaxAge`.
+      if (leftMs <= 0 && data.cookie instanceof session.Cookie && (data.cookie.originalMaxAge ?? 0) > 0)
+        throw invalid('session', 'has a cookie that expired after it was loaded: call reload() before you change it');
+      this.#remember(data, data.cookie);
+      await this.#order.run<unknown>('write', [id], () =>
+        leftMs <= 0 ? kv.delete(id) : kv.put(id, text, { ttlMs: storedTtlMs(leftMs) }),
+      );
     });
   }
 
@@ -108,9 +88,9 @@ export class CoterieStore extends session.Store {
    */
   override touch(id: string, data: StoredSession, callback?: SessionCallback<void>): void {
     settle(callback, async () => {
-      const [loaded, own] = [this.#loaded.get(data)?.cookie, JSON.stringify(data.cookie ?? {})];
+      const [loaded, own] = [this.#loaded.get(data), JSON.stringify(data.cookie ?? {})];
       if (this.#disableTouch && sameSettings(loaded ?? own, own)) return;
-      const cookie = parseCookie(own);
+      const cookie = JSON.parse(own) as StoredSession['cookie'];
       const leftMs = (of: StoredSession): number => timeLeftMs(of) ?? this.#ttlMs;
       let attempts = 0;
       const extend = (text: string | undefined): string | undefined => {
@@ -159,13 +139,11 @@ export class CoterieStore extends session.Store {
     settle(callback, () => this.#order.clear(() => clear(this.#kv, { all: true })));
   }
 
-  #remember<T extends object>(data: T, id: string | undefined, cookie: StoredSession['cookie']): T {
-    this.#loaded.set(data, { id, cookie: JSON.stringify(cookie ?? {}) });
+  #remember<T extends object>(data: T, cookie: StoredSession['cookie']): T {
+    this.#loaded.set(data, JSON.stringify(cookie ?? {}));
     return data;
   }
 }
-
-const parseCookie = (json: string): StoredSession['cookie'] => JSON.parse(json) as StoredSession['cookie'];
 
 /** Whether two cookies, in JSON, differ in nothing but the time at which they were extended. */
 function sameSettings(first: string, second: string): boolean {

@@ -25,7 +25,7 @@ export function coterieDriver(kv: AnyKv, options: CoterieDriverOptions = {}): Dr
   if (typeof defaultTtl !== 'number' || !(defaultTtl >= 0)) throw invalid('ttl', 'must be a number of seconds');
   if (typeof onWatchError !== 'function') throw invalid('onWatchError', 'must be a function');
   const watches = new Set<Watch>();
-  const order = new CallOrder();
+  const order = new CallOrder(view);
   const read = (key: string) => order.run('read', [key], () => view.get(key));
   return {
     name: 'coterie',

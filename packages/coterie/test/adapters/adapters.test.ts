@@ -36,12 +36,11 @@ test.each([
 });
 
 test.each(['ERR_TIMEOUT', 'ERR_NO_LEADER'] as const)('%s rejects the waiting calls, but no later one', async (code) => {
-  const order = new CallOrder();
+  const order = new CallOrder(root);
   const work = vi.fn(() => Promise.resolve());
   const calls = [
     order.run('write', ['k'], () => Promise.reject(new CoterieError(code, { message: 'down', outcome: 'unknown' }))),
-    ...[order.run('read', ['k'], work), order.run('write', ['k'], work), order.list(work), order.clear(work)],
-    order.run('read', ['other'], work),
+    ...[order.run('read', ['k'], work), order.run('refresh', ['k'], work), order.list(work)],
   ];
   const errors = await Promise.all(calls.map((call) => call.catch((error: unknown) => error)));
   expect(errors).toMatchObject(calls.map((_, at) => ({ code, outcome: at === 0 ? 'unknown' : 'not-applied' })));
@@ -50,18 +49,31 @@ test.each(['ERR_TIMEOUT', 'ERR_NO_LEADER'] as const)('%s rejects the waiting cal
   expect(work).toHaveBeenCalledTimes(2);
 });
 
+test('sends the writes that were called before close', async () => {
+  const kv = await openStore();
+  const [keyv, sessions] = [new KeyvCoterie(kv), new CoterieStore(kv)];
+  await promisify(sessions.set.bind(sessions))('s', { cookie: {} });
+  sessions.touch('s', { cookie: {} });
+  keyv.get('k').catch(() => undefined);
+  const writes = Promise.allSettled([
+    ...[promisify(sessions.destroy.bind(sessions))('s'), keyv.set('k', '1')],
+    ...[keyv.clear(), keyv.set('k', '2'), keyv.clear(), keyv.delete('k')],
+  ]);
+  await kv.close();
+  expect((await writes).filter(({ status }) => status === 'rejected')).toEqual([]);
+});
+
 describe('keyv', () => {
   test('keeps the order of calls that are not awaited', async () => {
     const store = new KeyvCoterie(view());
-    const calls = [
-      ...[store.set('a', '1'), store.get('a'), store.set('a', '2'), store.getMany(['b', 'a']), store.delete('a')],
-      ...[store.get('a'), store.set('b', '3'), store.clear(), store.get('b'), store.set('c', '4')],
-      store.iterator().next(),
-    ];
-    expect(await Promise.all(calls)).toEqual([
-      ...[true, '1', true, [undefined, '2'], true, undefined, true, undefined, undefined, true],
-      { done: false, value: ['c', '4'] },
-    ]);
+    const both = (...calls: Promise<unknown>[]) => Promise.all(calls).then((results) => results.at(-1));
+    expect(await both(store.set('a', '1'), store.set('a', '2'), store.getMany(['b', 'a']))).toEqual([undefined, '2']);
+    expect(await both(store.delete('a'), store.get('a'))).toBeUndefined();
+    const calls = [store.set('b', '3'), store.clear(), store.set('c', '4'), store.iterator().next()];
+    expect(await both(...calls)).toEqual({ done: false, value: ['c', '4'] });
+    const [cleared, waiting] = [store.clear(), store.set('d', 'earlier')];
+    await cleared;
+    expect(await both(waiting, store.set('d', 'later'), store.get('d'))).toBe('later');
   });
 
   test('shares commits on a busy key, and never reads a value older than its own write', async () => {
@@ -138,14 +150,15 @@ describe('express-session', () => {
   test('keeps the order of calls that are not awaited', async () => {
     const store = promised(new CoterieStore(view()));
     const [saved, later] = [{ user: 'ann', cookie: cookie(100_000) }, cookie(900_000)];
-    const calls = [store.set('s', saved), store.get('s'), store.touch('s', { cookie: later }), store.get('s')];
+    const calls = [store.set('s', saved), store.touch('s', { cookie: later })];
     saved.user = 'changed after the call';
-    calls.push(store.length(), store.all(), store.clear(), store.get('s'), store.set('t', saved), store.get('t'));
-    calls.push(store.destroy('t'), store.touch('t', saved), store.get('t'), store.length());
     const touched = { user: 'ann', cookie: { expires: later.expires.toISOString() } };
-    expect((await Promise.all(calls)).filter((result) => result !== undefined)).toMatchObject([
-      ...[{ user: 'ann' }, touched, 1, { s: touched }, null, { user: saved.user }, null, 0],
-    ]);
+    expect(await Promise.all([store.get('s'), store.length(), store.all()])).toEqual([touched, 1, { s: touched }]);
+    calls.push(store.clear(), store.set('t', saved));
+    expect(await Promise.all([store.get('s'), store.get('t')])).toMatchObject([null, { user: saved.user }]);
+    calls.push(store.destroy('t'), store.touch('t', saved));
+    expect(await Promise.all([store.get('t'), store.length()])).toEqual([null, 0]);
+    await Promise.all(calls);
   });
 
   test('touch neither shortens a session that it did not load, nor revives an expired one', async () => {
@@ -201,20 +214,26 @@ describe('express-session', () => {
       expect(await stored()).toEqual(newer);
     });
 
-    test('a slow request does not undo a logout, however often it saves', async () => {
-      const { kv, slow } = await begin(hour);
-      await promised(new CoterieStore(kv)).destroy('s');
+    test.each([hour, undefined])('saves a session with maxAge %s whose key has expired meanwhile', async (maxAge) => {
+      const { kv, fast } = await begin(hour);
+      await fast(lifetime(maxAge), 'set');
+      const slow = await request(kv);
+      await kv.delete('sessions/s');
       await slow(undefined, 'set');
-      await slow(undefined, 'set');
-      expect(await kv.get('sessions/s')).toBeUndefined();
+      expect(await kv.get('sessions/s')).toBeDefined();
     });
 
-    test('a slow request saves a session that has expired meanwhile', async () => {
-      const { kv, slow } = await begin(hour);
-      await kv.delete('sessions/s');
+    test('refuses to save a copy whose cookie has run out, but deletes a session that was ended', async () => {
+      const { kv } = await begin(month);
+      const store = promised(new CoterieStore(kv));
+      const copy = { cookie: Object.assign(new session.Cookie(), { maxAge: hour }) };
       const now = vi.spyOn(systemWall, 'wallMs').mockReturnValue(Date.now() + 2 * hour);
-      await slow(lifetime(month), 'set').finally(() => now.mockRestore());
-      expect(await kv.get('sessions/s')).toBeDefined();
+      const saved = store.set('s', copy).finally(() => now.mockRestore());
+      await expect(saved).rejects.toMatchObject({ code: 'ERR_INVALID_ARGUMENT' });
+      expect(await store.length()).toBe(1);
+      copy.cookie.maxAge = 0;
+      await store.set('s', copy);
+      expect(await store.length()).toBe(0);
     });
 
     test('disableTouch skips only a request that leaves the cookie unchanged', async () => {
@@ -280,40 +299,19 @@ describe('express-session', () => {
     expect((await app.inject({ url: '/', cookies: { [name]: value } })).body).toBe('2');
     await app.close();
   });
-
-  test.each([
-    ['save', 0],
-    ['reload', 0],
-    ['regenerate', 1],
-  ] as const)('after %s and a logout elsewhere, @fastify/session leaves %i sessions', async (method, count) => {
-    const [app, kv] = [fastify(), view()];
-    const other = promised(new CoterieStore(kv));
-    await app.register(fastifyCookie);
-    const options = { secret: 's'.repeat(32), cookie: { secure: false } };
-    await app.register(fastifySession, { ...options, store: new CoterieStore(kv) });
-    app.get('/', () => Promise.resolve('in'));
-    app.get('/slow', async (request) => {
-      const id = request.session.sessionId;
-      await (request.session[method] as () => Promise<void>)();
-      await other.destroy(id);
-      return Object.keys(JSON.parse(JSON.stringify(request.session)) as object);
-    });
-    const { name, value } = (await app.inject('/')).cookies[0]!;
-    expect((await app.inject({ url: '/slow', cookies: { [name]: value } })).body).toBe('["cookie"]');
-    expect(await other.length()).toBe(count);
-    await app.close();
-  });
 });
 
 describe('unstorage', () => {
   test('keeps the order of calls that are not awaited', async () => {
     const storage = createStorage({ driver: coterieDriver(view()) });
-    const calls = [
-      ...[storage.setItem('a', 1), storage.getItem('a'), storage.getItems(['a']), storage.removeItem('a')],
-      ...[storage.hasItem('a'), storage.setItem('b', 2), storage.getKeys(), storage.clear(), storage.hasItem('b')],
-    ];
-    const results = (await Promise.all(calls)).filter((result) => result !== undefined);
-    expect(results).toEqual([1, [{ key: 'a', value: 1 }], false, ['b'], false]);
+    const writes = [storage.setItem('a', 1)];
+    const reads = [storage.getItem('a'), storage.getItems(['a']), storage.getKeys()];
+    expect(await Promise.all(reads)).toEqual([1, [{ key: 'a', value: 1 }], ['a']]);
+    writes.push(storage.removeItem('a'));
+    expect(await storage.hasItem('a')).toBe(false);
+    writes.push(storage.setItem('b', 2), storage.clear());
+    expect(await storage.hasItem('b')).toBe(false);
+    await Promise.all(writes);
   });
 
   test('stores values, bytes and TTLs, and lists and clears keys', async () => {
