@@ -40,11 +40,16 @@ export class Availability {
     return true;
   }
 
-  /** Records a failed call. @returns whether `onUnavailable` applies to it */
-  failed(error: unknown): boolean {
+  /**
+   * Records a failed call.
+   *
+   * @param isLate whether it has used up its time, as a write does behind a full queue
+   * @returns whether `onUnavailable` applies to it
+   */
+  failed(error: unknown, isLate = false): boolean {
     if (!(error instanceof CoterieError) || lasting.has(error.code)) return false;
     const { clock, logger, name, onUnavailable } = this.#settings;
-    if (!full.has(error.code)) this.#failedAtMs = clock.now();
+    if (isLate || !full.has(error.code)) this.#failedAtMs = clock.now();
     if (clock.now() - this.#warnedAtMs < memoryMs) return true;
     this.#warnedAtMs = clock.now();
     warn(

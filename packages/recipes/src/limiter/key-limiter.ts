@@ -72,13 +72,15 @@ export class KeyLimiter {
     this.#advance(nowMs);
     if (cost <= this.#leased) {
       this.#leased -= cost;
-      return this.#granted(0);
+      return this.#granted(cost, 0);
     }
     // Other processes can only lower the level. That makes `retryAfterMs` too short, unless they had nothing to take.
     const isCurrent = this.#shared.permits === 0 || nowMs - this.#deniedAtMs < recheckMs;
     const isKnown = !this.#shared.isUncertain && nowMs - this.#shared.seenAtMs < trustMs;
     const isDenied = isKnown && cost > this.#leased + this.#shared.permits;
-    if (isDenied && isCurrent) return this.#denied(cost);
+    // A take is counted after its read, so permits that refill during the read are in time.
+    const isNear = isDenied && !this.#draining && this.#shared.msUntil(cost) <= this.#shared.readMs;
+    if (isDenied && isCurrent && !isNear) return this.#denied(cost);
     if (!this.#context.availability.isDown(nowMs)) return undefined;
     return isDenied ? this.#denied(cost) : this.#degraded(cost);
   }
@@ -121,7 +123,7 @@ export class KeyLimiter {
         while (pauseMs === undefined) pauseMs = await this.#round();
         if (pauseMs > 0) await sleep(pauseMs, settings.clock, new AbortController().signal);
       } catch (error) {
-        if (availability.failed(error)) this.#degradeAll();
+        if (availability.failed(error, this.#leftMs() === 0)) this.#degradeAll();
         else for (const { reject } of this.#dequeue(this.#waiters.length)) reject(error);
       } finally {
         admission.leave();
@@ -135,10 +137,13 @@ export class KeyLimiter {
   }
 
   /** The time that the oldest take has left. */
-  #call(): Call {
+  #leftMs(): number {
     const { clock, timeoutMs } = this.#context.settings;
-    const sinceMs = Math.max(this.#waiters[0]!.sinceMs, this.#admittedAtMs);
-    return new Call({ timeoutMs: Math.max(0, sinceMs + timeoutMs - clock.now()) }, clock);
+    return Math.max(0, Math.max(this.#waiters[0]!.sinceMs, this.#admittedAtMs) + timeoutMs - clock.now());
+  }
+
+  #call(): Call {
+    return new Call({ timeoutMs: this.#leftMs() }, this.#context.settings.clock);
   }
 
   /**
@@ -179,7 +184,7 @@ export class KeyLimiter {
     this.#leased -= needed;
     if (grants.includes(false)) this.#deniedAtMs = clock.now();
     this.#dequeue(grants.length).forEach(({ cost, resolve }, i) => {
-      if (grants[i] === true) resolve(this.#granted((needed -= cost)));
+      if (grants[i] === true) resolve(this.#granted(cost, (needed -= cost)));
       else resolve(this.#denied(cost));
     });
     return pauseMs;
@@ -191,8 +196,9 @@ export class KeyLimiter {
   }
 
   /** @param later the permits of later takes in the same commit */
-  #granted(later: number): TakeResult {
-    return { ok: true, remaining: this.#leased + this.#shared.permits + later, retryAfterMs: 0 };
+  #granted(cost: number, later: number): TakeResult {
+    const remaining = Math.min(this.#context.settings.burst - cost, this.#leased + this.#shared.permits + later);
+    return { ok: true, remaining, retryAfterMs: 0 };
   }
 
   #denied(cost: number): TakeResult {

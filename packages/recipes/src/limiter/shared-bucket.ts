@@ -36,6 +36,8 @@ const yieldMsMax = 200;
 export class SharedBucket extends Bucket {
   /** When the record was last read or written. */
   seenAtMs = -Infinity;
+  /** How long the last read took. */
+  readMs = 0;
   readonly #kv: Kv<string, BucketRecord>;
   readonly #settings: LimiterSettings;
   readonly #id: string;
@@ -67,9 +69,11 @@ export class SharedBucket extends Bucket {
 
   /** Reads the local replica. A stale result is harmless, because `commit` compares revisions. */
   async read(call: Call, consistency: 'serializable' | 'linearizable' = 'serializable'): Promise<void> {
+    const sentMs = this.#settings.clock.now();
     const entry = await this.#kv.get(this.#key, { ...call.rest(), consistency });
     if (entry === undefined || entry.modRevision > this.#modRevision) this.#observe(entry);
     else this.seenAtMs = this.#settings.clock.now();
+    this.readMs = this.seenAtMs - sentMs;
   }
 
   /** Credits the refill since another process's take, if that may be much or `wanted` permits depend on it. */
@@ -127,6 +131,8 @@ export class SharedBucket extends Bucket {
     this.#losses = 0;
     this.#createRevision ||= done.revision;
     this.#observe({ value: record, createRevision: this.#createRevision, modRevision: done.revision });
+    // The permits count from when they were sent. Otherwise a full bucket would lose the refill of each commit.
+    this.raiseTo(record.level + this.#roundTripMs * permitsPerMs);
     return done.results[1].prev?.[0]?.value ?? 0;
   }
 

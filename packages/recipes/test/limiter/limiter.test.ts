@@ -109,6 +109,59 @@ it('works through a flood of distinct keys that takes longer than timeoutMs', as
   expect(results.filter(({ ok }) => !ok)).toHaveLength(0);
 });
 
+/** A limiter whose reads and writes take `delayMs`, and whose writes then end with `refusal` if that is given. */
+function distant(delayMs: number, opts: Partial<RateLimiterOptions>, refusal?: CoterieError) {
+  const { world, a } = threeProcesses();
+  const { engine } = world;
+  const delay = () =>
+    new Promise<void>((resolve) => {
+      const timer = a.clock.setInterval(() => {
+        a.clock.clearInterval(timer);
+        resolve();
+      }, delayMs);
+    });
+  const kv = createKv({
+    get: async (request, control) => {
+      if (refusal === undefined) await delay();
+      return engine.get(request, control);
+    },
+    write: async (request, control) => {
+      await delay();
+      if (refusal !== undefined) throw refusal;
+      return engine.write(request, control);
+    },
+  } as KvEngine);
+  return { world, limiter: createRateLimiter(kv, { name: 'api', rate: 10, clock: a.clock, ...opts }) };
+}
+
+it('serves a steady caller at a burst of 1, although reads and commits take time', async () => {
+  const { world, limiter } = distant(100, { rate: 2, burst: 1 });
+  const takes: Promise<TakeResult>[] = [];
+  for (const pauseMs of [550, 550, 550, 450, 550]) {
+    takes.push(limiter.take('k'));
+    await world.settle();
+    await world.pass(pauseMs);
+  }
+  expect((await Promise.all(takes)).map(({ ok }) => ok)).toEqual([true, true, true, true, false]);
+});
+
+it('reports no more remaining permits than the burst allows after a slow commit', async () => {
+  const { world, limiter } = distant(100, { rate: 100, burst: 2 });
+  const takes = Promise.all([limiter.take('k'), limiter.take('k')]);
+  await world.settle();
+  await world.pass(200);
+  expect((await takes).map(({ remaining }) => remaining)).toEqual([1, 1]);
+});
+
+it('answers a whole flood after one timeout behind a full write queue', async () => {
+  const { world, limiter } = distant(200, { timeoutMs: 200 }, new CoterieError('ERR_OVERLOADED', { message: 'full' }));
+  const results: TakeResult[] = [];
+  for (let key = 0; key < 600; key++) void limiter.take(`${key}`).then((result) => results.push(result));
+  await world.settle();
+  await world.pass(200);
+  expect(results.filter(({ degraded }) => degraded)).toHaveLength(600);
+});
+
 it('answers a whole flood after one timeout without a quorum', async () => {
   const { world, a } = threeProcesses();
   const limiter = limiterIn(a, { timeoutMs: 200 });
