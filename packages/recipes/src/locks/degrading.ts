@@ -54,16 +54,22 @@ export class Degrading {
   }
 
   async #behind(take: typeof acquire | typeof tryAcquire, wanted: Wanted, call: Call): Promise<Hold | undefined> {
-    // The wait for other local callers counts, because it may leave too little time for a round trip.
     const heard = this.#listen();
-    const leave = await this.#localMutex.enter(wanted.name, call);
+    const { timeoutMs = Infinity } = call.rest();
+    const [mutex, { clock }] = [this.#localMutex, this.#sessions];
+    const leave = await mutex.enter(wanted.name, call);
+    const sinceMs = mutex.silentSinceMs ?? clock.now();
+    mutex.silentSinceMs = undefined;
     try {
       let holding = await this.#reach(take, wanted, call, heard);
       // Ends: each round a session was lost, which takes its time.
       while (holding === 'lost') holding = await this.#reach(take, wanted, call, this.#listen());
       if (holding === 'silent') {
+        mutex.silentSinceMs = sinceMs;
+        // The wait for other local callers may have left too little time for a round trip.
+        if (timeoutMs !== Infinity && clock.now() - sinceMs < timeoutMs / 2) throw timedOut(timeoutMs);
         tell(this.#logger, wanted.name);
-        return new LocalHolding(this.#kv, wanted.name, this.#sessions.clock, leave);
+        return new LocalHolding(this.#kv, wanted.name, clock, leave);
       }
       if (holding === undefined) leave();
       else holding.onOver(leave);

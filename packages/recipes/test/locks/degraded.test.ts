@@ -111,6 +111,34 @@ test('a store that closes waits for the work, and the lock is over then', async 
   expect(a.clock.timers.size).toBe(0);
 });
 
+test('a wait in the process that leaves little time for a response is no reason to fall back', async () => {
+  const { world, a } = threeProcesses();
+  const first = await mutexOf(a).acquire();
+  const second = mutexOf(a)
+    .acquire({ timeoutMs: 2_000 })
+    .catch((error: unknown) => error);
+  await world.pass(1_500);
+  a.cut = true;
+  const released = first.release();
+  await world.settle();
+  await world.pass(600);
+  a.cut = false;
+  await released;
+  expect(await second).toMatchObject({ code: 'ERR_TIMEOUT' });
+});
+
+test('in an outage, a caller falls back after a long wait behind a fallback lock', async () => {
+  const { world, a } = threeProcesses();
+  a.cut = true;
+  const first = mutexOf(a).acquire({ timeoutMs: 500 });
+  const second = mutexOf(a).acquire({ timeoutMs: 2_000 });
+  await world.pass(1_500);
+  await (await first).release();
+  await world.settle();
+  await world.pass(600);
+  expect((await second).mode).toBe('degraded');
+});
+
 test('by default a call fails', async () => {
   const { world, a } = threeProcesses();
   a.cut = true;
