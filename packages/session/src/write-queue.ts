@@ -51,6 +51,8 @@ const stride = 32;
 const operationBytes = 64;
 /** How long a cluster gets to raise its level, once the member has caught up. A new one needs about a second. */
 const levelWaitMs = 3_000;
+/** The same if other writes wait too, and the cluster is not new. It may stay at its level for a whole upgrade. */
+const blockingLevelWaitMs = 250;
 
 interface Waiting {
   readonly request: WriteRequest;
@@ -84,8 +86,8 @@ export class WriteQueue {
   #bytes = 0;
   #why: CoterieError | undefined;
   #movedMs = -Infinity;
-  /** When the wait for the feature level ends. Infinity while the member catches up, and undefined before that. */
-  #levelDueMs: number | undefined;
+  /** When the wait for the feature level began. Infinity while the member catches up, and undefined before that. */
+  #levelSinceMs: number | undefined;
   /** No deadline is earlier than this. */
   #nextDeadline = Infinity;
   #timer: unknown;
@@ -171,18 +173,20 @@ export class WriteQueue {
     const level = levelOf(request);
     const supported = level === firstFeatureLevel ? level : (featureLevel?.() ?? level);
     if (level <= supported) return undefined;
-    if (leaderKnown?.() === false) this.#levelDueMs = undefined;
-    else if (this.#levelDueMs === undefined) {
-      this.#levelDueMs = Infinity;
+    if (leaderKnown?.() === false) this.#levelSinceMs = undefined;
+    else if (this.#levelSinceMs === undefined) {
+      this.#levelSinceMs = Infinity;
       Promise.resolve(catchUp?.()).then(
-        () => (this.#levelDueMs = clock.now() + levelWaitMs),
-        () => (this.#levelDueMs = undefined),
+        () => (this.#levelSinceMs = clock.now()),
+        () => (this.#levelSinceMs = undefined),
       );
     }
-    const dueMs = this.#levelDueMs ?? Infinity;
+    const waitMs = supported === firstFeatureLevel || this.size <= 1 ? levelWaitMs : blockingLevelWaitMs;
+    const dueMs = (this.#levelSinceMs ?? Infinity) + waitMs;
     const low = `the cluster is at ${supported}: upgrade all members, and remove featureLevelMax`;
     const message = `this needs feature level ${level}, ${dueMs === Infinity ? 'and the member is catching up' : low}`;
     if (clock.now() < dueMs) return new CoterieError('ERR_OVERLOADED', { message });
+    this.#levelSinceMs = -Infinity;
     return new CoterieError('ERR_FEATURE_LEVEL', { message, level, supported, outcome: 'not-applied' });
   }
 

@@ -69,6 +69,31 @@ test.each([
   expect([names(), said]).toEqual(result);
 });
 
+test.each([
+  [1, []],
+  [6, ['later']],
+])('a write of level 7 delays later ones for long only in a new cluster: level %i', async (level, taken) => {
+  const { write, pass, names } = setUp({ featureLevel: () => level });
+  write({ kind: 'add', key: 'n', delta: 1, ttlMs: 1_000 });
+  write(put('later'));
+  await pass(0);
+  await pass(300);
+  expect(names()).toEqual(taken);
+  await pass(3_100);
+  expect(names()).toEqual(['later']);
+});
+
+test('a write of level 7 waits for an upgraded cluster to raise its level', async () => {
+  let level = 6;
+  const { write, pass, names } = setUp({ featureLevel: () => level });
+  write({ kind: 'add', key: 'n', delta: 1, ttlMs: 1_000 });
+  await pass(0);
+  await pass(1_000);
+  level = 7;
+  await pass(10);
+  expect(names()).toEqual(['add']);
+});
+
 describe('writes for which there is no room', () => {
   test('wait for it in the order of their calls, and none overtakes', async () => {
     const { taken, said, way, line, write, pass, names } = setUp();
