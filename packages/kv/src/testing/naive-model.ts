@@ -227,7 +227,7 @@ class Work {
         return { ...result, ok: true, revision: this.revision };
       }
       case 'add': {
-        const current = find(this.before, request.key);
+        const current = this.#counter(this.before, request);
         const value = sumOf(current, request);
         if (value === undefined) return { kind: 'add', ok: false, revision: this.revision, value: numberOf(current) };
         return { ...this.#add(request, value), ok: true, revision: this.revision };
@@ -265,7 +265,7 @@ class Work {
   #choose({ compare, success, failure }: TxnOperation): Choice {
     const succeeded =
       compare.every((comparison) => this.#holds(comparison)) &&
-      success.every((each) => each.kind !== 'add' || sumOf(find(this.before, each.key), each) !== undefined);
+      success.every((each) => each.kind !== 'add' || sumOf(this.#counter(this.before, each), each) !== undefined);
     const inner: Choice[] = [];
     for (const each of succeeded ? success : failure) if (each.kind === 'txn') inner.push(this.#choose(each));
     return { succeeded, inner };
@@ -294,7 +294,7 @@ class Work {
       case 'range':
         return { kind: 'range', revision: this.revision, ...rangeOf(this.now, operation) };
       case 'add': {
-        const current = find(this.now, operation.key);
+        const current = this.#counter(this.now, operation);
         const value = sumOf(current, operation);
         // Only in a failure branch: the bounds in a success branch are among its compares.
         if (value === undefined) throw new Stop({ kind: 'refused', code: 'ERR_CONFLICT' });
@@ -322,8 +322,16 @@ class Work {
     return prev && before !== undefined ? { kind: 'put', prev: before } : { kind: 'put' };
   }
 
-  #add({ key, ttlMs }: AddOperation, value: number): Extract<OperationResult, { kind: 'add' }> {
-    const id = find(this.now, key)?.lease ?? (ttlMs === undefined ? 0 : this.leases.grant(0, ttlMs, true).id);
+  /** An add with a TTL does not continue a key whose own TTL has run out. */
+  #counter(state: readonly RawEntry[], { key, ttlMs }: AddOperation): RawEntry | undefined {
+    const entry = find(state, key);
+    const lease = ttlMs === undefined ? undefined : this.leases.find(entry?.lease ?? 0);
+    return lease?.own === true && lease.deadlineMs <= this.leases.nowMs ? undefined : entry;
+  }
+
+  #add(add: AddOperation, value: number): Extract<OperationResult, { kind: 'add' }> {
+    const { key, ttlMs } = add;
+    const id = this.#counter(this.now, add)?.lease ?? (ttlMs === undefined ? 0 : this.leases.grant(0, ttlMs, true).id);
     this.#set(key, new TextEncoder().encode(String(value)), id);
     if (ttlMs === undefined || id === 0) return { kind: 'add', value };
     const leftMs = this.leases.get(id).deadlineMs - this.leases.nowMs;

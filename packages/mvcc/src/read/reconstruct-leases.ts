@@ -17,11 +17,13 @@ export async function reconstructLeases(request: WriteRequest, after: StoreView)
     const lease = (await after.get(key))?.lease;
     if (lease !== undefined) own.set(key, lease);
   }
+  const remaining = new Set(own.values());
   return {
     count: 0,
     ownCount: 0,
     keyBytes: 0,
-    usage: () => emptyLease,
+    // An add replaces a key's lease only if that was the key's own and had run out.
+    usage: (id) => ({ ...emptyLease, own: !remaining.has(id) }),
     keysOf: () => [],
     nextGeneration: (key, last) => (key === undefined ? undefined : own.get(key)) ?? last + 1,
   };

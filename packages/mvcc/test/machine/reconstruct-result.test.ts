@@ -54,3 +54,30 @@ test('what a session does not keep of a result is put back from history, or said
   );
   expect(recalled).toBeGreaterThan(200);
 });
+
+test('an add with a TTL starts again at the deadline, and its result is put back', async () => {
+  const writer = new LogWriter();
+  writer.write({ kind: 'raiseLevel', level: newestFeatureLevel, members: [] });
+  const model = new NaiveModel();
+  const add = (key: string) => ({ kind: 'add', key, delta: 1, max: 2, ttlMs: 1_000 }) as const;
+  const txn: WriteRequest = { kind: 'txn', compare: [], success: [add('t'), { kind: 'get', key: 't' }], failure: [] };
+  const results = [1_000, 1_999, 2_000, 2_500].map((stampMs) => {
+    writer.stampMs = model.leases.nowMs = stampMs;
+    writer.write(add('n'), txn);
+    return [model.execute(add('n')), model.execute(txn)] as WriteResult[];
+  });
+  expect(results.map(([sum]) => sum)).toMatchObject([
+    { value: 1, remainingMs: 1_000 },
+    { value: 2, remainingMs: 1 },
+    { value: 1, remainingMs: 1_000 },
+    { value: 2, remainingMs: 500 },
+  ]);
+  const store = new MemoryStore();
+  const machine = new MvccStateMachine({ store, clock: new VirtualClock(), scheduler: new ManualScheduler() });
+  for (const entry of writer.log) {
+    machine.prepare(entry, () => undefined);
+    machine.apply(entry);
+  }
+  expect(machine.revision).toBe(results[3]![1]!.revision);
+  for (const [, result] of results) expect(await machine.recall(txn, keptForm(result!) as WriteResult)).toEqual(result);
+});

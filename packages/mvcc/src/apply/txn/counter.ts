@@ -1,5 +1,6 @@
 import type { AddOperation } from '@coterie/kv/commands';
 import type { KeyRecord } from '@coterie/store';
+import type { TxnState } from './execution.js';
 
 /** Decimal digits of the largest safe integer. */
 const digitsMax = 16;
@@ -28,6 +29,12 @@ export function counterValue(record: KeyRecord | undefined): number | undefined 
   // "007" and "-0" are shorter when written out.
   if (!Number.isSafeInteger(value) || String(value).length !== bytes.length) return undefined;
   return value;
+}
+
+/** The record that an add continues. With `ttlMs`, it starts again if the key's own TTL has run out. */
+export function continued(add: AddOperation, record: KeyRecord | undefined, state: TxnState): KeyRecord | undefined {
+  const lease = add.ttlMs === undefined || record === undefined ? undefined : state.leases.usage(record.lease);
+  return lease?.own === true && lease.deadlineMs <= state.logTimeMs ? undefined : record;
 }
 
 export function counterBytes(value: number): Uint8Array {

@@ -8,7 +8,7 @@ import {
   type TxnOperation,
 } from '@coterie/kv/commands';
 import type { KeyEvent, KeyRecord } from '@coterie/store';
-import { addWithinBounds, counterBytes, counterValue } from './counter.js';
+import { addWithinBounds, continued, counterBytes, counterValue } from './counter.js';
 import { type Execution, type LeaseChange, Refused, refuse, type TxnState } from './execution.js';
 import { executeLease } from './lease-commands.js';
 import { LeaseUse } from './lease-use.js';
@@ -81,7 +81,8 @@ function missed(
 function executeAdd(request: AddOperation, state: TxnState): Execution {
   const { key } = request;
   const before = state.lookup(key);
-  const value = counterValue(before);
+  const live = continued(request, before, state);
+  const value = counterValue(live);
   if (value === undefined) return refuse({ kind: 'refused', code: 'ERR_NOT_A_NUMBER' });
   const sum = addWithinBounds(request, value);
   if (sum === undefined) {
@@ -90,10 +91,10 @@ function executeAdd(request: AddOperation, state: TxnState): Execution {
   const revision = state.revision + 1;
   const leases = new LeaseUse(state);
   // A counter stays in its lease: who adds to it need not know of one.
-  const after = nextRecord(key, counterBytes(sum), before, revision, before?.lease ?? leases.choose(request, before));
+  const after = nextRecord(key, counterBytes(sum), before, revision, live?.lease ?? leases.choose(request, before));
   const change = oneChange(revision, { key, after, before });
   if (after.lease !== 0) leases.check(change.events);
-  const outcome = { kind: 'add', ok: true, revision, value: sum, ...leases.remaining(request, before) } as const;
+  const outcome = { kind: 'add', ok: true, revision, value: sum, ...leases.remaining(request, live) } as const;
   return { outcome, change, ...granted(leases) };
 }
 

@@ -14,7 +14,7 @@ import {
 } from '@coterie/kv/commands';
 import type { KeyedRecord, KeyRecord, RevisionEvents } from '@coterie/store';
 import { holds } from './compare.js';
-import { addWithinBounds, counterBytes, counterValue } from './counter.js';
+import { addWithinBounds, continued, counterBytes, counterValue } from './counter.js';
 import { Refused, tooLarge, type TxnState } from './execution.js';
 import { LeaseUse } from './lease-use.js';
 import { WriteSet } from './write-set.js';
@@ -47,7 +47,7 @@ export function decide(txn: TxnOperation, state: TxnState): Decision {
 function additionsFit(operations: readonly Operation[], state: TxnState): boolean {
   for (const operation of operations) {
     if (operation.kind !== 'add') continue;
-    const value = counterValue(state.lookup(operation.key));
+    const value = counterValue(continued(operation, state.lookup(operation.key), state));
     if (value === undefined) throw new Refused({ kind: 'refused', code: 'ERR_NOT_A_NUMBER' });
     if (addWithinBounds(operation, value) === undefined) return false;
   }
@@ -129,12 +129,13 @@ export class TxnRun {
   /** In the failure branch no compare has looked at the bounds: then the whole transaction is refused. */
   #add(operation: AddOperation): OperationResult {
     const before = this.#writes.lookup(operation.key);
-    const value = counterValue(before);
+    const live = continued(operation, before, this.#state);
+    const value = counterValue(live);
     if (value === undefined) throw new Refused({ kind: 'refused', code: 'ERR_NOT_A_NUMBER' });
     const sum = addWithinBounds(operation, value);
     if (sum === undefined) throw new Refused({ kind: 'refused', code: 'ERR_CONFLICT' });
-    this.#put(operation.key, counterBytes(sum), before, before?.lease ?? this.leases.choose(operation, before));
-    return { kind: 'add', value: sum, ...this.leases.remaining(operation, before) };
+    this.#put(operation.key, counterBytes(sum), before, live?.lease ?? this.leases.choose(operation, before));
+    return { kind: 'add', value: sum, ...this.leases.remaining(operation, live) };
   }
 
   #range(operation: RangeOperation): OperationResult {
