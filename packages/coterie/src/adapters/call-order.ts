@@ -36,7 +36,7 @@ export class CallOrder {
     };
     const ended = result.then(release, release);
     const lanes = keys.map((key) => {
-      const lane = this.#lanes.get(key) ?? { calls: 0 };
+      const lane: Lane = this.#lanes.get(key) ?? { calls: 0 };
       this.#lanes.set(key, lane);
       lane.calls++;
       return lane;
