@@ -1,5 +1,6 @@
 import { CoterieError } from '@coterie/errors';
 import type { EngineStream } from '@coterie/kv';
+import { replicatedLimits } from '@coterie/kv/commands';
 import type { ClientPort } from '@coterie/transport-ws';
 import { isUint8Array } from 'node:util/types';
 import type { ReadTurn } from '../calls/peer-engine.js';
@@ -198,13 +199,16 @@ export class ClientReads {
     let release: (() => void) | undefined;
     const page = async (): Promise<readonly T[] | undefined> => {
       if (typeof stream === 'function' && !scanning) return undefined;
+      // A scan that cannot be closed is refused before its first page is read, or each refusal would leave garbage.
+      if (reopen === undefined && release === undefined) this.#account.hold(2 * replicatedLimits.valueBytes)();
       const open = (stream = typeof stream === 'function' ? stream() : stream);
       const items = await open.next();
       release?.();
       release = undefined;
       if (items === undefined || (endsScan !== undefined && items.some(endsScan))) scanning = false;
       if (!scanning) return items;
-      const bytes = openBytes.other + sizeOf(items);
+      // LevelDB's iterator has a copy of the page. For an iteration, `shares.page` allows for that.
+      const bytes = openBytes.other + sizeOf(items) * (reopen === undefined ? 2 : 1);
       if (reopen === undefined || this.#account.fits(bytes, shares.page)) release = this.#account.hold(bytes);
       else {
         open.close();

@@ -30,6 +30,16 @@ it.each(['news', 'session', 'status'])('admits a few small %s requests per conne
   expect(fill(first, method)).toHaveLength(1);
 });
 
+it('reads no first page of a watch that its account cannot keep', async () => {
+  const connection = connectionOf(new AccountLoad(32 << 20));
+  let reads = 0;
+  const scan = { next: () => Promise.resolve([{ at: reads++, value: new Uint8Array(1_000_000) }]), close: () => {} };
+  const first = () => connection.pages(scan, {}).next();
+  for (let at = 0; at < 4; at++) await first();
+  await expect(first()).rejects.toThrow('limit accountBytes');
+  expect(reads).toBe(4);
+});
+
 it('closes an idle scan whose page does not fit, and continues it after that page', async () => {
   const connection = connectionOf(new AccountLoad(4 << 20));
   let open = 0;
