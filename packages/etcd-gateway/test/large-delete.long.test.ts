@@ -1,6 +1,8 @@
 import type { Peer } from '@coterie/peer';
 import { expect, test, vi } from 'vitest';
-import { serve } from './gateway.js';
+import { schemaOf } from '../src/wire/schema.js';
+import { serve, type Message } from './gateway.js';
+import { framed, RawClient } from './raw-client.js';
 
 vi.setConfig({ testTimeout: 120_000 });
 
@@ -39,4 +41,31 @@ test('a delete whose previous values are too large names that limit', async () =
   await expect(client.call('KV/DeleteRange', { ...range, prev_kv: true })).rejects.toMatchObject({
     details: expect.stringMatching(/16777216.*omit prev_kv$/) as unknown,
   });
+});
+
+test('a watch gets a very large delete as one response, over gRPC and JSON', async () => {
+  const { gateway, peer } = await serve();
+  const values = ['a', 'b', 'c', 'd', 'e', 'f'].map((letter) => letter.repeat(900_000));
+  for (const [at, value] of values.entries()) await peer.put(`k${at}`, value);
+  const { revision } = await peer.txn({ success: values.map((_, at) => peer.op.delete(`k${at}`)) });
+  const [key, range_end] = [btoa('k'), btoa('l')];
+  const watch = { create_request: { key, range_end, prev_kv: true, start_revision: revision } };
+
+  const reader = (await fetch(`${gateway.url}/v3/watch`, { method: 'POST', body: JSON.stringify(watch) })).body!;
+  let json = '';
+  for await (const chunk of reader as AsyncIterable<Uint8Array>)
+    if ((json += Buffer.from(chunk).toString()).endsWith(']}}\n')) break;
+  const { result } = JSON.parse(json.split('\n')[1]!) as Message;
+  expect(result).toMatchObject({ header: { revision: String(revision) } });
+  expect(result.events.map((event: Message) => atob(event['prev_kv'].value))).toEqual(values);
+
+  const { request, response } = schemaOf('etcdserverpb.Watch/Watch');
+  const { stream } = new RawClient(gateway.port).open('Watch/Watch');
+  let bytes = Buffer.alloc(0);
+  stream.on('data', (chunk: Buffer) => (bytes = Buffer.concat([bytes, chunk])));
+  stream.write(framed(request.encode(request.fromObject(watch)).finish()));
+  const second = () => bytes.subarray(5 + bytes.readUInt32BE(1));
+  await expect.poll(() => second().length - second().readUInt32BE(1), { timeout: 20_000 }).toBe(5);
+  const { events } = response.decode(second().subarray(5)) as Message;
+  expect(events.map((event: Message) => String(event['prev_kv'].value))).toEqual(values);
 });

@@ -3,7 +3,7 @@ import { clearTimeout, setTimeout } from '@coterie/system';
 import type { User } from '../access/user.js';
 import { ExhaustedError, type Allowance, type Budget } from '../budget/budget.js';
 import type { Call, Connection, Method } from '../call.js';
-import { lengthOf, type Codec, type SizeLimit } from '../wire/codec.js';
+import { lengthOf, type Codec, type LongResponse, type SizeLimit } from '../wire/codec.js';
 import type { KeyValue } from '../wire/messages.js';
 import type { MethodSchema } from '../wire/schema.js';
 import { gatewayError, StatusError } from '../wire/status.js';
@@ -116,8 +116,10 @@ export class Exchange implements Call {
   /** Ends the call with an error, or with success for undefined. Later outcomes are ignored. */
   end(error: unknown): void {
     if (!this.#stop()) return;
+    // A client would read the status as a part of the unfinished response.
+    if (this.#outbox?.unfinished === true) this.channel.sink.destroy();
     // Go's client resumes a stream after Unavailable, but not after ResourceExhausted.
-    if (error instanceof ExhaustedError && 'stream' in this.#route)
+    else if (error instanceof ExhaustedError && 'stream' in this.#route)
       this.channel.end(new StatusError('Unavailable', error.message));
     else this.channel.end(error === undefined ? undefined : this.#host.statusOf(error));
   }
@@ -159,9 +161,11 @@ export class Exchange implements Call {
   }
 
   #openOutbox(): Outbox {
-    const encode = (response: object): Uint8Array[] => {
+    const encode = (response: object): Iterable<Uint8Array> => {
+      const [{ codec }, type] = [this.channel, this.#route.response];
       this.channel.begin();
-      return this.channel.codec.encode(this.#route.response, response, true);
+      if ('runs' in response) return codec.encodeLong(type, response as LongResponse);
+      return joined(codec.encode(type, response, true));
     };
     return (this.#outbox = new Outbox(this.channel.sink, this.memory, encode, (error) => this.end(error)));
   }

@@ -19,9 +19,11 @@ export function joined(parts: readonly Uint8Array[]): readonly Uint8Array[] {
  * at most one entry for each watch or renewal.
  */
 export class Outbox {
+  /** Whether only a part of a long response is written. */
+  unfinished = false;
   readonly #sink: Writable;
   readonly #memory: Allowance;
-  readonly #encode: (response: object) => readonly Uint8Array[];
+  readonly #encode: (response: object) => Iterable<Uint8Array>;
   readonly #fail: (error: unknown) => void;
   #last: Promise<void> = Promise.resolve();
   #resume: (() => void) | undefined;
@@ -31,7 +33,7 @@ export class Outbox {
   constructor(
     sink: Writable,
     memory: Allowance,
-    encode: (response: object) => readonly Uint8Array[],
+    encode: (response: object) => Iterable<Uint8Array>,
     fail: (error: unknown) => void,
   ) {
     this.#sink = sink;
@@ -68,16 +70,24 @@ export class Outbox {
       if (reserved > 0) await this.#memory.waitToSend(reserved);
       for (const response of build()) {
         await this.#memory.turn();
-        if (this.#closed) return;
-        const parts = joined(this.#encode(response));
-        for (const part of parts) {
-          const { length } = part;
-          this.#memory.addSending(length);
-          this.#full = !this.#sink.write(part, () => this.#memory.addSending(-length));
-        }
+        if (!(await this.#ready())) return;
+        await this.#writeResponse(response);
       }
       this.#memory.addSending(-reserved);
     }
+  }
+
+  async #writeResponse(response: object): Promise<void> {
+    this.unfinished = 'runs' in response;
+    for (const part of this.#encode(response)) {
+      const { length } = part;
+      this.#memory.addSending(length);
+      if (length > 0) this.#full = !this.#sink.write(part, () => this.#memory.addSending(-length));
+      if (!this.unfinished) continue;
+      await this.#memory.turn();
+      if (!(await this.#ready())) return;
+    }
+    this.unfinished = false;
   }
 
   /** Resolves to false if the call has ended. */

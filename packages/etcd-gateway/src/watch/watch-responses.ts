@@ -1,4 +1,5 @@
 import type { RawBatch, RawEvent } from '@coterie/kv';
+import type { LongResponse } from '../wire/codec.js';
 import { keyBytes, keyValueOf, sizeOf, type KeyValue } from '../wire/messages.js';
 
 interface Event {
@@ -15,6 +16,8 @@ export interface EventGroup {
 
 /** Well below the 4 MiB that gRPC clients accept by default. */
 const responseBytes = 1 << 20;
+/** A larger response is encoded and written in runs. Over JSON, it then has several HTTP chunks. */
+const wholeBytesMax = 4 << 20;
 const deleteType = 1;
 
 function bytesOf(event: RawEvent): number {
@@ -56,8 +59,16 @@ export function* groupsOf(batches: readonly RawBatch[]): Generator<EventGroup, v
  */
 export function* fragmentsOf({ batches }: EventGroup, fragment: boolean): Generator<object, void> {
   const events = batches.flatMap((batch) => batch.events);
-  const parts = fragment ? [...runsOf(events, bytesOf)] : [events];
-  for (const [at, part] of parts.entries()) yield { events: part.map(eventOf), fragment: at < parts.length - 1 };
+  const whole = !fragment && batches.reduce((sum, batch) => sum + batchBytes(batch), 0) <= wholeBytesMax;
+  const parts = whole ? [events] : [...runsOf(events, bytesOf)];
+  if (whole || fragment)
+    for (const [at, part] of parts.entries()) yield { events: part.map(eventOf), fragment: at < parts.length - 1 };
+  else
+    yield {
+      *runs() {
+        for (const part of parts) yield part.map(eventOf);
+      },
+    } satisfies LongResponse;
 }
 
 function eventOf(event: RawEvent): Event {

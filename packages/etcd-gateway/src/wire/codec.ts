@@ -32,6 +32,14 @@ export interface Codec {
   /** Returns the bytes of one response, in parts. The `pages` of a range are among them, and are not copied. */
   encode(type: Type, response: object, streaming: boolean): Uint8Array[];
   encodePage(kvs: readonly KeyValue[]): Uint8Array;
+  /** Encodes one response of a watch piece by piece. An empty piece only lets the caller pause. */
+  encodeLong(type: Type, response: LongResponse): Iterable<Uint8Array>;
+}
+
+/** A response of a watch that is too large to encode at once. */
+export interface LongResponse {
+  /** Builds its `events` in runs. There is at least one. */
+  readonly runs: () => Iterable<readonly object[]>;
 }
 
 /** Decoding costs time and memory for each field, and an empty field takes only two bytes. */

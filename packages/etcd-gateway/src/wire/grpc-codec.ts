@@ -29,13 +29,28 @@ export const grpcCodec: Codec = {
   },
   encode(type, response) {
     const parts = encode(type, response);
-    const prefix = Buffer.allocUnsafe(prefixBytes);
-    prefix[0] = 0;
-    prefix.writeUInt32BE(lengthOf(parts), 1);
-    return [prefix, ...parts];
+    return [prefixOf(lengthOf(parts)), ...parts];
+  },
+  /** The length comes first, so each run is encoded twice. Keeping the runs would double the memory. */
+  *encodeLong(type, response) {
+    const head = type.encode(response).finish();
+    let length = head.length;
+    for (const events of response.runs()) {
+      length += type.encode({ events }).finish().length;
+      yield Buffer.alloc(0);
+    }
+    yield Buffer.concat([prefixOf(length), head]);
+    for (const events of response.runs()) yield type.encode({ events }).finish();
   },
   encodePage: (kvs) => (rangeResponse ??= schemaOf('etcdserverpb.KV/Range').response).encode({ kvs }).finish(),
 };
+
+function prefixOf(length: number): Buffer {
+  const prefix = Buffer.allocUnsafe(prefixBytes);
+  prefix[0] = 0;
+  prefix.writeUInt32BE(length, 1);
+  return prefix;
+}
 
 function tooLarge({ bytes, name }: SizeLimit): StatusError {
   return gatewayError('ResourceExhausted', `received message larger than max of ${bytes} bytes (limit ${name})`);

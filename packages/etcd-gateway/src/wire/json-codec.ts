@@ -26,6 +26,15 @@ export const jsonCodec: Codec = {
       return [Buffer.from(part), ...(pages ?? [])];
     });
   },
+  *encodeLong(type, response) {
+    let before = `{"result":${JSON.stringify(toJson(type, response)).slice(0, -1)},"events":[`;
+    for (const events of response.runs()) {
+      const texts = events.map((event) => JSON.stringify(toJson(type.fields['events']!.resolvedType as Type, event)));
+      yield Buffer.from(before + texts.join());
+      before = ',';
+    }
+    yield Buffer.from(']}}\n');
+  },
   /** Each entry follows a comma. */
   encodePage(kvs) {
     const type = schemaOf('etcdserverpb.KV/Range').response.fields['kvs']!.resolvedType as Type;
