@@ -1,5 +1,6 @@
 import { once } from 'node:events';
 import { request, type ClientRequest, type IncomingMessage } from 'node:http';
+import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { createConsole } from '@coterie/console';
 import { openPeer, type Peer } from '@coterie/peer';
@@ -49,6 +50,22 @@ it('logs a write with only the fields that it used, in bounded size', async () =
   expect((await post('put', body)).status).toBe(200);
   expect(logged.map((fields) => JSON.stringify(fields).length < 1_200)).toEqual([true]);
   expect(logged).toEqual([{ event: 'console', user: 'ann', action: 'put', key: `${key.slice(0, 1_024)}…` }]);
+});
+
+it('refuses a body in one-byte chunks, and closes the connection if they continue', async () => {
+  const { host, hostname, port } = new URL(url);
+  const socket = connect(Number(port), hostname).on('error', () => undefined);
+  const head = `host: ${host}\r\nx-coterie-console: 1\r\ntransfer-encoding: chunked`;
+  socket.write(`POST /console-api/put HTTP/1.1\r\n${head}\r\n\r\n`);
+  let response = '';
+  socket.on('data', (chunk: Buffer) => (response += String(chunk)));
+  for (let at = 0; at < 5_000 && response === ''; at++) {
+    socket.setNoDelay().write('1\r\n \r\n');
+    await new Promise(setImmediate);
+  }
+  await expect.poll(() => response).toMatch(/^HTTP.1.1 413.*limit of \d+ pieces/s);
+  socket.write('1\r\n \r\n'.repeat(1_000));
+  await expect.poll(() => socket.closed, { timeout: 4_000 }).toBe(true);
 });
 
 it('serves every account while one has many unfinished bodies', async () => {

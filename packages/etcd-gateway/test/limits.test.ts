@@ -1,7 +1,8 @@
 import { once } from 'node:events';
-import { request } from 'node:http';
+import { request, type ServerResponse } from 'node:http';
 import { constants } from 'node:http2';
 import { connect } from 'node:net';
+import { text } from 'node:stream/consumers';
 import { gzipSync } from 'node:zlib';
 import { CoterieError } from '@coterie/errors';
 import type { Peer } from '@coterie/peer';
@@ -100,6 +101,38 @@ describe('the budget', () => {
     expect(await calls[0]!.status).toMatchObject(naming('memoryBytes'));
   });
 
+  it('counts the keys of a lease, and the list of leases', async () => {
+    const { client, peer } = await serve({ limits: { memoryBytes: 64 << 10 } });
+    await client.call('Lease/LeaseGrant', { ID: 1, TTL: 600 });
+    const { engine } = gatewayHostOf(peer);
+    await Promise.all(
+      Array.from({ length: 250 }, (_, at) => engine.write({ kind: 'grantLease', id: at + 2, ttlMs: 600_000 }, {})),
+    );
+    for (let at = 0; at < 4; at++) await client.call('KV/Put', { key: String(at).padEnd(4_000), lease: 1 });
+    await expect(client.call('Lease/LeaseTimeToLive', { ID: 1, keys: true })).rejects.toMatchObject(
+      naming('memoryBytes'),
+    );
+    await expect(client.call('Lease/LeaseLeases')).rejects.toMatchObject(naming('memoryBytes'));
+    expect(await client.call('Lease/LeaseTimeToLive', { ID: 1 })).toMatchObject({ grantedTTL: 600 });
+  });
+
+  it('makes counts wait for each other, but not other reads', async () => {
+    const { client, peer } = await serve({ limits: { memoryBytes: 4 << 20 } });
+    const { engine } = gatewayHostOf(peer);
+    const range = engine.range.bind(engine);
+    const held: (() => void)[] = [];
+    const spy = vi.spyOn(engine, 'range').mockImplementation(async (read, control) => {
+      if (read.countOnly) await new Promise<void>((resolve) => held.push(resolve));
+      return range(read, control);
+    });
+    const counts = [1, 2, 3].map(() => client.call('KV/Range', { ...all, count_only: true }));
+    await client.call('KV/Range', all);
+    expect(held).toHaveLength(1);
+    spy.mockRestore();
+    held[0]!();
+    await Promise.all(counts);
+  });
+
   it('admits writes whose largest possible result exceeds it', async () => {
     const { client, peer } = await serve({ limits: { memoryBytes: 4 << 20 } });
     await fill(peer, 2, 10);
@@ -196,6 +229,38 @@ describe('a connection', () => {
     kept.stream.end(framed(encoded('KV/Put', { key: Buffer.from('a') })));
     expect(await kept.status).toMatchObject({ code: 0 });
     expect(raw.session.remoteSettings.initialWindowSize).toBe(2 << 20);
+  });
+
+  it('gets an explanation for JSON over HTTP/2', async () => {
+    const { session } = new RawClient((await serve()).gateway.port);
+    const stream = session.request({ ':method': 'POST', ':path': '/v3/kv/range' }).end('{}');
+    expect((await once(stream, 'response'))[0]).toMatchObject({ ':status': 415 });
+    expect(await text(stream)).toContain('use HTTP/1.1 for the JSON API');
+  });
+
+  it('that is half closed gets the answer to a probe, and loses a watch', async () => {
+    const fallback = (_: unknown, response: ServerResponse) => setTimeout(() => response.end('late'), 50);
+    const { gateway } = await serve({ fallback });
+    const ask = (head: string) => text(connect(gateway.port, '127.0.0.1').end(head));
+    expect(await ask('GET /metrics HTTP/1.0\r\n\r\n')).toMatch(/late$/);
+    const body = '{"create_request":{"key":"YQ=="}}';
+    // This resolves only if the gateway closes the connection.
+    await ask(`POST /v3/watch HTTP/1.1\r\nhost: a\r\ncontent-length: ${body.length}\r\n\r\n${body}`);
+  });
+
+  it('may send a body in one-byte chunks, but is closed for that after a refusal', async () => {
+    const { gateway, peer } = await serve();
+    const send = (path: string, headers: string, body: string) => {
+      const socket = connect(gateway.port, '127.0.0.1').on('error', () => undefined);
+      socket.write(`POST ${path} HTTP/1.1\r\nhost: a\r\n${headers}transfer-encoding: chunked\r\n\r\n`);
+      socket.write(`${body.replace(/./g, '1\r\n$&\r\n')}0\r\n\r\n`);
+      return new Promise((resolve) => socket.resume().once('close', resolve));
+    };
+    const value = Array.from({ length: 10_000 }, (_, at) => at).join();
+    const body = JSON.stringify({ key: btoa('a'), value: btoa(value) });
+    await send('/v3/kv/put', 'connection: close\r\n', body);
+    expect(await peer.get('a')).toMatchObject({ value });
+    await send('/v3/no/such/call', '', body);
   });
 
   it('is closed if it pipelines too many requests', async () => {

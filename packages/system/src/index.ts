@@ -15,7 +15,9 @@
  * ```
  */
 export { startInterval, timerMsMax } from './long-timers.js';
-export { limitPipelining } from './pipelining.js';
+export { paceRequests } from './paced-requests.js';
+export { Pacer } from './pacer.js';
+export { answerAfterHalfClose, discardBody, limitPipelining, piecesMax } from './pipelining.js';
 export { inRootContext } from './root-context.js';
 export { isBusy, retryWhileBusy, retryWhileBusySync } from './system-busy-files.js';
 export { heapLimitBytes, SystemClock, systemRandom, systemTurns, systemWall } from './system-ports.js';

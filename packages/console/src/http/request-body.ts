@@ -1,6 +1,6 @@
 import type { IncomingMessage } from 'node:http';
 import { isPlainObject } from '@coterie/kv';
-import { clearTimeout, setTimeout } from '@coterie/system';
+import { clearTimeout, piecesMax, setTimeout } from '@coterie/system';
 import type { Pass } from '../access/admission.js';
 import { limits } from '../limits.js';
 import { HttpError } from './http-error.js';
@@ -41,7 +41,8 @@ async function readBytes(request: IncomingMessage, bytesMax: number, pass: Pass 
     for await (const chunk of request.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>) {
       if ((bytes += chunk.length) > bytesMax)
         throw new HttpError(413, `the request exceeds the limit of ${bytesMax} bytes`);
-      chunks.push(chunk);
+      if (chunks.push(chunk) > piecesMax(bytes))
+        throw new HttpError(413, `the request exceeds the limit of ${chunks.length - 1} pieces for ${bytes} bytes`);
       pass?.receive(bytes);
     }
   } catch (error) {

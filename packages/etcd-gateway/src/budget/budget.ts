@@ -1,19 +1,20 @@
 import type { CallControl } from '@coterie/kv';
-import { clearTimeout, monotonicNow, setTimeout } from '@coterie/system';
+import { clearTimeout, monotonicNow, Pacer, setTimeout } from '@coterie/system';
 import { etcdError, gatewayError, StatusError } from '../wire/status.js';
 import { Lane } from './lane.js';
-import { Pacer } from './pacer.js';
 
 /** What the calls of one connection hold. */
 export interface Holder {
   heldBytes: number;
 }
 
+type ReadLane = 'quorum' | 'local' | 'count' | 'leases';
+
 /** The state that all calls of one account share. */
 interface Share extends Holder {
   readonly pacer: Pacer;
-  /** Separate, so that a read never waits for a write, and a local read never waits for a quorum. */
-  readonly lanes: Readonly<Record<'write' | 'quorum' | 'local', Lane>>;
+  /** Separate, so that a read never waits for a write or a long scan, and a local read never waits for a quorum. */
+  readonly lanes: Readonly<Record<'write' | ReadLane, Lane>>;
   /** How many calls refer to each shared object. */
   readonly pins: Map<object, number>;
   /** The parts of `heldBytes` that are pinned, and that are responses of streams. */
@@ -71,7 +72,7 @@ export class Budget implements Holder {
     let share = this.#shares.get(account);
     if (share === undefined) {
       const lane = (parts: number): Lane => new Lane(this.bytesMax / parts);
-      const lanes = { write: lane(4), quorum: lane(4), local: lane(8) };
+      const lanes = { write: lane(4), quorum: lane(4), local: lane(8), count: lane(8), leases: lane(4) };
       const counts = { heldBytes: 0, pinnedBytes: 0, sendingBytes: 0, watches: 0, earlyRefusals: 0 };
       share = { ...counts, pacer: new Pacer(), lanes, pins: new Map(), evictable: account ? undefined : new Map() };
       this.#shares.set(account, share);
@@ -204,7 +205,7 @@ export class Allowance {
   }
 
   /** Runs a read that returns up to `bytes`, once the account's earlier ones leave space for that. */
-  fetch<T>(lane: 'quorum' | 'local', bytes: number, work: (time: CallControl) => Promise<T>): Promise<T> {
+  fetch<T>(lane: ReadLane, bytes: number, work: (time: CallControl) => Promise<T>): Promise<T> {
     return this.#inLane(lane, bytes, (deadlineMs) => {
       // Thousands of results that are read only to be refused would outrun garbage collection.
       const share = this.#share;

@@ -173,6 +173,10 @@ export class RangeReader {
   #count(range: KeyRange, revision: number | undefined, consistency: Consistency, { call }: Reply): Promise<Page> {
     const at = revision === undefined ? undefined : { revision };
     const request = { range, consistency, limit: 0, reverse: false, keysOnly: true, countOnly: true, ...at };
-    return this.#engine.range(request, { signal: call.memory.signal });
+    const { memory } = call;
+    // A count returns little, but it reads pages too.
+    return memory.fetch('count', replicatedLimits.valueBytes, (time) =>
+      this.#engine.range(request, { ...time, signal: memory.signal }),
+    );
   }
 }

@@ -1,8 +1,7 @@
 import { createServer } from 'node:http2';
 import type { Http2Server, IncomingHttpHeaders, ServerHttp2Session, ServerHttp2Stream } from 'node:http2';
 import type { Socket } from 'node:net';
-import { clearTimeout, monotonicNow, setTimeout } from '@coterie/system';
-import { Pacer } from '../budget/pacer.js';
+import { clearTimeout, monotonicNow, Pacer, setTimeout } from '@coterie/system';
 import type { Connection } from '../call.js';
 import type { EtcdLimits } from '../options.js';
 import type { Route } from '../services/routes.js';
@@ -107,8 +106,7 @@ export class GrpcTransport {
     const channel = new GrpcChannel(stream, headers, connection);
     const route = this.#routes.get(headers[':path']) ?? gatewayError('Unimplemented', 'there is no such call');
     const encoding = headers['grpc-encoding']?.toString() ?? 'identity';
-    if (headers['content-type']?.startsWith('application/grpc') !== true)
-      stream.respond({ ':status': 415 }, { endStream: true });
+    if (headers['content-type']?.startsWith('application/grpc') !== true) channel.refuseContentType();
     else if (route instanceof StatusError) channel.end(route);
     else if (lasting >= Math.max(1, Math.floor((this.#streams.max * 7) / 8)) && waitingCalls.test(route.name)) {
       const text = `the connection has ${lasting} streams and waiting calls (limit streams)`;
@@ -155,6 +153,14 @@ class GrpcChannel implements Channel {
       this.#stopRequests();
     });
     stream.end();
+  }
+
+  refuseContentType(): void {
+    const message = 'coterie: HTTP/2 serves only application/grpc: use HTTP/1.1 for the JSON API';
+    this.sink.respond({ ':status': 415, 'content-type': 'application/json' });
+    // Node has already ended the response to a HEAD request.
+    if (!this.sink.writableEnded) this.sink.end(JSON.stringify({ error: message, message, code: 3 }));
+    this.#stopRequests();
   }
 
   expired(): StatusError {

@@ -1,7 +1,7 @@
 import { createServer, STATUS_CODES, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
-import { clearTimeout, limitPipelining, setTimeout } from '@coterie/system';
-import { Pacer } from '../budget/pacer.js';
+import { answerAfterHalfClose, discardBody, limitPipelining, Pacer, paceRequests } from '@coterie/system';
+import { clearTimeout, setTimeout } from '@coterie/system';
 import type { Connection } from '../call.js';
 import type { Settings } from '../options.js';
 import type { HealthService } from '../services/health-service.js';
@@ -66,10 +66,10 @@ export class JsonTransport {
     socket.once('close', () => {
       clearTimeout(client.idle);
       this.#connections.delete(socket);
-      // Node does not notify a pipelined response that still waits for the socket, so its stream would never end.
-      for (const response of calls) if (response.socket === null) response.emit('close');
     });
     this.#server.emit('connection', socket);
+    paceRequests(socket);
+    answerAfterHalfClose(this.#server, socket);
     socket.resume();
   }
 
@@ -172,7 +172,7 @@ function respond(response: ServerResponse, status: number, json: object): void {
 
 function fail(request: IncomingMessage, response: ServerResponse, error: StatusError, status = error.httpStatus): void {
   // A client that is still sending reads the error only after its body was consumed.
-  request.resume();
+  discardBody(request);
   if (response.headersSent) response.destroy();
   else respond(response, status, { error: error.message, message: error.message, code: error.code });
 }

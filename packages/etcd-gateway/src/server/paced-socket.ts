@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
-import type { Pacer } from '../budget/pacer.js';
+import type { Pacer } from '@coterie/system';
 import { authorityRepair, prefaceBytes } from './first-request.js';
 
 const resetStream = 3;

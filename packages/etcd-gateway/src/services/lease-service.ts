@@ -22,6 +22,10 @@ const ttlSecondsMin = 2;
 /** The renewals of one stream that are in progress at a time. They share log entries. */
 const renewalsMax = 256;
 const renewalBytes = 2 << 10;
+/** The assumed size of a lease with its keys, or of all leases, until they are read. */
+const leaseReadBytes = 8 << 20;
+/** The objects of a listed key or lease. */
+const itemBytes = 192;
 /** How often a new id is drawn if it happens to be in use. */
 const drawsMax = 5;
 
@@ -96,27 +100,40 @@ export class LeaseService {
     }
   }
 
-  async timeToLive({ ID, keys: withKeys }: ById & { readonly keys: boolean }, { rights }: User): Promise<object> {
+  async timeToLive({ ID, keys: withKeys }: ById & { readonly keys: boolean }, call: Call): Promise<object> {
+    const [{ rights }, { memory }] = [call.user(), call];
     const id = leaseIdOf(ID) ?? noSuchLease;
-    const { result: lease, position } = await this.#engine.lease({ id }, defaultControl);
+    const { result: lease, position } = await memory.fetch('leases', leaseReadBytes, async (time) => {
+      const read = await this.#engine.lease({ id }, time);
+      await memory.turn();
+      return read;
+    });
     const header = headerOf(position);
     if (lease === undefined) return { header, ID, TTL: -1 };
     rights?.checkLease({ id, use: 'see' }, () => lease.keys);
-    const keys = withKeys ? lease.keys.filter((key) => rights?.reaches(key) !== false).map(keyBytes) : [];
+    const names = withKeys ? lease.keys.filter((key) => rights?.reaches(key) !== false) : [];
+    // Each key exists as a string, as bytes, and in the response.
+    memory.hold(names.reduce((sum, key) => sum + 3 * key.length + itemBytes, 0));
     // The lease expires in less than TTL + 1 seconds. The engine has rounded its milliseconds up.
     const TTL = Math.floor(Math.max(0, lease.remainingMs - 1) / 1000);
-    return { header, ID, TTL, grantedTTL: Math.ceil(lease.ttlMs / 1000), keys };
+    return { header, ID, TTL, grantedTTL: Math.ceil(lease.ttlMs / 1000), keys: names.map(keyBytes) };
   }
 
-  async list({ rights }: User): Promise<object> {
-    rights?.check([{ role: 'read', range: { start: '' } }]);
+  async list(call: Call): Promise<object> {
+    call.user().rights?.check([{ role: 'read', range: { start: '' } }]);
     const leases: RawLease[] = [];
-    const pages = this.#engine.leases(null);
-    try {
-      for (let page = await pages.next(); page !== undefined; page = await pages.next()) leases.push(...page);
-    } finally {
-      pages.close();
-    }
+    await call.memory.fetch('leases', leaseReadBytes, async () => {
+      const pages = this.#engine.leases(null);
+      try {
+        for (let page = await pages.next(); page !== undefined; page = await pages.next()) {
+          call.memory.hold(page.length * itemBytes);
+          leases.push(...page);
+        }
+      } finally {
+        pages.close();
+      }
+      await call.memory.turn();
+    });
     leases.sort((a, b) => a.remainingMs - b.remainingMs);
     return { header: headerOf(await this.#position()), leases: leases.map(({ id }) => ({ ID: id })) };
   }

@@ -66,8 +66,10 @@ export function routesOf(parts: RouteParts): readonly Route[] {
     route('Lease/LeaseKeepAlive', 'lease/keepalive', {
       stream: (stream, call) => leases.keepAlive(stream, call),
     }),
-    unary('Lease/LeaseTimeToLive', leasePaths('timetolive'), (request, user) => leases.timeToLive(request, user)),
-    unary('Lease/LeaseLeases', leasePaths('leases'), (_, user) => leases.list(user)),
+    route('Lease/LeaseTimeToLive', leasePaths('timetolive'), {
+      unary: (request, call) => leases.timeToLive(request, call),
+    }),
+    route('Lease/LeaseLeases', leasePaths('leases'), { unary: (_, call) => leases.list(call) }),
     unary('Cluster/MemberList', 'cluster/member/list', (request: { linearizable: boolean }) =>
       cluster.list(request.linearizable),
     ),

@@ -1,6 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { CoterieError, invalid } from '@coterie/errors';
-import { limitPipelining } from '@coterie/system';
+import { discardBody, limitPipelining } from '@coterie/system';
 import type { Peer } from '../api/peer.js';
 import { toPrometheusText } from './prometheus-text.js';
 import { optionsOf, peersOf } from './sources.js';
@@ -63,6 +63,7 @@ export function createHttpHandler(peer: Peer | readonly Peer[], opts?: HttpHandl
     if ('hijack' in response) response.hijack();
     const raw = 'hijack' in response ? response.raw : response;
     if (!limitPipelining(raw.req, raw)) return;
+    discardBody(raw.req);
     if (route === undefined) send(raw, { status: 404, body: `not found; try ${[...routes.keys()].join(', ')}\n` });
     else if (method !== 'GET' && method !== 'HEAD')
       send(raw, { status: 405, body: 'only GET and HEAD are allowed\n', headers: { allow: 'GET, HEAD' } });

@@ -4,7 +4,7 @@ import type { SecureContextOptions, TLSSocket } from 'node:tls';
 import type { Duplex } from 'node:stream';
 import { CoterieError } from '@coterie/errors';
 import type { LinkFault, TransportPeer } from '@coterie/raft';
-import { limitPipelining } from '@coterie/system';
+import { discardBody, limitPipelining, paceRequests } from '@coterie/system';
 import type { RawData, ServerOptions, WebSocket, WebSocketServer } from 'ws';
 import { ws as library } from '#libraries';
 import { isLoopback } from '../address.js';
@@ -14,6 +14,7 @@ import { pendingPongsMax, type OpenSocket } from '../connection/connection.js';
 import { Handshake, type HandshakeRules } from '../auth/handshake.js';
 import { closeCodes, decodeHello, checkHello, maxHelloBytes, maxRequestBytes } from '../wire/hello.js';
 import type { Authentication, Hello, Verdict } from '../wire/hello.js';
+import { limitFrames } from './frame-limit.js';
 import { PendingConnections } from './pending-connections.js';
 import type { CompleteOptions, ListenOnPort, TlsListenOptions } from '../options.js';
 import { PortServer } from './port-server.js';
@@ -175,8 +176,10 @@ export class PeerServer {
       http: { headersTimeout: helloTimeoutMs, requestTimeout: helloTimeoutMs, maxHeaderSize: 8 << 10 },
     });
     for (const server of port.servers) {
+      server.on('setSecureContext' in server ? 'secureConnection' : 'connection', paceRequests);
       server.on('request', (request: IncomingMessage, response: ServerResponse) => {
         if (!limitPipelining(request, response)) return;
+        discardBody(request);
         response
           .writeHead(426, { 'content-type': 'text/plain', connection: 'close' })
           .end('a WebSocket upgrade is expected here');
@@ -252,11 +255,17 @@ export class PeerServer {
       if (received > allowed) ws.terminate();
     };
     socket.on('data', count);
+    const authenticated = limitFrames(socket, () => {
+      const [remote, reason] = [socket.remoteAddress, 'too many fragments, pings or pongs'];
+      this.#warnings.warn(reason, String(remote), { remote, reason }, 'connection refused');
+      ws.terminate();
+    });
     ws.on('error', (error) => this.#host.options.logger.debug({ error: error.message }, 'connection fault'));
     ws.once('message', (data: RawData, isBinary: boolean) => {
       const hello = isBinary && Buffer.isBuffer(data) ? data : Buffer.alloc(0);
       const accept = (proving: Handshake): void => {
         socket.off('data', count);
+        authenticated();
         this.#pending.leave(socket);
         ws.send(this.#welcome(proving, hello));
       };

@@ -1,6 +1,6 @@
 import { CoterieError } from '@coterie/errors';
 import type { Logger } from '@coterie/kv';
-import { clearInterval, limitPipelining, setInterval } from '@coterie/system';
+import { answerAfterHalfClose, clearInterval, limitPipelining, paceRequests, setInterval } from '@coterie/system';
 import { Credentials, type CertificateFiles } from '@coterie/transport-ws';
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
@@ -55,6 +55,10 @@ export class HttpListener {
     this.#scheme = tls === undefined ? 'http' : 'https';
     this.#server = tls === undefined ? createServer() : tlsServer(tls);
     this.#server.on('connection', (socket: Socket) => this.#accept(socket));
+    this.#server.on(tls === undefined ? 'connection' : 'secureConnection', (socket: Socket) => {
+      paceRequests(socket);
+      answerAfterHalfClose(this.#server, socket);
+    });
     this.#server.on('request', (request, response) => {
       if (!limitPipelining(request, response)) return;
       const connection = this.#connections.get(keyOf(request.socket));

@@ -1,9 +1,9 @@
 import { onceAborted, type RangeRequest, type RawBatch } from '@coterie/kv';
 import { keyAlone, replicatedLimits, type KeyRange, type RawEntry } from '@coterie/kv/commands';
 import type { GatewayEngine, Position, Positioned } from '@coterie/peer/gateway';
+import { Pacer } from '@coterie/system';
 import { defaultControl } from '../../access/user.js';
 import { Lane } from '../../budget/lane.js';
-import { Pacer } from '../../budget/pacer.js';
 import { despiteCompaction } from '../../kv/range-reader.js';
 import { etcdError, hasCode } from '../../wire/status.js';
 

@@ -1,7 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { CoterieError, invalid } from '@coterie/errors';
 import { guardedLogger, type Closable, type Logger } from '@coterie/kv';
-import { limitPipelining } from '@coterie/system';
+import { discardBody, limitPipelining } from '@coterie/system';
 import { checkFlag, checkFunction, checkObject, optionsOf } from '../../kernel/arguments.js';
 import { report } from '../../kernel/report.js';
 import { systemClock, type RecipeClock } from '../../kernel/system-clock.js';
@@ -74,6 +74,7 @@ export function createConfigHandler(config: ConfigCentre, opts?: ConfigHandlerOp
       return;
     }
     if (!limitPipelining(request, response)) return;
+    discardBody(request);
     const exchange = new Exchange(request, response, clock);
     if (!matches) {
       exchange.fail(404, undefined, `the path must start with ${prefix}`);

@@ -18,12 +18,9 @@ export class Exchange {
   constructor(request: IncomingMessage, response: ServerResponse, clock: RecipeClock) {
     this.response = response;
     this.#clock = clock;
-    const { socket } = request;
     response.once('close', () => this.#end());
-    // A pipelined response that still waits for the socket gets no 'close' event.
-    request.once('close', () => socket.destroyed && this.#end());
     // The caller may have disconnected during earlier middleware.
-    if (socket.destroyed) this.#end();
+    if (request.socket.destroyed) this.#end();
   }
 
   /** Whether more can be written. */

@@ -1,4 +1,4 @@
-import { monotonicNow, setImmediate } from '@coterie/system';
+import { monotonicNow, setImmediate } from './system-timers.js';
 
 /** How long work may start in one event-loop iteration. */
 const sliceMs = 10;
