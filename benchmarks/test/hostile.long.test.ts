@@ -23,6 +23,7 @@ afterAll(async () => {
 for (const input of inputs) {
   for (const account of input.accounts) {
     it(`a leader survives ${input.name} from ${account ?? 'a caller without credentials'}`, async () => {
+      await input.prepare?.(cluster);
       expect((await tryInput(cluster, input, account)).faults).toEqual([]);
     }, 120_000);
   }

@@ -1,16 +1,16 @@
 import { once } from 'node:events';
 import http2 from 'node:http2';
+import type { Readable } from 'node:stream';
+import { op } from 'coterie';
 import { times, type Attempt, type Input } from './input.js';
-import { host } from './served-cluster.js';
+import { host, type ServedCluster } from './served-cluster.js';
+
+const varint = (value: number): number[] => (value < 128 ? [value] : [(value & 127) | 128, ...varint(value >>> 7)]);
 
 /** A length-delimited protobuf field. */
 function field(number: number, ...parts: readonly (Buffer | string)[]): Buffer {
   const body = Buffer.concat(parts.map((part) => Buffer.from(part)));
-  const head = [(number << 3) | 2];
-  for (let rest = body.length; ; rest >>>= 7) {
-    head.push(rest < 128 ? rest : (rest & 127) | 128);
-    if (rest < 128) return Buffer.concat([Buffer.from(head), body]);
-  }
+  return Buffer.concat([Buffer.from([(number << 3) | 2, ...varint(body.length)]), body]);
 }
 
 function framed(message: Buffer): Buffer {
@@ -60,6 +60,30 @@ async function json(attempt: Attempt, path: string, body: string): Promise<void>
   const headers = { ...(await attempt.etcdHeaders()), connection: 'close' };
   const socket = await attempt.post(attempt.cluster.ports.etcd, path, headers, Buffer.from(body));
   if (!socket.closed) await once(socket, 'close').catch(() => undefined);
+}
+
+/** Deletes 60 MB in one revision, once for each cluster. */
+const deletions = new WeakMap<ServedCluster, number>();
+async function deleteLarge(cluster: ServedCluster): Promise<void> {
+  if (deletions.has(cluster)) return;
+  const client = await cluster.connect('writer');
+  try {
+    const time = { timeoutMs: 60_000 };
+    for (let at = 0; at < 60; at++) await client.put(`deleted/${at}`, 'v'.repeat(1_000_000), time);
+    const { revision } = await client.txn({ success: times(60, (at) => op.delete(`deleted/${at}`)) }, time);
+    deletions.set(cluster, revision);
+  } finally {
+    await client.close();
+  }
+}
+
+/** Resolves when a watch has delivered the previous values of `deleteLarge`. */
+function previousValues(source: Readable): Promise<void> {
+  let bytes = 0;
+  return new Promise((resolve, reject) => {
+    source.on('data', ({ length }: Buffer) => (bytes += length) >= 60_000_000 && resolve());
+    source.once('close', () => reject(new Error(`the watch ended after ${bytes} bytes`)));
+  });
 }
 
 const accounts = [undefined, 'reader'] as const;
@@ -124,6 +148,25 @@ export const gatewayInputs: readonly Input[] = [
       const open = await grpc(attempt);
       for (let at = 0; at < 100; at++) open('KV/Range').end(framed(smallRange));
       await attempt.hold();
+    },
+  },
+  {
+    ...{ name: 'json-watch-large-delete', accounts: ['reader'], prepare: deleteLarge },
+    async send(attempt) {
+      const { cluster } = attempt;
+      const watch = { key: base64('deleted/'), range_end: base64('deleted0'), start_revision: deletions.get(cluster) };
+      const body = Buffer.from(JSON.stringify({ create_request: { ...watch, prev_kv: true } }));
+      await previousValues(await attempt.post(cluster.ports.etcd, '/v3/watch', await attempt.etcdHeaders(), body));
+    },
+  },
+  {
+    ...{ name: 'grpc-watch-large-delete', accounts: ['reader'], prepare: deleteLarge },
+    async send(attempt) {
+      const revision = deletions.get(attempt.cluster)!;
+      const withPrevious = Buffer.from([3 << 3, ...varint(revision), 6 << 3, 1]);
+      const watch = (await grpc(attempt))('Watch/Watch');
+      watch.write(framed(field(1, field(1, 'deleted/'), field(2, 'deleted0'), withPrevious)));
+      await previousValues(watch);
     },
   },
   {

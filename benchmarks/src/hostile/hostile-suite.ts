@@ -24,6 +24,7 @@ export const hostileSuite: Suite = {
         for (const input of inputs.filter(({ name }) => options.cases?.has(name) !== false)) {
           for (const account of input.accounts) {
             options.signal.throwIfAborted();
+            await input.prepare?.(cluster);
             if (!options.quick || (await cluster.term().catch(() => undefined)) === undefined) {
               await cluster.restart();
               await sleep(settleMs);

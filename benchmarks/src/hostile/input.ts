@@ -12,6 +12,8 @@ export interface Input {
   readonly limit?: RegExp;
   /** Whether the member must refuse at least a part of it. */
   readonly refused?: true;
+  /** Writes what the input needs. It is not measured. */
+  readonly prepare?: (cluster: ServedCluster) => Promise<void>;
   /** Resolves when the input is sent. Connections stay open until the attempt ends. */
   send(attempt: Attempt): Promise<void>;
 }
