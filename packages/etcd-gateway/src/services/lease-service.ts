@@ -23,7 +23,7 @@ const ttlSecondsMin = 2;
 const renewalsMax = 256;
 const renewalBytes = 2 << 10;
 /** The assumed size of a lease with its keys, or of all leases, until they are read. */
-const leaseReadBytes = 8 << 20;
+const leaseReadBytes = 16 << 20;
 /** The objects of a listed key or lease. */
 const itemBytes = 192;
 /** How often a new id is drawn if it happens to be in use. */
