@@ -1,10 +1,10 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { inFolder, type Suite } from '../suite.js';
 import { table } from '../table.js';
-import { ServedCluster, type Strain } from './served-cluster.js';
+import { ServedCluster } from './served-cluster.js';
 import { inputs, tryInput } from './trial.js';
 
-const required: Strain = { stallMs: 250, growthMiB: 200 };
+const required = { stallMs: 250, growthMiB: 200 };
 /** The pause between a restart and the measurement, in ms. */
 const settleMs = 1_000;
 
@@ -16,7 +16,7 @@ export const hostileSuite: Suite = {
   run: (options) =>
     inFolder(options, async (folder) => {
       const cluster = new ServedCluster(folder);
-      const lines = [['input', 'account', 'stall ms', 'growth MiB', 'result']];
+      const lines = [['input', 'account', 'stall ms', 'growth MiB', 'mapped MiB', 'result']];
       const measured: object[] = [];
       const failures: string[] = [];
       try {
@@ -31,13 +31,14 @@ export const hostileSuite: Suite = {
             }
             await cluster.strain();
             const { faults, refusals } = await tryInput(cluster, input, account);
-            const { stallMs, growthMiB } = await cluster.strain();
+            const { stallMs, growthMiB, mappedMiB } = await cluster.strain();
             const over = stallMs >= required.stallMs || growthMiB >= required.growthMiB;
             const all = over ? [...faults, `over ${required.stallMs} ms or ${required.growthMiB} MiB`] : faults;
             failures.push(...all.map((fault) => `${input.name}, ${account ?? 'no account'}: ${fault}`));
-            measured.push({ input: input.name, account, stallMs, growthMiB, refusals });
+            measured.push({ input: input.name, account, stallMs, growthMiB, mappedMiB, refusals });
             const result = all.length > 0 ? 'FAILED' : refusals.length > 0 ? 'refused' : 'ok';
-            lines.push([input.name, account ?? 'none', stallMs.toFixed(0), growthMiB.toFixed(0), result]);
+            const figures = [stallMs, growthMiB, mappedMiB].map((figure) => figure.toFixed(0));
+            lines.push([input.name, account ?? 'none', ...figures, result]);
           }
         }
       } finally {

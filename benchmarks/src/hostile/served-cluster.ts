@@ -11,6 +11,8 @@ import { connect, type Client } from 'coterie';
 export interface Strain {
   readonly stallMs: number;
   readonly growthMiB: number;
+  /** The growth of mapped files, which `growthMiB` leaves out. */
+  readonly mappedMiB: number;
 }
 
 export const host = '127.0.0.1';
@@ -91,7 +93,7 @@ export class ServedCluster {
   strain(): Promise<Strain> {
     const leader = this.#members.get('a')!;
     return new Promise((resolve) => {
-      const ended = (): void => resolve({ stallMs: NaN, growthMiB: NaN });
+      const ended = (): void => resolve({ stallMs: NaN, growthMiB: NaN, mappedMiB: NaN });
       leader.once('exit', ended).once('message', (strain: Strain) => {
         leader.off('exit', ended);
         resolve(strain);
