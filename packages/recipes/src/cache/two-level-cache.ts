@@ -26,10 +26,24 @@ interface Flight {
 /** `revision` is one that was committed before the value is read. */
 type Load = Fill & { revision: number };
 
+/** A promise, and the function that resolves it. */
+interface Wakeup {
+  readonly promise: Promise<void>;
+  readonly resolve: () => void;
+}
+
+function wakeup(): Wakeup {
+  let resolve!: () => void;
+  const promise = new Promise<void>((done) => (resolve = done));
+  return { promise, resolve };
+}
+
 /** How long the first calls wait for the cluster before they bypass the cache. */
 const firstWaitMs = 2_000;
 /** The most loads that one `get` waits for. A key may be invalidated faster than it can be loaded. */
 const flightsMax = 4;
+/** The most loads of one key that run at once. Outdated loads keep running, and must not flood the source. */
+const concurrentMax = 3;
 /** The pause after a failed reload of a stale value. It doubles with each failure. */
 const backoffMs = { first: 1_000, max: 30_000 };
 
@@ -43,11 +57,13 @@ export class TwoLevelCache {
   readonly #l1: LevelOne;
   readonly #l2: LevelTwo | undefined;
   readonly #flights = new Map<string, Flight>();
+  /** Each key's running flights, including outdated ones. `ended` wakes the calls that are queued behind them. */
+  readonly #active = new Map<string, { count: number; ended?: Wakeup | undefined }>();
   readonly #closing = new AbortController();
   #onClose: Disposable | undefined;
   #running: Promise<void> | undefined;
   #starting: Promise<unknown> | undefined;
-  #settled: { readonly promise: Promise<void>; readonly resolve: () => void } | undefined;
+  #settled: Wakeup | undefined;
   /** The revision of this process's last invalidation, which its feed may not have reached yet. */
   #written = 0;
   /** The revision of the last `clear`, which is reported twice if this process made it. */
@@ -145,6 +161,7 @@ export class TwoLevelCache {
     this.#feed.currentAtMs = -Infinity;
     this.#l1.invalidate(allKeys, Infinity);
     this.#wake();
+    for (const { ended } of this.#active.values()) ended?.resolve();
     return Promise.resolve();
   }
 
@@ -175,11 +192,7 @@ export class TwoLevelCache {
   }
 
   #nextSettled(): Promise<void> {
-    if (this.#settled !== undefined) return this.#settled.promise;
-    let resolve!: () => void;
-    const promise = new Promise<void>((done) => (resolve = done));
-    this.#settled = { promise, resolve };
-    return promise;
+    return (this.#settled ??= wakeup()).promise;
   }
 
   #wake(): void {
@@ -216,6 +229,12 @@ export class TwoLevelCache {
       const entry = this.#l1.get(id);
       if (entry !== undefined && this.#isCurrent && this.#settings.clock.now() < entry.freshUntilMs) return entry.value;
       const joined = this.#flights.get(id);
+      if (joined === undefined && this.#isSaturated(id)) {
+        await call.wait((this.#active.get(id)!.ended ??= wakeup()).promise);
+        // The next flight begins after this call, so the call takes its result instead of queueing again.
+        flights = flightsMax - 1;
+        continue;
+      }
       const { fill, result, unlessOutdated } = joined ?? this.#fly(key, id, true);
       // Every flight but the first began after this call, so its value is no older than the call.
       if (flights === flightsMax) return (await call.wait(result)).value;
@@ -225,7 +244,12 @@ export class TwoLevelCache {
     }
   }
 
+  #isSaturated(id: string): boolean {
+    return (this.#active.get(id)?.count ?? 0) >= concurrentMax;
+  }
+
   #revalidate(key: string, id: string): void {
+    if (this.#isSaturated(id)) return;
     const { load, clock, logger } = this.#settings;
     const entry = this.#l1.get(id)!;
     if (this.#flights.has(id) || load === undefined || clock.now() < (entry.backoff?.untilMs ?? -Infinity)) return;
@@ -239,9 +263,15 @@ export class TwoLevelCache {
   #fly(key: string, id: string, acceptsStale: boolean): Flight {
     const fill = Object.assign(this.#l1.beginFill(id), { revision: Math.max(this.revision, this.#written) });
     const detach = (): boolean => this.#flights.get(id)?.fill === fill && this.#flights.delete(id);
+    const active = this.#active.get(id) ?? { count: 0 };
+    active.count++;
+    this.#active.set(id, active);
     const result = this.#fetch(key, fill, acceptsStale).finally(() => {
       this.#l1.endFill(fill);
       detach();
+      if (--active.count === 0) this.#active.delete(id);
+      active.ended?.resolve();
+      active.ended = undefined;
     });
     const unlessOutdated: Flight['unlessOutdated'] = new Promise((resolve, reject) => {
       result.then(resolve, reject);

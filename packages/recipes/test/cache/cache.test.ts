@@ -98,6 +98,36 @@ describe('invalidation', () => {
     });
   });
 
+  it.each([
+    ['ends', 'new', 4],
+    ['times out', 'new', 4],
+    ['is left behind by close', 'ERR_CLOSED', 3],
+  ] as const)('queues one load behind three, until one %s', async (how, expected, loads) => {
+    const { world, a, source, state, cacheIn, hold } = scene({ loadTimeoutMs: 200 });
+    const cache = cacheIn(a);
+    await cache.ready();
+    const open = hold();
+    const results: unknown[] = [];
+    for (let i = 0; i < 10; i++) {
+      void cache.get('k').then(
+        (value) => (results[i] = value),
+        (error: unknown) => (results[i] = (error as { code: string }).code),
+      );
+      await world.settle();
+      await cache.invalidate('k');
+    }
+    expect([state.loads, results]).toEqual([3, []]);
+    expect((await Promise.all([failure(cache.get('k', { timeoutMs: 10 })), world.pass(100)]))[0].code).toBe(
+      'ERR_TIMEOUT',
+    );
+    state.gate = undefined;
+    source.set('k', 'new');
+    if (how === 'ends') open();
+    else await (how === 'times out' ? world.pass(200) : cache.close());
+    await world.settle();
+    expect([results.slice(3), state.loads]).toEqual([Array.from({ length: 7 }, () => expected), loads]);
+  });
+
   it('rejects an old entry that a lagging process wrote to level 2 afterwards', async () => {
     const l2 = forgetfulStore();
     const { world, a, b, c, source, cacheIn, hold } = scene({ l2 });
