@@ -58,16 +58,19 @@ export class Degrading {
     const { timeoutMs = Infinity } = call.rest();
     const [mutex, { clock }] = [this.#localMutex, this.#sessions];
     const leave = await mutex.enter(wanted.name, call);
-    const sinceMs = mutex.silentSinceMs ?? clock.now();
-    mutex.silentSinceMs = undefined;
+    const { answeredWrites } = placeIn(this.#kv);
+    const [earlier, answered, startMs] = [mutex.silence, answeredWrites?.(), clock.now()];
+    mutex.silence = undefined;
     try {
       let holding = await this.#reach(take, wanted, call, heard);
       // Ends: each round a session was lost, which takes its time.
       while (holding === 'lost') holding = await this.#reach(take, wanted, call, this.#listen());
       if (holding === 'silent') {
-        mutex.silentSinceMs = sinceMs;
+        const earlierMs = earlier !== undefined && earlier.answered === answeredWrites?.() ? earlier.ms : 0;
+        const ms = earlierMs + clock.now() - startMs;
+        mutex.silence = { ms, answered };
         // The wait for other local callers may have left too little time for a round trip.
-        if (timeoutMs !== Infinity && clock.now() - sinceMs < timeoutMs / 2) throw timedOut(timeoutMs);
+        if (timeoutMs !== Infinity && ms < timeoutMs / 2) throw timedOut(timeoutMs);
         tell(this.#logger, wanted.name);
         return new LocalHolding(this.#kv, wanted.name, clock, leave);
       }

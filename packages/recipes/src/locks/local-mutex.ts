@@ -20,8 +20,8 @@ export function localMutexOf(kv: AnyKv, key: string): LocalMutex {
 
 /** A FIFO mutex for the callers in this process. */
 export class LocalMutex {
-  /** Since when successive callers have asked the cluster without a response. */
-  silentSinceMs: number | undefined;
+  /** How long successive callers have asked the cluster in vain. Valid while `answeredWrites` returns `answered`. */
+  silence: { readonly ms: number; readonly answered: number | undefined } | undefined;
   readonly #onFree: () => void;
   #last: Promise<unknown> = Promise.resolve();
   /** The holder and the waiters. */

@@ -139,6 +139,30 @@ test('in an outage, a caller falls back after a long wait behind a fallback lock
   expect((await second).mode).toBe('degraded');
 });
 
+test.each([
+  ['the time for which a fallback lock was held', 500, false],
+  ['silence before a write that was answered', 2_000, true],
+])('%s does not count towards a fallback', async (_what, timeoutMs, writes) => {
+  const { world, a } = threeProcesses();
+  a.cut = true;
+  const first = mutexOf(a).acquire({ timeoutMs });
+  await world.pass(timeoutMs + 100);
+  if (writes) {
+    a.cut = false;
+    await a.kv.put('k', 'v');
+    await world.settle();
+    a.cut = true;
+  }
+  const second = mutexOf(a)
+    .acquire({ timeoutMs: 3_000 })
+    .catch((error: unknown) => error);
+  await world.pass(2_500);
+  await (await first).release();
+  await world.settle();
+  await world.pass(600);
+  expect(await second).toMatchObject({ code: 'ERR_TIMEOUT' });
+});
+
 test('by default a call fails', async () => {
   const { world, a } = threeProcesses();
   a.cut = true;
