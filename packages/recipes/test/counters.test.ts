@@ -26,6 +26,13 @@ describe('a counter', () => {
     expect((await failure(stock.add(1))).code).toBe('ERR_CONFLICT');
   });
 
+  it('is not created by a refund with a lower bound', async () => {
+    const kv = open();
+    expect((await failure(createCounters(kv).counter('hits').add(-1, { min: 0 }))).code).toBe('ERR_CONFLICT');
+    expect(await kv.add('hits', -1, { min: 0 })).toMatchObject({ ok: false, value: 0 });
+    expect([await kv.get('hits'), await kv.get('~recipes/counter/hits')]).toEqual([undefined, undefined]);
+  });
+
   it('says when something else is in its place', async () => {
     const kv = open();
     await kv.put('~recipes/counter/hits', 'many');
