@@ -164,7 +164,7 @@ export const clientInputs: readonly Input[] = [
   transactions('connect-txn-without-values', false, 1, () => ({
     success: [{ keysOnly: true }, { countOnly: true }].map((options) => op.range({ prefix: 'large/1' }, options)),
   })),
-  transactions('connect-many-txns-of-ranges', true, 40, (at) => ({ success: [op.range(from('large', at))] })),
+  transactions('connect-many-txns-of-ranges', true, 12, (at) => ({ success: [op.range(from('large', at))] })),
   // Every other one is just below the limit.
   transactions('connect-txns-of-counts', true, 4, (nth) => ({
     success: times(nth % 2 === 0 ? 7 : 80, (at) =>

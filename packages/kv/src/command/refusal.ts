@@ -43,6 +43,7 @@ const texts: Readonly<Record<Refusal['code'], string>> = {
 const limitNames: Readonly<Record<number, string>> = {
   [replicatedLimits.resultBytes]: 'resultBytes or scanBytes',
   [replicatedLimits.revisionBytes]: 'revisionBytes',
+  [replicatedLimits.revisionBytes / 2]: 'half of revisionBytes',
   [replicatedLimits.changesPerRevision]: 'changesPerRevision, txnRangeEntries or leaseKeys',
 };
 

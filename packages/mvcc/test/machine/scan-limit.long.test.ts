@@ -91,10 +91,20 @@ test('a command that only exceeds the limits of its entry is resent', () => {
 
 test('a transaction is refused once the values of its single keys exceed revisionBytes, from level 7 on', () => {
   const puts = times(68, (at) => put(`k${at}`, 'v'.repeat(1_000_000)));
-  const comparing = (keys: number) => ({ ...txn(), compare: times(128, (at) => exists(`k${at % keys}`)) });
+  const comparing = (keys: number) => ({
+    ...txn(txn(put('x') as Operation)),
+    compare: times(100, (at) => exists(`k${at % keys}`)),
+  });
   expect(outcomes(filled(puts), comparing(67))).toMatchObject([{ succeeded: true }]);
   expect(outcomes(filled(puts), comparing(68))).toEqual([{ ...tooLarge, limit: replicatedLimits.revisionBytes }]);
   expect(outcomes(filled(puts, featureLevels.expiry), comparing(68))).toMatchObject([{ succeeded: true }]);
+});
+
+test('a transaction without writes may look up only half as much', () => {
+  const puts = times(34, (at) => put(`k${at}`, 'v'.repeat(1_000_000)));
+  const comparing = (keys: number) => ({ ...txn(txn()), compare: times(keys, (at) => exists(`k${at}`)) });
+  expect(outcomes(filled(puts), comparing(33))).toMatchObject([{ succeeded: true }]);
+  expect(outcomes(filled(puts), comparing(34))).toEqual([{ ...tooLarge, limit: replicatedLimits.revisionBytes / 2 }]);
 });
 
 test('writes are resent once their entry has looked up resultBytes, but transactions delay no plain write', () => {

@@ -15,7 +15,7 @@ import type { RevisionEvents } from '@coterie/store';
 import type { LeaseChange } from '../txn/execution.js';
 import { execute } from '../txn/executor.js';
 import { endOfLease } from '../txn/lease-commands.js';
-import { readsRanges } from '../txn/read-set.js';
+import { lookupBytesMax, readsRanges } from '../txn/read-set.js';
 import { applySetting } from './apply-setting.js';
 import type { EntryCommand, ReadEntry } from './entry-commands.js';
 import type { ReplicatedState } from './replicated-state.js';
@@ -205,7 +205,7 @@ class EntryApply {
       state.chain.mix(mark.setting);
       return applySetting(request, state);
     }
-    state.limitLookups(request.kind === 'txn' ? replicatedLimits.revisionBytes : Infinity);
+    state.limitLookups(request.kind === 'txn' ? lookupBytesMax(request) : Infinity);
     const { outcome, change, compact, leases } = execute(request, state);
     this.#lookupBytes[request.kind === 'txn' ? 'txn' : 'other'] += state.lookupBytes;
     state.limitLookups();

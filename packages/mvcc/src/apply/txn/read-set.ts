@@ -172,3 +172,16 @@ function isOperation(request: WriteRequest): request is WriteOperation {
 export function readsRanges(request: WriteRequest): boolean {
   return request.kind !== 'put' && request.kind !== 'add' && readSetOf(request).ranges.length > 0;
 }
+
+/**
+ * The most bytes of values that a transaction may look up by key. Apply reads what prefetch has no room for
+ * synchronously, so a transaction that any read-only account can send gets less.
+ */
+export function lookupBytesMax(txn: TxnOperation): number {
+  return onlyReads(txn) ? replicatedLimits.revisionBytes / 2 : replicatedLimits.revisionBytes;
+}
+
+function onlyReads(operation: Operation): boolean {
+  if (operation.kind === 'txn') return operation.success.every(onlyReads) && operation.failure.every(onlyReads);
+  return operation.kind === 'get' || operation.kind === 'range';
+}
