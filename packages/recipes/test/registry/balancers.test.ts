@@ -176,6 +176,27 @@ describe('balancers', () => {
     expect(Object.values(shares({ choose }, instances, (n) => 'ab'[n % 2]!))).toEqual([0.25, 0.25, 0.25, 0.25]);
   });
 
+  test.each([weighted, consistentHash])('reuses its work behind a filter that passes new arrays: %#', (make) => {
+    let reads = 0;
+    const instances = fleet(200).map((each) => ({
+      ...each,
+      get id() {
+        reads++;
+        return each.id;
+      },
+    }));
+    const balancer = make();
+    for (let n = 0; n < 300; n++) balancer.choose(instances.slice(n % 3), { hashKey: String(n % 10) });
+    expect(reads).toBeLessThan(5_000);
+  });
+
+  test('weighted follows a changed weight in a new array', () => {
+    const [balancer, a, b] = [weighted(), { ...instance('a') }, instance('b')];
+    balancer.choose([a, b], {});
+    a.weight = 0;
+    expect(shares(balancer, [a, b])).toEqual({ a: 0, b: 1 });
+  });
+
   test('consistentHash goes down the ranking of a key whose instances are busy, and remembers it', () => {
     const [balancer, instances] = [consistentHash(), fleet(300)];
     const hints = { hashKey: 'hot' };

@@ -50,30 +50,53 @@ export function before(inner: Balancer, choose: Balancer['choose']): Balancer {
 
 const unchangingLists = new WeakSet<readonly Candidate[]>();
 
-/** Marks a list that is never changed. It is not frozen, because a custom balancer may sort it in place. */
+/** Marks a list that keeps its instances. It is not frozen, because a custom balancer may sort it in place. */
 export function unchanging<L extends readonly Candidate[]>(list: L): L {
   unchangingLists.add(list);
   return list;
 }
 
-/** Computes something once for each list of instances. A caller may refill its own array, so that is compared. */
-export function perList<T>(compute: (instances: readonly Candidate[]) => T): (instances: readonly Candidate[]) => T {
-  const results = new WeakMap<readonly Candidate[], { readonly list: readonly Candidate[]; readonly result: T }>();
+/** How many different lists `perList` recognizes in an array that it has not seen. */
+const recentMax = 8;
+
+interface Computed<T> {
+  readonly list: readonly Candidate[];
+  readonly weights: readonly number[];
+  readonly result: T;
+}
+
+/**
+ * Computes something once for each list of instances. `compute` gets a private copy, and positions in its result refer
+ * to that copy, because the caller's array may be reordered. A caller may also refill its own array or pass a new one
+ * each time, so those are compared by their elements.
+ */
+export function perList<T>(compute: (list: readonly Candidate[]) => T): (instances: readonly Candidate[]) => T {
+  const known = new WeakMap<readonly Candidate[], { readonly fixed: unknown; readonly computed: Computed<T> }>();
+  const recent: Computed<T>[] = [];
   // Most picks use the same list as the one before, and a weak map would take a tenth of their time.
-  let last: ReturnType<typeof results.get>;
+  let last: ReturnType<typeof known.get>;
   return (instances) => {
-    if (instances === last?.list) return last.result;
-    last = results.get(instances);
-    if (last === undefined || !isSame(last.list, instances)) {
-      const list = unchangingLists.has(instances) || Object.isFrozen(instances) ? instances : [...instances];
-      results.set(instances, (last = { list, result: compute(list) }));
+    if (instances === last?.fixed) return last.computed.result;
+    last = known.get(instances);
+    if (last !== undefined && (last.fixed === instances || isSame(last.computed.list, instances)))
+      return last.computed.result;
+    let computed = recent.find(
+      ({ list, weights }) => isSame(list, instances) && list.every(({ weight }, at) => weight === weights[at]),
+    );
+    const isMarked = unchangingLists.has(instances);
+    if (computed === undefined) {
+      const list = [...instances];
+      computed = { list, weights: list.map(({ weight }) => weight), result: compute(list) };
+      // The result for a marked list is freed with that list.
+      if (!isMarked && recent.unshift(computed) > recentMax) recent.pop();
     }
-    return last.result;
+    known.set(instances, (last = { fixed: isMarked || Object.isFrozen(instances) ? instances : undefined, computed }));
+    return computed.result;
   };
 }
 
 const isSame = (a: readonly Candidate[], b: readonly Candidate[]): boolean =>
-  a === b || (a.length === b.length && a.every((each, at) => each === b[at]));
+  a.length === b.length && a.every((each, at) => each === b[at]);
 
 /** Removes the entries of removed instances, once there are many of them. */
 export function forget<T>(map: Map<string, T>, instances: readonly Candidate[]): void {

@@ -1,17 +1,26 @@
 import { perList, type Candidate, type Chance } from './balancer.js';
 
-/** The running totals of the weights, or `alike` if all weights are equal. */
-const sumsFor = perList((instances): readonly number[] | 'alike' => {
+interface Weighed {
+  readonly list: readonly Candidate[];
+  /** The running totals of the weights, or `alike` if all weights are equal. */
+  readonly sums: readonly number[] | 'alike';
+}
+
+export const weighed = perList((list): Weighed => {
   let sum = 0;
-  const sums = instances.map(({ weight }) => (sum += weight));
-  return sum === 0 || instances.every(({ weight }) => weight === instances[0]!.weight) ? 'alike' : sums;
+  const sums = list.map(({ weight }) => (sum += weight));
+  return { list, sums: sum === 0 || list.every(({ weight }) => weight === list[0]!.weight) ? 'alike' : sums };
 });
 
-/** Where one of them is, by chance: each as often as its weight says. @returns undefined for none */
-export function placeByWeight(instances: readonly Candidate[], chance: Chance): number | undefined {
-  const { length } = instances;
-  if (length < 2) return length === 0 ? undefined : 0;
-  const sums = sumsFor(instances);
+/** Picks a random instance, in proportion to its weight. */
+export function drawByWeight(instances: readonly Candidate[], chance: Chance): Candidate | undefined {
+  if (instances.length < 2) return instances[0];
+  const table = weighed(instances);
+  return table.list[placeByWeight(table, chance)];
+}
+
+/** Picks a random position in a list that is not empty, in proportion to the weights. */
+export function placeByWeight({ list: { length }, sums }: Weighed, chance: Chance): number {
   if (sums === 'alike') return Math.floor(chance() * length);
   const drawn = chance() * sums[length - 1]!;
   let [low, high] = [0, length - 1];

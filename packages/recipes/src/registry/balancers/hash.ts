@@ -3,7 +3,7 @@ import { checkObject, optionsOf } from '../../kernel/arguments.js';
 import { wellFormed } from '../../kernel/names.js';
 import { systemRandom } from '../../kernel/system-random.js';
 import { before, Pending, perList, unchanging, type Balancer, type Candidate, type Chance } from './balancer.js';
-import { placeByWeight } from './draw.js';
+import { drawByWeight } from './draw.js';
 
 /** `sticky` remembers at least this many keys, and at most twice as many. */
 const stickyLeast = 100_000;
@@ -34,8 +34,15 @@ export function mixed(hash: number): number {
 /** The score of weighted rendezvous hashing. A key belongs to the instance with the highest one. */
 const scoreOf = (hash: number, weight: number): number => -weight / Math.log(hash);
 
-/** For each id: the length of the prefix that it shares with the one before, its own length, and its other codes. */
-const packedOf = perList((instances) => {
+interface Packed {
+  readonly instances: readonly Candidate[];
+  /** For each id: the length of the prefix that it shares with the one before, its own length, and its other codes. */
+  readonly codes: Int32Array;
+  /** During a scan, the hash of each prefix of the previous id. */
+  readonly states: Int32Array;
+}
+
+function pack(instances: readonly Candidate[]): Packed {
   const codes = new Int32Array(instances.reduce((sum, { id }) => sum + 2 + id.length, 0));
   let [last, next] = ['', 0];
   for (const { id } of instances) {
@@ -46,16 +53,15 @@ const packedOf = perList((instances) => {
     while (at < id.length) codes[next++] = id.charCodeAt(at++);
     last = id;
   }
-  return { codes, states: new Int32Array(1 + instances.reduce((max, { id }) => Math.max(max, id.length), 0)) };
-});
+  const states = new Int32Array(1 + instances.reduce((max, { id }) => Math.max(max, id.length), 0));
+  return { instances, codes, states };
+}
 
 function highest(
-  instances: readonly Candidate[],
+  { instances, codes, states }: Packed,
   seed: number,
   allowed: (instance: Candidate) => boolean,
 ): Candidate | undefined {
-  // `states` holds the hash of each prefix of the previous id.
-  const { codes, states } = packedOf(instances);
   states[0] = seed;
   let best: Candidate | undefined;
   let bestScore = -Infinity;
@@ -86,14 +92,15 @@ export function consistentHash(opts: { load?: number | undefined } = {}, chance?
   if (!(load >= 1)) throw invalidWrite('load', 'must be a number of at least 1');
   const pending = new Pending();
   const tableOf = perList((instances) => ({
+    packed: pack(instances),
     weights: instances.reduce((sum, { weight }) => sum + weight, 0),
     // The first choice of each key, the second of those keys that needed one, and so on.
     ranks: Array.from({ length: Math.min(ranksMax, instances.length) }, () => new Map<number, Candidate>()),
   }));
   return {
     choose(instances, { hashKey }) {
-      if (hashKey === undefined) return instances[placeByWeight(instances, chance ?? systemRandom) ?? 0];
-      const { weights, ranks } = tableOf(instances);
+      if (hashKey === undefined) return drawByWeight(instances, chance ?? systemRandom);
+      const { packed, weights, ranks } = tableOf(instances);
       const seed = seedOf(hashKey);
       const each = (load * (pending.total + 1)) / weights;
       // Negated, because the share is NaN if no instance has a weight.
@@ -103,14 +110,14 @@ export function consistentHash(opts: { load?: number | undefined } = {}, chance?
         let choice = rank.get(seed);
         if (choice === undefined) {
           if (ranks.reduce((sum, { size }) => sum + size, 0) >= rememberedMax) for (const full of ranks) full.clear();
-          choice = highest(instances, seed, (instance) => !busy.includes(instance));
+          choice = highest(packed, seed, (instance) => !busy.includes(instance));
           if (choice === undefined) break;
           rank.set(seed, choice);
         }
         if (hasRoom(choice)) return choice;
         busy.push(choice);
       }
-      return highest(instances, seed, hasRoom);
+      return highest(packed, seed, hasRoom);
     },
     began: ({ id }) => pending.began(id),
     ended: ({ id }) => pending.ended(id),

@@ -1,6 +1,6 @@
 import { systemRandom } from '../../kernel/system-random.js';
 import { forget, Pending, type Balancer, type Candidate, type Chance } from './balancer.js';
-import { placeByWeight } from './draw.js';
+import { placeByWeight, weighed } from './draw.js';
 
 /** A new latency counts for so much beside those before. */
 const newShare = 0.2;
@@ -21,9 +21,10 @@ function betterOfTwo(
 ): Candidate | undefined {
   const { length } = instances;
   if (length < 2) return instances[0];
-  const at = placeByWeight(instances, chance)!;
-  const first = instances[at]!;
-  const second = instances[(at + 1 + Math.floor(chance() * (length - 1))) % length]!;
+  const table = weighed(instances);
+  const at = placeByWeight(table, chance);
+  const first = table.list[at]!;
+  const second = table.list[(at + 1 + Math.floor(chance() * (length - 1))) % length]!;
   const [better, other] = cost(second) < cost(first) ? [second, first] : [first, second];
   passedOver?.(other);
   return better;

@@ -1,6 +1,6 @@
 import { systemRandom } from '../../kernel/system-random.js';
 import { perList, type Balancer, type Candidate, type Chance } from './balancer.js';
-import { placeByWeight } from './draw.js';
+import { drawByWeight } from './draw.js';
 import { seedOf } from './hash.js';
 
 /** `weighted` remembers its position in this many lists. */
@@ -14,7 +14,7 @@ export function roundRobin(chance: Chance = systemRandom): Balancer {
 
 /** Picks a random instance, in proportion to its weight. */
 export function random(chance: Chance = systemRandom): Balancer {
-  return { choose: (instances) => instances[placeByWeight(instances, chance) ?? 0] };
+  return { choose: (instances) => drawByWeight(instances, chance) };
 }
 
 /**
@@ -24,17 +24,17 @@ export function weighted(): Balancer {
   let last: Turn = { at: 0, index: 0 };
   // By the ids of a list, because a filter in front may alternate between lists and pass a new array each time.
   const positions = new Map<number, Turn>();
-  const scheduleOf = perList((instances) => {
+  const scheduleOf = perList((list) => {
     if (positions.size >= positionsMax) positions.clear();
-    const key = seedOf(instances.map(({ id }) => id).join());
-    return { key, turns: turnsAfter(positions.get(key) ?? last, instances) };
+    const key = seedOf(list.map(({ id }) => id).join());
+    return { list, key, turns: turnsAfter(positions.get(key) ?? last, list) };
   });
   return {
     choose(instances) {
-      const { key, turns } = scheduleOf(instances);
+      const { list, key, turns } = scheduleOf(instances);
       positions.set(key, (last = turns.pop() ?? last));
-      if (turns.length === 0) for (const turn of turnsAfter(last, instances)) turns.push(turn);
-      return instances[last.index];
+      if (turns.length === 0) for (const turn of turnsAfter(last, list)) turns.push(turn);
+      return list[last.index];
     },
   };
 }
