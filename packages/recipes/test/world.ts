@@ -189,8 +189,7 @@ export class World {
   }
 
   /** Time goes on for all; a blocked process finds out later. */
-  async pass(ms: number): Promise<void> {
-    const stepMs = 50;
+  async pass(ms: number, stepMs = 50): Promise<void> {
     for (let passed = 0; passed < ms; passed += stepMs) {
       for (const clock of [this.#clock, ...this.#processes.map((process) => process.clock)]) {
         clock.ms += stepMs;

@@ -1,10 +1,16 @@
-import { op, type AnyOp, type CallOptions, type Entry } from '@coterie/kv';
+import { expireKey, op, type AnyOp, type CallOptions, type Entry, type ExtendedKv } from '@coterie/kv';
+import { inRootContext } from '@coterie/system';
 import { ClaimLoop, type ClaimLayout } from '../claims/claim-loop.js';
 import { Settlements } from '../claims/settlements.js';
+import { startIdleTimer } from '../kernel/background.js';
 import { warn } from '../kernel/report.js';
 import { GroupView } from './group-view.js';
 import type { GroupKeys, Position } from './positions.js';
 import { ttlMsMin, type SubscribeSettings, type TopicPlace } from './topic-options.js';
+
+/** The cursor's TTL is read this often per TTL, and renewed once less than `renewBelow` of it is left. */
+const checksPerTtl = 100;
+const renewBelow = 0.9;
 
 /** A delivered message that is not acknowledged. It has a copy of the data, so retention cannot take it away. */
 interface Pending {
@@ -34,6 +40,8 @@ export class Group implements ClaimLayout<Claim> {
   readonly #place: TopicPlace;
   readonly #context: GroupContext;
   readonly #settlements: Settlements;
+  readonly #stop = new AbortController();
+  readonly #renewals: unknown;
   #view: GroupView;
   /** A cursor that a claim has replaced, or found replaced. The view will report the next one. */
   #outdated: GroupView['cursor'] | undefined;
@@ -52,9 +60,14 @@ export class Group implements ClaimLayout<Claim> {
     this.batchMax = context.settings.maxAttempts === 1 ? 1 : 63;
     this.loop = new ClaimLoop(this, place.clock, context.random);
     this.#view = new GroupView(place, context.keys, position, () => this.loop.wake());
+    const renew = () => void inRootContext(() => this.#renew());
+    this.#renewals = startIdleTimer(place.clock, renew, Math.ceil(context.keys.ttl.ttlMs / checksPerTtl));
+    renew();
   }
 
   close(): Promise<void> {
+    this.#place.clock.clearInterval(this.#renewals);
+    this.#stop.abort();
     this.#view.close();
     return this.loop.close();
   }
@@ -109,6 +122,18 @@ export class Group implements ClaimLayout<Claim> {
   unclaim(claim: Claim): Promise<void> {
     const [pending] = this.#puts({ ...claim, attempts: claim.attempts - 1 });
     return this.#end(claim, [pending, this.#place.kv.op.delete(this.#context.keys.claims + claim.position)], {});
+  }
+
+  /** Keeps an idle group's cursor. It neither moves nor creates the key, so a concurrent claim at worst tries again. */
+  async #renew(): Promise<void> {
+    const [{ kv, logger, name }, { group, cursor, ttl }, { signal }] = [this.#place, this.#context.keys, this.#stop];
+    try {
+      // An application's own `Kv` may lack `ttl`.
+      const leftMs = (await (kv as Partial<ExtendedKv>).ttl?.(cursor, { signal })) ?? 0;
+      if (leftMs < renewBelow * ttl.ttlMs) await expireKey(kv, cursor, { ...ttl, signal });
+    } catch (error) {
+      if (!signal.aborted) warn(logger, { topic: name, group, error: String(error) }, 'the group was not renewed');
+    }
   }
 
   /** Does nothing if the claim has already ended. */

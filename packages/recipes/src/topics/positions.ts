@@ -13,7 +13,7 @@ export type Position = string;
 /** Before all messages. */
 export const beginning: Position = '';
 
-/** A group is forgotten after this long without deliveries, or after twice `retention.ms` if that is longer. */
+/** A group is forgotten after this long without a renewal, or after twice `retention.ms` if that is longer. */
 const groupTtlMsMin = 7 * 86_400_000;
 const pageKeys = 1_000;
 const revisionLength = sortable(0).length;

@@ -9,6 +9,7 @@ import { failure, threeProcesses, type Process } from '../world.js';
 
 type Handle = Pick<Process, 'kv' | 'clock'>;
 
+const dayMs = 86_400_000;
 const topicIn = ({ kv, clock }: Handle) => createTopics(kv, { clock }).topic('jobs');
 const upTo = (count: number) => [...Array(count).keys()];
 const publish = (handle: Handle, messages: readonly unknown[]) => {
@@ -43,7 +44,8 @@ it('shares watches, claims and acknowledgements among the workers of a process, 
   expect(b.writes - 32).toBeLessThan(40);
   const { writes } = b;
   await world.pass(1_000);
-  expect([b.writes, b.watchesOpened, b.clock.timers.size]).toEqual([writes, 2, 0]);
+  // The timer renews the group.
+  expect([b.writes, b.watchesOpened, b.clock.timers.size]).toEqual([writes, 2, 1]);
 });
 
 it('claims messages together that were published one by one while its workers were busy', async () => {
@@ -290,4 +292,41 @@ it('starts again when its group is deleted and created again', async () => {
   subscribe(a, 1);
   await world.pass(200);
   expect(received).toEqual([0, 1, 2, 0, 1, 2]);
+});
+
+it('keeps the position of an idle group while it has a subscriber', async () => {
+  const { world, a, b } = threeProcesses();
+  const [idle] = subscribe(b, 1, { from: 'latest' });
+  const waiting = idle!.next();
+  await world.settle();
+  await world.pass(20 * dayMs, dayMs / 4);
+  expect(b.writes).toBeLessThan(30);
+  await publish(a, ['while subscribed']);
+  await ((await waiting).value as TopicMessage<unknown>).ack();
+  await world.pass(8 * dayMs, dayMs / 4);
+  await idle!.close();
+  expect(b.clock.timers.size).toBe(0);
+  await publish(a, ['during the restart']);
+  expect((await take(b, 1, { from: 'latest' }))[0]!.data).toBe('during the restart');
+});
+
+it('renews an old group on subscribing, and lets a group without subscribers expire', async () => {
+  const { world, a } = threeProcesses();
+  for (let visit = 0; visit < 2; visit++) {
+    const [subscription] = subscribe(a, 1);
+    await world.settle();
+    await subscription!.close();
+    await world.pass(6 * dayMs, dayMs);
+    expect(await world.keys()).toHaveLength(1);
+  }
+  await world.pass(2 * dayMs, dayMs);
+  expect(await world.keys()).toEqual([]);
+});
+
+it('does not renew a group that was deleted', async () => {
+  const { world, a } = threeProcesses();
+  await subscribe(a, 1)[0]!.ready;
+  await topicIn(a).deleteGroup('g');
+  await world.pass(2 * dayMs, dayMs);
+  expect(await world.keys()).toEqual([]);
 });
