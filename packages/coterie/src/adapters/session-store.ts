@@ -70,9 +70,8 @@ export class CoterieStore extends session.Store {
     settle(callback, async () => {
       const [kv, leftMs, text] = [this.#kv, timeLeftMs(data) ?? this.#ttlMs, JSON.stringify(data)];
       // Only this copy has run out, and other requests may have extended the session. An application that expires the
-      // cookie itself also resets `originalMaxAge`.
-      if (leftMs <= 0 && data.cookie instanceof session.Cookie && (data.cookie.originalMaxAge ?? 0) > 0)
-        throw invalid('session', 'has a cookie that expired after it was loaded: call reload() before you change it');
+      // cookie itself also resets `originalMaxAge`. An error here would make Express cut off the response.
+      if (leftMs <= 0 && data.cookie instanceof session.Cookie && (data.cookie.originalMaxAge ?? 0) > 0) return;
       this.#remember(data, data.cookie);
       await this.#order.run<unknown>('write', [id], () =>
         leftMs <= 0 ? kv.delete(id) : kv.put(id, text, { ttlMs: storedTtlMs(leftMs) }),

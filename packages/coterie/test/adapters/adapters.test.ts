@@ -223,14 +223,14 @@ describe('express-session', () => {
       expect(await kv.get('sessions/s')).toBeDefined();
     });
 
-    test('refuses to save a copy whose cookie has run out, but deletes a session that was ended', async () => {
+    test('ignores the save of a copy whose cookie has run out, but deletes a session that was ended', async () => {
       const { kv } = await begin(month);
       const store = promised(new CoterieStore(kv));
       const copy = { cookie: Object.assign(new session.Cookie(), { maxAge: hour }) };
+      const before = await kv.get('sessions/s');
       const now = vi.spyOn(systemWall, 'wallMs').mockReturnValue(Date.now() + 2 * hour);
-      const saved = store.set('s', copy).finally(() => now.mockRestore());
-      await expect(saved).rejects.toMatchObject({ code: 'ERR_INVALID_ARGUMENT' });
-      expect(await store.length()).toBe(1);
+      await Promise.all([store.set('s', copy), store.set('expired', copy)]).finally(() => now.mockRestore());
+      expect([await kv.get('sessions/s'), await store.length()]).toEqual([before, 1]);
       copy.cookie.maxAge = 0;
       await store.set('s', copy);
       expect(await store.length()).toBe(0);
