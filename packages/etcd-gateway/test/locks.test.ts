@@ -226,6 +226,14 @@ describe.each([
 });
 
 describe('Election', () => {
+  it('resigns when a repeated campaign finds that its lease is gone', async () => {
+    const { client, peer } = await serve();
+    await peer.put('q/1', 'one');
+    const campaign = client.call(election('Campaign'), { name, lease: 1, value: 'two' });
+    await expect(campaign).rejects.toMatchObject({ details: 'etcdserver: requested lease not found' });
+    expect(await peer.get('q/1')).toBeUndefined();
+  });
+
   it("counts a leader's value against the gateway's memory", async () => {
     const { client, peer } = await serve({ limits: { memoryBytes: 1_500_000 } });
     await peer.put('q/1', 'x'.repeat(1_000_000));

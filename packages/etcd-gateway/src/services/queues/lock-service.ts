@@ -48,6 +48,7 @@ const untilAnswered = { timeoutMs: 0 } as const;
 /** etcd's Lock and Election services report their errors, and those of the calls that they make, as `Unknown`. */
 const failure = (text: string): StatusError => new StatusError('Unknown', text);
 const notLeader = 'election: not leader';
+const leaseNotFound = etcdError('leaseNotFound').message;
 
 /**
  * The Lock and Election services. Both use the keys of etcd's client recipes: each caller creates `NAME/LEASE`, with
@@ -183,7 +184,7 @@ export class LockService {
       const place = { key, createRevision, modRevision };
       if (found === undefined) return { place, header, created: true };
       if ((await this.#queuesOf(user).reader.hadToWait(range, createRevision)) === false) {
-        if (value !== undefined) await write(update(place, value, lease), user);
+        if (value !== undefined) await updateOrResign(place, value, lease, user);
         return { place, header, created: false };
       }
       const { succeeded, revision } = (await send(ifCurrent(place, put(key, value ?? [], lease)))).done;
@@ -268,6 +269,14 @@ function update(ticket: Ticket, value: Bytes, lease: number): TxnOperation {
   return value.length > comparedBytesMax ? txn : { ...txn, compare: [...txn.compare, differs] };
 }
 
+/** A leader whose lease is gone resigns, as in etcd. Otherwise a key that has no lease would lead forever. */
+async function updateOrResign(ticket: Ticket, value: Bytes, lease: number, user: User): Promise<void> {
+  await write(update(ticket, value, lease), user).catch(async (error: unknown) => {
+    if (error instanceof StatusError && error.message === leaseNotFound) await write(removal(ticket), user);
+    throw error;
+  });
+}
+
 function removal(ticket: Ticket): TxnOperation {
   return ifCurrent(ticket, { kind: 'delete', range: keyAlone(ticket.key), prev: false });
 }
@@ -279,7 +288,7 @@ async function write(
 ): Promise<{ readonly done: TxnDone; readonly header: Header }> {
   checkWrite(txn);
   const { result, position } = await user.write(txn, control).catch((error: unknown) => {
-    throw hasCode(error, 'ERR_LEASE_NOT_FOUND') ? failure(etcdError('leaseNotFound').message) : error;
+    throw hasCode(error, 'ERR_LEASE_NOT_FOUND') ? failure(leaseNotFound) : error;
   });
   return { done: result as TxnDone, header: headerOf(position, result.revision) };
 }
