@@ -45,11 +45,9 @@ import { WatchHub } from './apply/watch/watch-hub.js';
 import type { ProgressWatch } from './watch/watch.js';
 
 /**
- * The multi-version store as a replicated state machine: what committed entries do to keys, sessions and watches, and
- * the reads of this replica.
+ * The multi-version store as a replicated state machine. It applies committed entries and serves this replica's reads.
  *
- * Everything that `apply` decides, it decides from the state and the entry alone. A throw out of it is a broken
- * invariant: the driver stops the peer.
+ * `apply` depends only on the state and the entry. If it throws, an invariant is broken and the driver stops the peer.
  *
  * @example
  * ```ts
@@ -67,6 +65,8 @@ import type { ProgressWatch } from './watch/watch.js';
  * ```
  */
 export class MvccStateMachine implements Required<StateMachine>, SnapshotStore, SessionReplica {
+  /** What all entries have read since the start, as bytes of log that take as long to replay. Not replicated. */
+  replayBytes = 0;
   readonly #store: Store;
   readonly #commands: EntryCommands;
   readonly #loading: EntryPrefetch;
@@ -147,6 +147,7 @@ export class MvccStateMachine implements Required<StateMachine>, SnapshotStore, 
     const effects = applyEntry(this.#state, entry, this.#commands.take(entry));
     for (const change of effects.changes) this.#scrub.applied(change);
     this.#store.entryApplied(entry.index, commandBytes(entry) + effects.replayBytes);
+    this.replayBytes += effects.replayBytes;
     this.#leaseReads.applied();
     // Only now, when the entry is applied as a whole, does anybody hear of it: none of them can see half an entry.
     this.#hub.applied(effects);

@@ -33,10 +33,17 @@ export class Authenticator {
   readonly #certified = new WeakMap<PeerCertificate, User | undefined>();
 
   /** @throws CoterieError ERR_INVALID_ARGUMENT if no client could use the gateway */
-  constructor(peer: Peer, { engine, accounts }: GatewayHost, { open, insecure, host, tls, limits }: Settings) {
+  constructor(
+    peer: Peer,
+    { engine, accounts, requestTimeoutMs }: GatewayHost,
+    { open, insecure, host, tls, limits }: Settings,
+  ) {
     for (const [name, account] of Object.entries(accounts)) {
       const secrets = [account.secret ?? []].flat().map(normalizeSecret);
-      this.#accounts.set(name, { user: new User(engine, peer, new Rights(name, account)), secrets });
+      this.#accounts.set(name, {
+        user: new User(engine, peer, new Rights(name, account), {}, requestTimeoutMs),
+        secrets,
+      });
     }
     this.#unrestricted = new User(engine, peer);
     this.#open = open;

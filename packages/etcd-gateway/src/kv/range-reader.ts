@@ -170,13 +170,20 @@ export class RangeReader {
     return total;
   }
 
-  #count(range: KeyRange, revision: number | undefined, consistency: Consistency, { call }: Reply): Promise<Page> {
+  async #count(
+    range: KeyRange,
+    revision: number | undefined,
+    consistency: Consistency,
+    { call }: Reply,
+  ): Promise<Page> {
     const at = revision === undefined ? undefined : { revision };
-    const request = { range, consistency, limit: 0, reverse: false, keysOnly: true, countOnly: true, ...at };
+    const request = { range, limit: 0, reverse: false, keysOnly: true, countOnly: true, ...at };
     const { memory } = call;
+    // In the lane, only a few calls could share the round trip.
+    if (consistency !== 'serializable') await this.#engine.position({ consistency }, { signal: memory.signal });
     // A count returns little, but it reads pages too.
     return memory.fetch('count', replicatedLimits.valueBytes, (time) =>
-      this.#engine.range(request, { ...time, signal: memory.signal }),
+      this.#engine.range({ ...request, consistency: 'serializable' }, { ...time, signal: memory.signal }),
     );
   }
 }

@@ -103,8 +103,9 @@ export class LeaseService {
   async timeToLive({ ID, keys: withKeys }: ById & { readonly keys: boolean }, call: Call): Promise<object> {
     const [{ rights }, { memory }] = [call.user(), call];
     const id = leaseIdOf(ID) ?? noSuchLease;
+    await this.#catchUp(call);
     const { result: lease, position } = await memory.fetch('leases', leaseReadBytes, async (time) => {
-      const read = await this.#engine.lease({ id }, time);
+      const read = await this.#engine.lease({ id, consistency: 'serializable' }, time);
       await memory.turn();
       return read;
     });
@@ -122,8 +123,9 @@ export class LeaseService {
   async list(call: Call): Promise<object> {
     call.user().rights?.check([{ role: 'read', range: { start: '' } }]);
     const leases: RawLease[] = [];
+    await this.#catchUp(call);
     await call.memory.fetch('leases', leaseReadBytes, async () => {
-      const pages = this.#engine.leases(null);
+      const pages = this.#engine.leases({ consistency: 'serializable' });
       try {
         for (let page = await pages.next(); page !== undefined; page = await pages.next()) {
           call.memory.hold(page.length * itemBytes);
@@ -136,6 +138,11 @@ export class LeaseService {
     });
     leases.sort((a, b) => a.remainingMs - b.remainingMs);
     return { header: headerOf(await this.#position()), leases: leases.map(({ id }) => ({ ID: id })) };
+  }
+
+  /** Makes a later local read linearizable. In the lane, only a few calls could share the round trip. */
+  #catchUp({ memory }: Call): Promise<Position> {
+    return this.#engine.position({ consistency: 'linearizable' }, { signal: memory.signal });
   }
 
   #position(): Promise<Position> {

@@ -75,11 +75,12 @@ export interface GatewayEngine {
   /** The result's `revision` is that of this write, even if it shared a log entry with others. */
   write(request: WriteRequest, control: CallControl): Promise<Positioned<WriteResult>>;
   range(request: RangeRequest, control: CallControl): Promise<Positioned<{ readonly revision: number } & RawRange>>;
+  /** Linearizable by default, like `leases`. */
   lease(
-    request: { readonly id: number },
+    request: { readonly id: number; readonly consistency?: Consistency },
     control: CallControl,
   ): Promise<Positioned<Awaited<ReturnType<KvEngine['lease']>>>>;
-  leases(request: null): EngineStream<RawLease>;
+  leases(request: { readonly consistency: Consistency } | null): EngineStream<RawLease>;
   /** `id` identifies the watch in `requestProgress`, and must be unique among this peer's open watches. */
   watch(request: WatchRequest & { readonly id: number }): EngineStream<RawBatch>;
   /**

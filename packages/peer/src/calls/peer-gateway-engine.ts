@@ -45,13 +45,21 @@ export class PeerGatewayEngine implements GatewayEngine {
     return { result: { revision, entries, more: false }, position: positionOf(replica) };
   }
 
-  async lease({ id }: { readonly id: number }, control: CallControl): ReturnType<GatewayEngine['lease']> {
-    const replica = await this.#engine.fresh('a lease', { consistency: 'linearizable' }, control);
-    return { result: replica.machine.lease(id), position: positionOf(replica) };
+  async lease(
+    request: Parameters<GatewayEngine['lease']>[0],
+    control: CallControl,
+  ): ReturnType<GatewayEngine['lease']> {
+    const replica = await this.#engine.fresh(
+      'a lease',
+      { consistency: request.consistency ?? 'linearizable' },
+      control,
+    );
+    return { result: replica.machine.lease(request.id), position: positionOf(replica) };
   }
 
-  leases(_: null): EngineStream<RawLease> {
-    return this.#engine.leases(null);
+  leases(request: Parameters<GatewayEngine['leases']>[0]): EngineStream<RawLease> {
+    if (request === null) return this.#engine.leases(null);
+    return deferredStream(async (signal) => (await this.#engine.fresh('leases', request, { signal })).machine.leases());
   }
 
   watch({ id, ...request }: Parameters<GatewayEngine['watch']>[0]): EngineStream<RawBatch> {

@@ -7,7 +7,7 @@ import type { ClientAccount } from '../options/client-accounts.js';
 import { ClientHandler } from './client-handler.js';
 import { AccountLoad, ClientReads, type SharedLimits } from './client-reads.js';
 import { Rights } from './rights.js';
-import { TxnRounds } from './txn-rounds.js';
+import { endOfRound, TxnRounds } from './txn-rounds.js';
 
 /** Accepts the remote clients of one peer, and gives each connection a {@link ClientHandler}. */
 export class ClientServer implements ClientService {
@@ -49,10 +49,8 @@ export class ClientServer implements ClientService {
     const load = this.#loads.get(name) ?? new AccountLoad(heapLimitBytes(), account && this.#limits);
     this.#loads.set(name, load);
     const reads = new ClientReads(load, port, () => engine.replica?.machine.revision ?? Infinity);
-    if (account !== undefined && !this.#rounds.has(name)) {
-      // An empty renewal changes nothing and is never postponed. The member's session takes it across leader changes.
-      this.#rounds.set(name, new TxnRounds(() => engine.replica?.queue.write({ kind: 'renewLeases', leases: [] })));
-    }
+    if (account !== undefined && !this.#rounds.has(name))
+      this.#rounds.set(name, new TxnRounds(() => endOfRound(engine.replica)));
     const rights = account && new Rights(name, account);
     const handler = new ClientHandler(engine, rights, passesAsPeer, reads, this.#rounds.get(name));
     serveEngine<MemberEngine>(handler, port, { surface: memberSurface, limits: memberPortLimits, hold: reads.hold });

@@ -1,7 +1,9 @@
+import type { CoterieError } from '@coterie/errors';
 import type { CallControl } from '@coterie/kv';
 import { featureLevels, onlyKey, replicatedLimits, type WriteRequest, type WriteResult } from '@coterie/kv/commands';
+import { Deadlines, withOutcome } from '@coterie/session';
 import { ByteQueue } from '@coterie/store';
-import { systemRandom } from '@coterie/system';
+import { SystemClock, systemRandom } from '@coterie/system';
 import type { GatewayEngine, Positioned } from '../api/gateway-engine.js';
 import type { Peer } from '../api/peer.js';
 import { leasesOf, needsOf, type Rights } from './rights.js';
@@ -10,6 +12,10 @@ import { leasesOf, needsOf, type Rights } from './rights.js';
 const smallReadBytes = 4 * replicatedLimits.valueBytes;
 /** By account: larger writes take turns, because all callers share the member's session and would wait behind them. */
 const largeWrites = new WeakMap<Rights, ByteQueue>();
+/** How long a write may wait for its turn, unless the peer has a `requestTimeoutMs`. */
+const defaultWaitMs = 10_000;
+const clock = new SystemClock();
+const deadlines = new Deadlines(clock);
 
 /** A gateway's authenticated caller. Its writes are authorized by the same rules as those of a `connect()` client. */
 export class GatewayUser {
@@ -19,17 +25,25 @@ export class GatewayUser {
   readonly control: CallControl;
   readonly #engine: GatewayEngine;
   readonly #peer: Pick<Peer, 'status'>;
+  readonly #timeoutMs: number;
 
-  constructor(engine: GatewayEngine, peer: Pick<Peer, 'status'>, rights?: Rights, control: CallControl = {}) {
+  constructor(
+    engine: GatewayEngine,
+    peer: Pick<Peer, 'status'>,
+    rights?: Rights,
+    control: CallControl = {},
+    timeoutMs = defaultWaitMs,
+  ) {
     this.#engine = engine;
     this.#peer = peer;
     this.rights = rights;
     this.control = control;
+    this.#timeoutMs = timeoutMs;
   }
 
   /** The same user, for one call. */
   until(signal: AbortSignal): GatewayUser {
-    return new GatewayUser(this.#engine, this.#peer, this.rights, { signal });
+    return new GatewayUser(this.#engine, this.#peer, this.rights, { signal }, this.#timeoutMs);
   }
 
   /** @throws CoterieError ERR_PERMISSION, and the errors of a write */
@@ -41,11 +55,21 @@ export class GatewayUser {
       this.#engine.write(this.#restricted(request, rights), control);
     const { valueBytes, scanBytes, revisionBytes } = replicatedLimits;
     let bytes = 0;
-    for (const { range } of needsOf(request)) bytes += onlyKey(range) === undefined ? scanBytes : valueBytes;
+    for (const { role, range } of needsOf(request))
+      bytes += onlyKey(range) === undefined ? scanBytes : role === 'read' ? valueBytes : 0;
     if (bytes <= smallReadBytes) return write();
     const queue = largeWrites.get(rights) ?? new ByteQueue(revisionBytes);
     largeWrites.set(rights, queue);
-    return queue.run(bytes, write);
+    return queue.run(bytes, write, async (join) => {
+      const [timeoutMs, begunMs] = [control.timeoutMs ?? this.#timeoutMs, clock.now()];
+      await deadlines
+        .run<undefined>('a write behind earlier large ones', control, timeoutMs, (start) =>
+          join(() => start(undefined)),
+        )
+        .catch((error: unknown) => Promise.reject(withOutcome(error as CoterieError, 'not-applied')));
+      const leftMs = Math.max(1, Math.round(begunMs + timeoutMs - clock.now()));
+      if (timeoutMs > 0) control = { ...control, timeoutMs: leftMs };
+    });
   }
 
   /** Checks every key and lease of a request, in both branches of a transaction. @throws CoterieError ERR_PERMISSION */

@@ -1,8 +1,14 @@
-import { onlyKey, type Command } from '@coterie/kv/commands';
+import { featureLevels, onlyKey, replicatedLimits, type Command } from '@coterie/kv/commands';
+import type { Replica } from '../replica/replica.js';
+import { needsOf } from './rights.js';
 
 /** A round ends with the batch that reaches either figure. They are the default size of a log entry. */
 export const roundCommands = 128;
 const roundBytes = 1 << 20;
+/** How many times larger a round is after one during which apply read less than `cheapReplayBytes`. */
+const cheapScale = 8;
+/** Any entry that reaches one of its read limits counts for more. */
+const cheapReplayBytes = replicatedLimits.resultBytes / 4;
 /** The most memory of the batches that wait. */
 const waitingBytesMax = 32 << 20;
 
@@ -15,11 +21,24 @@ export interface Batch {
   readonly submit: () => void;
 }
 
-/** Whether the work of a command can far exceed its size. */
+/** Whether the work of a command can far exceed its size. A transaction that only changes keys is like plain writes. */
 export function readsMuch(command: Command): boolean {
   if (command.kind !== 'write') return false;
   const { request } = command;
-  return request.kind === 'txn' || (request.kind === 'delete' && onlyKey(request.range) === undefined);
+  if (request.kind !== 'txn') return request.kind === 'delete' && onlyKey(request.range) === undefined;
+  for (const { role, range } of needsOf(request)) if (role === 'read' || onlyKey(range) === undefined) return true;
+  return false;
+}
+
+/** Resolves when the commands that were submitted before are applied. @returns whether apply read little meanwhile */
+export async function endOfRound(replica: Replica | undefined): Promise<boolean> {
+  if (replica === undefined) return false;
+  const { machine, queue } = replica;
+  const before = machine.replayBytes;
+  // An empty renewal changes nothing and is never postponed. The member's session takes it across leader changes.
+  await queue.write({ kind: 'renewLeases', leases: [] });
+  // Lower levels neither measure nor limit the reads of an entry.
+  return machine.featureLevel >= featureLevels.counters && machine.replayBytes - before < cheapReplayBytes;
 }
 
 export const firstSequence = (commands: readonly Command[]): number =>
@@ -32,14 +51,15 @@ export const firstSequence = (commands: readonly Command[]): number =>
  * kilobytes could queue minutes of reads on every member, ahead of all other writes and lease renewals.
  */
 export class TxnRounds {
-  readonly #applied: () => Promise<unknown> | undefined;
+  readonly #applied: () => Promise<boolean>;
   /** By connection, in the order of their turns. */
   readonly #waiting = new Map<object, Batch[]>();
   #bytes = 0;
   #running = false;
+  #scale = 1;
 
-  /** @param applied settles when the commands that were submitted before the call are applied, or lost */
-  constructor(applied: () => Promise<unknown> | undefined) {
+  /** @param applied see {@link endOfRound} */
+  constructor(applied: () => Promise<boolean>) {
     this.#applied = applied;
   }
 
@@ -75,9 +95,11 @@ export class TxnRounds {
         if (batches.length > 0) this.#waiting.set(connection, batches);
         this.#bytes -= batch.bytes;
         batch.submit();
-        if ((commands += batch.commands) >= roundCommands || (bytes += batch.bytes) >= roundBytes) break;
+        commands += batch.commands;
+        bytes += batch.bytes;
+        if (commands >= roundCommands * this.#scale || bytes >= roundBytes * this.#scale) break;
       }
-      await this.#applied()?.catch(() => undefined);
+      this.#scale = (await this.#applied().catch(() => false)) ? cheapScale : 1;
     }
     this.#running = false;
   }

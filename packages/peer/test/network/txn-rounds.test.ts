@@ -3,13 +3,16 @@ import { expect, test } from 'vitest';
 import type { PeerEngine } from '../../src/calls/peer-engine.js';
 import { ClientHandler } from '../../src/clients/client-handler.js';
 import { GatewayUser, Rights, type GatewayEngine } from '../../src/gateway.js';
-import { TxnRounds } from '../../src/clients/txn-rounds.js';
+import { endOfRound, readsMuch, TxnRounds } from '../../src/clients/txn-rounds.js';
 
-function account() {
+function account(cheap = () => false) {
   const submitted: string[] = [];
   let end: (error?: Error) => void;
   const rounds = new TxnRounds(
-    () => new Promise<void>((resolve, reject) => (end = (error) => (error === undefined ? resolve() : reject(error)))),
+    () =>
+      new Promise<boolean>(
+        (resolve, reject) => (end = (error) => (error === undefined ? resolve(cheap()) : reject(error))),
+      ),
   );
   const connections = { a: {}, b: {} };
   const add = (name: 'a' | 'b', sequence: number, bytes = 100): boolean =>
@@ -55,6 +58,58 @@ test("a gateway's account has four writes with ranges open at a time, and any nu
   }
   await nextTurn();
   expect(['delete', 'put'].map((kind) => open.filter((each) => each === kind).length)).toEqual([4, 10]);
+});
+
+test('a round is large only after a cheap one', async () => {
+  let cheap = true;
+  const { add, nextRound } = account(() => cheap);
+  for (let at = 0; at < 50; at++) add('a', 1 + 64 * at);
+  expect(await nextRound()).toHaveLength(16);
+  expect(await nextRound(new Error('no leader'))).toHaveLength(2);
+  expect(await nextRound()).toHaveLength(16);
+  cheap = false;
+  expect(await nextRound()).toHaveLength(2);
+});
+
+test.each([
+  [7, 1000, true],
+  [7, 4 << 20, false],
+  [6, 0, false],
+])('at level %i, a round that reads %i bytes is cheap: %s', async (featureLevel, bytes, cheap) => {
+  const machine = { featureLevel, replayBytes: 1 << 30 };
+  const queue = { write: () => nextTurn().then(() => (machine.replayBytes += bytes)) };
+  expect(await endOfRound({ machine, queue } as never)).toBe(cheap);
+});
+
+const puts = (prev: boolean) => {
+  const put = { kind: 'put', key: 'k', value: new Uint8Array(0), prev } as const;
+  return { kind: 'txn', compare: [], success: Array.from({ length: 70 }, () => put), failure: [] } as const;
+};
+
+test('a transaction that only puts needs no round', () => {
+  const command = { kind: 'write', session: 1, sequence: 1, ackedBelow: 1 } as const;
+  expect([false, true].map((prev) => readsMuch({ ...command, request: puts(prev) }))).toEqual([false, true]);
+});
+
+test("a gateway's large write waits only until its deadline or signal, and plain puts do not wait", async () => {
+  const open: { timeoutMs: number | undefined; end: () => void }[] = [];
+  const write = (_: unknown, { timeoutMs }: { timeoutMs?: number }) =>
+    new Promise<void>((end) => open.push({ timeoutMs, end }));
+  const rights = new Rights('one', { secret: 'unused', roles: { '': 'admin' } });
+  const user = new GatewayUser({ write } as unknown as GatewayEngine, {} as never, rights, {}, 50);
+  const abort = new AbortController();
+  for (const prev of [true, false, false]) void user.write(puts(prev));
+  const aborted = user.write(puts(true), { signal: abort.signal, timeoutMs: 0 });
+  const late = user.write(puts(true));
+  void user.write(puts(true), { timeoutMs: 60_000 });
+  await expect(late).rejects.toMatchObject({ code: 'ERR_TIMEOUT', outcome: 'not-applied' });
+  abort.abort();
+  await expect(aborted).rejects.toMatchObject({ code: 'ERR_ABORTED', outcome: 'not-applied' });
+  expect(open).toHaveLength(3);
+  open[0]!.end();
+  await nextTurn();
+  expect(open).toHaveLength(4);
+  expect(open[3]!.timeoutMs).toBeLessThan(60_000);
 });
 
 test('a member catches up before it reconstructs a result', async () => {

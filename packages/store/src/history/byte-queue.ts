@@ -1,3 +1,6 @@
+/** Waits until `start` is called. To give up before that, it calls the function that `join` returns, and rejects. */
+type Wait = (join: (start: () => void) => () => void) => Promise<void>;
+
 /** Runs tasks in call order, and starts one only while the running ones take less than a number of bytes. */
 export class ByteQueue {
   readonly #waiting = new Set<() => void>();
@@ -7,14 +10,16 @@ export class ByteQueue {
     this.#free = bytesMax;
   }
 
-  async run<T>(bytes: number, task: () => Promise<T>): Promise<T> {
+  async run<T>(bytes: number, task: () => Promise<T>, wait: Wait = (join) => new Promise(join)): Promise<T> {
     if (this.#free > 0) this.#free -= bytes;
     else {
-      await new Promise<void>((resolve) => {
-        this.#waiting.add(() => {
+      await wait((start) => {
+        const waiter = (): void => {
           this.#free -= bytes;
-          resolve();
-        });
+          start();
+        };
+        this.#waiting.add(waiter);
+        return () => void this.#waiting.delete(waiter);
       });
     }
     try {
