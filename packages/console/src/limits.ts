@@ -44,8 +44,6 @@ export const limits = Object.freeze({
   heldBodyBytes: 16 * 1024 * 1024,
   /** The time to receive a request's body, and to send its response. */
   transferMs: 30_000,
-  /** The time for which the rest of a refused request is discarded. */
-  discardMs: 5_000,
   readTimeoutMs: 5_000,
   actionTimeoutMs: 10_000,
   sessionMs: 12 * 3_600_000,

@@ -263,6 +263,24 @@ describe('a connection', () => {
     await send('/v3/no/such/call', '', body);
   });
 
+  it('gets a refusal at the end of its body, and can then be used again', async () => {
+    const socket = connect((await serve()).gateway.port, '127.0.0.1');
+    onTestFinished(() => void socket.destroy());
+    let received = '';
+    socket.on('data', (chunk: Buffer) => (received += String(chunk)));
+    socket.write('POST /v3/none HTTP/1.1\r\nhost: a\r\ncontent-length: 2\r\n\r\n{');
+    await new Promise((resolve) => setTimeout(resolve, 100));
+    expect(received).toBe('');
+    socket.write('}GET http://a/version HTTP/1.1\r\nhost: a\r\n\r\n');
+    await expect.poll(() => received).toMatch(/^HTTP.1.1 404.*HTTP.1.1 200/s);
+  });
+
+  it('is refused and closed if its stream of requests stays open', async () => {
+    const socket = connect((await serve({}, { clients })).gateway.port, '127.0.0.1');
+    socket.write('POST /v3/lease/keepalive HTTP/1.1\r\nhost: a\r\ntransfer-encoding: chunked\r\n\r\n');
+    expect(await text(socket)).toMatch(/connection: close.*user name is empty/is);
+  });
+
   it('is closed if it pipelines too many requests', async () => {
     const socket = connect((await serve()).gateway.port, '127.0.0.1').on('error', () => undefined);
     socket.write('GET /health HTTP/1.1\r\nhost: a\r\n\r\n'.repeat(100));

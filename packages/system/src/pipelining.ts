@@ -1,5 +1,6 @@
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
+import { clearTimeout, setImmediate, setTimeout } from './system-timers.js';
 
 /** The most unanswered HTTP requests on one connection, and on all of them beyond the first two of each. */
 const pipelinedMax = { connection: 32, process: 1_024 } as const;
@@ -7,9 +8,11 @@ const pipelinedMax = { connection: 32, process: 1_024 } as const;
 const unanswered = new WeakMap<object, Set<ServerResponse>>();
 const pipelined = new Set<ServerResponse>();
 
-/** Node does not close a response that still waits for its socket, so a stream or a long poll would never end. */
+/** Some Node versions do not close a response that waits for its socket, so a stream or a long poll would never end. */
 function forget(this: object): void {
-  for (const response of unanswered.get(this)!) if (response.socket === null) response.emit('close');
+  const responses = unanswered.get(this)!;
+  for (const response of responses)
+    if (response.socket === null) setImmediate(() => responses.has(response) && response.emit('close'));
 }
 
 /**
@@ -38,11 +41,35 @@ export function limitPipelining({ socket }: IncomingMessage, response: ServerRes
 /** The most pieces in which `bytes` of a body may arrive. Each piece costs time and memory, whatever its size. */
 export const piecesMax = (bytes: number): number => 256 + bytes / 256;
 
-/** Reads a body that is not needed, and closes the connection if it has more than `piecesMax` pieces. */
-export function discardBody(request: IncomingMessage): void {
-  let [pieces, bytes] = [0, 0];
-  request.resume().on('data', ({ length }: Buffer) => {
-    if (++pieces > piecesMax((bytes += length))) request.socket.destroy();
+/** How long an answer waits for the rest of a body that is not needed. */
+const discardMs = 3_000;
+
+/**
+ * Discards the rest of the request's body, and then calls `answer`. An earlier answer can get lost: closing resets a
+ * connection that is still sending, and after an `Upgrade` header Node drops a request that arrives with the body's end.
+ *
+ * After `waitMs`, or beyond `piecesMax` pieces, it calls `answer` anyway, and the response closes the connection.
+ */
+export function discardBody(response: ServerResponse, answer: () => void, waitMs = discardMs): void {
+  const { complete, readableEnded, headers, socket } = response.req.resume();
+  if (complete || readableEnded || !(headers['transfer-encoding'] ?? Number(headers['content-length']))) {
+    answer();
+    return;
+  }
+  let [pieces, bytes, waiting] = [0, 0, true];
+  const finish = (): void => {
+    if (!waiting) return;
+    waiting = false;
+    clearTimeout(timer);
+    if (!response.req.complete) response.shouldKeepAlive = false;
+    answer();
+  };
+  const timer = setTimeout(finish, waitMs).unref();
+  response.once('close', () => clearTimeout(timer));
+  response.req.once('end', finish).on('data', ({ length }: Buffer) => {
+    if (++pieces > piecesMax((bytes += length))) finish();
+    // The answer may be queued behind an earlier response.
+    if (pieces > 2 * piecesMax(bytes)) socket.destroy();
   });
 }
 

@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import type { OutgoingHttpHeaders, ServerResponse } from 'node:http';
 import { finished } from 'node:stream';
 import { gzipSync } from 'node:zlib';
-import { clearInterval, clearTimeout, discardBody, monotonicNow, setInterval, setTimeout } from '@coterie/system';
+import { clearInterval, discardBody, monotonicNow, setInterval } from '@coterie/system';
 import { limits } from '../limits.js';
 import { assets } from './assets.js';
 import { HttpError } from './http-error.js';
@@ -40,20 +40,11 @@ export function send(
   headers: OutgoingHttpHeaders,
   body: string | Buffer,
 ): void {
-  // A timeout middleware may have answered meanwhile.
-  if (response.headersSent) return;
   const length = status === 304 ? {} : { 'content-length': Buffer.byteLength(body) };
-  const unread = status >= 400 && !response.req.complete;
-  response.writeHead(status, { ...securityHeaders, ...length, ...headers });
-  discardBody(response.req);
-  if (!unread) response.end(body);
-  else {
-    // Closing a connection that is still sending resets it, and the client would lose the refusal.
-    response.write(body);
-    const timer = setTimeout(() => response.destroy(), limits.discardMs).unref();
-    response.req.once('end', () => response.end());
-    response.once('close', () => clearTimeout(timer));
-  }
+  discardBody(response, () => {
+    // A timeout middleware may have answered meanwhile.
+    if (!response.headersSent) response.writeHead(status, { ...securityHeaders, ...length, ...headers }).end(body);
+  });
 }
 
 /** Calls `done` when a response has left the process. A reader that takes too long is disconnected. */

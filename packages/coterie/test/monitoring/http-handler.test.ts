@@ -26,6 +26,7 @@ test('on node:http it serves its three routes and nothing else', async () => {
   expect(await get('/livez')).toBe('200 ok\n');
   expect(await get('/readyz/')).toBe('200 ok\n');
   expect(await get('/readyz', 'HEAD')).toBe('200 ');
+  expect(await get('/readyz', 'OPTIONS')).toBe('200 ok\n');
   expect(await get('/readyz', 'POST')).toMatch(/^405/);
   expect(await get('/users/metrics')).toMatch(/^404/);
   await peer.close();

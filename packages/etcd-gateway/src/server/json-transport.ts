@@ -28,10 +28,14 @@ const versions = { etcdserver: etcdVersion, etcdcluster: etcdVersion.replace(/\d
 /** The time for the headers of a connection's first request, and for those of each later one. */
 const firstRequestMs = 10_000;
 const idleMs = 300_000;
+/** How long a refusal waits for a stream's body of unknown length, which the client may keep open. */
+const openBodyMs = 250;
 /** Starts the requests of all gateways. */
 const pacer = new Pacer();
 const apiPath = /^\/v3(?:alpha|beta)?\/(.*)$/;
 const contentType = { 'content-type': 'application/json' };
+/** nginx would otherwise buffer the responses. */
+const streamHeaders = { ...contentType, 'x-accel-buffering': 'no' };
 
 /** Serves etcd's JSON API, `/version` and `/health` over HTTP/1.1, on connections that the listener has accepted. */
 export class JsonTransport {
@@ -53,9 +57,7 @@ export class JsonTransport {
     this.#server = createServer({ keepAliveTimeout: idleMs }, (request, response) => {
       const connection = this.#track(request.socket, response);
       if (connection === undefined) return;
-      this.#serve(request, response, connection).catch((error: unknown) =>
-        fail(request, response, dispatcher.statusOf(error)),
-      );
+      this.#serve(request, response, connection).catch((error: unknown) => fail(response, dispatcher.statusOf(error)));
     });
   }
 
@@ -82,7 +84,7 @@ export class JsonTransport {
   async #serve(request: IncomingMessage, response: ServerResponse, connection: Connection): Promise<void> {
     await pacer.turn();
     if (request.socket.destroyed) return;
-    const [, path = '', query = ''] = /^([^?]*)\??(.*)$/.exec(request.url ?? '') ?? [];
+    const [, path = '', query = ''] = /^(?:https?:\/\/[^/?]*)?([^?]*)\??(.*)$/.exec(request.url ?? '') ?? [];
     const name = apiPath.exec(path)?.[1];
     if (name === undefined && path !== '/version' && path !== '/health') {
       if (this.#settings.fallback === undefined) throw gatewayError('NotFound', 'there is no such path');
@@ -129,10 +131,11 @@ export class JsonTransport {
     if (route instanceof StatusError) throw route;
     if (request.method !== 'POST' && request.method !== 'PUT') {
       response.setHeader('allow', 'POST, PUT');
-      fail(request, response, gatewayError('Unimplemented', 'the method must be POST or PUT'), 405);
+      fail(response, gatewayError('Unimplemented', 'the method must be POST or PUT'), 405);
       return;
     }
     const { headers } = request;
+    const waitMs = 'stream' in route && headers['content-length'] === undefined ? openBodyMs : undefined;
     this.#dispatcher.serve(route, {
       ...{ connection, origin: headers.origin, codec: jsonCodec, source: request, sink: response },
       token: headers.authorization ?? headers['grpc-metadata-token']?.toString(),
@@ -141,11 +144,11 @@ export class JsonTransport {
       // Each response of a stream is one HTTP chunk, which some clients rely on.
       begin: (bytes) => {
         if (response.headersSent) return;
-        response.writeHead(200, bytes === undefined ? contentType : { ...contentType, 'content-length': bytes });
+        response.writeHead(200, bytes === undefined ? streamHeaders : { ...contentType, 'content-length': bytes });
       },
       end: (error) => {
         if (error === undefined) response.end();
-        else if ('unary' in route || !response.headersSent) fail(request, response, error);
+        else if ('unary' in route || !response.headersSent) fail(response, error, error.httpStatus, waitMs);
         else response.end(errorLine(error));
       },
       expired: () => ('unary' in route ? etcdError('timeout') : undefined),
@@ -170,9 +173,10 @@ function respond(response: ServerResponse, status: number, json: object): void {
   response.writeHead(status, { ...contentType, 'content-length': body.length }).end(body);
 }
 
-function fail(request: IncomingMessage, response: ServerResponse, error: StatusError, status = error.httpStatus): void {
-  // A client that is still sending reads the error only after its body was consumed.
-  discardBody(request);
-  if (response.headersSent) response.destroy();
-  else respond(response, status, { error: error.message, message: error.message, code: error.code });
+function fail(response: ServerResponse, error: StatusError, status = error.httpStatus, waitMs?: number): void {
+  const answer = (): void => {
+    if (response.headersSent) response.destroy();
+    else respond(response, status, { error: error.message, message: error.message, code: error.code });
+  };
+  discardBody(response, answer, waitMs);
 }

@@ -63,15 +63,20 @@ export function createHttpHandler(peer: Peer | readonly Peer[], opts?: HttpHandl
     if ('hijack' in response) response.hijack();
     const raw = 'hijack' in response ? response.raw : response;
     if (!limitPipelining(raw.req, raw)) return;
-    discardBody(raw.req);
-    if (route === undefined) send(raw, { status: 404, body: `not found; try ${[...routes.keys()].join(', ')}\n` });
-    else if (method !== 'GET' && method !== 'HEAD')
-      send(raw, { status: 405, body: 'only GET and HEAD are allowed\n', headers: { allow: 'GET, HEAD' } });
-    else
-      route().then(
-        (reply) => send(raw, reply),
-        (error: unknown) => send(raw, { status: 500, body: `${codeOf(error)}\n` }),
-      );
+    discardBody(raw, () => {
+      if (route === undefined) send(raw, { status: 404, body: `not found; try ${[...routes.keys()].join(', ')}\n` });
+      else if (method !== 'GET' && method !== 'HEAD' && method !== 'OPTIONS')
+        send(raw, {
+          status: 405,
+          body: 'only GET, HEAD and OPTIONS are allowed\n',
+          headers: { allow: 'GET, HEAD, OPTIONS' },
+        });
+      else
+        route().then(
+          (reply) => send(raw, reply),
+          (error: unknown) => send(raw, { status: 500, body: `${codeOf(error)}\n` }),
+        );
+    });
   };
 }
 

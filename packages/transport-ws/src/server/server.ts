@@ -179,10 +179,11 @@ export class PeerServer {
       server.on('setSecureContext' in server ? 'secureConnection' : 'connection', paceRequests);
       server.on('request', (request: IncomingMessage, response: ServerResponse) => {
         if (!limitPipelining(request, response)) return;
-        discardBody(request);
-        response
-          .writeHead(426, { 'content-type': 'text/plain', connection: 'close' })
-          .end('a WebSocket upgrade is expected here');
+        discardBody(response, () => {
+          response
+            .writeHead(426, { 'content-type': 'text/plain', connection: 'close' })
+            .end('a WebSocket upgrade is expected here');
+        });
       });
       server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
         if (upgradePath(request) === path) this.#upgrade(request, socket, head);

@@ -14,6 +14,8 @@ export type HttpHandler = (request: IncomingMessage, response: ServerResponse, n
 
 /** Scrapers and probes need few connections. The limit keeps file descriptors free for the store. */
 const connectionsMax = 512;
+/** Longer than proxies keep an idle connection, so that none sends a request on one that is closing. */
+const idleMs = 300_000;
 const certificateReloadMs = 10_000;
 
 /** The certificate of a listener. Renewals are logged. */
@@ -54,6 +56,7 @@ export class HttpListener {
   private constructor(tls: ListenerTls | undefined) {
     this.#scheme = tls === undefined ? 'http' : 'https';
     this.#server = tls === undefined ? createServer() : tlsServer(tls);
+    this.#server.keepAliveTimeout = idleMs;
     this.#server.on('connection', (socket: Socket) => this.#accept(socket));
     this.#server.on(tls === undefined ? 'connection' : 'secureConnection', (socket: Socket) => {
       paceRequests(socket);

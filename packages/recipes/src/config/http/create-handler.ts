@@ -67,16 +67,14 @@ export function createConfigHandler(config: ConfigCentre, opts?: ConfigHandlerOp
   }
 
   function handle(request: IncomingMessage, response: ServerResponse, next?: () => void): void {
+    if (request.url?.startsWith(prefix) !== true && typeof next === 'function') next();
+    else if (limitPipelining(request, response)) discardBody(response, () => answer(request, response));
+  }
+
+  function answer(request: IncomingMessage, response: ServerResponse): void {
     const { url = '', method } = request;
-    const matches = url.startsWith(prefix);
-    if (!matches && typeof next === 'function') {
-      next();
-      return;
-    }
-    if (!limitPipelining(request, response)) return;
-    discardBody(request);
     const exchange = new Exchange(request, response, clock);
-    if (!matches) {
+    if (!url.startsWith(prefix)) {
       exchange.fail(404, undefined, `the path must start with ${prefix}`);
       return;
     }
