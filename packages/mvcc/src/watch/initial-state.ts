@@ -68,6 +68,8 @@ export class InitialState {
   close(): void {
     if (this.#closed) return;
     this.#closed = true;
+    // Other watches may keep the view open, and it would keep this scan and its last page.
+    this.#pages?.return?.().catch(() => undefined);
     // A view holds a snapshot of the store: nothing that could be done about a failure to let go of it.
     this.#view.close().catch(() => undefined);
   }
