@@ -26,6 +26,7 @@ export class Deadlines {
   #timer: unknown;
   /** No deadline is earlier than this. */
   #earliestMs = Infinity;
+  #lastAbort: { readonly what: string; readonly error: CoterieError } | undefined;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -70,7 +71,7 @@ export class Deadlines {
           ? { deadlineMs: this.#clock.now() + timeoutMs, what, timeoutMs, end, previous: undefined, next: undefined }
           : undefined;
       if (waiting !== undefined) this.#add(waiting);
-      if (signal !== undefined) unlisten = onceAborted(signal, () => end(aborted(what, signal)));
+      if (signal !== undefined) unlisten = onceAborted(signal, () => end(this.#aborted(what, signal)));
       held.giveUp = begin(
         (value) => {
           if (finish()) resolve(value);
@@ -117,6 +118,13 @@ export class Deadlines {
   /** Rejects every waiting call that has a timeout. */
   close(error: CoterieError): void {
     for (const waiting of this.#all()) waiting.end(error);
+  }
+
+  /** A closed connection aborts thousands of calls for one reason. A stack trace for each would stall the event loop. */
+  #aborted(what: string, signal: AbortSignal): CoterieError {
+    if (this.#lastAbort?.what !== what || this.#lastAbort.error.cause !== signal.reason)
+      this.#lastAbort = { what, error: aborted(what, signal) };
+    return this.#lastAbort.error;
   }
 
   #add(waiting: Waiting): void {
