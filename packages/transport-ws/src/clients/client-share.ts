@@ -25,7 +25,7 @@ class Tally {
 /** What all connections of one account may take of a member's memory and event loop. */
 export class ClientShare {
   readonly #receivedMax = heapLimitBytes() / 8;
-  /** Lower, because the reads that are under way add to it, and a response is copied twice. */
+  /** Lower, because the reads that are under way add to it, and sent responses remain as garbage for a while. */
   readonly #unsentMax = heapLimitBytes() / 16;
   readonly #received = new Tally();
   readonly #unsent = new Tally();

@@ -11,7 +11,7 @@ type Listener = (message: unknown) => void;
 
 /** A frame is one MessagePack array of messages. This header type allows any length. */
 const array32 = 0xdd;
-/** Messages share a frame up to this size. */
+/** Messages share a frame up to this size. A larger one is sent alone, without another copy. */
 const frameBytes = 1 << 20;
 /** Paced messages wait while this many bytes of them are unsent. */
 const pacedBytesMax = 1 << 20;
@@ -118,8 +118,8 @@ export class SocketPort implements ClientPort {
   /** @throws if the message cannot be serialized, such as a function or symbol */
   postMessage(message: unknown): void {
     if (this.#why !== undefined) return;
-    // Copied, because the packer reuses its buffer.
-    const packed = Buffer.from(this.#packr.pack(message));
+    // The packer reuses its buffer, so this copy is the only allocation. As an array of one, it is a complete frame.
+    const packed = Buffer.from(this.#packr.pack([message], msgpackr().RESET_BUFFER_MODE));
     if (this.#outbox.push(packed) === 1) setImmediate(() => this.#flush());
     this.#unsent += packed.length;
     if (packed.length >= smallFrameBytes) this.#options.share?.posted(packed.length);
@@ -214,11 +214,9 @@ export class SocketPort implements ClientPort {
     };
     for (let from = 0, to = 0; from < packed.length; from = to) {
       // One iteration's messages may exceed the remote frame limit.
-      for (let bytes = 0; to < packed.length && (to === from || bytes < frameBytes); to++) bytes += packed[to]!.length;
-      const head = Buffer.alloc(5);
-      head[0] = array32;
-      head.writeUInt32BE(to - from, 1);
-      this.#connection.send(Buffer.concat([head, ...packed.slice(from, to)]), to === packed.length ? sent : undefined);
+      let bytes = packed[to++]!.length;
+      while (to < packed.length && (bytes += packed[to]!.length) <= frameBytes) to++;
+      this.#connection.send(joinFrames(packed.slice(from, to)), to === packed.length ? sent : undefined);
     }
     if (this.#connection.backlogBytes > this.#options.backlogBytesMax)
       this.#connection.terminate('the far end does not take what it has asked for');
@@ -271,4 +269,12 @@ export class SocketPort implements ClientPort {
     this.#resumeSending();
     for (const listener of this.#listeners.close) listener(undefined);
   }
+}
+
+/** Joins frames that have one message each, after a header of one byte. */
+function joinFrames(frames: readonly Buffer[]): Buffer {
+  if (frames.length === 1) return frames[0]!;
+  const head = Buffer.alloc(5, array32);
+  head.writeUInt32BE(frames.length, 1);
+  return Buffer.concat([head, ...frames.map((frame) => frame.subarray(1))]);
 }
