@@ -9,10 +9,10 @@ import type { ReadTurn } from '../calls/peer-engine.js';
  * The reads that are in the store at once. A get holds a value, a scan a page, and a list of keys 16 values. Each kind
  * has its own queue, so that a get does not wait for a long scan.
  */
-const readsPerAccount = { get: 16, scan: 32, keys: 4 } as const;
-const readsPerConnection = { get: 8, scan: 8, keys: 2 } as const;
+const readsPerAccount = { get: 8, scan: 16, keys: 2 } as const;
+const readsPerConnection = { get: 8, scan: 4, keys: 1 } as const;
 /** Those figures fit a heap of 256 MiB. A larger heap multiplies them up to this. Pages also cost CPU time. */
-const scaleMax = { get: 8, scan: 2, keys: 8 } as const;
+const scaleMax = { get: 16, scan: 4, keys: 16 } as const;
 /** The memory of an idle watch, and of any other open call or stream, without the request. */
 const openBytes = { watch: 2_048, other: 4_096 } as const;
 /** A client needs these to connect, write and renew its leases, so a few small ones per connection are not counted. */
@@ -199,12 +199,12 @@ export class ClientReads {
     let release: (() => void) | undefined;
     const page = async (): Promise<readonly T[] | undefined> => {
       if (typeof stream === 'function' && !scanning) return undefined;
-      // A scan that cannot be closed is refused before its first page is read, or each refusal would leave garbage.
-      if (reopen === undefined && release === undefined) this.#account.hold(2 * replicatedLimits.valueBytes)();
-      const open = (stream = typeof stream === 'function' ? stream() : stream);
-      const items = await open.next();
       release?.();
       release = undefined;
+      // A scan that cannot be closed is refused before a page is read, or each refusal would leave garbage.
+      if (reopen === undefined) this.#account.hold(2 * replicatedLimits.valueBytes)();
+      const open = (stream = typeof stream === 'function' ? stream() : stream);
+      const items = await open.next();
       if (items === undefined || (endsScan !== undefined && items.some(endsScan))) scanning = false;
       if (!scanning) return items;
       // LevelDB's iterator has a copy of the page. For an iteration, `shares.page` allows for that.

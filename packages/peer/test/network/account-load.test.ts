@@ -40,6 +40,19 @@ it('reads no first page of a watch that its account cannot keep', async () => {
   expect(reads).toBe(4);
 });
 
+it('reads no page after the opening of a watch if its account cannot keep it', async () => {
+  const connection = connectionOf(new AccountLoad(32 << 20));
+  let reads = 0;
+  const watches = Array.from({ length: 20 }, () => {
+    let pulls = 0;
+    const page = () => (pulls++ === 0 ? {} : { at: reads++, value: new Uint8Array(1_000_000) });
+    return connection.pages({ next: () => Promise.resolve([page()]), close: () => {} }, {});
+  });
+  for (const watch of watches) await watch.next();
+  for (const watch of watches) await watch.next().catch(() => undefined);
+  expect(reads).toBe(4);
+});
+
 it('closes an idle scan whose page does not fit, and continues it after that page', async () => {
   const connection = connectionOf(new AccountLoad(4 << 20));
   let open = 0;
