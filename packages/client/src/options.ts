@@ -19,10 +19,11 @@ export interface ClientOptions {
    */
   name?: string | undefined;
   /**
-   * TLS settings for `wss:` URLs: options of `tls.connect`, or certificate files that can be renewed. With
-   * `servername`, the members' certificates must be valid for that name instead of the hosts in `urls`.
+   * TLS settings for `wss:` URLs. `'secret'` needs no certificates: `cluster.secret`, which must have at least 32
+   * characters, authenticates both ends. Otherwise options of `tls.connect`, or certificate files that can be renewed.
+   * With `servername`, the members' certificates must be valid for that name instead of the hosts in `urls`.
    */
-  tls?: (SecureContextOptions & CertificateFiles & { servername?: string | undefined }) | undefined;
+  tls?: (SecureContextOptions & CertificateFiles & { servername?: string | undefined }) | 'secret' | undefined;
   /** The connection timeout per member, in ms. Default 2,000. */
   dialTimeoutMs?: number | undefined;
   /** The default `timeoutMs` of reads and writes. Default 10,000, which restarts while earlier writes finish. */
@@ -68,9 +69,7 @@ export function checkClientOptions(options: ClientOptions): Readonly<Record<keyo
     throw invalid('cluster.secret', 'must be a string of 16 characters or more');
   if (name !== undefined && (typeof name !== 'string' || name === ''))
     throw invalid('name', "must be a name in the members' clients option");
-  const servername: unknown = options.tls?.servername;
-  if (servername !== undefined && typeof servername !== 'string')
-    throw invalid('tls.servername', 'must be a host name');
+  checkTls(options.tls, options.urls);
   checkMethods('logger', options.logger, ['debug', 'info', 'warn', 'error']);
   const complete: Partial<Record<keyof typeof times, number>> = {};
   for (const each of Object.keys(times) as (keyof typeof times)[]) {
@@ -80,6 +79,18 @@ export function checkClientOptions(options: ClientOptions): Readonly<Record<keyo
     complete[each] = value;
   }
   return complete as Record<keyof typeof times, number>;
+}
+
+function checkTls(tls: unknown, urls: readonly string[]): void {
+  if (tls === 'secret') {
+    const plain = urls.findIndex((url) => /^\s*ws:/i.test(url));
+    if (plain >= 0) throw invalid(`urls[${plain}]`, "is not encrypted: with tls 'secret', write wss://");
+  } else if (typeof tls === 'string' && tls !== '') {
+    // The value is not shown, because it may be the secret itself.
+    throw invalid('tls', "must be the word 'secret', or an object such as { caFile: 'ca.crt' }");
+  } else if (isObject(tls) && tls['servername'] !== undefined && typeof tls['servername'] !== 'string') {
+    throw invalid('tls.servername', 'must be a host name');
+  }
 }
 
 function isObject(value: unknown): value is Record<string, unknown> {

@@ -46,5 +46,6 @@ export type {
 export type { LinkState } from './links/peer-link.js';
 export type { LinkStatus } from './links/peer-links.js';
 export { normalizeSecret } from './auth/secret-text.js';
+export { checkSecretTls } from './auth/secret-tls.js';
 export { WsTransport } from './ws-transport.js';
 export type { ConnectionStatistics } from './statistics.js';

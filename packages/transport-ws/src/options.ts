@@ -8,6 +8,7 @@ import { isLoopback } from './address.js';
 import type { ClientService } from './clients/client-gate.js';
 import type { CertificateFiles } from './auth/credentials.js';
 import { secretCharactersMin, secretsMax } from './auth/cluster-secret.js';
+import { checkSecretTls, secretDialling } from './auth/secret-tls.js';
 import { silentLogger, type Logger } from './logger.js';
 import { maxIncarnationBytes } from './wire/hello.js';
 
@@ -25,8 +26,8 @@ export interface ListenOnPort {
   readonly host?: string | undefined;
   /** The URL path of the WebSocket upgrade. Default `/`. */
   readonly path?: string | undefined;
-  /** Serves `wss:`. */
-  readonly tls?: TlsListenOptions | undefined;
+  /** Serves `wss:`. `'secret'` needs no certificate, and serves only callers whose `tls` is `'secret'`. */
+  readonly tls?: TlsListenOptions | 'secret' | undefined;
 }
 
 /**
@@ -81,8 +82,11 @@ export interface WsTransportLimits {
 /** Options of `WsTransport`. Only `listen` is required. */
 export interface WsTransportOptions {
   readonly listen: ListenOnPort | AttachToServer;
-  /** TLS settings for dialing `wss:` peers: options of `tls.connect`, or certificate files. */
-  readonly tls?: (TlsClientOptions & CertificateFiles) | undefined;
+  /**
+   * TLS settings for dialing `wss:` peers: options of `tls.connect`, or certificate files. With `'secret'`, only
+   * `secrets` authenticate the listener, and each must have at least 32 characters.
+   */
+  readonly tls?: (TlsClientOptions & CertificateFiles) | 'secret' | undefined;
   /**
    * Shared secrets for mutual authentication, each at least 16 characters long. They are never transmitted. List one,
    * or two during rotation. Default: none.
@@ -174,13 +178,15 @@ export function completeOptions(options: WsTransportOptions): CompleteOptions {
   const secrets = options.secrets ?? [];
   checkSecrets(secrets);
   checkListen(options.listen);
+  if (options.tls === 'secret') checkSecretTls('tls', 'secrets', secrets);
+  if ('tls' in options.listen && options.listen.tls === 'secret') checkSecretTls('listen.tls', 'secrets', secrets);
   const lenient = options.lenient ?? false;
   const mutual = asksForCertificates(options);
   const proves = secrets.length > 0 || (mutual && showsOne(options.tls));
   checkReach(options.listen, insecure || lenient, proves);
   return {
     listen: options.listen,
-    tls: options.tls ?? {},
+    tls: options.tls === 'secret' ? secretDialling : (options.tls ?? {}),
     secrets,
     lenient,
     mutual,
@@ -208,14 +214,14 @@ function checkSecrets(secrets: readonly string[]): void {
 /** Whether callers have to show a certificate that names them. */
 function asksForCertificates({ listen, secrets = [], tls, checkNames }: WsTransportOptions): boolean {
   if (checkNames !== true) return false;
-  if (!('server' in listen)) return listen.tls?.requestCert === true;
+  if (!('server' in listen)) return listen.tls !== 'secret' && listen.tls?.requestCert === true;
   // An application asks its own users for certificates, perhaps of another authority: on its server they count only
   // where nothing else proves who a peer is. Its types leave out what the server was made with.
   return (listen.server as { requestCert?: boolean }).requestCert === true && secrets.length === 0 && showsOne(tls);
 }
 
 function showsOne(tls: WsTransportOptions['tls']): boolean {
-  return tls?.cert !== undefined || tls?.certFile !== undefined || tls?.pfx !== undefined;
+  return tls !== 'secret' && (tls?.cert !== undefined || tls?.certFile !== undefined || tls?.pfx !== undefined);
 }
 
 function completeLimits(given: NonNullable<WsTransportOptions['limits']>): WsTransportLimits {

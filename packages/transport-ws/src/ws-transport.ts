@@ -16,6 +16,7 @@ import { ClientPorts } from './clients/client-ports.js';
 import type { OpenSocket } from './connection/connection.js';
 import { ClusterSecret } from './auth/cluster-secret.js';
 import { Credentials, ofSameFiles } from './auth/credentials.js';
+import { secretDialling, secretListening } from './auth/secret-tls.js';
 import { dialEitherWay } from './connection/dial-either-way.js';
 import { dial, DialError, type DialHost } from './connection/dial.js';
 import { exchange } from './connection/request.js';
@@ -70,7 +71,8 @@ export class WsTransport implements Transport {
     this.#options = completeOptions(options);
     const { listen, tls, logger } = this.#options;
     this.#warnings = new WarningLimiter(logger);
-    const served = 'server' in listen ? undefined : listen.tls;
+    const given = 'server' in listen ? undefined : listen.tls;
+    const served: TlsListenOptions | undefined = given === 'secret' ? secretListening : given;
     this.#serving = served === undefined ? undefined : new Credentials(served, 'listen.tls', logger);
     // Listener and dialler usually share their certificate files: log each renewal once.
     const told = served !== undefined && ofSameFiles(served, tls);
@@ -160,6 +162,7 @@ export class WsTransport implements Transport {
   ): Promise<Uint8Array> {
     if (this.#running === undefined) throw new CoterieError('ERR_CLOSED', { message: 'the transport is not running' });
     this.checkAddress(address);
+    const ownAuthority = this.#options.tls !== secretDialling && this.#dialling.options.ca !== undefined;
     const socket = await this.#dial(
       this.#handler!,
       this.#running.rules,
@@ -167,7 +170,7 @@ export class WsTransport implements Transport {
       'request',
       signal,
       // A public authority vouches only for hosts. The secret authenticates the receiver whatever its name.
-      name === '' && this.#dialling.options.ca !== undefined && (anyName || this.#running.rules.secret.isSet),
+      name === '' && ownAuthority && (anyName || this.#running.rules.secret.isSet),
     ).catch((error: unknown) => Promise.reject(requestFailure(error)));
     return exchange(socket, bytes, this.#options.limits.connectTimeoutMs, signal);
   }

@@ -152,6 +152,15 @@ Options go before COMMAND. The -- is required if ARGS contain --env-file, which 
   },
   backup: backupCommand,
   serve: serveCommand,
+  secret: {
+    summary: 'print a new random secret',
+    offline: true,
+    usage: ['secret'],
+    operands: [0, 0],
+    description: 'Prints 256 random bits as 64 characters, for the cluster or for a named client.',
+    examples: ['coterie secret', '(umask 077; coterie secret > cluster.secret)'],
+    load: async () => (await import('./system-secret.js')).secret,
+  },
   verify: verifyCommand,
   restore: restoreCommand,
   inspect: {

@@ -31,6 +31,13 @@ export async function connectWith(options: Options, tuning?: Tuning): Promise<Cl
 const variable = (name: string): string | undefined => environment[name] || undefined;
 
 function tlsOf(options: Options): ClientOptions['tls'] {
+  const file = (['ca-file', 'cert-file', 'key-file'] as const).find((name) => options[name] !== undefined);
+  const mode = options.tls ?? (file === undefined ? variable('COTERIE_TLS') : undefined);
+  if (mode !== undefined) {
+    if (mode !== 'secret') throw invalid('--tls', "or COTERIE_TLS must be the word 'secret'");
+    if (file !== undefined) throw invalid('--tls', `cannot be combined with --${file}`);
+    return mode;
+  }
   const files = {
     caFile: options['ca-file'] ?? variable('COTERIE_CA_FILE'),
     certFile: options['cert-file'] ?? variable('COTERIE_CERT_FILE'),

@@ -15,6 +15,7 @@ export const optionTable = {
     about: 'file with the secret (default: the secret in COTERIE_SECRET)',
   },
   name: { type: 'string', takes: 'NAME', about: 'authenticate as this named client' },
+  tls: { type: 'string', takes: 'secret', about: 'TLS with the secret and no certificates (default: COTERIE_TLS)' },
   'ca-file': {
     type: 'string',
     takes: 'FILE',
@@ -77,7 +78,7 @@ export type Options = {
 /** The options that every online command accepts, or every offline command. */
 export function commonOptions(offline = false): readonly OptionName[] {
   if (offline) return ['help'];
-  const tls = ['ca-file', 'cert-file', 'key-file'] as const;
+  const tls = ['tls', 'ca-file', 'cert-file', 'key-file'] as const;
   return ['urls', 'cluster', 'secret-file', 'name', ...tls, 'timeout', 'insecure', 'json', 'help'];
 }
 

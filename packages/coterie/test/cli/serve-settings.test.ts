@@ -282,3 +282,32 @@ describe('--console', () => {
     await expect(consolesOf(line, variables)).rejects.toThrow(message);
   });
 });
+
+describe('--tls secret', () => {
+  const variables = { COTERIE_SECRET: `${secret}, long enough` };
+  const secure = member.replaceAll('ws:', 'wss:');
+
+  test('comes from a flag, a variable or a file', async () => {
+    const plans = await Promise.all([
+      plan(`${secure} --tls secret`, variables),
+      plan(secure, { ...variables, COTERIE_TLS: 'secret' }),
+      plan(`${secure} --config "${file('c.yaml', 'tls: secret')}"`, variables),
+      plan(`${secure} --config "${file('c.yaml', 'listen: { port: 7001, tls: secret }')}"`, variables),
+      plan('--initial-advertise-peer-urls https://127.0.0.1:2380 --tls secret --insecure', variables),
+    ]);
+    for (const { peer } of plans) expect([peer.listen?.tls, peer.advertise?.slice(0, 4)]).toEqual(['secret', 'wss:']);
+  });
+
+  test('leaves the certificate to the HTTP listener', async () => {
+    const flags = '--tls secret --http https://127.0.0.1:9000 --cert-file c --key-file k';
+    const { peer, http } = await plan(`${secure} ${flags}`, variables);
+    expect([peer.listen?.tls, http[0]?.tls?.certFile]).toEqual(['secret', 'c']);
+  });
+
+  test.each([
+    ['--tls yes', /^--tls must be the word 'secret'$/],
+    ['--tls secret --peer-cert-file c --peer-key-file k', /^--tls cannot be combined with --peer-cert-file$/],
+  ])('refuses %s', async (flags, message) => {
+    await expect(plan(`${secure} ${flags}`, variables)).rejects.toThrow(message);
+  });
+});

@@ -125,7 +125,7 @@ function wsTransport(
   }
   const { tls, origins } = listen;
   const { secret, lenient, insecure } = options.cluster;
-  const served = tls === undefined ? undefined : { ...tls, requestCert: asksForCertificates(listen) };
+  const served = typeof tls === 'object' ? { ...tls, requestCert: asksForCertificates(listen) } : tls;
   return new WsTransport({
     listen:
       listen.server === undefined

@@ -46,7 +46,9 @@ export function viewProblems(surroundings: Surroundings): readonly PeerProblem[]
 const remedies: Partial<Record<LinkFaultReason, string>> = {
   refused: 'A peer listens only on 127.0.0.1 unless its listen.host is set',
   http: 'All peers need the same listen.path, and TLS with a cluster.secret beyond loopback',
-  tls: "Each peer needs a certificate for the service's DNS name or its own host, from a CA in listen.tls.caFile",
+  tls:
+    "All peers need listen.tls 'secret', or each a certificate for the service's DNS name or its own host, " +
+    'from a CA in listen.tls.caFile',
   'not-admitted': 'All peers need the same cluster.secret',
   'other-cluster': 'All peers need the same cluster.id',
 };

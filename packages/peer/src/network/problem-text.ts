@@ -45,6 +45,7 @@ const remedies: Readonly<Record<Exclude<LinkFaultReason, 'other-list'>, Remedy>>
   },
   foreign: ({ name }) => `correct the address of '${name}' in cluster.peers; use wss:// if its server uses HTTPS`,
   tls: ({ name }) =>
+    "set listen.tls to 'secret' on all peers, or on none. Without it, " +
     'each peer needs a certificate for its name or the host of its address, issued by a CA in the ' +
     `other's listen.tls.caFile; if the server of '${name}' does not use TLS, its address must begin with ws://`,
   'other-version': () => 'run builds of Coterie that share a protocol version',
@@ -52,7 +53,8 @@ const remedies: Readonly<Record<Exclude<LinkFaultReason, 'other-list'>, Remedy>>
     `set the same cluster.id on both, or correct the address of '${name}' if it is another cluster's`,
   misdirected: (_, { directory }) =>
     `compare cluster.peers on both sides (here ${addresses(directory)}), and the name under which each process is opened`,
-  'not-admitted': () => 'give it the same cluster.secret, and a certificate for its name or the host of its address',
+  'not-admitted': () =>
+    'give it the same cluster.secret; with certificates, also one for its name or the host of its address',
   'name-taken': () =>
     'was its data directory copied, or was it started twice? Each process needs its own name and directory',
   'one-way': ({ name }, { directory }) =>

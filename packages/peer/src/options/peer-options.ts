@@ -11,14 +11,15 @@ import { checkClients, type ClientAccount } from './client-accounts.js';
 import { checkDiscoveryOptions, type DiscoveryService } from './discovery-options.js';
 import { checkJoin, checkRole } from './join-options.js';
 import { checkThread, type ThreadOptions } from './thread-options.js';
+import { checkSecretMode, checkTls } from './tls-options.js';
 import { checkedSecrets, isObject, votersMax } from './value-checks.js';
 
 interface ClusterBase {
   /** The cluster's name. Peers with another id are refused. */
   id: string;
   /**
-   * The shared secret that authenticates peers, at least 16 characters long. It is never transmitted. List two during
-   * rotation.
+   * The shared secret that authenticates peers, at least 16 characters long, or 32 with `listen.tls: 'secret'`. It is
+   * never transmitted. List two during rotation.
    */
   secret?: string | readonly string[] | undefined;
   /**
@@ -57,13 +58,15 @@ export type ClusterOptions = ClusterBase &
 
 interface ListenBase {
   /**
-   * The certificate and key, as PEM (`cert`, `key`) or as files that can be renewed (`certFile`, `keyFile`). `ca` or
-   * `caFile` enables mutual TLS: both ends must present a certificate from that authority.
+   * `'secret'` encrypts connections without certificates, and `cluster.secret` authenticates both ends.
+   *
+   * Otherwise the certificate and key, as PEM (`cert`, `key`) or as files that can be renewed (`certFile`, `keyFile`).
+   * `ca` or `caFile` enables mutual TLS: both ends must present a certificate from that authority.
    *
    * With `server`, these settings apply to outgoing connections. Incoming connections are asked for a certificate only
    * if the server was created with `requestCert`.
    */
-  tls?: (SecureContextOptions & CertificateFiles) | undefined;
+  tls?: (SecureContextOptions & CertificateFiles) | 'secret' | undefined;
   /** Browser origins that may connect, such as `https://app.example`. Default: none. */
   origins?: readonly string[] | undefined;
 }
@@ -220,6 +223,7 @@ export function checkPeerOptions(options: PeerOptions): void {
   checkRole(options);
   checkClients(options.clients, options.cluster.secret, mayHaveCertificates(options));
   checkListen(options);
+  checkSecretMode(options);
   checkReach(options);
   checkThread(options);
 }
@@ -339,7 +343,8 @@ function checkReach({ name, advertise, cluster, listen, transport }: PeerOptions
 
 /** Whether mutual TLS is on, which requires a certificate authority. */
 export function asksForCertificates(listen: ListenOptions | undefined): boolean {
-  if (listen?.tls?.ca === undefined && listen?.tls?.caFile === undefined) return false;
+  if (typeof listen?.tls !== 'object' || (listen.tls?.ca === undefined && listen.tls?.caFile === undefined))
+    return false;
   // An application's server has its own `requestCert` setting, which its type does not declare.
   return listen.server === undefined || (listen.server as { requestCert?: boolean }).requestCert === true;
 }
@@ -383,19 +388,6 @@ function checkListen(options: PeerOptions): void {
   }
   if (listen['host'] !== undefined && typeof listen['host'] !== 'string')
     throw invalid('listen.host', `must be a string, not ${shown(listen['host'])}`);
-}
-
-function checkTls(tls: unknown, serves: boolean): void {
-  if (tls === undefined) return;
-  const example = "{ certFile: 'tls.crt', keyFile: 'tls.key', caFile: 'ca.crt' }";
-  if (!isObject(tls)) throw invalid('listen.tls', `must be an object such as ${example}, not ${shown(tls)}`);
-  for (const name of ['certFile', 'keyFile', 'caFile'])
-    for (const given of Object.keys(tls))
-      if (given !== name && given.toLowerCase() === name.toLowerCase())
-        throw invalid(`listen.tls.${given}`, `is not an option: did you mean listen.tls.${name}?`);
-  const has = (...names: readonly string[]): boolean => names.some((name) => tls[name] !== undefined);
-  if (serves && !(has('cert', 'certFile') && has('key', 'keyFile')) && !has('pfx'))
-    throw invalid('listen.tls', `needs a certificate and its key: ${example}`);
 }
 
 function isUrl(text: string, anyScheme: boolean): boolean {

@@ -18,7 +18,7 @@ interface Options {
   readonly transport?: unknown;
   readonly clock?: unknown;
   readonly cluster: object;
-  readonly listen?: { readonly server?: unknown; readonly tls?: object | undefined } | undefined;
+  readonly listen?: { readonly server?: unknown; readonly tls?: unknown } | undefined;
 }
 
 const cannotCross = "cannot be combined with thread, because it cannot be passed to the engine's thread";
@@ -35,7 +35,7 @@ export function checkThread(options: Options): void {
   if (listen?.server !== undefined) throw invalid('listen.server', `${cannotCross}: use listen.port`);
   if (options.transport !== undefined) throw invalid('transport', cannotCross);
   if (options.clock !== undefined) throw invalid('clock', cannotCross);
-  if (listen?.tls !== undefined && 'secureContext' in listen.tls && listen.tls.secureContext !== undefined)
+  if (isObject(listen?.tls) && listen.tls['secureContext'] !== undefined)
     throw invalid('listen.tls.secureContext', `${cannotCross}: use cert and key`);
   portableOptions(options);
 }

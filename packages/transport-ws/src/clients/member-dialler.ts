@@ -6,6 +6,7 @@ import { msgpackr, ws } from '#libraries';
 import { isLoopback, parsePeerAddress } from '../address.js';
 import { ClusterSecret } from '../auth/cluster-secret.js';
 import { Credentials, type CertificateFiles } from '../auth/credentials.js';
+import { checkSecretTls, secretDialling } from '../auth/secret-tls.js';
 import { dial, DialError } from '../connection/dial.js';
 import { Keepalive } from '../connection/keepalive.js';
 import type { Logger } from '../logger.js';
@@ -21,8 +22,9 @@ export interface MemberDiallerOptions {
   readonly name?: string | undefined;
   /** Secrets for mutual authentication with the members. */
   readonly secrets: readonly string[];
-  /** TLS settings for `wss:` URLs: options of `tls.connect`, or certificate files that can be renewed. */
-  readonly tls?: (SecureContextOptions & CertificateFiles & { readonly servername?: string | undefined }) | undefined;
+  /** TLS settings for `wss:` URLs: options of `tls.connect`, certificate files that can be renewed, or `'secret'`. */
+  readonly tls?:
+    (SecureContextOptions & CertificateFiles & { readonly servername?: string | undefined }) | 'secret' | undefined;
   /** The URLs that the application gave. A member at another URL may have a certificate for one of their hosts. */
   readonly urls?: readonly string[] | undefined;
   /** Allows `ws:` beyond loopback. */
@@ -63,9 +65,10 @@ export class MemberDialler {
   readonly #keepalive: Keepalive;
   readonly #secret: Promise<ClusterSecret>;
 
-  /** @throws CoterieError ERR_INVALID_ARGUMENT for unusable certificates */
+  /** @throws CoterieError ERR_INVALID_ARGUMENT for unusable certificates, or a secret that is too short */
   constructor(options: MemberDiallerOptions) {
     this.#options = options;
+    if (options.tls === 'secret') checkSecretTls('tls', 'cluster.secret', options.secrets);
     if (options.tls !== undefined) this.#credentials = this.#read();
     this.#keepalive = new Keepalive(
       Math.ceil(options.keepAliveMs / ticksPerKeepAlive),
@@ -124,7 +127,8 @@ export class MemberDialler {
   }
 
   #read(): Credentials {
-    return new Credentials(this.#options.tls ?? {}, 'tls', this.#options.logger);
+    const { tls, logger } = this.#options;
+    return new Credentials<SecureContextOptions>(tls === 'secret' ? secretDialling : (tls ?? {}), 'tls', logger);
   }
 
   ref(): void {

@@ -12,6 +12,8 @@ export const sharedPortHint = cluster.isWorker
 /** The error codes of DNS lookups (https://nodejs.org/api/dns.html#error-codes, getaddrinfo(3)). */
 const lookupCodes = new Set(['ENOTFOUND', 'EAI_AGAIN', 'EAI_NONAME', 'EAI_NODATA', 'EAI_FAIL']);
 const routeCodes = new Set(['EHOSTUNREACH', 'ENETUNREACH', 'EHOSTDOWN', 'ENETDOWN', 'ETIMEDOUT']);
+/** The alert of a listener without a certificate. Node reports it as EPROTO if a write is pending. */
+const noCertificate = 'ERR_SSL_SSLV3_ALERT_HANDSHAKE_FAILURE';
 
 /** Gives a socket error a message that names its cause. Node's own is empty or cryptic for the cases below. */
 export function explainDialError(error: NodeJS.ErrnoException): NodeJS.ErrnoException {
@@ -28,6 +30,8 @@ export function explainDialError(error: NodeJS.ErrnoException): NodeJS.ErrnoExce
     const names = clipped(cert?.subjectaltname ?? 'no name');
     return reworded(`its certificate is for ${names}, not for ${host}: add that host to its subjectAltName`);
   }
+  if (/alert.handshake.failure/i.test(error.message))
+    return reworded("it refuses the TLS handshake: if it uses tls: 'secret', set that here too", noCertificate);
   return error.message === '' ? reworded(error.code ?? error.name) : error;
 }
 
@@ -42,6 +46,7 @@ export function faultOfError(error: Error, peer: TransportPeer): LinkFault {
   // Bun's BoringSSL names this alert after TLS 1.
   if (/^ERR_SSL_TLSV13?_ALERT_CERTIFICATE_REQUIRED$/.test(code))
     return { reason: 'not-admitted', detail: 'it requires a client certificate, and none was presented' };
+  if (code === noCertificate) return { reason: 'tls', detail: error.message };
   // OpenSSL's own codes, and those of Node's checks of a certificate (https://nodejs.org/api/tls.html).
   if (url.protocol === 'wss:' && !/^(ECONNRESET|EPIPE|HPE_.*)$/.test(code) && code !== '')
     return { reason: 'tls', detail: `the TLS handshake failed (${code})` };

@@ -195,7 +195,9 @@ export class PeerServer {
         const reason = authorizationError ?? (error as NodeJS.ErrnoException).code ?? error.message;
         const remote = addressBeneath(socket);
         const kind = authorizationError === undefined || authorizationError === null ? 'TLS' : 'certificate';
-        this.#warnings.warn(kind, `${remote} ${String(reason)}`, { remote, reason }, 'the TLS handshake failed');
+        const expectsCertificate = tls?.pskCallback !== undefined && /NO_SUITABLE_SIGNATURE/.test(String(reason));
+        const hint = expectsCertificate ? ": the caller expects a certificate, and needs tls: 'secret'" : '';
+        this.#warnings.warn(kind, `${remote} ${String(reason)}`, { remote, reason }, `the TLS handshake failed${hint}`);
       });
     }
     port.tcp.maxConnections = maxConnections;

@@ -14,7 +14,7 @@ const keys = (names: readonly string[], renamed: Readonly<Record<string, string>
 
 const etcdSecurity = ['cert-file', 'key-file', 'client-cert-auth', 'trusted-ca-file', 'auto-tls'];
 const topLevel = keys(
-  [...Object.keys({ ...serveFlags, ...etcdFlags }), ...secretSettings, ...fileSettings, 'tls'].filter(
+  [...Object.keys({ ...serveFlags, ...etcdFlags }), ...secretSettings, ...fileSettings].filter(
     (name) => !name.startsWith('config'),
   ),
   {
@@ -60,7 +60,8 @@ export async function readConfigFile(argument: string, path: string, warn: (mess
           throw invalid(origin, 'must be HOST:PORT, or an object with host and port');
         visit({ [key]: `${host.includes(':') ? `[${host}]` : host}:${port}` }, known, prefix);
       } else if (Object.hasOwn(sections, name) && isMapping(value)) visit(value, sections[name]!, `${prefix}${key}.`);
-      else if (Object.hasOwn(sections, name) && name !== 'cluster') throw invalid(origin, 'must be an object');
+      else if (Object.hasOwn(sections, name) && name !== 'cluster' && name !== 'tls')
+        throw invalid(origin, 'must be an object');
       else if (source.has(name)) throw invalid(origin, `repeats ${source.get(name)!.origin}`);
       else source.set(name, { origin, value });
     }

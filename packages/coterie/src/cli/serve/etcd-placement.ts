@@ -15,7 +15,7 @@ import {
 } from './addresses.js';
 import { defaultName } from './defaults.js';
 import { availablePort } from './http-listener.js';
-import { certificateFiles, type Placement } from './placement.js';
+import { certificateFiles, usesSecretTls, type Placement } from './placement.js';
 import type { Settings } from './settings.js';
 
 const defaultToken = 'etcd-cluster';
@@ -96,6 +96,7 @@ async function peerEndpoint(settings: Settings, url: string | undefined, logger:
 }
 
 function peerTls(settings: Settings, secure: boolean): Placement['tls'] {
+  if (usesSecretTls(settings)) return 'secret';
   // etcd ignores certificates on an http:// URL.
   if (!secure) return undefined;
   const tls = certificateFiles(settings, 'peer-cert-file', 'peer-key-file', 'peer-trusted-ca-file');

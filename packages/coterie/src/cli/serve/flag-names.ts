@@ -15,7 +15,7 @@ const settingsOfOption: Readonly<Record<string, readonly [SettingName, ...Settin
   'cluster.lenient': ['lenient'],
   'listen.host': ['listen', 'listen-peer-urls'],
   'listen.port': ['listen', 'listen-peer-urls'],
-  'listen.tls': ['cert-file', 'peer-cert-file'],
+  'listen.tls': ['cert-file', 'peer-cert-file', 'tls'],
   'autopilot.voters': ['voters', 'autopilot'],
   'autopilot.minVoters': ['min-voters', 'autopilot'],
   'autopilot.deadAfterMs': ['dead-after', 'autopilot'],

@@ -32,6 +32,7 @@ export const serveFlags = {
   'console-hosts': { takes: 'NAME,…', list: true, about: 'host names at which the console is reached without TLS' },
   'secret-file': { takes: 'FILE', about: 'file with the cluster secret (default: the secret in COTERIE_SECRET)' },
   'old-secret-file': { takes: 'FILE', about: 'second secret during a rotation (default: COTERIE_OLD_SECRET)' },
+  tls: { takes: 'secret', about: "TLS for the member's port with the secret and no certificates" },
   'cert-file': { takes: 'FILE', about: 'TLS certificate, PEM' },
   'key-file': { takes: 'FILE', about: 'TLS private key, PEM' },
   'ca-file': { takes: 'FILE', about: 'CA certificates, PEM; enables mutual TLS' },

@@ -24,7 +24,7 @@ export interface Placement {
   readonly dataDir: string;
   readonly clusterId: string;
   readonly listen: Address;
-  readonly tls: CertificateFiles | undefined;
+  readonly tls: CertificateFiles | 'secret' | undefined;
   readonly advertise: string | undefined;
   readonly peers?: Readonly<Record<string, string>> | undefined;
   readonly join?: readonly string[] | undefined;
@@ -87,17 +87,29 @@ async function listenAddress(
 }
 
 /** `--cert-file` serves the member's port, unless that is plain and an https:// client URL uses the certificate. */
-function memberTls(settings: Settings, url: string | undefined): CertificateFiles | undefined {
+function memberTls(settings: Settings, url: string | undefined): Placement['tls'] {
+  if (usesSecretTls(settings)) return 'secret';
   const secure = url === undefined ? undefined : /^wss:/i.test(url);
   const forClients = settings.list('listen-client-urls')?.some((each) => /^https:/i.test(each)) === true;
   if (secure === false && forClients && settings.boolean('lenient') !== true) return undefined;
   const tls = settings.has('peer-cert-file')
     ? certificateFiles(settings, 'peer-cert-file', 'peer-key-file', 'peer-trusted-ca-file')
     : certificateFiles(settings, 'cert-file', 'key-file', 'ca-file');
-  if (secure === true && tls === undefined) throw invalid('--cert-file', `and --key-file are required for ${url}`);
+  if (secure === true && tls === undefined)
+    throw invalid('--cert-file', `and --key-file are required for ${url}, or --tls secret`);
   if (secure === false && tls !== undefined && settings.boolean('lenient') !== true)
     throw invalid(settings.origin('cert-file'), `enables TLS, but ${url} is plain: use wss:// URLs, or --lenient`);
   return tls;
+}
+
+/** With `--tls secret`, `--cert-file` remains for the HTTP and etcd listeners. */
+export function usesSecretTls(settings: Settings): boolean {
+  if (!settings.has('tls')) return false;
+  // The value is not shown, because it may be the secret itself.
+  if (settings.raw('tls') !== 'secret') throw invalid(settings.origin('tls'), "must be the word 'secret'");
+  const file = settings.first('peer-cert-file', 'peer-trusted-ca-file');
+  if (file !== undefined) throw invalid(settings.origin('tls'), `cannot be combined with ${settings.origin(file)}`);
+  return true;
 }
 
 /** Undefined if none of the three is set. @throws CoterieError ERR_INVALID_ARGUMENT without a certificate or key */

@@ -1,0 +1,49 @@
+import { invalid } from '@coterie/errors';
+import { checkSecretTls } from '@coterie/transport-ws';
+import type { ClientAccount } from './client-accounts.js';
+import { isObject } from './value-checks.js';
+
+/** The options of `openPeer`, as far as this file looks into them. */
+interface Options {
+  readonly listen?: { readonly server?: object | undefined; readonly tls?: unknown } | undefined;
+  readonly advertise?: string | undefined;
+  readonly clients?: Readonly<Record<string, ClientAccount>> | undefined;
+  readonly cluster: Pick<ClientAccount, 'secret'> & {
+    readonly lenient?: boolean | undefined;
+    readonly peers?: Readonly<Record<string, string>> | undefined;
+    readonly join?: readonly string[] | undefined;
+  };
+}
+
+/** @param serves whether the peer has its own port */
+export function checkTls(tls: unknown, serves: boolean): void {
+  if (tls === undefined || tls === 'secret') return;
+  const example = "{ certFile: 'tls.crt', keyFile: 'tls.key', caFile: 'ca.crt' }";
+  // The value is not shown, because it may be the secret itself.
+  if (!isObject(tls)) throw invalid('listen.tls', `must be an object such as ${example}, or the word 'secret'`);
+  for (const name of ['certFile', 'keyFile', 'caFile'])
+    for (const given of Object.keys(tls))
+      if (given !== name && given.toLowerCase() === name.toLowerCase())
+        throw invalid(`listen.tls.${given}`, `is not an option: did you mean listen.tls.${name}?`);
+  const has = (...names: readonly string[]): boolean => names.some((name) => tls[name] !== undefined);
+  if (serves && !(has('cert', 'certFile') && has('key', 'keyFile')) && !has('pfx'))
+    throw invalid('listen.tls', `needs a certificate and its key: ${example}`);
+}
+
+/** Checks what `listen.tls: 'secret'` requires of the other options, which are valid otherwise. */
+export function checkSecretMode({ listen, advertise, cluster, clients }: Options): void {
+  if (listen?.tls !== 'secret') return;
+  checkSecretTls('listen.tls', 'cluster.secret', cluster.secret);
+  for (const [name, { secret }] of Object.entries(clients ?? {}))
+    checkSecretTls('listen.tls', `clients.${name}.secret`, secret);
+  if (listen.server !== undefined && !('setSecureContext' in listen.server))
+    throw invalid('listen.server', "must be an HTTPS server with listen.tls 'secret': use listen.port instead");
+  if (cluster.lenient === true) return;
+  const refusePlain = (argument: string, url: string | undefined): void => {
+    if (url !== undefined && new URL(url).protocol === 'ws:')
+      throw invalid(argument, `${url} is not encrypted: with listen.tls 'secret', write wss://`);
+  };
+  refusePlain('advertise', advertise);
+  for (const [name, url] of Object.entries(cluster.peers ?? {})) refusePlain(`cluster.peers.${name}`, url);
+  for (const [at, url] of (cluster.join ?? []).entries()) refusePlain(`cluster.join[${at}]`, url);
+}
