@@ -46,6 +46,7 @@ export { cmp, op } from './api/txn/operations.js';
 export { checkName, checkOptionNames, nearestName, shown } from './api/options/option-checks.js';
 export { notSent } from './api/outcome.js';
 export { placeOf, type Place } from './api/place.js';
+export { isReloadable, markReloadable } from './api/reloadable.js';
 export type { Range } from './api/range.js';
 export { onceAborted } from './api/runtime/abort-listeners.js';
 export { systemClock, systemScheduler, type KvClock, type KvScheduler } from './api/runtime/system-time.js';

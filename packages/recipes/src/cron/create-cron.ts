@@ -7,6 +7,7 @@ import { sessionsOf, type SessionOptions } from '../kernel/sessions.js';
 import { paced, pauseOf } from '../kernel/pacing.js';
 import { wallNow } from '@coterie/system';
 import { jobOptions, policyOf, type JobOptions } from './job-options.js';
+import { nextOrder, registerJob } from './local-jobs.js';
 import { RunHistory } from './run-history.js';
 import { ScheduledJob, type CronJob, type CronRun } from './scheduled-job.js';
 import { removeJob } from './remove-job.js';
@@ -19,6 +20,9 @@ export interface Cron<T extends AnyKv> {
    *
    * The live process that scheduled the name last sets the expression and time zone for all. Processes with another
    * schedule stand by. A schedule that is deleted from the store other than by `remove` is restored.
+   *
+   * On a shared peer, this closes an older job of the same name in this process, as hot reload needs. On any other
+   * store, both jobs stay and a warning is logged.
    *
    * @param expression five crontab fields, optionally preceded by a seconds field
    * @throws CoterieError ERR_INVALID_ARGUMENT; the errors of any write
@@ -69,6 +73,7 @@ export function createCron<T extends AnyKv>(kv: T, opts?: SessionOptions): Cron<
       keyOf('cron', name);
       checkFunction(fn);
       const policy = policyOf(how);
+      const order = nextOrder();
       await loadCroner();
       // Reading an expression in a time zone is slow, and an application schedules all its jobs at once.
       await pauseOf(kv);
@@ -82,6 +87,7 @@ export function createCron<T extends AnyKv>(kv: T, opts?: SessionOptions): Cron<
         warn: (message) => warn(opts?.logger, { job: name }, `job '${name}': ${message}`),
       });
       await paced(kv, call, () => job.begin(call));
+      job.onClose(registerJob(kv, name, { order, close: () => job.close() }, opts?.logger));
       return job;
     },
     remove: async (name, call) => removeJob(kv, sessions, name, callOptions(call)),

@@ -116,6 +116,11 @@ export class ScheduledJob<T extends AnyKv> implements CronJob {
     this.#looking = inRootContext(() => this.#look());
   }
 
+  onClose(fn: () => void): void {
+    if (this.#closing.signal.aborted) fn();
+    else this.#closing.signal.addEventListener('abort', fn, { once: true });
+  }
+
   next(): Date | undefined {
     if (this.#closing.signal.aborted) return undefined;
     const at = this.#parts.times.next(this.#parts.wallNow());

@@ -1,5 +1,5 @@
 import { CoterieError } from '@coterie/errors';
-import { createKv, KvLifecycle, type CreateKvOptions, type Kv, type KvEngine } from '@coterie/kv';
+import { createKv, guardedLogger, KvLifecycle, type CreateKvOptions, type Kv, type KvEngine } from '@coterie/kv';
 import { ModelEngine } from '@coterie/mvcc/testing';
 import type { SeededRandom } from '@coterie/raft/testing';
 import {
@@ -76,7 +76,8 @@ export class RecipeProcess {
     this.locks = createLocks(this.kv, { ttlMs, clock });
     this.elections = createElections(this.kv, { ttlMs, clock });
     this.barriers = createBarriers(this.kv, { ttlMs, clock });
-    this.cron = createCron(this.kv, { ttlMs, clock });
+    // Scheduling one job twice is deliberate here, and would emit a process warning without a logger.
+    this.cron = createCron(this.kv, { ttlMs, clock, logger: guardedLogger(undefined) });
     this.singletons = createSingletons(this.kv, { ttlMs, clock });
     this.registry = createRegistry(this.kv, { ttlMs, clock });
   }
