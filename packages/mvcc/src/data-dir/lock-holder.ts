@@ -1,4 +1,5 @@
 import fs from 'node:fs';
+import { isMainThread } from 'node:worker_threads';
 
 /** Who a lock file says has a directory. */
 export interface LockHolder {
@@ -11,7 +12,9 @@ export interface LockHolder {
 
 /** This process. @param dir the directory that it holds */
 export function ownHolder(dir: string): LockHolder {
-  return { pid: process.pid, started: runningSince(process.pid) ?? '', realm: realmOf(dir) };
+  // A terminated worker thread loses its locks while its process runs on, so the process must not count as the holder.
+  const started = isMainThread ? runningSince(process.pid) : undefined;
+  return { pid: process.pid, started: started ?? '', realm: realmOf(dir) };
 }
 
 /** @returns undefined without a file, or with one of a process that died while it wrote it */
