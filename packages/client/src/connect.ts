@@ -8,18 +8,21 @@ import {
   type Closable,
   type CoterieKv,
   type Kv,
+  type KvLimits,
 } from '@coterie/kv';
 import {
   memberCalls,
   memberPortLimits,
   memberSurface,
   transferRequest,
+  type KnownMember,
   type MemberEngine,
   type Members,
 } from '@coterie/session';
 import { clearInterval, setInterval, SystemClock, systemRandom } from '@coterie/system';
 import { lastingFault, MemberDialler } from '@coterie/transport-ws';
 import { FollowPolicy } from './follow-policy.js';
+import type { PoolOptions } from './member-pool.js';
 import { checkClientOptions, type ClientOptions } from './options.js';
 import type { ClientPorts } from './ports.js';
 import { remoteBackup, type RemoteBackupOptions } from './remote-backup.js';
@@ -59,8 +62,6 @@ export interface ClusterClient extends Client, CoterieKv {
   transferLeadership(opts?: CallOptions & { to?: string | undefined }): Promise<void>;
 }
 
-/** A close waits so long for its handlers, leases and session. */
-const closeTimeoutMs = 5_000;
 const longestMs = 2 ** 31 - 1;
 
 class ClientHandle extends KvHandle implements ClusterClient {
@@ -106,10 +107,39 @@ export async function connect(options: ClientOptions): Promise<ClusterClient> {
     ...{ dialTimeoutMs: times.dialTimeoutMs, keepAliveMs: times.keepAliveMs },
   });
   urls.forEach((url, at) => dialler.check(url, `urls[${at}]`));
+  return openClient({
+    ...{ dialler, logger, urls: [...new Set(urls)], ...times, member: name },
+    patient: options.requestTimeoutMs === undefined,
+    policy: new FollowPolicy(urls, cluster.insecure === true),
+    lasting: (error, url) => lastingFault(error, url, cluster.id),
+  });
+}
+
+/** Opens a client's connections. Without `ref` and `unref`, they never keep the process alive. */
+export interface Dialler extends Partial<Pick<MemberDialler, 'ref' | 'unref'>> {
+  /** @param members those that the client has last heard of */
+  dial(url: string, signal: AbortSignal, members: readonly KnownMember[]): ReturnType<MemberDialler['dial']>;
+  close(): Promise<void>;
+}
+
+/** What a client is assembled from. */
+interface ClientParts extends PoolOptions, Pick<ClientPorts, 'logger' | 'lasting' | 'home'> {
+  readonly dialler: Dialler;
+  /** Undefined if no advertised address may be dialled. */
+  readonly policy: FollowPolicy | undefined;
+  readonly patient: boolean;
+  readonly member: string | undefined;
+  readonly limits?: Partial<KvLimits> | undefined;
+  /** How long a close waits for its handlers, leases and session. Default 5,000. */
+  readonly closeTimeoutMs?: number | undefined;
+}
+
+/** Resolves once a member has accepted the client. */
+export async function openClient(parts: ClientParts): Promise<ClusterClient> {
+  const { dialler, logger, urls, member, limits = {}, closeTimeoutMs = 5_000 } = parts;
   const clock = new SystemClock();
-  const ports = portsOf(dialler, clock, options, logger);
-  const patient = options.requestTimeoutMs === undefined;
-  const engine = new RemoteEngine(ports, { urls: [...new Set(urls)], ...times, patient });
+  const ports = portsOf(parts, clock, () => engine.pool.news?.members ?? []);
+  const engine: RemoteEngine = new RemoteEngine(ports, parts);
   const holder = setInterval(() => undefined, longestMs);
   const end = async (): Promise<void> => {
     await engine.close(closeTimeoutMs / 2);
@@ -123,16 +153,16 @@ export async function connect(options: ClientOptions): Promise<ClusterClient> {
     throw error;
   }
   const client = new ClientHandle(engine, {
-    limits: {},
-    member: name,
+    limits,
+    member,
     sharedName: true,
     closeTimeoutMs,
     trackLeases: (leases) => engine.trackLeases(leases),
     onHandlerError: (error) => logger.error({ error: String(error) }, 'an onClose handler failed'),
     keepAlive: (on) => {
       for (const each of [holder, clock, dialler]) {
-        if (on) each.ref();
-        else each.unref();
+        if (on) each.ref?.();
+        else each.unref?.();
       }
     },
     closeEngine: end,
@@ -156,21 +186,17 @@ export function streamBackup(client: Client, options: RemoteBackupOptions): Asyn
   return backupSources.get(client)!(options);
 }
 
-function portsOf(
-  dialler: MemberDialler,
-  clock: SystemClock,
-  { urls, cluster }: ClientOptions,
-  logger: ClientPorts['logger'],
-): ClientPorts {
-  const policy = new FollowPolicy(urls, cluster.insecure === true);
+function portsOf(parts: ClientParts, clock: SystemClock, members: () => readonly KnownMember[]): ClientPorts {
+  const { dialler, policy, logger, home } = parts;
   return {
     clock,
     scheduler: systemScheduler,
     random: () => systemRandom.nextInt(2 ** 30) / 2 ** 30,
     logger,
+    home,
     dial: async (url, signal) => {
-      const { port, member, local } = await dialler.dial(url, signal);
-      if (local) policy.connectedLocally();
+      const { port, member, local } = await dialler.dial(url, signal, members());
+      if (local) policy?.connectedLocally();
       const connection = connectEngine<MemberEngine>(port, { surface: memberSurface, limits: memberPortLimits });
       const { engine, closed } = connection;
       return {
@@ -184,7 +210,7 @@ function portsOf(
         close: () => connection.close(),
       };
     },
-    mayFollow: (url) => policy.allows(url),
-    lasting: (error, url) => lastingFault(error, url, cluster.id),
+    mayFollow: (url) => policy?.allows(url) === true,
+    lasting: (error, url) => parts.lasting(error, url),
   };
 }

@@ -14,6 +14,7 @@
  * ```
  */
 export { connect, streamBackup, type Client, type ClusterClient, type MemberStatus } from './connect.js';
+export { connectLocal, type LocalClientOptions } from './connect-local.js';
 export type { ClientOptions } from './options.js';
 export type { ClientPorts, MemberLink } from './ports.js';
 export type { RemoteBackupOptions } from './remote-backup.js';

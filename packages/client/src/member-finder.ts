@@ -163,8 +163,13 @@ export class MemberFinder {
     return this.#breakerOf(url).state(this.#ports.clock.now()) !== 'open';
   }
 
-  addressOf(member: string): string | undefined {
-    return this.#addresses.addressOf(member);
+  /** Where the client would rather be connected: at home if it has one, otherwise to the leader. */
+  bestAddress(leader: string): string | undefined {
+    return this.#ports.home ?? this.#addresses.addressOf(leader);
+  }
+
+  isBest(link: MemberLink, leader: string): boolean {
+    return this.#ports.home === undefined ? link.member === leader : link.url === this.#ports.home;
   }
 
   /** Backs off from this address. */

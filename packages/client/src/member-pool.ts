@@ -322,7 +322,7 @@ export class MemberPool {
           news.leader === undefined ? (this.#leaderlessSinceMs ?? this.#ports.clock.now()) : undefined;
         if (hasStopped(news)) this.distrust(link);
         else if (news.state === 'rebuilding') void this.#switchFromLeaderless(link);
-        else if (news.leader !== undefined && news.leader !== link.member) void this.#moveSoon(link, news);
+        else if (news.leader !== undefined && !this.#finder.isBest(link, news.leader)) void this.#moveSoon(link, news);
       }
     } catch (error) {
       // Normally the connection is lost, which `link.closed` reports.
@@ -341,15 +341,17 @@ export class MemberPool {
     }
   }
 
-  /** Switches to the leader, if it is reachable. */
+  /** Switches to the leader, or to the client's home, if it is reachable. */
   #moveTo(leader: string): void {
-    const url = this.#finder.addressOf(leader);
+    const url = this.#finder.bestAddress(leader);
     if (url === undefined || !this.#finder.isWorthTrying(url)) return;
     void this.#finder.dial(url, this.#ending.signal, 'refresh').then((found) => {
       if (found === undefined) return;
-      const isLeader = found.link.member === leader && (found.news === undefined || !this.history.differs(found.news));
-      if (isLeader && this.#link !== undefined && this.#link.member !== leader) this.#use(found);
-      else found.link.close();
+      const { link, news } = found;
+      const fits = !this.history.differs(news!) && (url !== this.#ports.home || news!.state === 'ready');
+      const better = this.#finder.isBest(link, leader) && this.#link && !this.#finder.isBest(this.#link, leader);
+      if (fits && better === true) this.#use(found);
+      else link.close();
     });
   }
 

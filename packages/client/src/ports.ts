@@ -32,6 +32,8 @@ export interface ClientPorts {
   readonly random: () => number;
   readonly logger: Logger;
   dial(url: string, signal: AbortSignal): Promise<MemberLink>;
+  /** The given address to prefer to the leader's, while its member is ready. */
+  readonly home?: string | undefined;
   /** Whether an address that a member advertises may be dialled. Left out: every address. */
   readonly mayFollow?: (url: string) => boolean;
   /** What a failed dial means if no other try can do better: a wrong secret, another cluster. */

@@ -1,3 +1,4 @@
+import { diskPorts, type DataDirPorts } from '@coterie/mvcc';
 import { inRootContext } from '@coterie/system';
 import type { Engine, PeerStatus } from './api/engine.js';
 import type { GatewayEngine } from './api/gateway-engine.js';
@@ -7,7 +8,8 @@ import { PeerGatewayEngine } from './calls/peer-gateway-engine.js';
 import { PeerHandle } from './calls/peer-handle.js';
 import { accountPartOf } from './clients/client-reads.js';
 import { withGatewayHost } from './clients/gateway-host.js';
-import { diskStorage, memoryStorage } from './data-dir/port-storage.js';
+import { serveLocally } from './clients/serve-locally.js';
+import { diskStorage, memoryStorage, PortStorage } from './data-dir/port-storage.js';
 import type { PeerOptions, ReplicaOptions } from './options/peer-options.js';
 import { ThreadedPeer } from './thread/threaded-peer.js';
 
@@ -32,11 +34,16 @@ interface RunningEngine {
   keepAlive(on: boolean): void;
 }
 
-async function openPeerHandle(options: PeerOptions | ReplicaOptions): Promise<Peer> {
+/** @param held for a shared peer: the lock that the caller has taken. The peer then also serves a local socket. */
+export async function openPeerHandle(
+  options: PeerOptions | ReplicaOptions,
+  held?: DataDirPorts['lock'],
+): Promise<Peer> {
   const prepared = await preparePeer(options);
   const { logger, limits } = prepared;
   const { thread = false, closeTimeoutMs = 5000 } = options;
-  const open: RunningEngine = thread === false ? await openHere(prepared) : await ThreadedPeer.open(prepared);
+  const open: RunningEngine =
+    thread === false ? await openHere(prepared, held) : await ThreadedPeer.open(prepared, held);
   const peer = new PeerHandle({
     name: open.status.name,
     engine: open.engine,
@@ -61,8 +68,11 @@ async function openPeerHandle(options: PeerOptions | ReplicaOptions): Promise<Pe
   });
 }
 
-async function openHere(prepared: PreparedPeer): Promise<RunningEngine> {
-  const open = await startHere(prepared);
+async function openHere(prepared: PreparedPeer, held: DataDirPorts['lock']): Promise<RunningEngine> {
+  const { options, limits, logger } = prepared;
+  const ports = held && { ...diskPorts(options.dataDir!, limits.checkpointBytes), lock: held };
+  const open = await (ports === undefined ? startHere(prepared) : startEngine(prepared, new PortStorage(ports)));
+  if (held !== undefined) await serveLocally(open.engine, options, logger);
   return { ...open, gateway: new PeerGatewayEngine(open.engine), status: open.engine.status };
 }
 

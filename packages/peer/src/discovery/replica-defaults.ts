@@ -1,7 +1,7 @@
 import os from 'node:os';
 import { invalid } from '@coterie/errors';
+import { DataDir, diskPorts } from '@coterie/mvcc';
 import { systemRandom } from '@coterie/system';
-import { diskStorage } from '../data-dir/port-storage.js';
 import { defaultName, defaultUrl, isWildcard, type Endpoint, type HostFacts } from '../options/host-defaults.js';
 import {
   checkPeerOptions,
@@ -24,7 +24,7 @@ const thisHost: HostFacts = {
  * Checks the options, and fills in `name` and `advertise` for a peer that finds its cluster by `dns`, `discovery` or
  * `join`. It reads the data directory, but writes nothing.
  *
- * @throws CoterieError ERR_INVALID_ARGUMENT that names the option; ERR_DATA_DIR_IN_USE, ERR_CORRUPT
+ * @throws CoterieError ERR_INVALID_ARGUMENT that names the option; ERR_CORRUPT, ERR_STORAGE
  */
 export async function completeOptions(given: PeerOptions | ReplicaOptions, host = thisHost): Promise<PeerOptions> {
   const { peers, join, dns, discovery } = isObject(given) && isObject(given.cluster) ? given.cluster : noCluster;
@@ -42,7 +42,7 @@ export async function completeOptions(given: PeerOptions | ReplicaOptions, host 
     const when = given.listen === undefined ? 'with transport' : 'unless listen.server is already listening on a port';
     throw invalid('advertise', `is required ${when}: the address at which the other members reach this peer`);
   }
-  const chosen = given.name ?? (await storedName(given.dataDir)) ?? defaultName(host, nameParts(endpoint, advertise));
+  const chosen = given.name ?? storedName(given.dataDir) ?? defaultName(host, nameParts(endpoint, advertise));
   return { ...given, name: chosen, advertise };
 }
 
@@ -55,12 +55,10 @@ function endpointOf({ server, path = '/', tls, host = '127.0.0.1', port }: Liste
   return { secure: 'setSecureContext' in server, host: bound.address, port: bound.port, path };
 }
 
-/** A member keeps its name with its disk, even when the host name or the port changes. */
-async function storedName(dataDir: string | undefined): Promise<string | undefined> {
-  if (dataDir === undefined) return undefined;
-  const storage = diskStorage(dataDir);
-  await storage.untilLeft();
-  return storage.inspect()?.name;
+/** A member keeps its name with its disk, even when the host name or the port changes. Reading it needs no lock. */
+function storedName(dataDir: string | undefined): string | undefined {
+  const name = dataDir === undefined ? undefined : new DataDir(diskPorts(dataDir, undefined)).identity()?.['name'];
+  return typeof name === 'string' ? name : undefined;
 }
 
 /** What distinguishes this replica from others on the same host. */

@@ -38,6 +38,8 @@ export interface EngineSetup {
   readonly autopilot: AutopilotSettings | undefined;
   /** Whether the application has a logger. */
   readonly logs: boolean;
+  /** Whether the engine serves the local socket of a shared peer. */
+  readonly shared: boolean;
   /** Describes the source behind `cluster.discovery`, which stays in the application's thread. */
   readonly source: Pick<DiscoverySource, 'option' | 'name' | 'adviceIfUnlisted'> | undefined;
 }

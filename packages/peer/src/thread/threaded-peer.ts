@@ -2,6 +2,7 @@ import type { Worker } from 'node:worker_threads';
 import { CoterieError, fromPlainError, toPlainErrorWithCause } from '@coterie/errors';
 import { resolveKvLimits, type CallControl, type EngineStream, type KvLimits } from '@coterie/kv';
 import { isUrgent } from '@coterie/kv/commands';
+import type { DataDirPorts } from '@coterie/mvcc';
 import { refuseLater } from '@coterie/session';
 import { clearTimeout, setTimeout, systemTurns, timeoutSignal } from '@coterie/system';
 import { engineSurface, type Engine, type PeerStatus, type StopReason } from '../api/engine.js';
@@ -41,14 +42,18 @@ export class ThreadedPeer {
   /** The requests for `#holdUntilIdle` since its loop began. 0 while it is not running. */
   #idleRequests = 0;
 
-  /** @throws the errors of `openPeer`, after the worker has exited */
-  static async open(prepared: PreparedPeer): Promise<ThreadedPeer> {
+  /**
+   * @param held the lock of a shared peer
+   * @throws the errors of `openPeer`, after the worker has exited
+   */
+  static async open(prepared: PreparedPeer, held?: DataDirPorts['lock']): Promise<ThreadedPeer> {
     const { options, limits, autopilot } = prepared;
     const source = options.cluster.discovery && prepared.discovery?.parts.source;
-    const host = new ApplicationHost(options.dataDir, source);
+    const host = new ApplicationHost(options.dataDir, source, held);
     const setup = {
       ...{ options: { ...portableOptions(options), dataDir: host.dataDir }, limits, autopilot },
       logs: options.logger !== undefined,
+      shared: held !== undefined,
       source: source && { option: source.option, name: source.name, adviceIfUnlisted: source.adviceIfUnlisted },
     };
     await host.checkUnlocked();

@@ -18,8 +18,9 @@ export class ApplicationHost implements WorkerHost {
   #lock: DataDirLock | undefined;
   #unregistered: Promise<void> | undefined;
 
-  constructor(dataDir: string | undefined, source: DiscoverySource | undefined) {
-    this.#ports = dataDir === undefined ? undefined : diskPorts(dataDir, undefined);
+  /** @param held replaces the directory's lock, if the caller has taken that already */
+  constructor(dataDir: string | undefined, source: DiscoverySource | undefined, held?: DataDirPorts['lock']) {
+    this.#ports = dataDir === undefined ? undefined : { ...diskPorts(dataDir, undefined), ...(held && { lock: held }) };
     this.#source = source;
   }
 

@@ -9,6 +9,7 @@ import type { PeerMetrics } from '../api/metrics.js';
 import { startEngine } from '../assembly/start-engine.js';
 import type { PeerEngine } from '../calls/peer-engine.js';
 import { PeerGatewayEngine } from '../calls/peer-gateway-engine.js';
+import { serveLocally } from '../clients/serve-locally.js';
 import { memoryStorage, PortStorage } from '../data-dir/port-storage.js';
 import type { PeerStorage } from '../data-dir/storage.js';
 import { configuredDiscovery, type ConfiguredDiscovery } from '../discovery/configured-source.js';
@@ -48,6 +49,7 @@ class EngineWorker implements WorkerControl {
     const storage = this.#storage(options.dataDir, limits.checkpointBytes);
     const started = await startEngine({ options, limits, logger, autopilot, discovery }, storage);
     const { engine } = started;
+    if (setup.shared) await serveLocally(engine, options, logger);
     // Only the port keeps this thread alive, so that `idle` can detect when the engine has no work left.
     started.keepAlive(false);
     this.#serve<Engine>(engine, channels.engine, engineSurface);

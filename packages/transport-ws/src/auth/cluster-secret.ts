@@ -54,6 +54,11 @@ export class ClusterSecret {
     );
   }
 
+  /** @param key 32 random bytes, which cannot be guessed and so need no derivation */
+  static ofKey(key: Buffer): ClusterSecret {
+    return new ClusterSecret([key]);
+  }
+
   get isSet(): boolean {
     return this.#keys.length > 0;
   }

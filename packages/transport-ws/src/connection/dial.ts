@@ -20,6 +20,8 @@ export interface DialHost {
   readonly tls: TlsClientOptions;
   /** The listener's certificate may be for the name in its welcome, instead of the dialed host. */
   readonly anyName?: boolean | undefined;
+  /** An open connection to use instead of the peer's address. */
+  readonly socket?: Socket | undefined;
   readonly lookup?: LookupFunction | undefined;
   /** Why a listener is likely to reject the certificate in `tls`, if a reason is known. */
   whyRejected(): string | undefined;
@@ -90,7 +92,7 @@ function dialOnce(host: DialHost, peer: TransportPeer, lane: Lane, signal: Abort
       reject(new DialError('given up', 'unreachable'));
       return;
     }
-    const socket = openSocket(host, peer);
+    const socket = host.socket ?? openSocket(host, peer);
     let namePending = isIP(hostOf(new URL(peer.address))) === 0;
     socket.once('lookup', () => (namePending = false));
     let secured = false;

@@ -1,0 +1,145 @@
+import { CoterieError } from '@coterie/errors';
+import { guardedLogger } from '@coterie/kv';
+import { tryHostPeer, type Peer } from '@coterie/peer';
+import { clearTimeout, monotonicNow, setTimeout, timerMsMax, wallNow } from '@coterie/system';
+import { LocalDialler, type ExpectedPeer } from '@coterie/transport-ws/local';
+import type { SharedPeerOptions } from './shared-peer.js';
+
+/** Validated options with the real path of the data directory. */
+export type HostingOptions = SharedPeerOptions & { readonly dataDir: string };
+
+/** How often a process without a host looks for one, or tries the lock. */
+const pollMs = 25;
+/** A process leaves the lock to each newer one for this long, and to all of them for at most `headStartMsMax`. */
+const headStartMs = 200;
+const headStartMsMax = 1_000;
+/** The wait after this process has failed to host the peer. It doubles while failures are less than a minute apart. */
+const backoffMs = { first: 250, max: 5_000, reset: 60_000 };
+
+/** One process's part in keeping a peer open: it hosts the peer, or stands by until the host is gone. */
+export class Hosting {
+  /** The options of the next takeover. */
+  options: HostingOptions;
+  peer: Peer | undefined;
+  /** Why this process last failed to host the peer, until a process hosts it again. */
+  fault: string | undefined;
+  readonly #openedMs = wallNow();
+  readonly #dialler: LocalDialler;
+  readonly #closing = new AbortController();
+  #running: Promise<void> | undefined;
+  #whyNoSocket = '';
+  #notBeforeMs = 0;
+  #failure = { atMs: -Infinity, waitMs: 0 };
+
+  constructor(options: HostingOptions, expected: ExpectedPeer) {
+    this.options = options;
+    // The operating system reports the host's death, and a host that is only slow keeps the lock anyway.
+    this.#dialler = new LocalDialler({ dataDir: options.dataDir, expected, keepAliveMs: timerMsMax });
+  }
+
+  /**
+   * Resolves once this process or another one hosts the peer.
+   *
+   * @throws CoterieError ERR_DATA_DIR_IN_USE after `timeoutMs`; the errors of `openPeer`
+   */
+  async start(timeoutMs: number): Promise<void> {
+    const untilMs = monotonicNow() + timeoutMs;
+    // Nothing else keeps the process alive yet.
+    const hold = setTimeout(() => undefined, timerMsMax);
+    try {
+      let term = await this.#join();
+      for (; term === undefined; term = await this.#join()) {
+        if (monotonicNow() >= untilMs) {
+          const message = `the data directory ${this.options.dataDir} is in use by a process that has not accepted a connection for ${timeoutMs} ms (${this.#whyNoSocket}): stop that process, or open it with openSharedPeer there too`;
+          throw new CoterieError('ERR_DATA_DIR_IN_USE', { message });
+        }
+        await pause();
+      }
+      this.#running = this.#run(term.ended);
+    } finally {
+      clearTimeout(hold);
+    }
+  }
+
+  /** Stops standing by, and closes the peer if this process hosts it. Resolves within `closeTimeoutMs`. */
+  async close(): Promise<void> {
+    this.#closing.abort();
+    this.#dialler.close();
+    let timer: NodeJS.Timeout | undefined;
+    const late = new Promise((resolve) => (timer = setTimeout(resolve, this.options.closeTimeoutMs ?? 5_000)));
+    await Promise.race([Promise.all([this.peer?.close(), this.#running]), late]);
+    clearTimeout(timer);
+  }
+
+  async #run(first: Promise<void>): Promise<void> {
+    await first.catch((error: unknown) => this.#failed(error));
+    while (!this.#closing.signal.aborted) {
+      try {
+        await ((await this.#join())?.ended ?? pause());
+      } catch (error) {
+        this.#failed(error);
+        await pause();
+      }
+    }
+  }
+
+  /** Attaches to the host, or becomes it. Returns undefined if neither is possible now. */
+  async #join(): Promise<{ readonly ended: Promise<void> } | undefined> {
+    const { signal } = this.#closing;
+    try {
+      const { rank } = await this.#dialler.standBy(this.#openedMs, signal);
+      this.fault = undefined;
+      return { ended: rank.then((newer) => this.#defer(Math.min(headStartMsMax, newer * headStartMs))) };
+    } catch (error) {
+      if (error instanceof CoterieError) throw error;
+      this.#whyNoSocket = (error as Error).message;
+    }
+    if (monotonicNow() < this.#notBeforeMs) return undefined;
+    const { onHost, openTimeoutMs: _, ...options } = this.options;
+    const peer = await tryHostPeer(options, signal);
+    return peer && { ended: this.#host(peer, onHost) };
+  }
+
+  async #host(peer: Peer, onHost: HostingOptions['onHost']): Promise<void> {
+    if (!this.#closing.signal.aborted) {
+      // The application's handles decide whether the process stays alive.
+      this.peer = peer.unref();
+      this.fault = undefined;
+      guardedLogger(this.options.logger).info({ pid: process.pid }, 'this process hosts the shared peer');
+      new Promise((resolve) => resolve(onHost?.(peer))).catch((error: unknown) => this.#report('onHost failed', error));
+      const { reason, error } = await peer.closed;
+      if (reason === 'failed') this.#failed(error);
+      // A removed member would be removed in every other process too. Its status explains that.
+      if (reason === 'removed') for await (const { state } of peer.statusChanges()) if (state === 'closed') break;
+      this.#defer(headStartMs);
+    }
+    await peer.close();
+    this.peer = undefined;
+  }
+
+  #defer(ms: number): void {
+    this.#notBeforeMs = Math.max(this.#notBeforeMs, monotonicNow() + ms);
+  }
+
+  #failed(error: unknown): void {
+    const atMs = monotonicNow();
+    const doubled = atMs - this.#failure.atMs < backoffMs.reset ? 2 * this.#failure.waitMs : backoffMs.first;
+    this.#failure = { atMs, waitMs: Math.min(backoffMs.max, doubled) };
+    this.#defer(this.#failure.waitMs);
+    const what = 'this process cannot host the shared peer';
+    const fault = `${what}: ${String(error)}`;
+    if (fault !== this.fault) this.#report(what, error);
+    this.fault = fault;
+  }
+
+  /** No call fails with these errors while another process hosts the peer, so they must be visible without a logger. */
+  #report(what: string, error: unknown): void {
+    const { logger } = this.options;
+    if (logger === undefined) process.emitWarning(`${what}: ${String(error)}`, 'CoterieWarning');
+    else guardedLogger(logger).error({ error: String(error) }, what);
+  }
+}
+
+function pause(): Promise<void> {
+  return new Promise((resolve) => setTimeout(resolve, pollMs).unref());
+}

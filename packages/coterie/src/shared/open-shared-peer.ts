@@ -1,0 +1,132 @@
+import { connectLocal, type ClusterClient } from '@coterie/client';
+import { CoterieError, invalid } from '@coterie/errors';
+import { markReloadable, type CoterieKv } from '@coterie/kv';
+import { prepareSharedPeer, type PeerOptions } from '@coterie/peer';
+import { inRootContext } from '@coterie/system';
+import { Hosting, type HostingOptions } from './hosting.js';
+import type { SharedPeer, SharedPeerOptions } from './shared-peer.js';
+
+type Prepared = Awaited<ReturnType<typeof prepareSharedPeer>>;
+
+/** What all handles of one data directory in this process share. */
+interface Attachment {
+  readonly hosting: Pick<Hosting, 'options' | 'peer' | 'close'>;
+  readonly client: Promise<ClusterClient>;
+  readonly name: string;
+  readonly clusterId: string;
+  handles: number;
+}
+
+/** By the real path of the data directory. Hot reload may load this module again, so the map is global. */
+function attachments(): Map<string, Attachment> {
+  const key = Symbol.for('coterie.shared-peers');
+  return ((globalThis as Record<symbol, unknown>)[key] ??= new Map()) as Map<string, Attachment>;
+}
+
+/**
+ * Opens the one peer that all processes of this host share, such as the workers of `node:cluster` or PM2. Call it with
+ * the same options in each of them. See `docs/process-managers.md`.
+ *
+ * The process that locks the data directory hosts the peer, and the others attach through a local socket. When the host
+ * exits, another process takes over. Writes are applied exactly once, and watches, leases and locks continue. Calls in
+ * one process share one connection, so hot reload may repeat the call.
+ *
+ * @throws CoterieError ERR_INVALID_ARGUMENT, also for `listen.server`, `transport` or a missing `dataDir`;
+ *   ERR_DATA_DIR_MISMATCH for another `name` or `cluster.id`; ERR_DATA_DIR_IN_USE after `openTimeoutMs`; the other
+ *   errors of `openPeer`
+ */
+export function openSharedPeer(options: SharedPeerOptions): Promise<SharedPeer> {
+  return inRootContext(() => open(options));
+}
+
+async function open(given: SharedPeerOptions): Promise<SharedPeer> {
+  const { onHost, openTimeoutMs = 60_000, ...peerOptions } = { ...given };
+  if (onHost !== undefined && typeof onHost !== 'function') throw invalid('onHost', 'must be a function');
+  if (typeof openTimeoutMs !== 'number' || !(openTimeoutMs >= 1))
+    throw invalid('openTimeoutMs', 'must be a positive number of ms');
+  const prepared = await prepareSharedPeer(peerOptions);
+  const { dataDir = '', cluster } = prepared.options;
+  const options = { ...given, dataDir };
+  const attachment = attachments().get(dataDir) ?? attach(options, prepared, openTimeoutMs);
+  const { name, clusterId, hosting } = attachment;
+  if (cluster.id !== clusterId || (given.name ?? name) !== name) {
+    const message = `this process has opened ${dataDir} as the member '${name}' of the cluster '${clusterId}': correct name and cluster.id, or choose another directory`;
+    throw new CoterieError('ERR_DATA_DIR_MISMATCH', { message });
+  }
+  hosting.options = options;
+  attachment.handles++;
+  const client = await attachment.client;
+  return handleOf(client, hosting, async () => {
+    if (--attachment.handles > 0) return;
+    attachments().delete(dataDir);
+    // The client's last writes need a host, which may have to be this process if all of them are closing.
+    await client.close();
+    await hosting.close();
+  });
+}
+
+function attach(options: HostingOptions, prepared: Prepared, openTimeoutMs: number): Attachment {
+  const { dataDir, logger, requestTimeoutMs, closeTimeoutMs } = options;
+  const { name, cluster } = prepared.options;
+  const expected = { clusterId: cluster.id, name: options.name };
+  const hosting = new Hosting(options, expected);
+  const connect = async (): Promise<ClusterClient> => {
+    try {
+      await hosting.start(openTimeoutMs);
+      const client = await connectLocal({
+        ...{ dataDir, logger, requestTimeoutMs, closeTimeoutMs, expected, member: name, limits: prepared.limits.kv },
+        others: otherMembers(prepared.options, prepared.discovery?.dialling.serviceName),
+        whyUnhosted: () => hosting.fault,
+      });
+      markReloadable(client);
+      return client;
+    } catch (error) {
+      attachments().delete(dataDir);
+      await hosting.close();
+      throw error;
+    }
+  };
+  const attachment = { hosting, client: connect(), name, clusterId: cluster.id, handles: 0 };
+  attachments().set(dataDir, attachment);
+  return attachment;
+}
+
+/** An attached process reaches the other members with the peer's own credentials. */
+function otherMembers(
+  { cluster, listen }: PeerOptions,
+  serviceName: string | undefined,
+): Parameters<typeof connectLocal>[0]['others'] {
+  if (cluster.solo === true) return undefined;
+  const lenient = cluster.lenient === true;
+  return {
+    ...{ clusterId: cluster.id, secrets: [cluster.secret ?? []].flat(), tls: listen?.tls, serviceName },
+    ...{ insecure: cluster.insecure === true || lenient, plain: listen?.tls === undefined || lenient },
+  };
+}
+
+/** A view, and not a client of its own: a handle that is never closed then costs nothing. */
+function handleOf(client: ClusterClient, hosting: Attachment['hosting'], release: () => Promise<void>): SharedPeer {
+  let closing: Promise<void> | undefined;
+  const close = (): Promise<void> => (closing ??= release());
+  const own: Omit<SharedPeer, keyof CoterieKv> = {
+    get peer() {
+      return hosting.peer;
+    },
+    members: client.members,
+    status: (opts) => client.status(opts),
+    transferLeadership: (opts) => client.transferLeadership(opts),
+    ref: () => {
+      client.ref();
+      return handle;
+    },
+    unref: () => {
+      client.unref();
+      return handle;
+    },
+    close,
+    [Symbol.asyncDispose]: close,
+  };
+  const view: object = client.withEncoding({});
+  const handle = Object.defineProperties(view, Object.getOwnPropertyDescriptors(own)) as SharedPeer;
+  return handle;
+}

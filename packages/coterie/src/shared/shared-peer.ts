@@ -1,0 +1,24 @@
+import type { ClusterClient } from '@coterie/client';
+import type { Peer, PeerOptions, ReplicaOptions } from '@coterie/peer';
+
+/** Options of {@link openSharedPeer}: those of `openPeer`, and two more. `dataDir` is required. */
+export type SharedPeerOptions = (PeerOptions | ReplicaOptions) & {
+  /**
+   * Runs whenever this process starts to host the peer. Start the etcd gateway, the console or metrics here, and stop
+   * them in `peer.onClose`. It is not awaited, and its errors are logged.
+   */
+  onHost?: ((peer: Peer) => unknown) | undefined;
+  /** How long to wait for a process that has locked the directory and accepts no connections, in ms. Default 60,000. */
+  openTimeoutMs?: number | undefined;
+};
+
+/** A handle of the peer that the processes of a host share. It stays valid when another process takes the peer over. */
+export interface SharedPeer extends ClusterClient {
+  /** The peer while this process hosts it, otherwise `undefined`. */
+  readonly peer: Peer | undefined;
+  /**
+   * Closes this handle. The last handle of a process runs the `onClose` hooks, releases the process's locks and leases,
+   * ends its watches, and hands the peer over. That takes at most twice `closeTimeoutMs`. Idempotent.
+   */
+  close(): Promise<void>;
+}

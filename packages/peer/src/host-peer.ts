@@ -1,0 +1,58 @@
+import fs from 'node:fs';
+import { CoterieError, invalid } from '@coterie/errors';
+import { directoryError, diskPorts, type DataDirLock } from '@coterie/mvcc';
+import type { Peer } from './api/peer.js';
+import { preparePeer, type PreparedPeer } from './assembly/start-engine.js';
+import { openPeerHandle } from './open-peer.js';
+import type { PeerOptions, ReplicaOptions } from './options/peer-options.js';
+
+/**
+ * Validates the options of a shared peer, and creates its directory. In the result, `dataDir` is the real path.
+ *
+ * @throws CoterieError ERR_INVALID_ARGUMENT that names the option; ERR_STORAGE
+ */
+export async function prepareSharedPeer(given: PeerOptions | ReplicaOptions): Promise<PreparedPeer> {
+  const prepared = await preparePeer(given);
+  const { dataDir, listen, transport } = prepared.options;
+  if (dataDir === undefined) throw invalid('dataDir', 'is required: the processes of a shared peer meet there');
+  if (listen?.server !== undefined)
+    throw invalid('listen.server', 'cannot be shared, because the peer moves between processes: use listen.port');
+  if (transport !== undefined)
+    throw invalid('transport', 'cannot be shared, because the peer moves between processes: use listen');
+  const { dir, files } = diskPorts(dataDir, undefined);
+  try {
+    files.mkdir(dir);
+    return { ...prepared, options: { ...prepared.options, dataDir: fs.realpathSync.native(dir) } };
+  } catch (error) {
+    throw directoryError(dir, error);
+  }
+}
+
+/**
+ * Opens a peer with a local socket, if the data directory is free. The lock comes first, so that only one of several
+ * processes reads the directory and binds the port.
+ *
+ * @returns undefined if the directory is in use, or `signal` has aborted
+ * @throws CoterieError as `openPeer`, after releasing the lock
+ */
+export async function tryHostPeer(
+  options: (PeerOptions | ReplicaOptions) & { readonly dataDir: string },
+  signal: AbortSignal,
+): Promise<Peer | undefined> {
+  const { dir, lock: locks } = diskPorts(options.dataDir, undefined);
+  let lock: DataDirLock;
+  try {
+    locks!.check(dir);
+    lock = await locks!.take(dir);
+  } catch (error) {
+    if (error instanceof CoterieError && error.code === 'ERR_DATA_DIR_IN_USE') return undefined;
+    throw directoryError(dir, error);
+  }
+  let peer: Peer | undefined;
+  try {
+    if (!signal.aborted) peer = await openPeerHandle(options, { check: () => undefined, take: async () => lock });
+    return peer;
+  } finally {
+    if (peer === undefined) await lock.release();
+  }
+}

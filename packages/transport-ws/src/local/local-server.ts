@@ -1,0 +1,164 @@
+import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
+import fs from 'node:fs';
+import { createServer, type IncomingMessage } from 'node:http';
+import type { Socket } from 'node:net';
+import { CoterieError } from '@coterie/errors';
+import { clearTimeout, setTimeout } from '@coterie/system';
+import type { RawData, WebSocket, WebSocketServer } from 'ws';
+import { ws as library } from '#libraries';
+import { ClusterSecret } from '../auth/cluster-secret.js';
+import { Handshake } from '../auth/handshake.js';
+import type { ClientPort } from '../clients/client-port.js';
+import { ClientShare } from '../clients/client-share.js';
+import { SocketPort } from '../clients/socket-port.js';
+import { pendingPongsMax } from '../connection/connection.js';
+import { Keepalive } from '../connection/keepalive.js';
+import { Sockets } from '../connection/sockets.js';
+import { closeCodes, decodeHello } from '../wire/hello.js';
+import { agree, formatOffer, parseOffer, protocolHeader } from '../wire/protocol-header.js';
+import { newAddresses, socketPath, standbyName, writeEndpoint } from './endpoint.js';
+
+/** Two for each attached process. */
+const connectionsMax = 4_096;
+/** What a connection may send, and how long it may take, before it has proved the token. */
+const unproven = { bytes: 16 << 10, ms: 5_000 };
+const backlogBytesMax = 256 << 20;
+
+/** Serves the processes that attach to a shared peer. It never keeps the process alive. */
+export class LocalServer {
+  readonly #name: string;
+  readonly #accept: (port: ClientPort) => void;
+  readonly #token = randomBytes(32);
+  readonly #server = createServer((request) => request.socket.destroy());
+  readonly #sockets = new Sockets();
+  readonly #keepalive = new Keepalive(1_000, 3, () => undefined);
+  readonly #share = new ClientShare();
+  readonly #upgrades: WebSocketServer;
+  readonly #answers = new WeakMap<IncomingMessage, string>();
+  /** Lifts the limits of an unproven connection. */
+  readonly #proved = new WeakMap<Socket, () => void>();
+  /** When each process that could take over opened the peer. */
+  readonly #standbys = new Map<ClientPort, number>();
+
+  /** @param name the member's name */
+  constructor(name: string, accept: (port: ClientPort) => void) {
+    this.#name = name;
+    this.#accept = accept;
+    const options = {
+      noServer: true,
+      clientTracking: false,
+      maxPayload: 16 << 20,
+      maxPendingAutoPongs: pendingPongsMax,
+    };
+    this.#upgrades = new (library().WebSocketServer)(options);
+    this.#upgrades.on('headers', (headers, request) => headers.push(this.#answers.get(request)!));
+    this.#sockets.unref();
+    this.#server.maxConnections = connectionsMax;
+    this.#server.on('connection', (socket: Socket) => this.#limit(socket));
+    this.#server.on('upgrade', (request: IncomingMessage, _, head: Buffer) => this.#upgrade(request, head));
+    // An unhandled 'error' would end the process. A failed accept is retried by its caller.
+    this.#server.on('error', () => undefined).unref();
+  }
+
+  /**
+   * Listens, and publishes the address and the token. The caller must hold the directory's lock.
+   *
+   * @throws CoterieError ERR_LISTEN
+   */
+  async start(dir: string, clusterId: string): Promise<void> {
+    const dataDir = fs.realpathSync.native(dir);
+    let cause: unknown;
+    for (const address of newAddresses(dataDir)) {
+      try {
+        // The file comes first, so that the next host finds the socket of one that is killed right here.
+        await writeEndpoint({ clusterId, address, token: this.#token.toString('hex'), dataDir });
+        const path = socketPath(dataDir, address);
+        // Otherwise the primary of node:cluster would own the socket, and keep it open after this process has died.
+        await once(this.#server.listen({ path, exclusive: true }), 'listening');
+        if (process.platform !== 'win32') await fs.promises.chmod(path, 0o600).catch(() => undefined);
+        return;
+      } catch (error) {
+        cause = error;
+      }
+    }
+    throw new CoterieError('ERR_LISTEN', { message: `cannot create a socket for ${dataDir}: ${String(cause)}`, cause });
+  }
+
+  /** Removes the socket, and drops all connections. Their clients resend what is unanswered. */
+  close(): void {
+    this.#server.close();
+    this.#keepalive.stop();
+    void this.#sockets.destroyAll();
+  }
+
+  #limit(socket: Socket): void {
+    this.#sockets.track(socket);
+    const timer = setTimeout(() => socket.destroy(), unproven.ms).unref();
+    this.#proved.set(socket, () => clearTimeout(timer));
+    socket.once('close', () => clearTimeout(timer));
+  }
+
+  #upgrade(request: IncomingMessage, head: Buffer): void {
+    const { socket } = request;
+    const offer = parseOffer(request.headers[protocolHeader]);
+    if (offer === undefined) {
+      socket.destroy();
+      return;
+    }
+    const answer = agree(offer);
+    this.#answers.set(request, `${protocolHeader}: ${formatOffer(answer)}`);
+    this.#upgrades.handleUpgrade(request, socket, head, (ws) => {
+      const rules = { secret: ClusterSecret.ofKey(this.#token), lenient: false, mutual: false };
+      const count = (): void => {
+        if (socket.bytesRead > unproven.bytes) socket.destroy();
+      };
+      socket.on('data', count);
+      ws.on('error', () => socket.destroy());
+      ws.once('message', (data: RawData) => {
+        const name = this.#welcome(ws, data as Buffer, new Handshake(rules, socket, [offer, answer]));
+        if (name === undefined) {
+          ws.close(closeCodes.notAdmitted, 'the token differs');
+          return;
+        }
+        socket.off('data', count);
+        this.#proved.get(socket)?.();
+        const port = new SocketPort(
+          { ws, socket },
+          { backlogBytesMax, keepalive: this.#keepalive, share: this.#share },
+        );
+        if (name === standbyName) this.#addStandby(port);
+        else this.#accept(port);
+      });
+    });
+  }
+
+  /** @returns the client's name, or undefined if it has not proved the token */
+  #welcome(ws: WebSocket, data: Buffer, handshake: Handshake): string | undefined {
+    try {
+      const hello = decodeHello(data);
+      if (handshake.whyNotClient(hello, false, []) !== undefined) return undefined;
+      const [from, none] = [{ id: 0, name: this.#name }, new Uint8Array()];
+      ws.send(handshake.welcome({ version: handshake.version, from, incarnation: none, proof: none }, data));
+      return hello.from.name;
+    } catch {
+      return undefined;
+    }
+  }
+
+  /** A standby sends when it opened the peer, and receives its rank whenever that may have changed. */
+  #addStandby(port: ClientPort): void {
+    const sendRanks = (): void => {
+      const newestFirst = [...this.#standbys].sort(([, a], [, b]) => b - a);
+      for (const [rank, [each]] of newestFirst.entries()) each.postMessage({ rank });
+    };
+    port.on('message', (message) => {
+      if (this.#standbys.has(port)) return;
+      this.#standbys.set(port, Number((message as { openedMs?: unknown }).openedMs));
+      sendRanks();
+    });
+    port.on('close', () => {
+      if (this.#standbys.delete(port)) sendRanks();
+    });
+  }
+}
