@@ -8,6 +8,7 @@ const keys = () => import('./keys.js');
 const leases = () => import('./leases.js');
 const members = () => import('./members.js');
 const offline = () => import('./offline.js');
+const ofStoppedPeer = { 'data-dir': 'data directory of a stopped peer' };
 
 /** Every command. Parsing, validation, help and dispatch are all derived from this table and from `optionTable`. */
 export const commandTable: Readonly<Record<string, CommandSpec>> = {
@@ -168,6 +169,7 @@ Options go before COMMAND. The -- is required if ARGS contain --env-file, which 
     offline: true,
     usage: ['inspect --data-dir DIR'],
     options: ['data-dir'],
+    optionHelp: ofStoppedPeer,
     ignoredOptions: ['allow-learner', 'yes'],
     operands: [0, 0],
     description: 'Prints the cluster, the member, the end of the log, the checkpoint and the member list.',
@@ -179,6 +181,7 @@ Options go before COMMAND. The -- is required if ARGS contain --env-file, which 
     offline: true,
     usage: ['recover --data-dir DIR [--allow-learner] [--bump-revisions N] --yes'],
     options: ['data-dir', 'allow-learner', 'bump-revisions', 'yes'],
+    optionHelp: ofStoppedPeer,
     operands: [0, 0],
     description: `Turns this member into a single-member cluster. Use it only when the quorum is permanently lost.
 Without --yes, prints what it would do and exits with 1.

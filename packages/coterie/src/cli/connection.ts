@@ -1,8 +1,8 @@
-import { connect, type ClientOptions, type ClusterClient } from '@coterie/client';
+import { connect, connectLocal, type ClientOptions, type ClusterClient } from '@coterie/client';
 import { invalid } from '@coterie/errors';
 import type { Tuning } from './command.js';
 import { readSecretFile } from './input.js';
-import type { Options } from './options.js';
+import { credentialOptions, type Options } from './options.js';
 import { requestTimeoutMs } from './quantities.js';
 import { environment } from './system-process.js';
 
@@ -12,6 +12,7 @@ import { environment } from './system-process.js';
  * @throws CoterieError as `connect`; ERR_INVALID_ARGUMENT that names the option and the variable
  */
 export async function connectWith(options: Options, tuning?: Tuning): Promise<ClusterClient> {
+  if (options['data-dir'] !== undefined) return attach(options['data-dir'], options, tuning);
   const urls = options.urls ?? variable('COTERIE_URLS') ?? '';
   const id = options.cluster ?? variable('COTERIE_CLUSTER') ?? '';
   if (urls === '')
@@ -25,6 +26,14 @@ export async function connectWith(options: Options, tuning?: Tuning): Promise<Cl
     tls: tlsOf(options),
     requestTimeoutMs: requestTimeoutMs(options),
   });
+}
+
+/** The directory names the cluster and grants full access, so the variables are ignored. */
+async function attach(dataDir: string, options: Options, tuning: Tuning | undefined): Promise<ClusterClient> {
+  const other = (['urls', 'cluster', 'insecure', ...credentialOptions] as const).find((name) => name in options);
+  if (other !== undefined) throw invalid('--data-dir', `cannot be combined with --${other}`);
+  if (dataDir === '') throw invalid('--data-dir', 'is empty: pass the dataDir of a running shared peer');
+  return connectLocal({ ...tuning, dataDir, argument: '--data-dir', requestTimeoutMs: requestTimeoutMs(options) });
 }
 
 /** An empty variable counts as unset. */

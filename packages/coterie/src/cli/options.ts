@@ -58,7 +58,11 @@ export const optionTable = {
   percent: { type: 'string', takes: 'P', about: 'the share of instances that a gray selects' },
   verify: { type: 'boolean', about: 'verify the hash chain of the audit log' },
   learner: { type: 'boolean', about: 'keep the new member a learner, which does not vote' },
-  'data-dir': { type: 'string', takes: 'DIR', about: 'data directory of a stopped peer' },
+  'data-dir': {
+    type: 'string',
+    takes: 'DIR',
+    about: 'attach to the shared peer of this data directory, instead of --urls',
+  },
   config: { type: 'string', takes: 'FILE', about: "the configuration file of 'serve' (default: COTERIE_CONFIG)" },
   consistency: { type: 'string', takes: 'LEVEL', about: 'linearizable (default), or serializable without a quorum' },
   peers: { type: 'string', takes: 'NAME=URL,…', about: 'the member list (default: the one it is first started with)' },
@@ -75,11 +79,13 @@ export type Options = {
   readonly [N in OptionName]?: (typeof optionTable)[N]['type'] extends 'string' ? string : boolean;
 };
 
+/** The options with which a client authenticates. */
+export const credentialOptions = ['secret-file', 'name', 'tls', 'ca-file', 'cert-file', 'key-file'] as const;
+
 /** The options that every online command accepts, or every offline command. */
 export function commonOptions(offline = false): readonly OptionName[] {
   if (offline) return ['help'];
-  const tls = ['tls', 'ca-file', 'cert-file', 'key-file'] as const;
-  return ['urls', 'cluster', 'secret-file', 'name', ...tls, 'timeout', 'insecure', 'json', 'help'];
+  return ['urls', 'cluster', 'data-dir', ...credentialOptions, 'timeout', 'insecure', 'json', 'help'];
 }
 
 /** Whether this is a known option that is followed by a value. */
