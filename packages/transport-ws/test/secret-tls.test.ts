@@ -6,7 +6,7 @@ import tls from 'node:tls';
 import type { LinkFault } from '@coterie/raft';
 import { describe, expect, test } from 'vitest';
 import { channelOf } from '../src/auth/cluster-secret.js';
-import { secretDialling, secretListening } from '../src/auth/secret-tls.js';
+import { secretDialling } from '../src/auth/secret-tls.js';
 import type { WsTransportOptions } from '../src/options.js';
 import { WsTransport } from '../src/ws-transport.js';
 import { listen, open, openPair, until, type End } from './ends.js';
@@ -21,7 +21,7 @@ async function faultOf(options: Partial<WsTransportOptions>, listener: End): Pro
   let fault: LinkFault | undefined;
   const caller = await open(1, options, (id, reported) => (fault ??= id === listener.id ? reported : undefined));
   // The listener must list the caller, but its own dials are not of interest.
-  listener.transport.setPeers([{ ...caller.peer, address: 'wss://127.0.0.1:' + String(await silentPort()) }]);
+  listener.transport.setPeers([{ ...caller.peer, address: `wss://127.0.0.1:${await silentPort()}` }]);
   caller.transport.setPeers([listener.peer]);
   await until('a fault', () => fault !== undefined);
   expect(caller.state(listener)).not.toBe('connected');
@@ -97,9 +97,9 @@ describe("tls: 'secret'", () => {
   });
 
   // With a pre-shared key, Node reports the socket as authorized although no certificate was presented.
-  test.each([
+  test.each<[string, object]>([
     ['a listener', {}],
-    ['a listener that also accepts the pre-shared key', { pskCallback: secretListening.pskCallback }],
+    ['a listener that also accepts the pre-shared key', { pskCallback: () => Buffer.alloc(32) }],
   ])('does not count as a certificate for %s', async (_, more) => {
     const served = { ...certificate('n2'), requestCert: true, ...more };
     const listener = await open(2, { listen: { port: 0, tls: served }, secrets: [secret], checkNames: true });

@@ -25,6 +25,7 @@ test.each<[string, string, object]>([
   ['cluster.join[0]', 'write wss://', { cluster: { id: 'orders', secret, join: ['ws://127.0.0.1:1'] } }],
   ['advertise', 'write wss://', { advertise: 'ws://127.0.0.1:1' }],
   ['listen.server', 'HTTPS', { listen: { server: http.createServer(), path: '/raft', tls: 'secret' } }],
+  ['listen.server', 'HTTPS', { listen: { server: null, path: '/raft', tls: 'secret' } }],
   ['listen.tls', "the word 'secret'", { listen: { port: 0, tls: secret } }],
 ])('openPeer refuses %s (%s) before it writes anything', async (argument, text, change) => {
   const dataDir = fresh();

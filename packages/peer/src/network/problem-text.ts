@@ -54,7 +54,7 @@ const remedies: Readonly<Record<Exclude<LinkFaultReason, 'other-list'>, Remedy>>
   misdirected: (_, { directory }) =>
     `compare cluster.peers on both sides (here ${addresses(directory)}), and the name under which each process is opened`,
   'not-admitted': () =>
-    'give it the same cluster.secret; with certificates, also one for its name or the host of its address',
+    'give it the same cluster.secret; with certificates, also one for its name or host',
   'name-taken': () =>
     'was its data directory copied, or was it started twice? Each process needs its own name and directory',
   'one-way': ({ name }, { directory }) =>

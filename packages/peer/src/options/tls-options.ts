@@ -5,7 +5,7 @@ import { isObject } from './value-checks.js';
 
 /** The options of `openPeer`, as far as this file looks into them. */
 interface Options {
-  readonly listen?: { readonly server?: object | undefined; readonly tls?: unknown } | undefined;
+  readonly listen?: { readonly server?: unknown; readonly tls?: unknown } | undefined;
   readonly advertise?: string | undefined;
   readonly clients?: Readonly<Record<string, ClientAccount>> | undefined;
   readonly cluster: Pick<ClientAccount, 'secret'> & {
@@ -36,7 +36,7 @@ export function checkSecretMode({ listen, advertise, cluster, clients }: Options
   checkSecretTls('listen.tls', 'cluster.secret', cluster.secret);
   for (const [name, { secret }] of Object.entries(clients ?? {}))
     checkSecretTls('listen.tls', `clients.${name}.secret`, secret);
-  if (listen.server !== undefined && !('setSecureContext' in listen.server))
+  if (listen.server !== undefined && !(isObject(listen.server) && 'setSecureContext' in listen.server))
     throw invalid('listen.server', "must be an HTTPS server with listen.tls 'secret': use listen.port instead");
   if (cluster.lenient === true) return;
   const refusePlain = (argument: string, url: string | undefined): void => {
