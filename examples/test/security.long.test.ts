@@ -30,27 +30,33 @@ describe.skipIf(lacks('bash', 'openssl', 'symlinks'))('the page on security does
     for (const { commands, shows } of steps) await terminal.type(commands, shows, 120_000);
   });
 
-  it.skipIf(lacks('loopbackAddresses'))('Kubernetes', async () => {
+  it.skipIf(lacks('loopbackAddresses')).each(['the secret', 'certificates'])('Kubernetes with %s', async (mode) => {
     const certificate = parse(files.get('certificate.yaml') ?? '');
     const patch = parse(files.get('secure.yaml') ?? '');
-    const { spec } = patch.spec.template;
+    const { spec } = parse(files.get('mount.yaml') ?? '').spec.template;
+    if (mode === 'certificates') patch.spec.template.spec.containers[0].env.push(...spec.containers[0].env);
     expect(spec.volumes[0].secret.secretName).toBe(certificate.spec.secretName);
 
-    // What cert-manager leaves in the secret, signed by the authority of the first section.
+    // What cert-manager leaves in the secret, signed by the authority of an earlier section.
     const mounted = path.join(folder.path, 'mounted');
-    fs.mkdirSync(mounted);
+    fs.mkdirSync(mounted, { recursive: true });
     issue(folder.path, mounted, certificate.spec.dnsNames);
 
     // Each pod is a process with a loopback address of its own, to which its host name leads.
     const documents = parseAllDocuments(readPage(await page('getting-started')).files.get('theatre.yaml') ?? '');
     const set: StatefulSet = documents.map((each) => each.toJS()).find(({ kind }) => kind === 'StatefulSet');
-    const pods = podsOf(set, { secret: 'as openssl rand prints' }, patch);
+    const pods = podsOf(set, { secret: '0123456789abcdef'.repeat(4) }, patch);
     const hosts = Object.fromEntries(pods.map(({ NAME }, i) => [`${NAME}.theatre-peers`, `127.0.0.${i + 2}`]));
     fs.writeFileSync(path.join(folder.path, 'hosts.cjs'), hostsFile(hosts));
-    expect(pods.map(({ TLS }) => TLS)).toEqual(pods.map(() => spec.containers[0].volumeMounts[0].mountPath));
+    expect(spec.containers[0].env[0].value).toBe(spec.containers[0].volumeMounts[0].mountPath);
     await meet(
       folder.path,
-      pods.map((pod, i) => ({ ...pod, TLS: mounted, HOST: `127.0.0.${i + 2}`, NODE_OPTIONS: '--require ./hosts.cjs' })),
+      pods.map((pod, i) => ({
+        ...pod,
+        TLS: pod['TLS'] === undefined ? '' : mounted,
+        HOST: `127.0.0.${i + 2}`,
+        NODE_OPTIONS: '--require ./hosts.cjs',
+      })),
     );
   });
 });
