@@ -8,6 +8,7 @@ import { bundled } from './bundled.mjs';
 import { customTransport } from './custom-transport.mjs';
 import { Folder, thisRuntime } from './folder.mjs';
 import { gitFlags, quickStart, quickStartHere } from './readme.mjs';
+import { testRunners } from './test-runners.mjs';
 import { threeProcesses } from './three-processes.mjs';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
@@ -129,6 +130,8 @@ try {
     const fromTarballs = folderFor(runtime);
     await tryOut('tarballs', fromTarballs, tarballs);
     console.log(`tarballs: ${bundled(fromTarballs)}`);
+    fromTarballs.npm('install', '--no-audit', '--no-fund', '--save-dev', 'jest@30', 'vitest@4');
+    console.log(`tarballs: ${testRunners(fromTarballs, runtime.node)}`);
   }
 } finally {
   for (const folder of folders) folder.remove();

@@ -13,6 +13,7 @@ export { parseIdentity, type Identity } from './data-dir/identity.js';
 export { PortStorage } from './data-dir/port-storage.js';
 export type { MemberLog, PeerStorage } from './data-dir/storage.js';
 export { PeerEngine } from './calls/peer-engine.js';
+export { PeerHandle } from './calls/peer-handle.js';
 export {
   ClientHandler,
   /** @deprecated Use {@link ClientHandler}. */

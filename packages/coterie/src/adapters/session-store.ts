@@ -164,6 +164,9 @@ function liveSession(text: string | undefined): SessionData | undefined {
   return (timeLeftMs(data) ?? Infinity) > 0 ? data : undefined;
 }
 
+// Captured, because jest's fake timers replace it.
+const { queueMicrotask } = globalThis;
+
 /** Calls back once, outside the promise chain, so that an exception in the callback is not taken for a store error. */
 function settle<T>(callback: SessionCallback<T> | undefined, run: () => Promise<T>): void {
   run().then(

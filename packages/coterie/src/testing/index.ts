@@ -1,15 +1,19 @@
 /**
- * A deterministic simulator: clusters of real peers on simulated disks, networks and clocks, with one seed per run.
+ * In-memory clusters on virtual time for an application's tests, and Coterie's own deterministic simulator.
  *
  * @packageDocumentation
  * @module coterie/testing
  * @example
  * ```ts
- * import { runSeed } from 'coterie/testing';
+ * import { createTestCluster } from 'coterie/testing';
  *
- * const report = await runSeed(1, { simulatedMs: 5000 });
- * console.log(report.problems, report.eventHash);
+ * const cluster = await createTestCluster({ size: 3 });
+ * await cluster.peers[0].put('code', '1234', { ttlMs: 60_000 });
+ * await cluster.advance(61_000);
+ * console.log(await cluster.peers[1].get('code')); // undefined
+ * await cluster.close();
  * ```
  */
+export { createTestCluster, type TestCluster, type TestClusterOptions } from './test-cluster.js';
 export { runSeed, type SimReport } from '@coterie/simulator';
 export type { MembershipParameters, SimOptions, SimParameters } from '@coterie/simulator';

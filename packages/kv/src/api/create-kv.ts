@@ -3,6 +3,7 @@ import { keyCodec, valueCodec } from './encoding/codecs.js';
 import type { CoterieKv } from './coterie-kv.js';
 import type { ExtendedKv } from './extended-kv.js';
 import { LeaseKeeper } from './lease/lease-keeper.js';
+import type { Lease } from './lease/lease.js';
 import { KvLifecycle } from './runtime/lifecycle.js';
 import { resolveKvLimits, type KvLimits } from './limits.js';
 import { Pacer } from './runtime/pacing.js';
@@ -18,6 +19,8 @@ export interface CreateKvOptions {
   readonly limits?: { readonly [P in keyof KvLimits]?: number | undefined } | undefined;
   /** The clock for `update` backoff, leases and yielding. Default: `performance.now` and timers. */
   readonly clock?: KvClock | undefined;
+  /** The default clock of the recipes on the `Kv` and its views. Default: the system clock, also with `clock`. */
+  readonly recipeClock?: KvClock | undefined;
   /** Yields to the event loop. Default: `setImmediate`. */
   readonly scheduler?: KvScheduler | undefined;
   /** The jitter for `update` backoff. Default: `Math.random`. */
@@ -36,6 +39,10 @@ export interface HeldLeases {
   readonly holding: boolean;
   /** Reports all leases as lost. Their handles never renew or revoke again. */
   invalidate(why: string): void;
+  /** The held leases, for an owner that renews them while it has stopped the timers of `clock`. */
+  readonly handles?: Iterable<
+    Lease & { readonly keepAlive: boolean; renewed(sent: { ms: number; wallMs: number }): void }
+  >;
 }
 
 class RootView extends KvView {
@@ -58,6 +65,7 @@ class RootView extends KvView {
       pacer: new Pacer(clock, options.scheduler ?? systemScheduler),
       leases: new LeaseKeeper(traced, clock, lifecycle),
       random: options.random ?? systemRandom,
+      recipeClock: options.recipeClock,
       member: options.member,
       sharedName: options.sharedName,
       answeredWrites: () => answered,

@@ -3,12 +3,11 @@ import { KvRoot, type CreateKvOptions } from './create-kv.js';
 import { KvLifecycle } from './runtime/lifecycle.js';
 import type { KvLimits } from './limits.js';
 import { holdingEngine, ProcessHold } from './runtime/process-hold.js';
+import { systemClock } from './runtime/system-time.js';
 
 /** What a handle needs besides its engine. */
-export interface KvHandleParts extends Pick<CreateKvOptions, 'trackLeases' | 'sharedName'> {
+export interface KvHandleParts extends Omit<CreateKvOptions, 'lifecycle'> {
   readonly limits: Partial<KvLimits>;
-  /** The name of the peer, where it is one. */
-  readonly member?: string | undefined;
   /** Within this `close` resolves, in ms. */
   readonly closeTimeoutMs: number;
   /** A handler that `onClose` registered has failed. */
@@ -30,8 +29,7 @@ export class KvHandle extends KvRoot implements AsyncDisposable {
   constructor(engine: KvEngine, parts: KvHandleParts) {
     const lifecycle = new KvLifecycle();
     const hold = new ProcessHold();
-    const { limits, member, sharedName, trackLeases } = parts;
-    super(holdingEngine(engine, hold), { lifecycle, limits, member, sharedName, trackLeases });
+    super(holdingEngine(engine, hold), { ...parts, lifecycle });
     this.lifecycle = lifecycle;
     this.hold = hold;
     this.#parts = parts;
@@ -61,8 +59,10 @@ export class KvHandle extends KvRoot implements AsyncDisposable {
 
   /** Handlers first, while everything still serves; half of the time is theirs at the most. */
   async #close(): Promise<void> {
-    const timeout = AbortSignal.timeout(Math.ceil(this.#parts.closeTimeoutMs / 2));
-    await this.lifecycle.runHandlers(this.#parts.onHandlerError, timeout);
+    const [clock, timeout] = [this.#parts.clock?.forCalls ?? systemClock, new AbortController()];
+    const timer = clock.setInterval(() => timeout.abort(), Math.ceil(this.#parts.closeTimeoutMs / 2));
+    await this.lifecycle.runHandlers(this.#parts.onHandlerError, timeout.signal);
+    clock.clearInterval(timer);
     this.lifecycle.close();
     await this.#parts.closeEngine();
     // Nothing is left to wait for.

@@ -45,6 +45,7 @@ export interface SharedContext {
   readonly pacer: Pacer;
   readonly leases: LeaseKeeper;
   readonly random: () => number;
+  readonly recipeClock?: Place['clock'];
   /** The peer's name, if the store is a peer. */
   readonly member: string | undefined;
   readonly sharedName?: boolean | undefined;
@@ -75,6 +76,7 @@ export class KvView implements Placed {
       namespace,
       member: this.#core.member,
       sharedName: this.#core.sharedName,
+      clock: this.#core.recipeClock,
       scheduler: this.#core.pacer.scheduler,
       answeredWrites: this.#core.answeredWrites,
     };

@@ -1,5 +1,5 @@
 import type { AnyKv } from './kv.js';
-import type { KvScheduler } from './runtime/system-time.js';
+import type { KvClock, KvScheduler } from './runtime/system-time.js';
 
 // Views of another copy of this package are views, too.
 const place = Symbol.for('coterie.place');
@@ -14,6 +14,8 @@ export interface Place {
   readonly member?: string | undefined;
   /** Whether other processes can have the same `member`, as the replicas of a client do. */
   readonly sharedName?: boolean | undefined;
+  /** The default clock of the recipes on the store, unless that is the system clock. */
+  readonly clock?: KvClock | undefined;
   /** Yields to the store's event loop, which may be a simulated one. */
   readonly scheduler?: KvScheduler | undefined;
   /** Counts the writes, lease renewals included, that the store has answered through any of its views. */

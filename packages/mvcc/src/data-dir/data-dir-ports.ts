@@ -72,22 +72,34 @@ function absolute(dir: string): string {
   }
 }
 
+const inMemory = new WeakMap<DataDirPorts, { readonly disk: MemoryDisk; readonly ordered: ModelOrderedStores }>();
+
 /**
- * A directory in memory, for tests: the same log and store over a disk that is a few maps. It ends with its process, so
- * a restart is a wiped disk.
+ * A directory in memory, for tests: the same log and store over a disk that is a few maps. It is empty, or a copy of
+ * the in-memory directory `from`.
  */
-export function memoryPorts(): DataDirPorts {
-  const defer = (fn: () => void): void => systemScheduler.defer(fn);
+export function memoryPorts(
+  defer = (fn: () => void): void => systemScheduler.defer(fn),
+  from?: DataDirPorts,
+): DataDirPorts {
   const later = (_ms: number, fn: () => void): void => defer(fn);
   const disk = new MemoryDisk({ random: { nextInt: () => 0 }, schedule: later });
-  return {
+  const ordered = new ModelOrderedStores(defer);
+  const source = from && inMemory.get(from);
+  if (source !== undefined) {
+    disk.copyFrom(source.disk);
+    ordered.copyFrom(source.ordered);
+  }
+  const ports: DataDirPorts = {
     dir: 'memory',
     files: disk.files,
     background: disk.background,
-    ordered: new ModelOrderedStores(defer),
+    ordered,
     newRunner: () => new InlineWalRunner({ fs: disk.files, schedule: later }),
     defer,
     // Small, because a segment is allocated whole.
     segmentBytes: 1 << 20,
   };
+  inMemory.set(ports, { disk, ordered });
+  return ports;
 }

@@ -9,6 +9,7 @@ import {
   signalOf,
   type CallControl,
   type CallOptions,
+  type CreateKvOptions,
   type EndlessOptions,
   type KvLimits,
 } from '@coterie/kv';
@@ -31,6 +32,8 @@ export interface HandleParts {
   /** The status to report until the engine publishes one. */
   readonly initial: PeerStatus;
   readonly onHandlerError: (error: unknown) => void;
+  /** Replaces the system's time and event loop. */
+  readonly kv?: CreateKvOptions;
   /** Sets whether the peer keeps the process alive. */
   keepAlive(on: boolean): void;
 }
@@ -50,6 +53,7 @@ export class PeerHandle extends KvHandle implements Peer {
   constructor(parts: HandleParts) {
     const { engine, limits, closeTimeoutMs, onHandlerError } = parts;
     super(engine, {
+      ...parts.kv,
       limits,
       member: parts.name,
       closeTimeoutMs,

@@ -1,5 +1,5 @@
 import { invalidWrite } from '@coterie/errors';
-import { isPlainObject } from '@coterie/kv';
+import { isPlainObject, type AnyKv } from '@coterie/kv';
 import { checkFunction, checkObject, optionsOf } from '../kernel/arguments.js';
 import { backgroundOf, type Background, type BackgroundOptions } from '../kernel/background.js';
 import { keyOf } from '../kernel/names.js';
@@ -65,7 +65,7 @@ export interface CacheSettings extends Background {
 const entriesMax = 10_000_000;
 
 /** @throws CoterieError ERR_INVALID_ARGUMENT */
-export function cacheSettings(opts: CacheOptions<unknown>): CacheSettings {
+export function cacheSettings(kv: AnyKv, opts: CacheOptions<unknown>): CacheSettings {
   const given = optionsOf(opts, [
     ...(['name', 'load', 'ttlMs', 'staleWhileRevalidateMs', 'negativeTtlMs', 'jitter', 'l1', 'l2'] as const),
     ...(['maxStaleMs', 'loadTimeoutMs', 'logger', 'clock'] as const),
@@ -78,7 +78,7 @@ export function cacheSettings(opts: CacheOptions<unknown>): CacheSettings {
   if (!isPlainObject(l1)) throw invalidWrite('l1', 'must be a plain object, such as { max: 1000 }');
   const { max = 10_000, ttlMs: l1TtlMs = Infinity } = optionsOf(given.l1, ['max', 'ttlMs']);
   return {
-    ...backgroundOf(given),
+    ...backgroundOf(kv, given),
     ...{ name: given.name!, prefix, load, l2 },
     ttlMs: numberIn(ttlMs, 'ttlMs', 1, yearMs),
     staleWhileRevalidateMs: numberIn(staleWhileRevalidateMs, 'staleWhileRevalidateMs', 0, yearMs),

@@ -51,5 +51,5 @@ export interface Cache<V> extends Closable {
  */
 export function createCache<V = unknown>(kv: AnyKv, opts: CacheOptions<V>): Cache<V> {
   checkKv(kv);
-  return new TwoLevelCache(kv, cacheSettings(opts)) as Cache<V>;
+  return new TwoLevelCache(kv, cacheSettings(kv, opts)) as Cache<V>;
 }

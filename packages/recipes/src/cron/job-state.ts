@@ -53,6 +53,7 @@ export function dueOf(
   const run = running.find(({ at }) => !alive.has(at));
   if (run !== undefined) return { what: 'lost', run };
   if (policy.overlap === 'forbid' && alive.size > 0) return undefined;
+  if ((times.next(last) ?? Infinity) > nowMs) return undefined;
   const due = times.latest(1 + policy.catchUp, nowMs).filter((at) => at > last);
   const [newest] = due;
   const inTime = newest !== undefined && nowMs - newest <= policy.startDeadlineMs;

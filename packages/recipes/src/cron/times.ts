@@ -40,8 +40,14 @@ export async function timesOf(expression: string, tz: string | undefined): Promi
   } catch (error) {
     throw invalidWrite('expression', `cannot be read: ${String(error)}`);
   }
+  // A job asks every minute, and a search in a time zone is slow.
+  let known = { afterMs: Infinity, nextMs: undefined as number | undefined };
   return {
-    next: (afterMs) => cron.nextRun(new Date(afterMs))?.getTime(),
+    next(afterMs) {
+      if (afterMs < known.afterMs || afterMs >= (known.nextMs ?? Infinity))
+        known = { afterMs, nextMs: cron.nextRun(new Date(afterMs))?.getTime() };
+      return known.nextMs;
+    },
     // The reference itself does not count there.
     latest: (count, untilMs) => cron.previousRuns(count, new Date(untilMs + 1)).map((date) => date.getTime()),
   };

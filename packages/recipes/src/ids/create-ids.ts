@@ -1,12 +1,13 @@
 import type { AnyKv } from '@coterie/kv';
 import { checkKv, checkObject, lenientOptions } from '../kernel/arguments.js';
 import { keyOf } from '../kernel/names.js';
-import { systemClock, type RecipeClock } from '../kernel/system-clock.js';
+import type { RecipeClock } from '../kernel/system-clock.js';
+import { clockOf } from '../kernel/unfenced.js';
 import { CounterIdBlock, idBlockSettings, type IdBlock, type IdBlockOptions } from './id-block.js';
 
 /** Options of {@link createIds}. */
 export interface IdsOptions {
-  /** The clock for `timeoutMs`. Default: the system clock. */
+  /** The clock for `timeoutMs`. Default: the clock of the `Kv`. */
   clock?: RecipeClock | undefined;
 }
 
@@ -38,7 +39,7 @@ export interface Ids {
  */
 export function createIds(kv: AnyKv, opts?: IdsOptions): Ids {
   checkKv(kv);
-  const clock = lenientOptions(opts).clock ?? systemClock;
+  const clock = lenientOptions(opts).clock ?? clockOf(kv);
   checkObject(clock, 'clock', ['now', 'setInterval', 'clearInterval']);
   return {
     block(name, options) {

@@ -1,14 +1,15 @@
 import { CoterieError } from '@coterie/errors';
-import type { Logger } from '@coterie/kv';
+import type { AnyKv, Logger } from '@coterie/kv';
 import { inRootContext } from '@coterie/system';
 import { checkObject } from './arguments.js';
-import { startTimer, systemClock, type RecipeClock } from './system-clock.js';
+import { startTimer, type RecipeClock } from './system-clock.js';
+import { clockOf } from './unfenced.js';
 
 /** Options of recipes that work in the background without a session. */
 export interface BackgroundOptions {
   /** Receives background errors. By default, nothing is logged. */
   logger?: Logger | undefined;
-  /** Default: the system clock. */
+  /** Default: the clock of the `Kv`. */
   clock?: RecipeClock | undefined;
 }
 
@@ -19,7 +20,7 @@ export interface Background {
 }
 
 /** @throws CoterieError ERR_INVALID_ARGUMENT */
-export function backgroundOf({ logger, clock = systemClock }: BackgroundOptions): Background {
+export function backgroundOf(kv: AnyKv, { logger, clock = clockOf(kv) }: BackgroundOptions): Background {
   checkObject(clock, 'clock', ['now', 'setInterval', 'clearInterval']);
   if (logger !== undefined) checkObject(logger, 'logger', ['warn', 'error']);
   return { logger, clock };

@@ -25,6 +25,7 @@ import {
 import { Call } from './call.js';
 import type { Hold } from './hold.js';
 import { lockLost } from './lock-lost.js';
+import { forCalls } from './system-clock.js';
 import { fencedOver } from './unfenced.js';
 import { sleep } from './waiting.js';
 
@@ -154,7 +155,7 @@ class Fenced {
         const { ok, revision, current } = put as { ok: boolean; revision: number; current?: Entry<unknown, unknown> };
         return ok ? { revision } : { revision, refused: () => ({ revision, entry: current }) };
       },
-      pause: (ms) => sleep(ms, clock, this.#holding.signal),
+      pause: (ms) => sleep(ms, forCalls(clock), this.#holding.signal),
       // Few compete with whoever holds alone.
       random: () => 1,
     };
@@ -174,7 +175,7 @@ class Fenced {
   }
 
   expire(key: unknown, opts: ExpireOptions): Promise<boolean> {
-    return expireKey(this as unknown as AnyKv, key, opts);
+    return expireKey(this as unknown as AnyKv, key, opts, this.#holding.clock);
   }
 
   getMany: ExtendedKv['getMany'] = (...args) => (this.#kv as ExtendedKv).getMany(...args);

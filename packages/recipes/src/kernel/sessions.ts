@@ -3,8 +3,8 @@ import type { AnyKv, CallOptions, Kv, Logger } from '@coterie/kv';
 import { inRootContext } from '@coterie/system';
 import { checkKv, checkObject, optionsOf } from './arguments.js';
 import { Session } from './session.js';
-import { systemClock, type RecipeClock } from './system-clock.js';
-import { placeIn, unfenced } from './unfenced.js';
+import type { RecipeClock } from './system-clock.js';
+import { clockOf, placeIn, unfenced } from './unfenced.js';
 
 /** Options of the session that holds a recipe's locks and leaderships. */
 export interface SessionOptions {
@@ -15,7 +15,7 @@ export interface SessionOptions {
   ttlMs?: number | undefined;
   /** Receives background errors and retries. By default, nothing is logged. */
   logger?: Logger | undefined;
-  /** Default: the system clock. */
+  /** Default: the clock of the `Kv`. */
   clock?: RecipeClock | undefined;
 }
 
@@ -92,7 +92,7 @@ export class Sessions {
  */
 export function sessionsOf(kv: AnyKv, opts?: SessionOptions): Sessions {
   checkKv(kv);
-  const { ttlMs = defaultTtlMs, clock = systemClock, logger } = optionsOf(opts, ['ttlMs', 'logger', 'clock']);
+  const { ttlMs = defaultTtlMs, clock = clockOf(kv), logger } = optionsOf(opts, ['ttlMs', 'logger', 'clock']);
   if (!Number.isSafeInteger(ttlMs) || ttlMs < 100 || ttlMs > ttlMsMax)
     throw invalidWrite('ttlMs', `must be an integer from 100 to ${ttlMsMax}`);
   checkObject(clock, 'clock', ['now', 'setInterval', 'clearInterval']);

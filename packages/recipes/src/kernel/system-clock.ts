@@ -7,6 +7,8 @@ export interface RecipeClock {
   wallNow?(): number;
   setInterval(fn: () => void, ms: number): unknown;
   clearInterval(handle: unknown): void;
+  /** This clock, for the timeouts and pauses of a call. A virtual clock must fire those, or the call would hang. */
+  readonly forCalls?: RecipeClock | undefined;
 }
 
 /** Time of the running process. */
@@ -15,6 +17,9 @@ export const systemClock: RecipeClock = {
   setInterval: (fn, ms) => setInterval(fn, ms),
   clearInterval: (handle) => clearInterval(handle as NodeJS.Timeout),
 };
+
+/** The clock for a timer that a caller waits for. */
+export const forCalls = (clock: RecipeClock): RecipeClock => clock.forCalls ?? clock;
 
 /** `clock.setInterval` for any duration, also on an application's own clock that is built on the timers of Node.js. */
 export function startTimer(clock: RecipeClock, fn: () => void, ms: number): unknown {

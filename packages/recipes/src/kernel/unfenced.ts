@@ -1,4 +1,5 @@
 import { type AnyKv, type Place, placeOf } from '@coterie/kv';
+import { systemClock, type RecipeClock } from './system-clock.js';
 
 const bases = new WeakMap<object, AnyKv>();
 
@@ -16,6 +17,9 @@ export function unfenced(kv: AnyKv): AnyKv {
   for (let next = bases.get(base); next !== undefined; next = bases.get(base)) base = next;
   return base;
 }
+
+/** The default clock of the recipes on a view. */
+export const clockOf = (kv: AnyKv): RecipeClock => placeIn(kv).clock ?? systemClock;
 
 /** The place of a view, fenced or not. */
 export function placeIn(kv: AnyKv): Place {

@@ -1,6 +1,6 @@
 import { CoterieError, invalidWrite } from '@coterie/errors';
 import { type CallOptions, onceAborted } from '@coterie/kv';
-import { startTimer, type RecipeClock } from './system-clock.js';
+import { forCalls, startTimer, type RecipeClock } from './system-clock.js';
 
 /** The caller's limits on a wait. */
 export interface WaitLimits {
@@ -44,7 +44,7 @@ export async function within<T>(
   let timer: unknown;
   const givenUp = new Promise<never>((_resolve, reject) => {
     if (signal !== undefined) unlisten = onceAborted(signal, () => reject(aborted(signal)));
-    if (timeoutMs !== undefined) timer = startTimer(clock, () => reject(timedOut(wholeMs!)), timeoutMs);
+    if (timeoutMs !== undefined) timer = startTimer(forCalls(clock), () => reject(timedOut(wholeMs!)), timeoutMs);
   });
   try {
     return await Promise.race([work, givenUp]);

@@ -45,7 +45,7 @@ const waitingMax = 100_000;
  */
 export function createRateLimiter(kv: AnyKv, opts: RateLimiterOptions): RateLimiter {
   checkKv(kv);
-  const settings = limiterSettings(opts);
+  const settings = limiterSettings(kv, opts);
   const records = kv.withEncoding({ key: 'utf8' }).withEncoding<BucketRecord>({ value: 'json' });
   const context: LimiterContext = {
     kv: records,

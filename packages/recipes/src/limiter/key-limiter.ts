@@ -1,6 +1,7 @@
 import type { Kv } from '@coterie/kv';
 import { inRootContext } from '@coterie/system';
 import { Call } from '../kernel/call.js';
+import { forCalls } from '../kernel/system-clock.js';
 import { sleep } from '../kernel/waiting.js';
 import type { Admission } from './admission.js';
 import type { Availability } from './availability.js';
@@ -121,7 +122,7 @@ export class KeyLimiter {
         if (isFirst) await this.#shared.read(this.#call(), mayDeny ? 'linearizable' : 'serializable');
         let pauseMs: number | undefined;
         while (pauseMs === undefined) pauseMs = await this.#round();
-        if (pauseMs > 0) await sleep(pauseMs, settings.clock, new AbortController().signal);
+        if (pauseMs > 0) await sleep(pauseMs, forCalls(settings.clock), new AbortController().signal);
       } catch (error) {
         if (availability.failed(error, this.#leftMs() === 0)) this.#degradeAll();
         else for (const { reject } of this.#dequeue(this.#waiters.length)) reject(error);

@@ -1,4 +1,5 @@
 import { invalidWrite } from '@coterie/errors';
+import type { AnyKv } from '@coterie/kv';
 import { optionsOf } from '../kernel/arguments.js';
 import { backgroundOf, type Background, type BackgroundOptions } from '../kernel/background.js';
 import { keyOf } from '../kernel/names.js';
@@ -52,7 +53,7 @@ export interface LimiterSettings extends Background, Limit {
 const permitsMax = 1e9;
 
 /** @throws CoterieError ERR_INVALID_ARGUMENT */
-export function limiterSettings(opts: RateLimiterOptions): LimiterSettings {
+export function limiterSettings(kv: AnyKv, opts: RateLimiterOptions): LimiterSettings {
   const given = optionsOf(opts, [
     ...(['name', 'rate', 'perMs', 'burst', 'mode', 'blockSize', 'leaseMs'] as const),
     ...(['onUnavailable', 'localShare', 'timeoutMs', 'logger', 'clock'] as const),
@@ -73,7 +74,7 @@ export function limiterSettings(opts: RateLimiterOptions): LimiterSettings {
   numberIn(localShare, 'localShare', 1 / permitsMax, 1);
   const { blockSize = Math.max(1, Math.floor(Math.min(burst / 4, permitsPerMs * leaseMs))) } = given;
   return {
-    ...backgroundOf(given),
+    ...backgroundOf(kv, given),
     ...{ name: given.name!, prefix, permitsPerMs, burst, leaseMs, onUnavailable },
     blockSize: mode === 'leased' ? integerIn(blockSize, 'blockSize', 1, burst) : 0,
     local: { permitsPerMs: permitsPerMs * localShare, burst: Math.max(1, burst * localShare) },

@@ -1,7 +1,7 @@
 import { onceAborted } from '@coterie/kv';
 import type { Call } from '../kernel/call.js';
 import type { Sessions } from '../kernel/sessions.js';
-import { startTimer, type RecipeClock } from '../kernel/system-clock.js';
+import { forCalls, startTimer, type RecipeClock } from '../kernel/system-clock.js';
 
 /** The wait for the cluster's first response is counted in this many steps. */
 const silentSteps = 10;
@@ -25,7 +25,7 @@ export class AcquireTimeout {
   constructor(call: Call, { clock, ttlMs }: Sessions, heard: () => boolean) {
     const { signal, timeoutMs = Infinity } = call.rest();
     this.timeoutMs = timeoutMs;
-    this.#clock = clock;
+    this.#clock = forCalls(clock);
     this.#startMs = clock.now();
     this.#unlisten =
       signal === undefined ? () => undefined : onceAborted(signal, () => this.#abort.abort(signal.reason));
@@ -37,7 +37,7 @@ export class AcquireTimeout {
       if (!heard()) this.#end('silent');
       else if (timeoutMs !== Infinity) this.#end('busy');
     };
-    this.#timer = startTimer(clock, step, (timeoutMs === Infinity ? ttlMs : timeoutMs) / silentSteps);
+    this.#timer = startTimer(this.#clock, step, (timeoutMs === Infinity ? ttlMs : timeoutMs) / silentSteps);
   }
 
   get signal(): AbortSignal {

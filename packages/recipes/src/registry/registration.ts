@@ -194,7 +194,7 @@ export class StoredRegistration implements Registration, SessionDependent {
     const grace = new AbortController();
     const unlisten = onceAborted(this.#over.signal, () => grace.abort());
     try {
-      if (!this.#over.signal.aborted) await call.wait(sleep(graceMs, clock, grace.signal));
+      if (!this.#over.signal.aborted) await call.wait(sleep(graceMs, clock.forCalls ?? clock, grace.signal));
     } finally {
       // After a timeout or an abort, the timer would keep the process alive.
       grace.abort();

@@ -3,7 +3,7 @@ import { inRootContext } from '@coterie/system';
 import { isForbidden, storeIsClosed } from '../kernel/lasting-faults.js';
 import { escaped } from '../kernel/names.js';
 import { Backoff } from '../kernel/backoff.js';
-import type { RecipeClock } from '../kernel/system-clock.js';
+import { forCalls, type RecipeClock } from '../kernel/system-clock.js';
 import { sleep } from '../kernel/waiting.js';
 import { instanceOf, type InstanceRecord, type Known } from './instance.js';
 import { instancesOf } from './keys.js';
@@ -99,7 +99,7 @@ export class ServiceView implements Follower {
     const ready = this.ready()
       .catch(() => undefined)
       .finally(() => cancelSleep.abort());
-    await Promise.race([ready, sleep(firstWaitMs, this.#clock, cancelSleep.signal)]);
+    await Promise.race([ready, sleep(firstWaitMs, forCalls(this.#clock), cancelSleep.signal)]);
     await this.reached(1);
   }
 

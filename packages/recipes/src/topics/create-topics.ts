@@ -115,7 +115,7 @@ export function createTopics(kv: AnyKv, opts?: TopicsOptions): Topics {
   checkKv(kv);
   const { randomBytes = systemRandomBytes, ...given } = optionsOf(opts, ['logger', 'clock', 'randomBytes']);
   checkFunction(randomBytes, 'randomBytes');
-  const background = backgroundOf(given);
+  const background = backgroundOf(kv, given);
   const view: Kv = kv.withEncoding({ key: 'utf8', value: 'utf8' });
   const publisher = new Publisher(Buffer.from(randomBytes(12)).toString('base64url'));
   return {

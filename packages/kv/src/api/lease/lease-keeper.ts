@@ -28,7 +28,7 @@ export class LeaseKeeper implements LeaseOwner {
   readonly engine: KvEngine;
   readonly #clock: KvClock;
   readonly #lifecycle: KvLifecycle;
-  readonly #handles = new Set<KvLease>();
+  readonly handles = new Set<KvLease>();
   #timer: unknown;
   #timerMs = 0;
   #sentMs = -Infinity;
@@ -51,13 +51,13 @@ export class LeaseKeeper implements LeaseOwner {
 
   /** Whether any lease is held. */
   get holding(): boolean {
-    return this.#handles.size > 0;
+    return this.handles.size > 0;
   }
 
   /** The store's history was replaced: all leases are lost, and their ids may now belong to other leases. */
   invalidate(why: string): void {
     this.#epoch++;
-    for (const lease of [...this.#handles]) lease.lose(why);
+    for (const lease of [...this.handles]) lease.lose(why);
   }
 
   /** @throws CoterieError ERR_LEASE_EXISTS, ERR_OVERLOADED, and the errors of any write */
@@ -79,12 +79,12 @@ export class LeaseKeeper implements LeaseOwner {
   }
 
   forget(lease: KvLease): void {
-    this.#handles.delete(lease);
-    if (this.#handles.size === 0) this.#setTimer(0);
+    this.handles.delete(lease);
+    if (this.handles.size === 0) this.#setTimer(0);
   }
 
   storeClosed(): void {
-    for (const lease of [...this.#handles]) lease.lose('the store is closed');
+    for (const lease of [...this.handles]) lease.lose('the store is closed');
   }
 
   #hold(lease: KvLease): KvLease {
@@ -92,11 +92,11 @@ export class LeaseKeeper implements LeaseOwner {
       lease.lose('the store is closed');
       return lease;
     }
-    if (this.#handles.size === 0) {
+    if (this.handles.size === 0) {
       this.#lifecycle.enter(this);
       this.#lifecycle.lastly(this.#revokeKept);
     }
-    this.#handles.add(lease);
+    this.handles.add(lease);
     const tickMs = Math.max(tickMsMin, Math.min(tickMsMax, Math.floor(lease.ttlMs / 10)));
     if (this.#timerMs === 0 || tickMs < this.#timerMs) this.#setTimer(tickMs);
     return lease;
@@ -115,7 +115,7 @@ export class LeaseKeeper implements LeaseOwner {
     const now = this.now();
     const due: KvLease[] = [];
     const room = now.ms - this.#sentMs >= batchMs ? replicatedLimits.renewalsPerCommand : 0;
-    for (const lease of this.#handles) {
+    for (const lease of this.handles) {
       if (!lease.heldAt(now)) continue;
       if (lease.keepAlive && !lease.renewing && lease.renewAt <= now.ms && due.length < room) due.push(lease);
     }
@@ -149,7 +149,7 @@ export class LeaseKeeper implements LeaseOwner {
 
   /** Revokes in batches: each revocation is a write, and other processes may be closing too. */
   readonly #revokeKept = async (signal: AbortSignal | undefined): Promise<void> => {
-    const kept = [...this.#handles].filter(({ keepAlive }) => keepAlive);
+    const kept = [...this.handles].filter(({ keepAlive }) => keepAlive);
     for (let at = 0; at < kept.length && signal?.aborted !== true; at += revocationsAtOnce) {
       const closing = kept.slice(at, at + revocationsAtOnce).map((lease) => lease.close());
       // A permission error for one lease does not stop the others.

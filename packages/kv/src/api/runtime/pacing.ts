@@ -82,14 +82,15 @@ export class Pacer {
 
   /** Waits for `ms`, or until the signal fires. */
   sleep(ms: number, signal: AbortSignal | undefined): Promise<void> {
+    const clock = this.#clock.forCalls ?? this.#clock;
     return new Promise((resolve) => {
       let unlisten: (() => void) | undefined;
       const done = () => {
-        this.#clock.clearInterval(timer);
+        clock.clearInterval(timer);
         unlisten?.();
         resolve();
       };
-      const timer = this.#clock.setInterval(done, ms);
+      const timer = clock.setInterval(done, ms);
       if (signal !== undefined) unlisten = onceAborted(signal, done);
       if (signal?.aborted === true) done();
     });

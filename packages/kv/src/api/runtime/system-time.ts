@@ -7,6 +7,8 @@ export interface KvClock {
   wallNow?(): number;
   setInterval(fn: () => void, ms: number): unknown;
   clearInterval(handle: unknown): void;
+  /** This clock, for the timeouts and pauses of a call. A virtual clock must fire those, or the call would hang. */
+  readonly forCalls?: KvClock | undefined;
 }
 
 /** Runs a function after everything that is already queued on the event loop. */

@@ -24,8 +24,8 @@ export interface ExpireRetries {
 }
 
 /** Implements `ExtendedKv.expire` on any `Kv`. */
-export function expireKey(kv: AnyKv, key: unknown, opts: ExpireOptions): Promise<boolean> {
-  const pacer = new Pacer(systemClock, systemScheduler);
+export function expireKey(kv: AnyKv, key: unknown, opts: ExpireOptions, clock = systemClock): Promise<boolean> {
+  const pacer = new Pacer(clock, systemScheduler);
   return expireWith(kv, key, opts, { pacer, random: systemRandom, attempts: defaultKvLimits.updateAttempts });
 }
 

@@ -1,3 +1,4 @@
+import { forCalls } from '../../kernel/system-clock.js';
 import { sleep } from '../../kernel/waiting.js';
 import type { Context } from '../context.js';
 import type { Deadline } from '../deadline.js';
@@ -19,7 +20,7 @@ export async function waitForTurn({ sessions, name, clock }: Context, over: Abor
   const turns = lastTurns.get(sessions) ?? new Map<string, Promise<void>>();
   const start = turns.get(name) ?? Promise.resolve();
   const end: Promise<void> = start
-    .then(() => sleep(turnMsMax, clock, over))
+    .then(() => sleep(turnMsMax, forCalls(clock), over))
     .then(() => {
       if (turns.get(name) === end) turns.delete(name);
     });
@@ -31,5 +32,5 @@ export async function waitForTurn({ sessions, name, clock }: Context, over: Abor
 export async function backOff({ clock, randomBytes }: Context, deadline: Deadline, windowMs: number): Promise<void> {
   const { signal = new AbortController().signal, timeoutMs = Infinity } = deadline.rest();
   const pauseMs = (Math.min(windowMs, backoffMsMax) * randomBytes(1)[0]!) / 256;
-  if (pauseMs >= 1) await sleep(Math.min(pauseMs, timeoutMs), clock, signal);
+  if (pauseMs >= 1) await sleep(Math.min(pauseMs, timeoutMs), forCalls(clock), signal);
 }

@@ -2,7 +2,7 @@ import { AsyncResource } from 'node:async_hooks';
 import { CoterieError } from '@coterie/errors';
 import type { CallOptions, NamedMeters } from '@coterie/kv';
 import { Call } from '../../kernel/call.js';
-import type { RecipeClock } from '../../kernel/system-clock.js';
+import { forCalls, type RecipeClock } from '../../kernel/system-clock.js';
 import { sleep } from '../../kernel/waiting.js';
 import type { Instance } from '../instance.js';
 import type { Pick } from '../pick.js';
@@ -139,7 +139,7 @@ export class Caller<M> {
         if (!notSent && !(mayTryAgain(error, idempotent) && this.#budget.spend())) throw error;
       }
       // The jitter multiplies the first pause, which gives NaN for 0 * Infinity.
-      await sleep(Number.isNaN(pause.duration) ? Infinity : pause.duration, clock, over);
+      await sleep(Number.isNaN(pause.duration) ? Infinity : pause.duration, forCalls(clock), over);
       pause = pause.next(undefined);
     }
   }

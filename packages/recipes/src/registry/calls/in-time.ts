@@ -1,5 +1,5 @@
 import { onceAborted } from '@coterie/kv';
-import type { RecipeClock } from '../../kernel/system-clock.js';
+import { forCalls, type RecipeClock } from '../../kernel/system-clock.js';
 
 /** An attempt has timed out. */
 export class AttemptTimeout extends Error {}
@@ -24,7 +24,9 @@ export async function inTime<R>(
   ended.catch(() => undefined);
   const unlisten = onceAborted(over, () => ending.abort(over.reason));
   const timer =
-    timeoutMs === Infinity ? undefined : clock.setInterval(() => ending.abort(new AttemptTimeout()), timeoutMs);
+    timeoutMs === Infinity
+      ? undefined
+      : forCalls(clock).setInterval(() => ending.abort(new AttemptTimeout()), timeoutMs);
   try {
     return await Promise.race([ended, fn(signal)]);
   } catch (error) {
