@@ -152,11 +152,15 @@ export async function untilLeft(dir: string, timeoutMs = leavingWaitMs): Promise
   while (leavingHere.has(real) && systemClock.now() < end);
 }
 
-async function openLock(directory: string): Promise<OrderedStore | undefined> {
+/** @param retries the lock's files look missing or damaged to a process that reads them while another one takes it */
+async function openLock(directory: string, retries = 8): Promise<OrderedStore | undefined> {
   try {
     return await classicOrderedStores.open(directory);
   } catch (error) {
-    if (error instanceof CoterieError && error.code === 'ERR_DATA_DIR_IN_USE') return undefined;
+    if (!(error instanceof CoterieError)) throw error;
+    if (error.code === 'ERR_DATA_DIR_IN_USE') return undefined;
+    const raced = error.code === 'ERR_CORRUPT' || (error.cause as NodeJS.ErrnoException | undefined)?.code === 'ENOENT';
+    if (raced && retries > 0) return openLock(directory, retries - 1);
     throw error;
   }
 }

@@ -47,6 +47,8 @@ const ending = 0x4;
  * @returns undefined for a process that has ended or is about to, and where there is no such file system
  */
 function runningSince(pid: number): string | undefined {
+  // Under Wine, this path would show the Linux process that happens to have the same id.
+  if (process.platform === 'win32') return undefined;
   try {
     const stat = fs.readFileSync(`/proc/${pid}/stat`, 'utf8');
     // Behind the name, which may hold anything.
