@@ -13,6 +13,7 @@ const programs = ['steps.mjs', 'windows-steps.mjs', 'processes.mjs'];
 const steps = [
   'kill and reopen',
   'engine thread',
+  'shared peer',
   'load, backup and restore',
   'wiped member',
   'lagging member',

@@ -1,7 +1,8 @@
 // `steps.mjs STEP` runs one step of `npm run platforms` in the working directory, and exits with 0 if it passes.
-import { openPeer, restoreBackup } from 'coterie';
+import { openPeer, openSharedPeer, restoreBackup } from 'coterie';
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { clusterOf, load, lockServer, run, solo, stepCommand, valueOf } from './processes.mjs';
 import { windowsSteps } from './windows-steps.mjs';
 
@@ -48,6 +49,26 @@ const steps = {
     const peer = await openPeer(solo);
     await assertLoaded(peer, 500);
     await peer.close();
+  },
+
+  async 'host and die'() {
+    const shared = await openSharedPeer(solo);
+    fs.writeFileSync('hosting', '');
+    while ((await shared.get('k/250')) === undefined) await sleep(5);
+    process.kill(process.pid, 'SIGKILL');
+  },
+
+  async 'shared peer'() {
+    let ended = false;
+    const host = run(stepCommand('host and die')).finally(() => (ended = true));
+    while (!ended && !fs.existsSync('hosting')) await sleep(20);
+    const shared = await openSharedPeer(solo);
+    assert.ok(!ended && !shared.peer, ended ? (await host).printed : 'both processes host the peer');
+    await load(shared, 500);
+    await host;
+    await assertLoaded(shared, 500);
+    assert.ok(shared.peer);
+    await shared.close();
   },
 
   async 'load, backup and restore'() {

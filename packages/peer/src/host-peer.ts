@@ -1,6 +1,7 @@
 import fs from 'node:fs';
 import { CoterieError, invalid } from '@coterie/errors';
 import { directoryError, diskPorts, type DataDirLock } from '@coterie/mvcc';
+import { preloadLevel } from '@coterie/store';
 import type { Peer } from './api/peer.js';
 import { preparePeer, type PreparedPeer } from './assembly/start-engine.js';
 import { openPeerHandle } from './open-peer.js';
@@ -19,6 +20,8 @@ export async function prepareSharedPeer(given: PeerOptions | ReplicaOptions): Pr
     throw invalid('listen.server', 'cannot be shared, because the peer moves between processes: use listen.port');
   if (transport !== undefined)
     throw invalid('transport', 'cannot be shared, because the peer moves between processes: use listen');
+  // Now, so that a takeover does not have to wait for it.
+  await preloadLevel();
   const { dir, files } = diskPorts(dataDir, undefined);
   try {
     files.mkdir(dir);

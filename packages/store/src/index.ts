@@ -12,7 +12,7 @@
  */
 export { decodeCheckpoint, encodeCheckpoint, initialState } from './checkpoint/checkpoint-record.js';
 export { levelError } from './level/classic-error.js';
-export { classicOrderedStores } from './level/classic-ordered-store.js';
+export { classicOrderedStores, preloadLevel } from './level/classic-ordered-store.js';
 export { completion } from './completion.js';
 export type { ContentHash } from './read/content-hash.js';
 export { ContentSum } from './memory/content-sum.js';

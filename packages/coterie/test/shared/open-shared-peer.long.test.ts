@@ -3,7 +3,11 @@ import http from 'node:http';
 import net from 'node:net';
 import path from 'node:path';
 import { once } from 'node:events';
+import type { Worker } from 'node:worker_threads';
+import { Certificates } from '@coterie/examples/certificates';
+import { freePorts } from '@coterie/examples/free-ports';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { lacks } from '../../../system/test/requirements.js';
 import { createCron, createLocks, openPeer, openSharedPeer } from '../../src/index.js';
 import type { Peer, SharedPeer, SharedPeerOptions } from '../../src/index.js';
 import { failure, solo, temporaryFolder } from '../thread/threaded.js';
@@ -153,12 +157,48 @@ describe('openSharedPeer', () => {
     expect((await peer.range({ all: true })).entries).toEqual([]);
   });
 
+  it('reopens a peer that has failed', async () => {
+    const { lines, logger } = recordingLogger();
+    const started = once(process, 'worker');
+    const shared = await open({ dataDir: temporaryFolder(), logger, thread: true });
+    await shared.put('k', 'v');
+    await ((await started)[0] as Worker).terminate();
+    expect((await shared.get('k'))?.value).toBe('v');
+    expect(lines.join()).toContain("the engine's thread has died");
+  });
+
   it('logs an error of the hook, and keeps hosting', async () => {
     const { lines, logger } = recordingLogger();
     const shared = await open({ dataDir: temporaryFolder(), logger, onHost: () => Promise.reject(new Error('no')) });
     await shared.put('k', 'v');
     expect(lines).toEqual(['onHost failed {"error":"Error: no"}']);
   });
+});
+
+describe('in a cluster', () => {
+  it.skipIf(lacks('openssl'))(
+    'other members serve with certificates for their names, after the own has left',
+    async () => {
+      const folder = temporaryFolder();
+      const ports = await freePorts(3);
+      const peers = Object.fromEntries(ports.map((port, at) => ['abc'[at]!, `wss://127.0.0.1:${port}`]));
+      const certificates = await Certificates.make(
+        folder,
+        new Map(Object.keys(peers).map((name) => [name, '192.0.2.1'])),
+      );
+      const [a, b] = await Promise.all(
+        Object.keys(peers).map((name, at) => {
+          const listen = { port: ports[at]!, tls: certificates.filesOf(name) };
+          return open({ name, dataDir: path.join(folder, name), listen, cluster: { id: 'x', peers } });
+        }),
+      );
+      await a!.put('k', 'v');
+      await a!.peer!.leave();
+      await vi.waitFor(() => expect(a!.peer?.status().state).toBe('removed'), patient);
+      await a!.put('k', 'w');
+      expect([(await a!.status()).name === 'a', (await b!.get('k'))?.value]).toEqual([false, 'w']);
+    },
+  );
 });
 
 describe('the local socket', () => {
@@ -179,6 +219,16 @@ describe('the local socket', () => {
     fs.writeFileSync(path.join(dataDir, 'SOCKET'), JSON.stringify({ ...endpointOf(dataDir), token: '0'.repeat(64) }));
     const error = await failure(openAsAnotherProcess({ dataDir, openTimeoutMs: 1 }));
     expect(error.message).toContain('the token differs');
+  });
+
+  it('drops a connection that does not prove the token in time, and keeps an idle one that did', async () => {
+    const dataDir = temporaryFolder();
+    const debug = vi.fn();
+    const shared = await open({ dataDir, logger: { ...recordingLogger().logger, debug } });
+    const { address } = endpointOf(dataDir);
+    await once(net.connect(unix ? path.resolve(dataDir, address) : address).resume(), 'close');
+    await shared.put('k', 'v');
+    expect(debug.mock.calls.filter(([, message]) => message === 'client connected')).toHaveLength(1);
   });
 
   it('has a short path for a deep directory, and a copy of the directory does not lead to it', async () => {

@@ -169,6 +169,11 @@ async function loadClassicLevel(): Promise<typeof import('classic-level')> {
   }
 }
 
+/** Loads LevelDB ahead of its first use. @throws CoterieError ERR_STORAGE */
+export async function preloadLevel(): Promise<void> {
+  await loadClassicLevel();
+}
+
 /**
  * Opens a directory for syncing. LevelDB syncs a new log file but not its directory entry, and under POSIX a batch is
  * durable only when both are. Undefined on Windows, where flushing the file covers its name.

@@ -44,6 +44,8 @@ export class LocalDialler {
     const { clusterId, address, token } = readEndpoint(dataDir);
     const socket = connect(socketPath(dataDir, address)).on('error', () => undefined);
     this.#sockets.track(socket);
+    // Windows waits for a busy pipe. The upgrade clears this timeout.
+    socket.setTimeout(limits.connectTimeoutMs, () => socket.destroy(new Error('the host does not answer')));
     try {
       // First, because it is the cheapest way to find out that the host is gone.
       await once(socket, 'connect', { signal });

@@ -4,8 +4,7 @@ import fs from 'node:fs';
 import { createServer, type IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { CoterieError } from '@coterie/errors';
-import { clearTimeout, setTimeout } from '@coterie/system';
-import type { RawData, WebSocket, WebSocketServer } from 'ws';
+import type { RawData, WebSocket } from 'ws';
 import { ws as library } from '#libraries';
 import { ClusterSecret } from '../auth/cluster-secret.js';
 import { Handshake } from '../auth/handshake.js';
@@ -21,9 +20,10 @@ import { newAddresses, socketPath, standbyName, writeEndpoint } from './endpoint
 
 /** Two for each attached process. */
 const connectionsMax = 4_096;
-/** What a connection may send, and how long it may take, before it has proved the token. */
+/** What a connection may send, and how long it may be silent, before it has proved the token. */
 const unproven = { bytes: 16 << 10, ms: 5_000 };
 const backlogBytesMax = 256 << 20;
+const wsOptions = { noServer: true, maxPayload: 16 << 20, maxPendingAutoPongs: pendingPongsMax };
 
 /** Serves the processes that attach to a shared peer. It never keeps the process alive. */
 export class LocalServer {
@@ -34,10 +34,6 @@ export class LocalServer {
   readonly #sockets = new Sockets();
   readonly #keepalive = new Keepalive(1_000, 3, () => undefined);
   readonly #share = new ClientShare();
-  readonly #upgrades: WebSocketServer;
-  readonly #answers = new WeakMap<IncomingMessage, string>();
-  /** Lifts the limits of an unproven connection. */
-  readonly #proved = new WeakMap<Socket, () => void>();
   /** When each process that could take over opened the peer. */
   readonly #standbys = new Map<ClientPort, number>();
 
@@ -45,17 +41,10 @@ export class LocalServer {
   constructor(name: string, accept: (port: ClientPort) => void) {
     this.#name = name;
     this.#accept = accept;
-    const options = {
-      noServer: true,
-      clientTracking: false,
-      maxPayload: 16 << 20,
-      maxPendingAutoPongs: pendingPongsMax,
-    };
-    this.#upgrades = new (library().WebSocketServer)(options);
-    this.#upgrades.on('headers', (headers, request) => headers.push(this.#answers.get(request)!));
     this.#sockets.unref();
     this.#server.maxConnections = connectionsMax;
-    this.#server.on('connection', (socket: Socket) => this.#limit(socket));
+    this.#server.on('connection', (socket: Socket) => this.#sockets.track(socket));
+    this.#server.timeout = unproven.ms;
     this.#server.on('upgrade', (request: IncomingMessage, _, head: Buffer) => this.#upgrade(request, head));
     // An unhandled 'error' would end the process. A failed accept is retried by its caller.
     this.#server.on('error', () => undefined).unref();
@@ -92,13 +81,6 @@ export class LocalServer {
     void this.#sockets.destroyAll();
   }
 
-  #limit(socket: Socket): void {
-    this.#sockets.track(socket);
-    const timer = setTimeout(() => socket.destroy(), unproven.ms).unref();
-    this.#proved.set(socket, () => clearTimeout(timer));
-    socket.once('close', () => clearTimeout(timer));
-  }
-
   #upgrade(request: IncomingMessage, head: Buffer): void {
     const { socket } = request;
     const offer = parseOffer(request.headers[protocolHeader]);
@@ -107,13 +89,14 @@ export class LocalServer {
       return;
     }
     const answer = agree(offer);
-    this.#answers.set(request, `${protocolHeader}: ${formatOffer(answer)}`);
-    this.#upgrades.handleUpgrade(request, socket, head, (ws) => {
+    const upgrades = new (library().WebSocketServer)(wsOptions);
+    upgrades.on('headers', (headers) => headers.push(`${protocolHeader}: ${formatOffer(answer)}`));
+    upgrades.handleUpgrade(request, socket, head, (ws) => {
       const rules = { secret: ClusterSecret.ofKey(this.#token), lenient: false, mutual: false };
       const count = (): void => {
         if (socket.bytesRead > unproven.bytes) socket.destroy();
       };
-      socket.on('data', count);
+      socket.on('data', count).setTimeout(unproven.ms, () => socket.destroy());
       ws.on('error', () => socket.destroy());
       ws.once('message', (data: RawData) => {
         const name = this.#welcome(ws, data as Buffer, new Handshake(rules, socket, [offer, answer]));
@@ -121,8 +104,7 @@ export class LocalServer {
           ws.close(closeCodes.notAdmitted, 'the token differs');
           return;
         }
-        socket.off('data', count);
-        this.#proved.get(socket)?.();
+        socket.off('data', count).setTimeout(0);
         const port = new SocketPort(
           { ws, socket },
           { backlogBytesMax, keepalive: this.#keepalive, share: this.#share },
