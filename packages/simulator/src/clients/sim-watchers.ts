@@ -203,11 +203,21 @@ export class SimWatchers {
       } else if (error instanceof CoterieError && error.code === 'ERR_WATCH_OVERFLOW') {
         session.ended = { code: error.code, revision: error.revision };
         world.counts.add('watch overflowed');
-      } else if (!(error instanceof CoterieError && (over() || isOwnFailure(host, error, rebuilds))))
+      } else if (!(
+        error instanceof CoterieError &&
+        (over() || isOwnFailure(host, error, rebuilds) || this.#lostItsView(session, error))
+      ))
         world.report(`watch: at ${host.name} Ends: ${String(error)}`);
       close();
     });
     return { session, close };
+  }
+
+  /** Writes take priority: a member whose disk fails ends the initial states that it can no longer preserve. */
+  #lostItsView({ host, request, batches }: WatchSession, { code }: CoterieError): boolean {
+    if (code !== 'ERR_OVERLOADED' || !request.initial || batches.some(({ kind }) => kind === 'synced')) return false;
+    const sources = host instanceof SimMember ? [host] : this.#world.members;
+    return sources.some(({ machine }) => machine.excuses.storage);
   }
 
   async #pull(

@@ -228,8 +228,14 @@ export class SimRecipes {
   async #close(runUntil: RunUntil): Promise<void> {
     let cleared = false;
     const app = this.#appOf(this.#world.alive[0]!);
-    const clearing = this.#uses.map(async (use) => use.clear?.(app));
-    void Promise.all(clearing).then(
+    const clear = async (use: RecipeUse): Promise<void> =>
+      use.clear?.(app).catch(async (error: unknown) => {
+        // Some worlds allow fewer waiting reads than there are recipes.
+        if (!(error instanceof CoterieError && error.code === 'ERR_OVERLOADED')) throw error;
+        await app.rest(100);
+        return clear(use);
+      });
+    void Promise.all(this.#uses.map(clear)).then(
       () => (cleared = true),
       (error: unknown) => this.#world.report(`recipes: clearing fails on a healthy cluster: ${String(error)}`),
     );
