@@ -216,8 +216,8 @@ export class SimWatchers {
   /** Writes take priority: a member whose disk fails ends the initial states that it can no longer preserve. */
   #lostItsView({ host, request, batches }: WatchSession, { code }: CoterieError): boolean {
     if (code !== 'ERR_OVERLOADED' || !request.initial || batches.some(({ kind }) => kind === 'synced')) return false;
-    const sources = host instanceof SimMember ? [host] : this.#world.members;
-    return sources.some(({ machine }) => machine.excuses.storage);
+    const sources = host instanceof SimMember ? [host.machine] : [...this.#world.machines.values()];
+    return sources.some(({ excuses }) => excuses.storage);
   }
 
   async #pull(
