@@ -45,7 +45,7 @@ describe.skipIf(lacks('bash', 'curl', 'symlinks'))('on a terminal', () => {
       folder[Symbol.dispose]();
     });
 
-    it('after the quick start', () => terminal.type('node quick-start.mjs', ['hello', 'true']));
+    it('after the quick start', () => terminal.type('node quick-start.mjs', ['invoice 1']));
 
     const runnable = sections.filter(({ steps }) => steps.every(({ needs }) => needs === undefined));
     it.each(runnable)('$title', async ({ steps }) => {

@@ -34,10 +34,10 @@ await peer.close();
 `;
 
 /**
- * Bundles the quick start with the commands of the guide, and runs it where nothing else is installed than what the
+ * Bundles the README's programs with the guide's commands, and runs them where nothing else is installed than what the
  * commands leave outside. Spoils the folder.
  *
- * @param {import('./folder.mjs').Folder} folder which has the quick start and what it needs
+ * @param {import('./folder.mjs').Folder} folder which has those programs and what they need
  * @returns {string} what was seen
  */
 export function bundled(folder) {
@@ -60,7 +60,8 @@ export function bundled(folder) {
   };
   runsConsole('console.mjs');
   for (const each of [
-    command.replace('service.mjs', 'quick-start.mjs'),
+    command.replace('service.mjs', 'three-peers.mjs'),
+    command.replace('service.mjs', 'quick-start.mjs').replace('bundle.mjs', 'shared-bundle.mjs'),
     command.replace('service.mjs', 'gateway.mjs').replace('bundle.mjs', 'gateway-bundle.mjs'),
     command.replace('service.mjs', 'console.mjs').replace('bundle.mjs', 'console-bundle.mjs'),
   ]) {
@@ -68,13 +69,14 @@ export function bundled(folder) {
     if (said !== '') throw new Error(`esbuild said ${said}`);
   }
   const roll = (/** @type {string[]} */ ...args) => folder.run(process.execPath, rolldown, ...args, ...rolldownFlags);
-  roll('quick-start.mjs', '--file', 'rolled.mjs');
+  roll('three-peers.mjs', '--file', 'rolled.mjs');
   roll('thread.mjs', '--file', 'thread-rolled.mjs');
   roll('console.mjs', '--file', 'console-rolled.mjs', '--no-codeSplitting');
   for (const name of ['coterie', '@coterie', 'ws', 'msgpackr', 'protobufjs', 'long'])
     fs.rmSync(path.join(folder.path, 'node_modules', name), { recursive: true });
   for (const [file, expected] of Object.entries({
     'bundle.mjs': 'hello\ntrue\n',
+    'shared-bundle.mjs': 'invoice 1\n',
     'rolled.mjs': 'hello\ntrue\n',
     'thread-rolled.mjs': 'true\n',
   })) {

@@ -7,7 +7,7 @@ import { fileURLToPath, pathToFileURL } from 'node:url';
 import { bundled } from './bundled.mjs';
 import { customTransport } from './custom-transport.mjs';
 import { Folder, thisRuntime } from './folder.mjs';
-import { gitFlags, quickStart, quickStartHere } from './readme.mjs';
+import { gitFlags, readmeProgram, readmePrograms } from './readme.mjs';
 import { testRunners } from './test-runners.mjs';
 import { threeProcesses } from './three-processes.mjs';
 
@@ -34,20 +34,12 @@ function packTo(folder) {
 }
 
 /** Declarations stand on their own: strict, every declaration file checked, with nothing else installed. */
-function compile(/** @type {Folder} */ folder) {
-  folder.write('quick-start.mts', quickStart());
+async function compile(/** @type {Folder} */ folder) {
+  for (const { name } of readmePrograms) folder.write(`${name}.mts`, await readmeProgram(name));
+  const files = readmePrograms.map(({ name }) => `${name}.mts`);
   const strict = ['--noEmit', '--strict', '--skipLibCheck', 'false', '--target', 'es2022', '--types', 'node'];
-  folder.run(process.execPath, tsc, ...strict, '--module', 'nodenext', 'quick-start.mts');
-  folder.run(
-    process.execPath,
-    tsc,
-    ...strict,
-    '--module',
-    'esnext',
-    '--moduleResolution',
-    'bundler',
-    'quick-start.mts',
-  );
+  folder.run(process.execPath, tsc, ...strict, '--module', 'nodenext', ...files);
+  folder.run(process.execPath, tsc, ...strict, '--module', 'esnext', '--moduleResolution', 'bundler', ...files);
 }
 
 /**
@@ -88,12 +80,14 @@ async function tryOut(how, folder, specs) {
   folder.npm('install', '--no-audit', '--no-fund', ...specs);
   say(`installed in ${((Date.now() - started) / 1000).toFixed(0)} s`);
   folder.npm('install', '--no-audit', '--no-fund', '--save-dev', '@types/node@20');
-  compile(folder);
+  await compile(folder);
   say('its types compile');
-  folder.write('quick-start.mjs', await quickStartHere());
-  const printed = folder.run(node, 'quick-start.mjs');
-  if (!printed.startsWith('hello\ntrue\n')) throw new Error(`the quick start printed ${JSON.stringify(printed)}`);
-  say('the quick start runs');
+  for (const { name, prints } of readmePrograms) {
+    folder.write(`${name}.mjs`, await readmeProgram(name));
+    const printed = folder.run(node, `${name}.mjs`);
+    if (!printed.startsWith(prints)) throw new Error(`${name}.mjs printed ${JSON.stringify(printed)}`);
+  }
+  say("the README's programs run");
   fs.rmSync(path.join(folder.path, 'data'), { recursive: true, force: true });
   folder.write('thread.mjs', threadProgram);
   const threaded = folder.run(node, 'thread.mjs');

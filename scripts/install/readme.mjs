@@ -1,24 +1,28 @@
-// The README's commands and its first program, as a reader would copy them.
+// The README's commands and its programs, as a reader would copy them.
 import fs from 'node:fs';
 import { freePorts } from './free-ports.mjs';
 
-/** @param {string} what @param {RegExp} pattern @returns {string} what the README has in the first brackets */
-function fromReadme(what, pattern) {
-  const found = pattern.exec(fs.readFileSync(new URL('../../README.md', import.meta.url), 'utf8'))?.[1];
-  if (found === undefined) throw new Error(`the README has no ${what}`);
-  return found;
-}
+const readme = () => fs.readFileSync(new URL('../../README.md', import.meta.url), 'utf8');
 
-/** The first program of the README, as a reader would copy it. */
-export const quickStart = () => fromReadme('quick start', /^```[jt]s run\n([\s\S]*?)^```/m);
+/** The README's programs in their order, and how their output begins in a folder without data. */
+export const readmePrograms = [
+  { name: 'quick-start', prints: 'invoice 1\n' },
+  { name: 'three-peers', prints: 'hello\ntrue\n' },
+];
 
-/** What the README gives `npm install` beside the address of the repository. */
-export const gitFlags = () => fromReadme('npm install', /^npm install (.*?) ?git\+/m).split(' ');
-
-/** The same with ports that are free here: other programs may run beside this one. */
-export async function quickStartHere() {
-  const program = quickStart();
+/** One of those programs, with ports that are free here: other programs may run beside it. @param {string} name */
+export async function readmeProgram(name) {
+  const programs = [...readme().matchAll(/^```[jt]s run\n([\s\S]*?)^```/gm)];
+  const program = programs[readmePrograms.findIndex((each) => each.name === name)]?.[1];
+  if (program === undefined) throw new Error(`the README has no program ${name}`);
   const written = [...new Set(program.match(/(?<=port: )\d+/g))];
   const free = await freePorts(written.length);
   return written.reduce((text, port, i) => text.replaceAll(port, String(free[i])), program);
+}
+
+/** What the README gives `npm install` beside the address of the repository. */
+export function gitFlags() {
+  const flags = /^npm install (.*?) ?git\+/m.exec(readme())?.[1];
+  if (flags === undefined) throw new Error('the README has no npm install');
+  return flags.split(' ');
 }

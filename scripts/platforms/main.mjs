@@ -5,7 +5,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { Folder } from '../install/folder.mjs';
-import { quickStartHere } from '../install/readme.mjs';
+import { readmeProgram, readmePrograms } from '../install/readme.mjs';
 import { platforms } from './platforms.mjs';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
@@ -57,9 +57,11 @@ async function check(name, installed) {
     const platform = /** @type {import('./platforms.mjs').SetUp} */ (platforms[name])(installed, cleanUps);
     const at = (/** @type {string} */ file) => path.join(installed.path, file);
     console.log(`      ${name}: ${run(platform, at('steps.mjs'), 'version').printed.trim()}`);
-    installed.write('quick-start.mjs', await quickStartHere());
-    const { passed, printed } = run(platform, at('quick-start.mjs'));
-    report('quick start', { passed: passed && printed.startsWith('hello\ntrue\n'), printed });
+    for (const program of readmePrograms) {
+      installed.write(`${program.name}.mjs`, await readmeProgram(program.name));
+      const { passed, printed } = run(platform, at(`${program.name}.mjs`));
+      report(program.name, { passed: passed && printed.startsWith(program.prints), printed });
+    }
     for (const step of [...steps, ...(platform.moreSteps ?? [])]) report(step, run(platform, at('steps.mjs'), step));
   } catch (error) {
     report('set-up', { passed: false, printed: error instanceof Error ? error.message : String(error) });
