@@ -2,16 +2,17 @@
  * CRC-32C (Castagnoli), reflected polynomial 0x82f63b78, as in RFC 3720 appendix B.4 and ext4.
  *
  * Slicing by eight: eight table look-ups consume eight bytes a step, so that one step's look-ups do not wait for one
- * another. A native binding wins only above about 1 KiB a call, and most records are smaller. Sixteen tables save a
- * quarter only where a `DataView` of the bytes is there already.
+ * another. A native binding wins only above about 1 KiB a call, and most records are smaller. Larger inputs repay the
+ * cost of a `DataView`, and are sliced by sixteen.
  */
 const polynomial = 0x82f63b78;
+const wideBytes = 1_024;
 
 /** Table k (at k * 256) holds the CRC of a byte followed by k zero bytes. */
 const tables = buildTables();
 
 function buildTables(): Int32Array {
-  const built = new Int32Array(8 * 256);
+  const built = new Int32Array(16 * 256);
   for (let byte = 0; byte < 256; byte++) {
     let crc = byte;
     for (let bit = 0; bit < 8; bit++) crc = (crc & 1) === 1 ? (crc >>> 1) ^ polynomial : crc >>> 1;
@@ -34,6 +35,10 @@ export function crc32c(bytes: Uint8Array, seed = 0, start = 0, end = bytes.lengt
   const t = tables;
   let crc = ~seed;
   let at = start;
+  if (end - start >= wideBytes && end <= bytes.length) {
+    at = end - ((end - start) % 16);
+    crc = bySixteen(bytes, crc, start, at);
+  }
   // The `as number` casts are safe: every table index below is a byte plus the base of its table, and `at + 7 < end <=
   // length`.
   for (const lastStep = end - 8; at <= lastStep; at += 8) {
@@ -55,4 +60,27 @@ export function crc32c(bytes: Uint8Array, seed = 0, start = 0, end = bytes.lengt
   }
   for (; at < end; at++) crc = (crc >>> 8) ^ (t[(crc ^ (bytes[at] as number)) & 255] as number);
   return ~crc >>> 0;
+}
+
+/** Continues an uninverted CRC over a multiple of 16 bytes. */
+function bySixteen(bytes: Uint8Array, crc: number, start: number, end: number): number {
+  const view = new DataView(bytes.buffer, bytes.byteOffset + start, end - start);
+  for (let at = 0, length = end - start; at < length; at += 16) {
+    crc =
+      ofWord(crc ^ view.getInt32(at, true), 3072) ^
+      ofWord(view.getInt32(at + 4, true), 2048) ^
+      ofWord(view.getInt32(at + 8, true), 1024) ^
+      ofWord(view.getInt32(at + 12, true), 0);
+  }
+  return crc;
+}
+
+/** Looks up four bytes in the four tables from `base`. */
+function ofWord(word: number, base: number): number {
+  return (
+    (tables[base + 768 + (word & 255)] as number) ^
+    (tables[base + 512 + ((word >>> 8) & 255)] as number) ^
+    (tables[base + 256 + ((word >>> 16) & 255)] as number) ^
+    (tables[base + (word >>> 24)] as number)
+  );
 }

@@ -32,6 +32,15 @@ describe('crc32c', () => {
     }
   });
 
+  it('equals it for large inputs too, in a view of any alignment and with a seed', () => {
+    const all = Uint8Array.from({ length: 1_100 }, (_, i) => (i * i * 151 + (i >> 3)) & 255);
+    for (let offset = 0; offset < 5; offset++) {
+      const bytes = all.subarray(offset);
+      for (let end = 1_020; end < 1_070; end++)
+        expect(crc32c(bytes, crc32c(bytes, 0, 0, 3), 3, end)).toBe(slowCrc(bytes.subarray(0, end)));
+    }
+  });
+
   it('goes on from a seed as if the parts were one', () => {
     const bytes = Uint8Array.from({ length: 100 }, (_, i) => (i * 7) & 255);
     for (let cut = 0; cut <= bytes.length; cut++) {
