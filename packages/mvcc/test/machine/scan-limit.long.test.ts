@@ -84,7 +84,7 @@ test('a range that must be read whole is not loaded beyond the size of a revisio
 test('a command that only exceeds the limits of its entry is resent', () => {
   expect(outcomes(filled(longKeys), counts(10), counts(10, 10))).toMatchObject([{ succeeded: true }, 'gap']);
   expect(outcomes(filled(longKeys), counts(10), counts(10))).toMatchObject([{ succeeded: true }, { succeeded: true }]);
-  const gets = txn(...times(10, (at): Operation => ({ kind: 'get', key: `k${at}` })));
+  const gets = txn(...times(5, (at): Operation => ({ kind: 'get', key: `k${at}` })));
   const kinds = outcomes(filled(largeValues), gets, gets, gets).map((each) => each === 'gap');
   expect(kinds).toEqual([false, false, true]);
 });

@@ -7,7 +7,7 @@ export const roundCommands = 128;
 const roundBytes = 1 << 20;
 /** How many times larger a round is after one during which apply read less than `cheapReplayBytes`. */
 const cheapScale = 8;
-/** Any entry that reaches one of its read limits counts for more. */
+/** An entry that reaches its limit on scans or lookups counts for more. */
 const cheapReplayBytes = replicatedLimits.resultBytes / 4;
 /** The most memory of the batches that wait. */
 const waitingBytesMax = 32 << 20;

@@ -76,7 +76,7 @@ export class SessionSubscriber implements EngineStream<SessionNews> {
   #withinBudget(news: SessionNews): SessionNews {
     if (news.kind !== 'settled' || typeof news.outcome === 'string') return news;
     const bytes = returnedBytes(news.outcome);
-    const full = bytes > 0 && this.#resultBytes > replicatedLimits.resultBytes;
+    const full = bytes > 0 && this.#resultBytes > 0 && this.#resultBytes + bytes > replicatedLimits.resultBytes;
     if (full) return { kind: 'state', session: news.session, last: news.sequence, outcomes: [keptForm(news.outcome)] };
     this.#resultBytes += bytes;
     return news;

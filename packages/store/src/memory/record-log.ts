@@ -94,7 +94,9 @@ export class RecordLog {
     if (record === undefined) return address;
     writeRecordHead(view, at + field.head, record);
     if (valueLength > slabValueBytes) {
-      this.#large.set(address, ownedValue(record.value));
+      // A value from the disk shares its buffer only with its head.
+      const alone = record.value.buffer.byteLength === recordHeadBytes + valueLength;
+      this.#large.set(address, alone ? record.value : ownedValue(record.value));
       this.liveBytes += valueLength;
     } else {
       bytes.set(record.value, at + keyOffset + key.length);

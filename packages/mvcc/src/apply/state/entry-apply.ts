@@ -166,7 +166,7 @@ class EntryApply {
     if (request.kind === 'renewLeases') return false;
     if (this.#lookedUpTooMuch(request.kind === 'txn' ? 'txn' : 'other')) return true;
     // The results of an entry are all in memory until it ends.
-    const full = this.#state.readBytes > replicatedLimits.resultBytes && this.#readsLimited;
+    const full = this.#state.readBytes > replicatedLimits.resultBytes / 2 && this.#readsLimited;
     if (full && request.kind === 'txn') return true;
     // Deletes per entry are bounded, so that the reads of its later commands can be prefetched.
     return (full || this.#deletedTooMany || this.#at >= this.#scanLimit.command) && readsRanges(request);
