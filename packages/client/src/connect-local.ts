@@ -55,7 +55,8 @@ export async function connectLocal(options: LocalClientOptions): Promise<Cluster
   const urls: string[] = [];
   const remote = others && new MemberDialler({ ...others, urls, dialTimeoutMs, keepAliveMs, logger });
   remote?.unref();
-  const local = new LocalDialler({ dataDir, expected, keepAliveMs });
+  // A busy host may never have time for a new handshake, so a silent one is left only for a member that answers.
+  const local = new LocalDialler({ dataDir, expected, keepAliveMs: timerMsMax });
   const dialler: Dialler = {
     dial: async (url, signal, members) => {
       if (url === home) return { ...(await awaitHost(local, signal, options)), local: true };

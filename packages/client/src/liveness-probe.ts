@@ -8,6 +8,8 @@ export const tickMs = 50;
 const quietTicks = 2;
 /** The minimum response time allowed, in round trips, for a distant or slow member. */
 const roundTrips = 2;
+/** The host of a shared peer pings every second. After this many ticks without a byte, it counts as silent. */
+const homeTicks = 50;
 
 /**
  * Detects within about 250 ms that a member hangs while calls are pending. Its connection stays open in that case.
@@ -27,8 +29,12 @@ export class LivenessProbe {
   #roundTripMs: number | undefined;
   #bytesRead = 0;
   #quiet = 0;
+  readonly #home: boolean;
+  #ticksWithoutBytes = 0;
 
-  constructor(clock: KvClock, link: MemberLink, responseTimeout: ResponseTimeout) {
+  /** @param home the link has no keepalive of its own, so silence also counts while no call is pending */
+  constructor(clock: KvClock, link: MemberLink, responseTimeout: ResponseTimeout, home = false) {
+    this.#home = home;
     this.#clock = clock;
     this.#link = link;
     this.#responseTimeout = responseTimeout;
@@ -37,6 +43,7 @@ export class LivenessProbe {
 
   /** Whether the member has been silent for longer than a healthy one would be. */
   get silent(): boolean {
+    if (this.#home && this.#ticksWithoutBytes >= homeTicks) return true;
     if (this.#roundTripMs === undefined) return false;
     const answerMs = Math.max(this.#responseTimeout.ms, roundTrips * this.#roundTripMs);
     return this.#quiet >= quietTicks + Math.ceil(answerMs / tickMs);
@@ -47,6 +54,7 @@ export class LivenessProbe {
     const { bytesRead = 0 } = this.#link;
     // Any byte counts, because a large answer takes time on a slow link.
     this.#quiet = awaited && bytesRead === this.#bytesRead ? this.#quiet + 1 : 0;
+    this.#ticksWithoutBytes = bytesRead === this.#bytesRead ? this.#ticksWithoutBytes + 1 : 0;
     this.#bytesRead = bytesRead;
     if (this.#quiet < quietTicks || this.#askedMs !== undefined) return;
     this.#askedMs = this.#clock.now();

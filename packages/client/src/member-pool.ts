@@ -237,7 +237,7 @@ export class MemberPool {
     this.#open.add(link);
     this.#leaderlessSinceMs = undefined;
     this.#refreshAtMs = this.#ports.clock.now() + revisionRefreshMs;
-    this.#probe = new LivenessProbe(this.#ports.clock, link, this.#responseTimeout);
+    this.#probe = new LivenessProbe(this.#ports.clock, link, this.#responseTimeout, link.url === this.#ports.home);
     this.#ports.logger.debug({ member: link.member, url: link.url }, 'connected');
     this.#timer ??= this.#ports.clock.setInterval(() => this.#tick(), tickMs);
     void link.closed.then(() => {

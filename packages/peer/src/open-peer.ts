@@ -1,4 +1,4 @@
-import { diskPorts, type DataDirPorts } from '@coterie/mvcc';
+import type { DataDirPorts } from '@coterie/mvcc';
 import { inRootContext } from '@coterie/system';
 import type { Engine, PeerStatus } from './api/engine.js';
 import type { GatewayEngine } from './api/gateway-engine.js';
@@ -10,6 +10,7 @@ import { accountPartOf } from './clients/client-reads.js';
 import { withGatewayHost } from './clients/gateway-host.js';
 import { serveLocally } from './clients/serve-locally.js';
 import { diskStorage, memoryStorage, PortStorage } from './data-dir/port-storage.js';
+import { sharedPorts } from './data-dir/shared-ports.js';
 import type { PeerOptions, ReplicaOptions } from './options/peer-options.js';
 import { ThreadedPeer } from './thread/threaded-peer.js';
 
@@ -70,7 +71,7 @@ export async function openPeerHandle(
 
 async function openHere(prepared: PreparedPeer, held: DataDirPorts['lock']): Promise<RunningEngine> {
   const { options, limits, logger } = prepared;
-  const ports = held && { ...diskPorts(options.dataDir!, limits.checkpointBytes), lock: held };
+  const ports = held && { ...sharedPorts(options.dataDir!, limits.checkpointBytes), lock: held };
   const open = await (ports === undefined ? startHere(prepared) : startEngine(prepared, new PortStorage(ports)));
   if (held !== undefined) await serveLocally(open.engine, options, logger);
   return { ...open, gateway: new PeerGatewayEngine(open.engine), status: open.engine.status };

@@ -1,8 +1,16 @@
 import { CoterieError } from '@coterie/errors';
 import { guardedLogger } from '@coterie/kv';
 import { tryHostPeer, type Peer } from '@coterie/peer';
-import { clearTimeout, monotonicNow, setTimeout, timerMsMax, wallNow } from '@coterie/system';
-import { LocalDialler, type ExpectedPeer } from '@coterie/transport-ws/local';
+import {
+  clearInterval,
+  clearTimeout,
+  monotonicNow,
+  setInterval,
+  setTimeout,
+  timerMsMax,
+  wallNow,
+} from '@coterie/system';
+import { LocalDialler, sameLock, type ExpectedPeer } from '@coterie/transport-ws/local';
 import type { SharedPeerOptions } from './shared-peer.js';
 
 /** Validated options with the real path of the data directory. */
@@ -15,11 +23,13 @@ const headStartMs = 200;
 const headStartMsMax = 1_000;
 /** The wait after this process has failed to host the peer. It doubles while failures are less than a minute apart. */
 const backoffMs = { first: 250, max: 5_000, reset: 60_000 };
+/** How often the host checks that its directory still exists, and how long an open waits for the next host if not. */
+const lockCheckMs = { every: 1_000, wait: 5_000 };
 
 /** One process's part in keeping a peer open: it hosts the peer, or stands by until the host is gone. */
 export class Hosting {
   /** The options of the next takeover. */
-  options: HostingOptions;
+  #options: HostingOptions;
   peer: Peer | undefined;
   /** Why this process last failed to host the peer, until a process hosts it again. */
   fault: string | undefined;
@@ -30,9 +40,11 @@ export class Hosting {
   #whyNoSocket = '';
   #notBeforeMs = 0;
   #failure = { atMs: -Infinity, waitMs: 0 };
+  /** Whether the lock of the latest host is still in the directory. */
+  #locked = (): boolean => true;
 
   constructor(options: HostingOptions, expected: ExpectedPeer) {
-    this.options = options;
+    this.#options = options;
     // The operating system reports the host's death, and a host that is only slow keeps the lock anyway.
     this.#dialler = new LocalDialler({ dataDir: options.dataDir, expected, keepAliveMs: timerMsMax });
   }
@@ -50,7 +62,7 @@ export class Hosting {
       let term = await this.#join();
       for (; term === undefined; term = await this.#join()) {
         if (monotonicNow() >= untilMs) {
-          const message = `the data directory ${this.options.dataDir} is in use by a process that has not accepted a connection for ${timeoutMs} ms (${this.#whyNoSocket}): stop that process, or open it with openSharedPeer there too`;
+          const message = `the data directory ${this.#options.dataDir} is in use by a process that has not accepted a connection for ${timeoutMs} ms (${this.#whyNoSocket}): stop that process, or open it with openSharedPeer there too`;
           throw new CoterieError('ERR_DATA_DIR_IN_USE', { message });
         }
         await pause();
@@ -61,12 +73,23 @@ export class Hosting {
     }
   }
 
+  /** For each further open in this process. Waits for the next host if the directory was replaced. Never rejects. */
+  async reopen(options: HostingOptions): Promise<void> {
+    const { onHost } = this.#options;
+    this.#options = { ...options, onHost: options.onHost ?? onHost };
+    if (!this.#locked()) this.#notBeforeMs = 0;
+    this.#checkLock();
+    if (onHost === undefined && this.#locked()) this.#runHook();
+    for (const untilMs = monotonicNow() + lockCheckMs.wait; !this.#locked() && monotonicNow() < untilMs;)
+      await new Promise((resolve) => setTimeout(resolve, pollMs));
+  }
+
   /** Stops standing by, and closes the peer if this process hosts it. Resolves within `closeTimeoutMs`. */
   async close(): Promise<void> {
     this.#closing.abort();
     this.#dialler.close();
     let timer: NodeJS.Timeout | undefined;
-    const late = new Promise((resolve) => (timer = setTimeout(resolve, this.options.closeTimeoutMs ?? 5_000)));
+    const late = new Promise((resolve) => (timer = setTimeout(resolve, this.#options.closeTimeoutMs ?? 5_000)));
     await Promise.race([Promise.all([this.peer?.close(), this.#running]), late]);
     clearTimeout(timer);
   }
@@ -89,32 +112,52 @@ export class Hosting {
     try {
       const { rank } = await this.#dialler.standBy(this.#openedMs, signal);
       this.fault = undefined;
+      this.#locked = sameLock(this.#options.dataDir);
       return { ended: rank.then((newer) => this.#defer(Math.min(headStartMsMax, newer * headStartMs))) };
     } catch (error) {
       if (error instanceof CoterieError) throw error;
       this.#whyNoSocket = (error as Error).message;
     }
     if (monotonicNow() < this.#notBeforeMs) return undefined;
-    const { onHost, openTimeoutMs: _, ...options } = this.options;
+    const { onHost: _hook, openTimeoutMs: _, ...options } = this.#options;
     const peer = await tryHostPeer(options, signal);
-    return peer && { ended: this.#host(peer, onHost) };
+    return peer && { ended: this.#host(peer) };
   }
 
-  async #host(peer: Peer, onHost: HostingOptions['onHost']): Promise<void> {
+  async #host(peer: Peer): Promise<void> {
     if (!this.#closing.signal.aborted) {
       // The application's handles decide whether the process stays alive.
       this.peer = peer.unref();
       this.fault = undefined;
-      guardedLogger(this.options.logger).info({ pid: process.pid }, 'this process hosts the shared peer');
-      new Promise((resolve) => resolve(onHost?.(peer))).catch((error: unknown) => this.#report('onHost failed', error));
+      guardedLogger(this.#options.logger).info({ pid: process.pid }, 'this process hosts the shared peer');
+      this.#locked = sameLock(this.#options.dataDir);
+      const timer = setInterval(() => this.#checkLock(), lockCheckMs.every).unref();
+      this.#runHook();
       const { reason, error } = await peer.closed;
       if (reason === 'failed') this.#failed(error);
       // A removed member would be removed in every other process too. Its status explains that.
       if (reason === 'removed') for await (const { state } of peer.statusChanges()) if (state === 'closed') break;
+      clearInterval(timer);
       this.#defer(headStartMs);
     }
     await peer.close();
     this.peer = undefined;
+  }
+
+  #runHook(): void {
+    const { peer } = this;
+    const ran = new Promise((resolve) => resolve(peer && this.#options.onHost?.(peer)));
+    ran.catch((error: unknown) => this.#report('onHost failed', error));
+  }
+
+  /** Otherwise writes would go to deleted files, while another process hosts a new directory at the same path. */
+  #checkLock(): void {
+    const { peer } = this;
+    if (peer === undefined || this.#locked()) return;
+    this.peer = undefined;
+    const message = `the data directory ${this.#options.dataDir} was deleted or replaced while it was open`;
+    this.#failed(new CoterieError('ERR_STORAGE', { message }));
+    void peer.close();
   }
 
   #defer(ms: number): void {
@@ -134,7 +177,7 @@ export class Hosting {
 
   /** No call fails with these errors while another process hosts the peer, so they must be visible without a logger. */
   #report(what: string, error: unknown): void {
-    const { logger } = this.options;
+    const { logger } = this.#options;
     if (logger === undefined) process.emitWarning(`${what}: ${String(error)}`, 'CoterieWarning');
     else guardedLogger(logger).error({ error: String(error) }, what);
   }

@@ -10,11 +10,12 @@ type Prepared = Awaited<ReturnType<typeof prepareSharedPeer>>;
 
 /** What all handles of one data directory in this process share. */
 interface Attachment {
-  readonly hosting: Pick<Hosting, 'options' | 'peer' | 'close'>;
+  readonly hosting: Pick<Hosting, 'reopen' | 'peer' | 'close'>;
   readonly client: Promise<ClusterClient>;
   readonly name: string;
   readonly clusterId: string;
   handles: number;
+  closing?: Promise<void>;
 }
 
 /** By the real path of the data directory. Hot reload may load this module again, so the map is global. */
@@ -53,16 +54,18 @@ async function open(given: SharedPeerOptions): Promise<SharedPeer> {
     const message = `this process has opened ${dataDir} as the member '${name}' of the cluster '${clusterId}': correct name and cluster.id, or choose another directory`;
     throw new CoterieError('ERR_DATA_DIR_MISMATCH', { message });
   }
-  hosting.options = options;
   attachment.handles++;
-  const client = await attachment.client;
-  return handleOf(client, hosting, async () => {
-    if (--attachment.handles > 0) return;
+  const [client] = await Promise.all([attachment.client, hosting.reopen(options)]);
+  const end = async (): Promise<void> => {
     attachments().delete(dataDir);
     // The client's last writes need a host, which may have to be this process if all of them are closing.
     await client.close();
     await hosting.close();
-  });
+  };
+  const close = (): Promise<void> => (attachment.closing ??= end());
+  const handle = handleOf(client.ref(), hosting, async () => (--attachment.handles > 0 ? undefined : close()));
+  // For closeOnSignals: the process is ending, and abandoned handles are never closed.
+  return Object.defineProperty(handle, Symbol.for('coterie.close-at-exit'), { value: { close } });
 }
 
 function attach(options: HostingOptions, prepared: Prepared, openTimeoutMs: number): Attachment {

@@ -19,6 +19,7 @@ export interface SharedPeer extends ClusterClient {
   /**
    * Closes this handle. The last handle of a process runs the `onClose` hooks, releases the process's locks and leases,
    * ends its watches, and hands the peer over. That takes at most twice `closeTimeoutMs`. Idempotent.
+   * `closeOnSignals` does so even if other handles are open.
    */
   close(): Promise<void>;
 }

@@ -1,3 +1,4 @@
+import { fork, spawn } from 'node:child_process';
 import fs from 'node:fs';
 import http from 'node:http';
 import net from 'node:net';
@@ -11,6 +12,7 @@ import { lacks } from '../../../system/test/requirements.js';
 import { createCron, createLocks, openPeer, openSharedPeer } from '../../src/index.js';
 import type { Peer, SharedPeer, SharedPeerOptions } from '../../src/index.js';
 import { failure, solo, temporaryFolder } from '../thread/threaded.js';
+import { workerFile } from './hosts.js';
 
 const unix = process.platform !== 'win32';
 const patient = { timeout: 20_000, interval: 10 };
@@ -249,7 +251,90 @@ describe('the local socket', () => {
   });
 });
 
+describe.runIf(unix)('deleted files', () => {
+  it.each([
+    ['SOCKET', false],
+    ['the socket', true],
+  ])('the host replaces %s (thread: %s), and keeps its connections', async (what, thread) => {
+    const dataDir = temporaryFolder();
+    const debug = vi.fn();
+    const host = await open({ dataDir, thread, logger: { ...recordingLogger().logger, debug } });
+    fs.rmSync(path.resolve(dataDir, what === 'SOCKET' ? what : endpointOf(dataDir).address));
+    await (await openAsAnotherProcess({ dataDir, openTimeoutMs: 8_000 })).put('k', 'v');
+    expect((await host.get('k'))?.value).toBe('v');
+    expect(debug.mock.calls.filter(([, message]) => message === 'connection lost')).toEqual([]);
+  });
+
+  it('the next open uses a new directory, and older handles follow without their locks and watches', async () => {
+    const dataDir = temporaryFolder();
+    const { lines, logger } = recordingLogger();
+    const old = await open({ dataDir, logger });
+    const lock = await createLocks(old).mutex('job').acquire();
+    for (let n = 0; n < 5; n++) await old.put('old', 'v');
+    const seen = vi.fn();
+    const follow = async (): Promise<void> => {
+      for await (const batch of old.watch('old', { initial: true })) seen(batch);
+    };
+    const ended = failure(follow());
+    await vi.waitFor(() => expect(seen).toHaveBeenCalled(), patient);
+    fs.rmSync(dataDir, { recursive: true });
+    const fresh = await open({ dataDir, logger });
+    await fresh.put('k', 'v');
+    expect(await old.get('old')).toBeUndefined();
+    expect(lines.join()).toContain('was deleted or replaced');
+    expect((await ended).message).toContain('history was replaced');
+    await vi.waitFor(() => expect(lock.signal.aborted).toBe(true), patient);
+    await Promise.all([old.close(), fresh.close()]);
+    expect((await (await open({ dataDir })).get('k'))?.value).toBe('v');
+  });
+
+  it('a host whose directory is replaced attaches to the new host, and leaves its files intact', async () => {
+    const dataDir = temporaryFolder();
+    const old = await open({ dataDir, logger: recordingLogger().logger });
+    // Enough for a checkpoint at close to create new files.
+    for (let n = 0; n < 30; n++) await old.put(n === 0 ? 'old' : `old/${n}`, 'v'.repeat(400_000));
+    fs.rmSync(dataDir, { recursive: true });
+    const env = { ...process.env, SHARED_OPTIONS: JSON.stringify({ ...solo, dataDir }) };
+    const host = fork(workerFile, { env, execArgv: [] });
+    const exited = once(host, 'exit');
+    onTestFinished(() => void host.kill('SIGKILL'));
+    // Blocks, so that the new host is open before the old one notices anything.
+    for (let left = 400; left > 0 && !fs.existsSync(path.join(dataDir, 'SOCKET')); left--)
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 50);
+    await vi.waitFor(async () => expect(await old.get('counter')).toBeDefined(), patient);
+    expect(fs.existsSync(path.join(dataDir, 'HOLDER'))).toBe(true);
+    await old.put('k', 'v');
+    host.kill('SIGKILL');
+    await exited;
+    expect([(await old.get('k'))?.value, await old.get('old')]).toEqual(['v', undefined]);
+  });
+});
+
 describe('hot reload', () => {
+  it('runs a hook that is first given while the process hosts, once for each takeover', async () => {
+    const dataDir = temporaryFolder();
+    const onHost = vi.fn();
+    const shared = await open({ dataDir });
+    for (const options of [{ onHost }, { onHost }, {}]) await open({ dataDir, ...options });
+    expect(onHost).toHaveBeenCalledTimes(1);
+    await shared.peer!.close();
+    await vi.waitFor(() => expect(onHost).toHaveBeenCalledTimes(2), patient);
+  });
+
+  it.runIf(unix)('a new handle keeps the process alive, and closeOnSignals closes abandoned handles too', async () => {
+    const program = `
+      const { closeOnSignals, openSharedPeer } = await import('${new URL('../../dist/index.js', import.meta.url).href}');
+      const getKv = () => openSharedPeer(${JSON.stringify({ ...solo, dataDir: temporaryFolder() })});
+      (await getKv()).unref();
+      const shared = await getKv();
+      shared.onClose(() => console.log('closed'));
+      closeOnSignals([shared]);
+      setTimeout(() => process.kill(process.pid, 'SIGTERM'), 500).unref();`;
+    const child = spawn(process.execPath, ['--input-type=module', '-e', program]);
+    const [out, ended] = await Promise.all([child.stdout.toArray(), once(child, 'exit')]);
+    expect([out.join(''), ended[1]]).toEqual(['closed\n', 'SIGTERM']);
+  });
+
   it('shares one connection, session and lease among 200 handles, and keeps only the newest cron job', async () => {
     const dataDir = temporaryFolder();
     const debug = vi.fn();

@@ -153,6 +153,36 @@ describe('a host process that is blocked', () => {
     expect(attached.longestMs).toBeGreaterThan(2_500);
   });
 
+  it('keeps its connections, so that it serves them between two blocks', async () => {
+    const [options] = await hostOptions(1);
+    const host = await new Workers().start(options!);
+    const debug = vi.fn();
+    await using shared = await openSharedPeer({
+      ...options!,
+      logger: { debug, info: debug, warn: debug, error: debug },
+    });
+    host.worker.send({ order: 'block', ms: 2_000 });
+    await vi.waitUntil(() => host.reports.unblocked, patient);
+    await shared.put('k', 'v');
+    expect(debug.mock.calls.filter(([, message]) => message === 'connection lost')).toEqual([]);
+  });
+
+  it('is left by a process that only watches', async () => {
+    const hosts = await hostOptions(3);
+    const workers = new Workers();
+    const [host] = await Promise.all(hosts.map((options) => workers.start(options)));
+    await using shared = await openSharedPeer(hosts[0]!);
+    await using other = await openSharedPeer(hosts[1]!);
+    await shared.put('k', 'before');
+    const watch = shared.watch('k', { initial: true })[Symbol.asyncIterator]();
+    await watch.next();
+    host!.worker.send({ order: 'block', ms: 12_000 });
+    await new Promise((resolve) => setTimeout(resolve, 500));
+    await other.put('k', 'after');
+    await watch.next();
+    expect(host!.reports.unblocked).toBeUndefined();
+  });
+
   it('does not stall them with thread: true', async () => {
     const [writes] = await writesWhileBlocked([{ ...(await hostOptions(1))[0]!, thread: true }], 4_500);
     expect(writes).toBeGreaterThan(10);

@@ -109,7 +109,9 @@ async function takeLocks(real: string, held: (() => Promise<void> | void)[]): Pr
   const leftByRelease = fs.statSync(released, { throwIfNoEntry: false })?.isFile() === true;
   const left = leftByRelease || fs.existsSync(file);
   // Before the locks go: behind them the file may be somebody else's.
-  held.push(() => retryWhileBusy(async () => fs.rmSync(file, { force: true })));
+  // It already is if the directory was replaced.
+  const own = (): boolean => (readHolder(file)?.pid ?? process.pid) === process.pid;
+  held.push(() => (own() ? retryWhileBusy(async () => fs.rmSync(file, { force: true })) : undefined));
   await retryWhileBusy(async () => fs.writeFileSync(file, JSON.stringify(ownHolder(real))));
   if (leftByRelease) fs.rmSync(released, { force: true });
   return left;

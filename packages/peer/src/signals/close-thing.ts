@@ -26,7 +26,9 @@ export function closeThing(thing: Closing): Promise<void> {
   const timer = setTimeout(() => {
     for (const client of clientsOf(thing)) client.terminate();
   }, clientMs);
-  return closed(thing).finally(() => clearTimeout(timer));
+  // A handle of a shared peer stands for all handles of its process.
+  const whole = Reflect.get(thing, Symbol.for('coterie.close-at-exit')) as Closing | undefined;
+  return closed(whole ?? thing).finally(() => clearTimeout(timer));
 }
 
 function closed(thing: Closing): Promise<void> {

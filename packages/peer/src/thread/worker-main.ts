@@ -11,6 +11,7 @@ import type { PeerEngine } from '../calls/peer-engine.js';
 import { PeerGatewayEngine } from '../calls/peer-gateway-engine.js';
 import { serveLocally } from '../clients/serve-locally.js';
 import { memoryStorage, PortStorage } from '../data-dir/port-storage.js';
+import { sharedPorts } from '../data-dir/shared-ports.js';
 import type { PeerStorage } from '../data-dir/storage.js';
 import { configuredDiscovery, type ConfiguredDiscovery } from '../discovery/configured-source.js';
 import { withBuffers } from '../options/thread-options.js';
@@ -46,7 +47,7 @@ class EngineWorker implements WorkerControl {
     const { limits, autopilot } = setup;
     const logger: Logger = guardedLogger(setup.logs ? this.#logger : undefined);
     const discovery = setup.source ? this.#remoteDiscovery(setup.source, cluster.expect) : configuredDiscovery(cluster);
-    const storage = this.#storage(options.dataDir, limits.checkpointBytes);
+    const storage = this.#storage(options.dataDir, setup);
     const started = await startEngine({ options, limits, logger, autopilot, discovery }, storage);
     const { engine } = started;
     if (setup.shared) await serveLocally(engine, options, logger);
@@ -95,10 +96,11 @@ class EngineWorker implements WorkerControl {
   }
 
   /** The application's thread has checked the directory's lock. It also holds and releases it. */
-  #storage(dataDir: string | undefined, checkpointBytes: number | undefined): PeerStorage {
+  #storage(dataDir: string | undefined, { shared, limits }: EngineSetup): PeerStorage {
     if (dataDir === undefined) return memoryStorage();
     const take = async () => ({ afterCrash: await this.#host.lock(null, {}), release: async () => undefined });
-    return new PortStorage({ ...diskPorts(dataDir, checkpointBytes), lock: { check: () => undefined, take } });
+    const ports = (shared ? sharedPorts : diskPorts)(dataDir, limits.checkpointBytes);
+    return new PortStorage({ ...ports, lock: { check: () => undefined, take } });
   }
 
   #remoteDiscovery(described: NonNullable<EngineSetup['source']>, expect: number | undefined): ConfiguredDiscovery {

@@ -18,7 +18,7 @@ export interface Endpoint {
 /** The client name of a connection that only waits for the host to go away. */
 export const standbyName = 'standby';
 
-const fileName = 'SOCKET';
+export const fileName = 'SOCKET';
 const socketName = /^coterie-[0-9a-f]{12}\.sock$/;
 /** macOS has 104 bytes for a socket's path and its terminator. A longer path is silently truncated. */
 const pathBytesMax = 103;
@@ -58,6 +58,22 @@ export function readEndpoint(dataDir: string): Endpoint {
     throw new Error(`the path of the socket in ${dataDir} has more than ${pathBytesMax} bytes`);
   return found as Endpoint;
 }
+
+/** Returns a check of whether the path still leads to today's file. Only a definite answer counts against it. */
+export function sameFile(file: string): () => boolean {
+  const inode = (): bigint | 'missing' | 'unknown' => {
+    try {
+      return fs.statSync(file, { bigint: true, throwIfNoEntry: false })?.ino ?? 'missing';
+    } catch {
+      return 'unknown';
+    }
+  };
+  const first = inode();
+  return () => inode() !== 'missing' && (first === 'unknown' || [first, 'unknown'].includes(inode()));
+}
+
+/** {@link sameFile} for the directory's lock. Its holder keeps it open, so no new file gets its inode. */
+export const sameLock = (dataDir: string): (() => boolean) => sameFile(path.join(dataDir, 'lock', 'LOCK'));
 
 /** Replaces the file, and removes the socket that it named. The caller must hold the directory's lock. */
 export async function writeEndpoint(endpoint: Endpoint): Promise<void> {

@@ -9,6 +9,6 @@
  * export const diallerOf = (dataDir: string): LocalDialler => new LocalDialler({ dataDir, keepAliveMs: 1_000 });
  * ```
  */
-export { readEndpoint } from './endpoint.js';
+export { readEndpoint, sameLock } from './endpoint.js';
 export { LocalDialler, type ExpectedPeer } from './local-dialler.js';
 export { LocalServer } from './local-server.js';

@@ -16,7 +16,7 @@ import { Keepalive } from '../connection/keepalive.js';
 import { Sockets } from '../connection/sockets.js';
 import { closeCodes, decodeHello } from '../wire/hello.js';
 import { agree, formatOffer, parseOffer, protocolHeader } from '../wire/protocol-header.js';
-import { newAddresses, socketPath, standbyName, writeEndpoint } from './endpoint.js';
+import { fileName, newAddresses, sameFile, sameLock, socketPath, standbyName, writeEndpoint } from './endpoint.js';
 
 /** Two for each attached process. */
 const connectionsMax = 4_096;
@@ -32,10 +32,13 @@ export class LocalServer {
   readonly #token = randomBytes(32);
   readonly #server = createServer((request) => request.socket.destroy());
   readonly #sockets = new Sockets();
-  readonly #keepalive = new Keepalive(1_000, 3, () => undefined);
+  readonly #keepalive = new Keepalive(1_000, 3, () => this.#repair?.());
   readonly #share = new ClientShare();
   /** When each process that could take over opened the peer. */
   readonly #standbys = new Map<ClientPort, number>();
+  /** Publishes again if a file was deleted, as cleaners of temporary files do. Undefined while that is under way. */
+  #repair: (() => void) | undefined;
+  #closed = false;
 
   /** @param name the member's name */
   constructor(name: string, accept: (port: ClientPort) => void) {
@@ -57,16 +60,36 @@ export class LocalServer {
    */
   async start(dir: string, clusterId: string): Promise<void> {
     const dataDir = fs.realpathSync.native(dir);
+    const locked = sameLock(dataDir);
+    let published = await this.#publish(dataDir, clusterId);
+    const repair = (): void => {
+      // Without the lock, the directory may have another host.
+      if (published.every((same) => same()) || !locked()) return;
+      this.#repair = undefined;
+      this.#server.close();
+      void this.#publish(dataDir, clusterId)
+        .then((files) => (published = files))
+        .catch(() => (published = [() => false]))
+        .finally(() => (this.#repair = repair));
+    };
+    this.#repair = repair;
+  }
+
+  /** @returns a check for each file that it has created */
+  async #publish(dataDir: string, clusterId: string): Promise<(() => boolean)[]> {
     let cause: unknown;
     for (const address of newAddresses(dataDir)) {
       try {
         // The file comes first, so that the next host finds the socket of one that is killed right here.
         await writeEndpoint({ clusterId, address, token: this.#token.toString('hex'), dataDir });
+        if (this.#closed) return [];
         const path = socketPath(dataDir, address);
         // Otherwise the primary of node:cluster would own the socket, and keep it open after this process has died.
         await once(this.#server.listen({ path, exclusive: true }), 'listening');
-        if (process.platform !== 'win32') await fs.promises.chmod(path, 0o600).catch(() => undefined);
-        return;
+        const file = sameFile(`${dataDir}/${fileName}`);
+        if (process.platform === 'win32') return [file];
+        await fs.promises.chmod(path, 0o600).catch(() => undefined);
+        return [file, sameFile(path)];
       } catch (error) {
         cause = error;
       }
@@ -76,6 +99,7 @@ export class LocalServer {
 
   /** Removes the socket, and drops all connections. Their clients resend what is unanswered. */
   close(): void {
+    this.#closed = true;
     this.#server.close();
     this.#keepalive.stop();
     void this.#sockets.destroyAll();
