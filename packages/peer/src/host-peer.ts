@@ -52,10 +52,12 @@ export async function tryHostPeer(
     throw directoryError(dir, error);
   }
   let peer: Peer | undefined;
+  lock.keepCrashMark?.(true);
   try {
     if (!signal.aborted) peer = await openPeerHandle(options, { check: () => undefined, take: async () => lock });
     return peer;
   } finally {
     if (peer === undefined) await lock.release();
+    else lock.keepCrashMark?.(false);
   }
 }

@@ -1,5 +1,7 @@
+import fs from 'node:fs';
 import { connect, connectLocal, type ClientOptions, type ClusterClient } from '@coterie/client';
-import { invalid } from '@coterie/errors';
+import { CoterieError, invalid } from '@coterie/errors';
+import { monotonicNow, setTimeout } from '@coterie/system';
 import type { Tuning } from './command.js';
 import { readSecretFile } from './input.js';
 import { credentialOptions, type Options } from './options.js';
@@ -28,11 +30,22 @@ export async function connectWith(options: Options, tuning?: Tuning): Promise<Cl
   });
 }
 
+/** How long a directory may have no holder between two hosts. */
+const takeoverMs = 1_500;
+
 /** The directory names the cluster and grants full access, so the variables are ignored. */
-async function attach(dataDir: string, options: Options, tuning: Tuning | undefined): Promise<ClusterClient> {
+async function attach(given: string, options: Options, tuning: Tuning | undefined): Promise<ClusterClient> {
   const other = (['urls', 'cluster', 'insecure', ...credentialOptions] as const).find((name) => name in options);
   if (other !== undefined) throw invalid('--data-dir', `cannot be combined with --${other}`);
-  if (dataDir === '') throw invalid('--data-dir', 'is empty: pass the dataDir of a running shared peer');
+  if (given === '') throw invalid('--data-dir', 'is empty: pass the dataDir of a running shared peer');
+  // The socket's path has a length limit, which the host has applied to the real path.
+  const dataDir = fs.existsSync(given) ? fs.realpathSync.native(given) : given;
+  const has = (name: string): boolean => fs.existsSync(`${dataDir}/${name}`);
+  for (const untilMs = monotonicNow() + takeoverMs; has('SOCKET') && !has('HOLDER');) {
+    if (monotonicNow() >= untilMs)
+      throw new CoterieError('ERR_NO_LEADER', { message: `no process hosts the shared peer of ${given}` });
+    await new Promise((resolve) => setTimeout(resolve, 25));
+  }
   return connectLocal({ ...tuning, dataDir, argument: '--data-dir', requestTimeoutMs: requestTimeoutMs(options) });
 }
 

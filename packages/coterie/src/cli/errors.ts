@@ -45,9 +45,11 @@ export function report(error: unknown, command: string | undefined): number {
   }
   const unknown = error.outcome === 'unknown';
   const help = `see 'coterie help${command === undefined ? '' : ` ${command}`}'`;
+  const unhosted = error.code === 'ERR_NO_LEADER' && error.message.includes('the shared peer of');
+  const known = unhosted ? 'check that the application is running' : remedies[error.code];
   const remedy = unknown
     ? 'the write may have been applied: check before you retry'
-    : (remedies[error.code] ?? (error.code === 'ERR_INVALID_ARGUMENT' ? help : 'see docs/errors.md'));
+    : (known ?? (error.code === 'ERR_INVALID_ARGUMENT' ? help : 'see docs/errors.md'));
   printError(`${error.code}: ${error.message.replace(/[.\s]+$/, '')}; ${remedy}`);
   return unknown ? exitCodes.unavailable : (exitCodeOfError[error.code] ?? exitCodes.unavailable);
 }

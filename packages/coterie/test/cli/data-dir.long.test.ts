@@ -1,3 +1,4 @@
+import fs from 'node:fs';
 import path from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { openPeer, openSharedPeer } from '../../src/index.js';
@@ -10,7 +11,9 @@ describe('--data-dir', () => {
   it('attaches to a solo shared peer, also for a backup', async () => {
     const dataDir = temporaryFolder();
     await using shared = await openSharedPeer({ ...solo, dataDir });
-    expect(await run('put', 'k', 'v', '--data-dir', dataDir)).toMatchObject({ code: 0, err: '' });
+    const link = path.join(temporaryFolder(), 'l'.repeat(90));
+    fs.symlinkSync(dataDir, link, 'junction');
+    expect(await run('put', 'k', 'v', '--data-dir', link)).toMatchObject({ code: 0, err: '' });
     expect((await shared.get('k'))?.value).toBe('v');
     const backup = await run('backup', path.join(temporaryFolder(), 'backup'), '--data-dir', dataDir);
     expect([backup.code, backup.out]).toEqual([0, expect.stringContaining('1 key')]);
@@ -41,8 +44,9 @@ describe('--data-dir', () => {
     expect([unshared.code, unshared.err]).toEqual([2, expect.stringContaining('--data-dir has no shared peer')]);
     await plain.close();
     await (await openSharedPeer({ ...solo, dataDir })).close();
-    const stopped = await run('get', 'k', '--data-dir', dataDir, '--timeout', '300ms');
-    expect([stopped.code, stopped.err]).toEqual([4, expect.stringContaining('the shared peer of this host')]);
+    const stopped = await run('get', 'k', '--data-dir', dataDir);
+    expect([stopped.code, stopped.err]).toEqual([4, expect.stringContaining('no process hosts the shared peer')]);
+    expect(stopped.err).not.toContain('--urls');
     const named = await run('get', 'k', '--data-dir', dataDir, '--name', 'reader');
     expect([named.code, named.err]).toEqual([2, expect.stringContaining('cannot be combined with --name')]);
   });

@@ -125,6 +125,19 @@ describe('openSharedPeer', () => {
     expect((await unable.get('k'))?.value).toBe('v');
   });
 
+  it('leaves the sign of a crash to the next host if it cannot open the directory', async () => {
+    const dataDir = temporaryFolder();
+    const holder = path.join(dataDir, 'HOLDER');
+    await (await open({ dataDir })).close();
+    await failure(open({ dataDir, name: 'b' }));
+    expect(fs.existsSync(holder)).toBe(false);
+    fs.writeFileSync(holder, '{}');
+    await failure(open({ dataDir, name: 'b' }));
+    expect(fs.existsSync(holder)).toBe(true);
+    await (await open({ dataDir })).close();
+    expect(fs.existsSync(holder)).toBe(false);
+  });
+
   it('waits for a holder without a socket, up to openTimeoutMs', async () => {
     const dataDir = temporaryFolder();
     const holder = await openPeer({ ...solo, dataDir });

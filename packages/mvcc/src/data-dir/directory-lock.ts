@@ -11,6 +11,8 @@ import { isRunning, ownHolder, readHolder } from './lock-holder.js';
 export interface DataDirLock {
   /** Whoever had it before has not released it: that process was killed, or died. */
   readonly afterCrash?: boolean;
+  /** While this is on, a release passes `afterCrash` on to the next holder, because the store is still unchecked. */
+  keepCrashMark?(on: boolean): void;
   /** Its holder is closing: whoever in this process opens the directory next waits for the release. */
   leaving?(): void;
   /** Idempotent. */
@@ -76,8 +78,10 @@ export async function lockDataDir(dir: string): Promise<DataDirLock> {
       }
     }
   };
+  let keepsMark = false;
   try {
-    return { afterCrash: await takeLocks(real, held), leaving, release };
+    const afterCrash = await takeLocks(real, held, () => keepsMark);
+    return { afterCrash, keepCrashMark: (on) => void (keepsMark = on), leaving, release };
   } catch (error) {
     // Also what was taken before a disk was full, or descriptors ran out: the next start must find the directory free.
     await release();
@@ -89,7 +93,11 @@ export async function lockDataDir(dir: string): Promise<DataDirLock> {
  * @param held gets what gives each lock back, the last one first
  * @returns whether a former holder has left its name
  */
-async function takeLocks(real: string, held: (() => Promise<void> | void)[]): Promise<boolean> {
+async function takeLocks(
+  real: string,
+  held: (() => Promise<void> | void)[],
+  keepsMark: () => boolean,
+): Promise<boolean> {
   const system = await retryWhileLocked(real, () => openLock(path.join(real, 'lock')));
   if (system === undefined) throw inUse(real, runningHolder(real));
   held.push(() => closed(system));
@@ -109,9 +117,14 @@ async function takeLocks(real: string, held: (() => Promise<void> | void)[]): Pr
   const leftByRelease = fs.statSync(released, { throwIfNoEntry: false })?.isFile() === true;
   const left = leftByRelease || fs.existsSync(file);
   // Before the locks go: behind them the file may be somebody else's.
-  // It already is if the directory was replaced.
-  const own = (): boolean => (readHolder(file)?.pid ?? process.pid) === process.pid;
-  held.push(() => (own() ? retryWhileBusy(async () => fs.rmSync(file, { force: true })) : undefined));
+  held.push(() =>
+    retryWhileBusy(async () => {
+      // The directory was replaced, and has another holder.
+      if ((readHolder(file)?.pid ?? process.pid) !== process.pid) return;
+      if (left && keepsMark()) fs.truncateSync(file);
+      else fs.rmSync(file, { force: true });
+    }),
+  );
   await retryWhileBusy(async () => fs.writeFileSync(file, JSON.stringify(ownHolder(real))));
   if (leftByRelease) fs.rmSync(released, { force: true });
   return left;
