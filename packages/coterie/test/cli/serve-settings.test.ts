@@ -306,6 +306,10 @@ describe('--tls secret', () => {
 
   test.each([
     ['--tls yes', /^--tls must be the word 'secret'$/],
+    ['--tls secret --cert-file c --key-file k --ca-file a', /^--cert-file is used by no listener, because --tls /],
+    ['--tls secret --http https://127.0.0.1:9000 --cert-file c --key-file k --ca-file a', /^--ca-file is used by no/],
+    ['--tls secret --trusted-ca-file a', /^--trusted-ca-file is used by no listener/],
+    ['--tls secret --peer-key-file k', /^--tls cannot be combined with --peer-key-file$/],
     ['--tls secret --peer-cert-file c --peer-key-file k', /^--tls cannot be combined with --peer-cert-file$/],
   ])('refuses %s', async (flags, message) => {
     await expect(plan(`${secure} ${flags}`, variables)).rejects.toThrow(message);

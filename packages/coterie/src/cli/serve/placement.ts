@@ -107,7 +107,7 @@ export function usesSecretTls(settings: Settings): boolean {
   if (!settings.has('tls')) return false;
   // The value is not shown, because it may be the secret itself.
   if (settings.raw('tls') !== 'secret') throw invalid(settings.origin('tls'), "must be the word 'secret'");
-  const file = settings.first('peer-cert-file', 'peer-trusted-ca-file');
+  const file = settings.first('peer-cert-file', 'peer-key-file', 'peer-trusted-ca-file');
   if (file !== undefined) throw invalid(settings.origin('tls'), `cannot be combined with ${settings.origin(file)}`);
   return true;
 }

@@ -29,8 +29,22 @@ export async function planOf(settings: Settings, logger: Logger): Promise<Plan> 
   const peer = withEtcdTuning(settings, await peerOptionsOf(settings, placement));
   const gateways = planGateways(settings, peer, logger);
   const plan = { peer, gateways, http: httpOf(settings, peer, logger), quotaBytes: quotaBytesOf(settings) };
+  if (placement.tls === 'secret') refuseUnusedFiles(settings, plan);
   if (etcd) await checkToken(settings, peer);
   return plan;
+}
+
+/** An ignored CA would admit callers without the certificate that the operator meant to require. */
+function refuseUnusedFiles(settings: Settings, { http, gateways }: Plan): void {
+  const hasTls = ({ tls }: { readonly tls?: unknown }): boolean => tls !== undefined;
+  // The HTTP listener never asks for a client certificate, and the gateway prefers --trusted-ca-file.
+  const ca = gateways.some(hasTls) ? (settings.first('trusted-ca-file') ?? 'ca-file') : undefined;
+  const unused =
+    ([...http, ...gateways].some(hasTls) ? undefined : settings.first('cert-file', 'key-file')) ??
+    (['ca-file', 'trusted-ca-file'] as const).find((name) => name !== ca && settings.has(name));
+  if (unused === undefined) return;
+  const why = `${settings.origin('tls')} replaces certificates on the member's port`;
+  throw invalid(settings.origin(unused), `is used by no listener, because ${why}: remove one of the two`);
 }
 
 function httpOf(settings: Settings, peer: PeerOptions, logger: Logger): Plan['http'] {
