@@ -92,7 +92,7 @@ export class MvccStateMachine implements Required<StateMachine>, SnapshotStore, 
     this.#loading = new EntryPrefetch(store, this.#commands, this.#state);
     this.#reads = new Reads(store, this.#state, limits, scheduler);
     this.#waiters = new RevisionWaiters(clock, limits.revisionWaiters);
-    this.#leaseReads = new LeaseReads(this.#state, clock);
+    this.#leaseReads = new LeaseReads(this.#state, clock, () => this.#host?.logTimeMs?.() ?? 0);
     this.#scrub = new Scrub({
       store,
       content: () => this.#state.content,

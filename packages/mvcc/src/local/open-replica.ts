@@ -17,7 +17,7 @@ export interface LocalReplica {
   readonly machine: MvccStateMachine;
   readonly lastIndex: number;
   /** Hears of durable checkpoints and of the end. */
-  attach(failed: (error: Error) => void): void;
+  attach(failed: (error: Error) => void, logTimeMs: () => number): void;
   /**
    * Lets go of the log up to the last checkpoint, which is durable. While it runs a store keeps the log from the one
    * before; at its end there is nothing to keep it for, and the next start would read all of it.
@@ -84,6 +84,7 @@ async function replayed(
   }
   const machine = new MvccStateMachine({ store, clock, scheduler: turns, limits });
   let failed: ((error: Error) => void) | undefined;
+  let logTimeMs = (): number => 0;
   let fault: Error | undefined;
   // The log behind the checkpoint before the last one goes, as on every member of a cluster.
   let previous = { index: appliedIndex, term: appliedTerm };
@@ -96,11 +97,12 @@ async function replayed(
       fault = error;
       failed?.(error);
     },
+    logTimeMs: () => logTimeMs(),
   });
   await replayLog(loaded, { machine, clock, turns });
   if (fault !== undefined) throw fault;
-  const attach = (listener: (error: Error) => void): void => {
-    failed = listener;
+  const attach = (listener: (error: Error) => void, time: () => number): void => {
+    [failed, logTimeMs] = [listener, time];
     if (fault !== undefined) listener(fault);
   };
   return { wal, machine, lastIndex, attach, releaseLog: () => wal.release(previous) };

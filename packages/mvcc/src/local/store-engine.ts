@@ -106,7 +106,7 @@ export class StoreEngine implements LocalEngine, MaintenanceHost {
     });
     const maintenance = (this.#maintenance = new Maintenance(this, parts.history, parts.logger));
     this.#timers = maintenance.duties.map(({ everyMs, run }) => clock.setInterval(() => this.#guard(run), everyMs));
-    replica.attach(failed);
+    replica.attach(failed, () => this.logTimeMs());
     // No other member has to support the level.
     const level = parts.featureLevelMax ?? newestFeatureLevel;
     if (this.machine.featureLevel < level) maintenance.raiseLevel(level, []);

@@ -22,9 +22,12 @@ interface LeaseSource {
 export class LeaseReads {
   readonly #source: LeaseSource;
   readonly #clock: Clock;
+  readonly #knownMs: () => number;
   #at: { readonly logTimeMs: number; readonly clockMs: number };
 
-  constructor(source: LeaseSource, clock: Clock) {
+  /** @param knownMs the driver's log time. After a crash, it includes time that no entry records. */
+  constructor(source: LeaseSource, clock: Clock, knownMs: () => number) {
+    this.#knownMs = knownMs;
     this.#source = source;
     this.#clock = clock;
     this.#at = { logTimeMs: source.logTimeMs, clockMs: clock.now() };
@@ -65,7 +68,7 @@ export class LeaseReads {
   }
 
   #raw({ id, generation, ttlMs, deadlineMs }: LeaseStatus): RawLease {
-    const nowMs = this.#at.logTimeMs + (this.#clock.now() - this.#at.clockMs);
+    const nowMs = Math.max(this.#knownMs(), this.#at.logTimeMs + (this.#clock.now() - this.#at.clockMs));
     return { id, generation, ttlMs, remainingMs: Math.max(0, Math.ceil(deadlineMs - nowMs)) };
   }
 }

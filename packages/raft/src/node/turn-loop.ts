@@ -111,6 +111,7 @@ export class TurnLoop {
     machine.attach({
       checkpointed: (at) => this.event(() => this.#release.checkpointed(at)),
       failed: (error) => this.#fail(error),
+      logTimeMs: () => this.logTimeNote().logTimeMs,
     });
     // What was loaded is what the disk held: all of it is durable.
     machine.logDurable(loaded.entries.at(-1)?.index ?? loaded.start.index);

@@ -37,6 +37,8 @@ export interface StateMachineHost {
   checkpointed(at: { readonly index: Index; readonly term: Term }): void;
   /** Reports a fatal error. The peer leaves the quorum and applies nothing more. The application keeps running. */
   failed(error: Error): void;
+  /** The log time that the driver knows, including time since the last entry. `apply` must never read it. */
+  logTimeMs?(): number;
 }
 
 /**
