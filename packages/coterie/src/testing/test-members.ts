@@ -51,8 +51,8 @@ export class TestMembers implements TimedCluster {
     this.#network.heal();
   }
 
-  waits(): boolean {
-    return this.processes.some((each) => each.waits(() => this.quorum.includes(each)));
+  waits(byTask = Infinity): boolean {
+    return this.processes.some((each) => each.waits(() => this.quorum.includes(each), byTask));
   }
 
   async idleMs(): Promise<number> {
@@ -62,7 +62,10 @@ export class TestMembers implements TimedCluster {
     const [handles, ids] = [new Set(this.#renewed), new Set(this.#renewed.map(({ id }) => id))];
     let ms = Infinity;
     for (const lease of leasesOf(this.processes)) if (!handles.has(lease)) ms = Math.min(ms, lease.remainingMs());
-    const stored = quorum[0]?.engine.replica?.machine.leases();
+    const machine = quorum[0]?.engine.replica?.machine;
+    // Only a real renewal tells a holder that its lease was revoked or taken over.
+    if (this.#renewed.some(({ id, generation }) => machine?.lease(id)?.generation !== generation)) return 0;
+    const stored = machine?.leases();
     for (let page = await stored?.next(); page !== undefined; page = await stored?.next())
       for (const { id, remainingMs } of page) if (!ids.has(id)) ms = Math.min(ms, remainingMs);
     return Math.ceil(ms);

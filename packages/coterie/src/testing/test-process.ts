@@ -11,6 +11,7 @@ const waitMsMax = 30_000;
 
 interface PendingCall {
   readonly sinceMs: number;
+  readonly sinceTask: number;
   readonly timeoutMs: number;
   /** When the call moves time. Background calls that cannot succeed must not, or time would never stand still. */
   readonly moves: 'always' | 'with-quorum' | 'never';
@@ -69,9 +70,10 @@ export class TestProcess {
   }
 
   /** Whether a pending call needs time to pass. */
-  waits(hasQuorum: () => boolean): boolean {
+  waits(hasQuorum: () => boolean, byTask: number): boolean {
     const { now, faultMs } = this.#time;
-    for (const { moves, sinceMs, timeoutMs } of this.#calls) {
+    for (const { moves, sinceMs, sinceTask, timeoutMs } of this.#calls) {
+      if (sinceTask > byTask) break;
       const moving = moves === 'always' || (moves === 'with-quorum' && hasQuorum());
       if (moving && now < Math.max(sinceMs, faultMs) + timeoutMs + waitMsMax) return true;
     }
@@ -118,7 +120,7 @@ export class TestProcess {
     if (this.#crashed) return Promise.reject(crashed('not-applied'));
     return new Promise((resolve, reject) => {
       const started = Promise.resolve(start());
-      const call = { moves, timeoutMs, sinceMs: this.#time.now, reject };
+      const call = { moves, timeoutMs, sinceMs: this.#time.now, sinceTask: this.#time.tasks, reject };
       this.#calls.add(call);
       void started.then(resolve, reject).then(() => this.#calls.delete(call));
       void this.#time.run();

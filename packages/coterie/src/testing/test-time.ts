@@ -7,7 +7,7 @@ import { nextTurn } from './system-turn.js';
 const awakeMs = 200;
 /** All timers run for this long after a fault, which is enough for an election. */
 const settleMs = 5_000;
-/** After this many tasks in one instant, each takes 1 ms, so that an endless loop of calls cannot stop `advance`. */
+/** When an `advance` or a call has waited for this many tasks, each takes 1 ms, so that no loop can stop time. */
 const instantTasksMax = 10_000;
 
 /** As with the timers of Node.js, no delay is shorter than 1 ms. */
@@ -15,8 +15,8 @@ const wholeMs = (ms: number): number => Math.max(1, Math.ceil(ms));
 
 /** What {@link TestTime} needs to know of the cluster. */
 export interface TimedCluster {
-  /** Whether a pending call needs time to pass. */
-  waits(): boolean;
+  /** Whether a pending call needs time to pass. With `byTask`, only calls that had started by that task count. */
+  waits(byTask?: number): boolean;
   /** How long the members can do without their timers: until the next expiry, and not at all without a leader. */
   idleMs(): Promise<number>;
   /** Keeps the handles of renewed leases valid during a skip. */
@@ -36,6 +36,8 @@ export class TestTime {
   epochMs = 0;
   /** When the last fault was injected or repaired. */
   faultMs = -Infinity;
+  /** How many tasks have run. */
+  tasks = 0;
   readonly #time = new VirtualTime();
   readonly #real = new SystemClock();
   readonly recipeClock = this.#recipeClock();
@@ -43,6 +45,8 @@ export class TestTime {
   readonly #advances: { readonly untilMs: number; readonly resolve: () => void }[] = [];
   /** When a timer is due whose real duration has passed. */
   #passMs = 0;
+  /** When the last slowed task is due. */
+  #slowedMs = 0;
   #nextSkipMs = 0;
   /** Set during a skip. */
   #skipUntilMs: number | undefined;
@@ -69,12 +73,18 @@ export class TestTime {
     return this.#inTask || this.#advances.length > 0;
   }
 
+  /** Whether time must move although a loop of calls may always have a task due. */
   get #slowed(): boolean {
-    return this.#instantTasks > instantTasksMax && this.#held === undefined;
+    if (this.#held !== undefined) return false;
+    if (this.#advances.length > 0) return this.#instantTasks > instantTasksMax;
+    return this.now < this.#passMs || this.#cluster.waits(this.tasks - instantTasksMax);
   }
 
   readonly schedule = (ms: number, task: () => void): void => {
-    this.#time.schedule(this.#slowed ? wholeMs(ms) : ms, () => {
+    const slowed = ms < 1 && this.#slowed;
+    if (slowed) this.#slowedMs = this.now + 1;
+    this.#time.schedule(slowed ? 1 : ms, () => {
+      this.tasks++;
       if (this.#skipUntilMs !== undefined) this.#cluster.assumeRenewed();
       task();
     });
@@ -103,7 +113,8 @@ export class TestTime {
       const sinceMs = this.now;
       const timer = clock.setInterval(fn, ms) as object;
       const pass = (): void => {
-        if (!this.#running) this.#passMs = this.now + wholeMs(ms) - ((this.now - sinceMs) % wholeMs(ms));
+        const dueMs = this.now + wholeMs(ms) - ((this.now - sinceMs) % wholeMs(ms));
+        if (this.#advances.length === 0) this.#passMs = Math.max(this.#passMs, dueMs);
         void this.run();
       };
       reals.set(timer, this.#real.setInterval(pass, ms));
@@ -195,7 +206,8 @@ export class TestTime {
     if (this.#skipUntilMs !== undefined) {
       if (waits || !this.#step(this.#skipUntilMs)) this.wake();
     } else if (this.#held !== undefined) this.#release();
-    else if (next === undefined) return (waits || this.now < this.#passMs) && this.#step(Infinity);
+    else if (next === undefined)
+      return (waits || this.now < Math.max(this.#passMs, this.#slowedMs)) && this.#step(Infinity);
     else if (next.untilMs <= this.now) {
       this.#advances.shift();
       this.#instantTasks = 0;

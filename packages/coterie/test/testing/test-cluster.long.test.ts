@@ -295,3 +295,78 @@ test('bad input is refused by name', async () => {
   await expect(crash('z')).rejects.toMatchObject(refused('name'));
   expect(() => isolate('z')).toThrow('must be one of a, b, c');
 });
+
+describe('beside an endless loop of writes', () => {
+  async function whileWriting(kv: Kv, run: () => Promise<unknown>): Promise<void> {
+    const stop = new AbortController();
+    const writing = (async () => {
+      while (!stop.signal.aborted) await kv.add('n', 1);
+    })();
+    await run().finally(() => stop.abort());
+    await writing;
+  }
+
+  test('a lock times out, and then time stands still again', async () => {
+    const { peers, now } = await started();
+    await createLocks(peers[0]).mutex('m').acquire();
+    await whileWriting(peers[0], async () => {
+      const waiting = createLocks(peers[1]).mutex('m').acquire({ timeoutMs: 100 });
+      await expect(waiting).rejects.toMatchObject({ code: 'ERR_TIMEOUT' });
+    });
+    const stoppedMs = now();
+    for (let i = 0; i < 20; i++) await peers[0].add('n', 1);
+    expect(now()).toBe(stoppedMs);
+  });
+
+  test('a write on an isolated peer times out', async () => {
+    const cluster = await started();
+    const [leader, follower] = byRole(cluster);
+    cluster.isolate(follower.name);
+    await whileWriting(leader, () => expect(follower.put('k', 'v', { timeoutMs: 200 })).rejects.toThrow());
+  });
+
+  test('an update that always loses uses up its attempts', async () => {
+    const [leader, follower] = byRole(await started());
+    await whileWriting(leader, async () => {
+      const updating = follower.update('n', () => '0', { maxAttempts: 6 });
+      await expect(updating).rejects.toMatchObject({ code: 'ERR_CONFLICT' });
+    });
+  });
+});
+
+describe('runWhileLeader ends without advance', () => {
+  test('after a retry', async () => {
+    const election = createElections((await started()).peers[0]).election('e');
+    let runs = 0;
+    const work = () => (++runs === 1 ? Promise.reject(new Error('first')) : runs);
+    expect(await election.runWhileLeader(work, { onError: 'retry' })).toBe(2);
+  });
+
+  test('after drainMs', async () => {
+    const election = createElections((await started()).peers[0]).election('e');
+    const stop = new AbortController();
+    const work = () => new Promise<never>(() => stop.abort());
+    await expect(election.runWhileLeader(work, { signal: stop.signal, drainMs: 50 })).resolves.toBeUndefined();
+  });
+});
+
+test('a lease that another peer revoked is lost at its next renewal, also in a long advance', async () => {
+  const { peers, now, advance } = await started();
+  const lease = await peers[0].lease({ ttlMs: 10_000 });
+  let lostMs = Infinity;
+  lease.signal.addEventListener('abort', () => (lostMs = now() - midnight));
+  await (await peers[1].attachLease(lease.id, { keepAlive: false })).revoke();
+  await advance(hourMs);
+  expect(lostMs).toBeLessThan(5_000);
+});
+
+test.each([1, 3])('ttl() counts the time before all of %i peers crashed', async (size) => {
+  const { peers, advance, crash, restart, close } = await createTestCluster({ size });
+  onTestFinished(close);
+  await peers[0]!.put('k', 'v', { ttlMs: 10 * minuteMs });
+  await advance(8 * minuteMs);
+  const names = peers.map(({ name }) => name);
+  for (const name of names) await crash(name);
+  for (const name of names) await restart(name);
+  for (const peer of peers) expect(await peer.ttl('k')).toBeLessThan(3 * minuteMs);
+});

@@ -41,7 +41,11 @@ export interface HeldLeases {
   invalidate(why: string): void;
   /** The held leases, for an owner that renews them while it has stopped the timers of `clock`. */
   readonly handles?: Iterable<
-    Lease & { readonly keepAlive: boolean; renewed(sent: { ms: number; wallMs: number }): void }
+    Lease & {
+      readonly keepAlive: boolean;
+      readonly generation: number;
+      renewed(sent: { ms: number; wallMs: number }): void;
+    }
   >;
 }
 

@@ -2,7 +2,7 @@ import { CoterieError, invalidWrite } from '@coterie/errors';
 import type { CallOptions, Kv } from '@coterie/kv';
 import { callOptions, checkText } from '../kernel/arguments.js';
 import { Call } from '../kernel/call.js';
-import type { RecipeClock } from '../kernel/system-clock.js';
+import { forCalls, type RecipeClock } from '../kernel/system-clock.js';
 import { unfenced } from '../kernel/unfenced.js';
 import { until, type Entries } from '../kernel/until.js';
 import { localMutexOf } from '../locks/local-mutex.js';
@@ -131,7 +131,7 @@ export function latchAt(kv: Kv<string, LatchState>, name: string, key: string, c
       const isOpen = (entries: Entries<LatchState>): true | undefined => {
         const state = entries.get(key)?.value;
         if (state === undefined) {
-          if (existed) timer ??= clock.setInterval(fail, recreateMs);
+          if (existed) timer ??= forCalls(clock).setInterval(fail, recreateMs);
           return undefined;
         }
         existed = true;
@@ -139,7 +139,7 @@ export function latchAt(kv: Kv<string, LatchState>, name: string, key: string, c
         return missing(state) === 0 ? true : undefined;
       };
       const stopTimer = (): void => {
-        if (timer !== undefined) clock.clearInterval(timer);
+        if (timer !== undefined) forCalls(clock).clearInterval(timer);
         timer = undefined;
       };
       try {

@@ -2,7 +2,7 @@ import { onceAborted } from '@coterie/kv';
 import { inRootContext } from '@coterie/system';
 import { closedError } from '../kernel/background.js';
 import { batchIsRefused } from './batch-refusal.js';
-import type { RecipeClock } from '../kernel/system-clock.js';
+import { forCalls, type RecipeClock } from '../kernel/system-clock.js';
 import { sleep } from '../kernel/waiting.js';
 
 /** How work is stored and claimed. */
@@ -115,7 +115,7 @@ export class ClaimLoop<T> {
     this.#woken = true;
     // The winner pauses too. It would otherwise beat full batches with small ones, and starve the other processes.
     const pauseMs = Math.min(pauseMsMax, (this.#contenders - 1) * this.#claimMs);
-    if (pauseMs >= 1) await sleep(Math.ceil(this.#random() * pauseMs), this.#clock, this.#stop.signal);
+    if (pauseMs >= 1) await sleep(Math.ceil(this.#random() * pauseMs), forCalls(this.#clock), this.#stop.signal);
   }
 
   async #deliver(items: T[]): Promise<void> {

@@ -2,7 +2,7 @@ import { CoterieError, invalidWrite } from '@coterie/errors';
 import type { AnyKv, EndlessOptions } from '@coterie/kv';
 import { checkFunction, endlessOptions, isDuration } from '../kernel/arguments.js';
 import { Backoff } from '../kernel/backoff.js';
-import type { RecipeClock } from '../kernel/system-clock.js';
+import { forCalls, type RecipeClock } from '../kernel/system-clock.js';
 import { sleep } from '../kernel/waiting.js';
 import type { HeldLead, Lead } from './lead.js';
 
@@ -66,7 +66,7 @@ export async function runWhileLeader<T extends AnyKv, D, R>(
     } catch (error) {
       if (error instanceof CoterieError && error.code === 'ERR_CLOSED') return undefined;
       if (!signal.aborted && !mayStandAgain(error)) throw error;
-      await sleep(backoff.next(), parts.clock, signal);
+      await sleep(backoff.next(), forCalls(parts.clock), signal);
       continue;
     }
     const end = await stretch(parts, lead, fn, signal, drainMs);
@@ -75,7 +75,7 @@ export async function runWhileLeader<T extends AnyKv, D, R>(
     if (onError === 'reject') throw end.error;
     parts.report(end.error);
     // It stands behind all others when it comes back: a leader that always fails does not keep them out.
-    await sleep(backoff.next(), parts.clock, signal);
+    await sleep(backoff.next(), forCalls(parts.clock), signal);
   }
   return undefined;
 }
@@ -126,7 +126,7 @@ async function overrun(
     if (signal.aborted) resolve();
     else signal.addEventListener('abort', () => resolve(), { once: true, signal: settled });
   });
-  await sleep(drainMs, clock, settled);
+  await sleep(drainMs, forCalls(clock), settled);
   return settled.aborted ? new Promise<never>(() => undefined) : undefined;
 }
 

@@ -4,7 +4,7 @@ import type { Call } from './call.js';
 import { isForbidden, storeIsClosed } from './lasting-faults.js';
 import { Backoff } from './backoff.js';
 import { statesOf, type Entries, type Since } from './states.js';
-import type { RecipeClock } from './system-clock.js';
+import { forCalls, type RecipeClock } from './system-clock.js';
 import { sleep } from './waiting.js';
 
 export type { Entries } from './states.js';
@@ -59,7 +59,7 @@ async function follow<V, R>(
       } catch (error) {
         if (signal.aborted || storeIsClosed(error) || isForbidden(error)) throw error;
         // It broke: the state is read anew, which is all that the wait is about.
-        await sleep(backoff.next(), clock, signal);
+        await sleep(backoff.next(), forCalls(clock), signal);
         break;
       }
       // It ends by itself only with its store, and that means nothing for what is waited for.
