@@ -25,7 +25,7 @@ export interface LocalClientOptions {
   readonly whyUnhosted?: () => string | undefined;
 }
 
-interface OtherMembers extends Pick<MemberDiallerOptions, 'clusterId' | 'secrets' | 'tls' | 'insecure'> {
+interface OtherMembers extends Pick<MemberDiallerOptions<'secret'>, 'clusterId' | 'secrets' | 'tls' | 'insecure'> {
   /** Whether `ws:` addresses may be dialled. */
   readonly plain: boolean;
   /** A name that the certificates of all members may have. */

@@ -97,7 +97,7 @@ class ClientHandle extends KvHandle implements ClusterClient {
  * @throws CoterieError ERR_INVALID_ARGUMENT, also if `cluster.id` differs from the members'; ERR_UNAUTHENTICATED;
  *   ERR_NO_LEADER, with the cause for each member, if none responds within `requestTimeoutMs`
  */
-export async function connect(options: ClientOptions): Promise<ClusterClient> {
+export async function connect(options: ClientOptions<'secret'>): Promise<ClusterClient> {
   const times = checkClientOptions(options);
   const { urls, cluster, name, tls } = options;
   const logger = guardedLogger(options.logger);

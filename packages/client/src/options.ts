@@ -3,8 +3,8 @@ import { checkMethods, checkName, checkOptionNames, type Logger } from '@coterie
 import type { CertificateFiles } from '@coterie/transport-ws';
 import type { SecureContextOptions } from 'node:tls';
 
-/** Options of {@link connect}. `undefined` selects the default. */
-export interface ClientOptions {
+/** Options of {@link connect}. `undefined` selects the default. `ClientOptions<'secret'>` also allows that `tls`. */
+export interface ClientOptions<Tls extends 'secret' = never> {
   /** The URLs of some or all members, or of a load balancer. The client learns the other members' URLs. */
   urls: readonly string[];
   cluster: {
@@ -23,7 +23,7 @@ export interface ClientOptions {
    * characters, authenticates both ends. Otherwise options of `tls.connect`, or certificate files that can be renewed.
    * With `servername`, the members' certificates must be valid for that name instead of the hosts in `urls`.
    */
-  tls?: (SecureContextOptions & CertificateFiles & { servername?: string | undefined }) | 'secret' | undefined;
+  tls?: (SecureContextOptions & CertificateFiles & { servername?: string | undefined }) | Tls | undefined;
   /** The connection timeout per member, in ms. Default 2,000. */
   dialTimeoutMs?: number | undefined;
   /** The default `timeoutMs` of reads and writes. Default 10,000, which restarts while earlier writes finish. */
@@ -56,7 +56,7 @@ const example = "{ urls: ['ws://127.0.0.1:7001'], cluster: { id: 'orders' } }";
  * @returns the times with their defaults
  * @throws CoterieError ERR_INVALID_ARGUMENT that names the option
  */
-export function checkClientOptions(options: ClientOptions): Readonly<Record<keyof typeof times, number>> {
+export function checkClientOptions(options: ClientOptions<'secret'>): Readonly<Record<keyof typeof times, number>> {
   if (!isObject(options)) throw invalid('options', `must be an object such as ${example}`);
   checkOptionNames('', options, known);
   const { urls, cluster, name } = options as { readonly [K in keyof ClientOptions]: unknown };

@@ -30,14 +30,12 @@ export type {
   ClientAccount,
   ClientRole,
   ClusterOptions,
-  ListenOptions,
   Logger,
-  PeerOptions,
   AutopilotOptions,
-  ReplicaOptions,
   DiscoveryService,
   ThreadOptions,
 } from '@coterie/peer';
+export type { ListenOptions, PeerOptions, ReplicaOptions } from './peer-options.js';
 export type { Members, Peer, PeerClosed, Quotas } from '@coterie/peer';
 export type { MemberInfo, PeerDiagnostics, PeerRole, PeerState, PeerStatus, QuotaInfo } from '@coterie/peer';
 export type { PeerProblem, ProblemReason } from '@coterie/peer';

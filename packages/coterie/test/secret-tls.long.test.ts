@@ -119,7 +119,10 @@ test.each([
     const [ports, dataDirs] = [await freePorts(3), names.map(() => fresh())];
     const start = (i: number, { tls, secret, lenient, scheme }: Round, founding = false): Promise<Peer> => {
       const urls = ports.map((port) => `${scheme ?? 'wss'}://127.0.0.1:${port}`);
-      const listen: ListenOptions = { port: ports[i]!, tls: tls === 'certificates' ? certificate(names[i]!) : tls };
+      const listen: ListenOptions<'secret'> = {
+        port: ports[i]!,
+        tls: tls === 'certificates' ? certificate(names[i]!) : tls,
+      };
       const peers = Object.fromEntries(names.slice(0, way === 'peers' ? 3 : 1).map((name, at) => [name, urls[at]!]));
       const members = way === 'peers' || (founding && i === 0) ? { peers } : { join: urls.toSpliced(i, 1) };
       const cluster: PeerOptions['cluster'] = { id: 'orders', secret, lenient, ...members };

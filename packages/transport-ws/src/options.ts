@@ -19,7 +19,7 @@ import { maxIncarnationBytes } from './wire/hello.js';
 export type TlsListenOptions = TlsServerOptions & CertificateFiles;
 
 /** Listens on a dedicated port. */
-export interface ListenOnPort {
+export interface ListenOnPort<Tls extends 'secret' = never> {
   /** 0 picks a free port, which `WsTransport.address` reports. */
   readonly port: number;
   /** Default `127.0.0.1`. A non-loopback host requires `insecure`, or TLS with `secrets` or `requestCert`. */
@@ -27,7 +27,7 @@ export interface ListenOnPort {
   /** The URL path of the WebSocket upgrade. Default `/`. */
   readonly path?: string | undefined;
   /** Serves `wss:`. `'secret'` needs no certificate, and serves only callers whose `tls` is `'secret'`. */
-  readonly tls?: TlsListenOptions | 'secret' | undefined;
+  readonly tls?: TlsListenOptions | Tls | undefined;
 }
 
 /**
@@ -79,14 +79,14 @@ export interface WsTransportLimits {
   readonly certificateRefreshMs: number;
 }
 
-/** Options of `WsTransport`. Only `listen` is required. */
-export interface WsTransportOptions {
-  readonly listen: ListenOnPort | AttachToServer;
+/** Options of `WsTransport`. Only `listen` is required. `WsTransportOptions<'secret'>` also allows that `tls`. */
+export interface WsTransportOptions<Tls extends 'secret' = never> {
+  readonly listen: ListenOnPort<Tls> | AttachToServer;
   /**
    * TLS settings for dialing `wss:` peers: options of `tls.connect`, or certificate files. With `'secret'`, only
    * `secrets` authenticate the listener, and each must have at least 32 characters.
    */
-  readonly tls?: (TlsClientOptions & CertificateFiles) | 'secret' | undefined;
+  readonly tls?: (TlsClientOptions & CertificateFiles) | Tls | undefined;
   /**
    * Shared secrets for mutual authentication, each at least 16 characters long. They are never transmitted. List one,
    * or two during rotation. Default: none.
@@ -127,7 +127,7 @@ export interface WsTransportOptions {
 
 /** Options with every default filled in. */
 export interface CompleteOptions {
-  readonly listen: ListenOnPort | AttachToServer;
+  readonly listen: ListenOnPort<'secret'> | AttachToServer;
   readonly tls: TlsClientOptions & CertificateFiles;
   readonly secrets: readonly string[];
   readonly lenient: boolean;
@@ -169,7 +169,7 @@ const defaultLimits: WsTransportLimits = {
 };
 
 /** @throws CoterieError ERR_INVALID_ARGUMENT that names the option */
-export function completeOptions(options: WsTransportOptions): CompleteOptions {
+export function completeOptions(options: WsTransportOptions<'secret'>): CompleteOptions {
   const insecure = options.insecure ?? false;
   const incarnation = options.incarnation ?? new Uint8Array();
   if (incarnation.length > maxIncarnationBytes) {
@@ -212,7 +212,7 @@ function checkSecrets(secrets: readonly string[]): void {
 }
 
 /** Whether callers have to show a certificate that names them. */
-function asksForCertificates({ listen, secrets = [], tls, checkNames }: WsTransportOptions): boolean {
+function asksForCertificates({ listen, secrets = [], tls, checkNames }: WsTransportOptions<'secret'>): boolean {
   if (checkNames !== true) return false;
   if (!('server' in listen)) return listen.tls !== 'secret' && listen.tls?.requestCert === true;
   // An application asks its own users for certificates, perhaps of another authority: on its server they count only
@@ -220,7 +220,7 @@ function asksForCertificates({ listen, secrets = [], tls, checkNames }: WsTransp
   return (listen.server as { requestCert?: boolean }).requestCert === true && secrets.length === 0 && showsOne(tls);
 }
 
-function showsOne(tls: WsTransportOptions['tls']): boolean {
+function showsOne(tls: WsTransportOptions<'secret'>['tls']): boolean {
   return tls !== 'secret' && (tls?.cert !== undefined || tls?.certFile !== undefined || tls?.pfx !== undefined);
 }
 
@@ -242,7 +242,7 @@ function completeLimits(given: NonNullable<WsTransportOptions['limits']>): WsTra
   return limits;
 }
 
-function checkListen(listen: ListenOnPort | AttachToServer | undefined): void {
+function checkListen(listen: ListenOnPort<'secret'> | AttachToServer | undefined): void {
   if (typeof listen !== 'object' || listen === null) invalid('listen', 'listen must be { port } or { server, path }');
   if ('server' in listen) {
     if (typeof listen.server?.on !== 'function')
@@ -258,7 +258,7 @@ function checkListen(listen: ListenOnPort | AttachToServer | undefined): void {
   checkPath(path);
 }
 
-function checkReach(listen: ListenOnPort | AttachToServer, insecure: boolean, proves: boolean): void {
+function checkReach(listen: ListenOnPort<'secret'> | AttachToServer, insecure: boolean, proves: boolean): void {
   if ('server' in listen || insecure || isLoopback(listen.host ?? '127.0.0.1')) return;
   if (listen.tls !== undefined && proves) return;
   const missing = listen.tls === undefined ? 'listen.tls is not set' : 'peers are not authenticated';

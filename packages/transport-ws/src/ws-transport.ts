@@ -67,7 +67,7 @@ export class WsTransport implements Transport {
   readonly #serving: Credentials<TlsListenOptions> | undefined;
 
   /** @throws CoterieError ERR_INVALID_ARGUMENT, which names the invalid option */
-  constructor(options: WsTransportOptions) {
+  constructor(options: WsTransportOptions<'secret'>) {
     this.#options = completeOptions(options);
     const { listen, tls, logger } = this.#options;
     this.#warnings = new WarningLimiter(logger);

@@ -56,7 +56,7 @@ export class End {
   onLink: ((id: number, fault: LinkFault | undefined) => void) | undefined;
   takeSnapshot: ((meta: SnapshotMeta, signal: AbortSignal) => Promise<SnapshotSink>) | undefined;
 
-  constructor(id: number, options: Partial<WsTransportOptions> = {}) {
+  constructor(id: number, options: Partial<WsTransportOptions<'secret'>> = {}) {
     this.id = id;
     this.name = `n${id}`;
     this.transport = new WsTransport({ listen: { port: 0 }, logger: this.journal, ...options });
@@ -118,7 +118,7 @@ export const quick = {
 
 export async function open(
   id: number,
-  options: Partial<WsTransportOptions> = {},
+  options: Partial<WsTransportOptions<'secret'>> = {},
   onLink?: End['onLink'],
 ): Promise<End> {
   const end = new End(id, options);
@@ -128,7 +128,7 @@ export async function open(
 }
 
 /** Two ends, connected both ways. */
-export async function openPair(options: Partial<WsTransportOptions> = {}): Promise<readonly [End, End]> {
+export async function openPair(options: Partial<WsTransportOptions<'secret'>> = {}): Promise<readonly [End, End]> {
   const [a, b] = [await open(1, options), await open(2, options)];
   a.transport.setPeers([b.peer]);
   b.transport.setPeers([a.peer]);

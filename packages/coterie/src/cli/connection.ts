@@ -52,7 +52,7 @@ async function attach(given: string, options: Options, tuning: Tuning | undefine
 /** An empty variable counts as unset. */
 const variable = (name: string): string | undefined => environment[name] || undefined;
 
-function tlsOf(options: Options): ClientOptions['tls'] {
+function tlsOf(options: Options): ClientOptions<'secret'>['tls'] {
   const file = (['ca-file', 'cert-file', 'key-file'] as const).find((name) => options[name] !== undefined);
   const mode = options.tls ?? (file === undefined ? variable('COTERIE_TLS') : undefined);
   if (mode !== undefined) {

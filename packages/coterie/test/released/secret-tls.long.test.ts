@@ -87,7 +87,7 @@ test('a released client fails, also if it is given the new option, and the membe
     cluster: { id, secret, peers: { a: `wss://${address}` } },
   });
   await member.put('private-key', 'private-value');
-  const fails = async (url: string, tls: current.ClientOptions['tls'], text: RegExp): Promise<void> => {
+  const fails = async (url: string, tls: current.ClientOptions<'secret'>['tls'], text: RegExp): Promise<void> => {
     const connecting = released.connect({ urls: [url], cluster: { id, secret }, tls, requestTimeoutMs: 2_000 });
     await expect(connecting).rejects.toMatchObject({ code: 'ERR_NO_LEADER', message: expect.stringMatching(text) });
   };

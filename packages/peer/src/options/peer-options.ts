@@ -56,7 +56,7 @@ export type ClusterOptions = ClusterBase &
     | { solo: true; peers?: undefined; join?: undefined; dns?: undefined; discovery?: undefined }
   );
 
-interface ListenBase {
+interface ListenBase<Tls> {
   /**
    * `'secret'` encrypts connections without certificates, and `cluster.secret` authenticates both ends.
    *
@@ -66,25 +66,25 @@ interface ListenBase {
    * With `server`, these settings apply to outgoing connections. Incoming connections are asked for a certificate only
    * if the server was created with `requestCert`.
    */
-  tls?: (SecureContextOptions & CertificateFiles) | 'secret' | undefined;
+  tls?: (SecureContextOptions & CertificateFiles) | Tls | undefined;
   /** Browser origins that may connect, such as `https://app.example`. Default: none. */
   origins?: readonly string[] | undefined;
 }
 
 /** Where the peer listens: on its own port, or on a path of the application's server. */
-export type ListenOptions = ListenBase &
+export type ListenOptions<Tls extends 'secret' = 'secret'> = ListenBase<Tls> &
   (
     | { port: number; host?: string | undefined; server?: undefined; path?: undefined }
     | { server: HttpServer | HttpsServer; path: string; port?: undefined; host?: undefined }
   );
 
 /** Options of {@link openPeer}. `undefined` selects the default. */
-export interface PeerOptions {
+export interface PeerOptions<Tls extends 'secret' = 'secret'> {
   /** The member's name. It must be unique in the cluster and stable across restarts. */
   name: string;
   /** The data directory. Without it, all data is in memory, and a restart wipes this member. */
   dataDir?: string | undefined;
-  listen?: ListenOptions | undefined;
+  listen?: ListenOptions<Tls> | undefined;
   /** A custom transport, used instead of `listen`. */
   transport?: Transport | undefined;
   /** The address that other peers dial. Default: this peer's URL in `cluster.peers`, or else from `listen`. */
@@ -152,7 +152,7 @@ export interface PeerOptions {
 /**
  * Options of {@link openPeer} that all replicas can share, with `cluster.dns`, `cluster.discovery` or `cluster.join`.
  */
-export interface ReplicaOptions extends Omit<PeerOptions, 'name'> {
+export interface ReplicaOptions<Tls extends 'secret' = 'secret'> extends Omit<PeerOptions<Tls>, 'name'> {
   /** Default: the name in `dataDir`, or else the host name followed by the listening address and port. */
   name?: string | undefined;
   cluster: ClusterOptions & { peers?: undefined; solo?: undefined };

@@ -168,7 +168,7 @@ export class PeerServer {
     this.#port?.renew(credentials);
   }
 
-  #openPort({ path = '/' }: ListenOnPort): PortServer {
+  #openPort({ path = '/' }: ListenOnPort<'secret'>): PortServer {
     const { options, sockets, tls } = this.#host;
     const { helloTimeoutMs, maxConnections } = options.limits;
     const port = new PortServer({
