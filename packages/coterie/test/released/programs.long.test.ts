@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { filesBelow } from './archive.mjs';
 import { compileFaults, programFaults } from './compile-programs.js';
 import { exportedNames, goneNames, type ExportedNames } from './exported-names.mjs';
-import { checkout, installRelease, releases } from './released-build.mjs';
+import { checkout, installRelease, releases, releasesWithClients } from './released-build.mjs';
 
 const today = path.join(checkout, 'node_modules');
 
@@ -42,6 +42,11 @@ describe.each(releases)('programs written for %s', (release) => {
   test('compile: an application, with the types that it names', () => {
     const program = fs.readFileSync(new URL('user-program.ts', import.meta.url), 'utf8');
     // It is one for the released build.
+    for (const modules of [today, released]) expect(programFaults(program, modules)).toEqual([]);
+  });
+
+  test.runIf(releasesWithClients.includes(release))('compile: an application that reads its TLS options', () => {
+    const program = fs.readFileSync(new URL('tls-program.ts', import.meta.url), 'utf8');
     for (const modules of [today, released]) expect(programFaults(program, modules)).toEqual([]);
   });
 

@@ -111,8 +111,3 @@ export function shownTo(error: unknown): string {
   if (code === 'ERR_COMPACTED') return 'read again';
   return error.retryable ? 'try again' : (error.outcome ?? error.message);
 }
-
-/** The TLS options are objects. */
-export const authority = (options: PeerOptions): unknown => options.listen?.tls?.ca;
-export const renewed = (listen: ListenOptions): ListenOptions => ({ ...listen, tls: { ...listen.tls, ca: 'pem' } });
-export const accepted = (options: PeerOptions): Parameters<typeof openPeer>[0] => options;
