@@ -52,7 +52,12 @@ export class QueueSteps {
     // Repeating a call on any other key is an intended difference: Coterie writes the key again.
     const repeats = own !== undefined && (await this.#wasAlone(name, own.create_revision));
     if (own !== undefined && !repeats) await this.#call('Unlock', { key });
-    if (others.length === 0 || repeats) return this.#call(method, request);
+    if (others.length === 0 || repeats) {
+      await this.#call(method, request);
+      // A repeated Campaign writes its new value after the revision in its header, so ask for the current one.
+      if (repeats) await this.#queue(name);
+      return;
+    }
     const { answer, cancel } = this.#client.start(method, request);
     let answered = false;
     void answer.then(() => (answered = true));
