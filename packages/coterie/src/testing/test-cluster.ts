@@ -47,7 +47,7 @@ export async function createTestCluster<Size extends number = 3>(
 ): Promise<TestCluster<Size>> {
   if (opts !== undefined && !isPlainObject(opts)) throw invalid('options', `must be an object, not ${shown(opts)}`);
   checkOptionNames('', opts ?? {}, { size: true, now: true });
-  const { size = 3, now = testDateMs() } = opts ?? {};
+  const { size = 3, now = testDateMs() } = (opts ?? {}) as TestClusterOptions;
   if (!Number.isInteger(size) || size < 1 || size > allNames.length)
     throw invalid('size', `must be a whole number from 1 to ${allNames.length}, not ${shown(size)}`);
   const startMs = typeof now === 'string' || now === null ? NaN : new Date(now).getTime();
