@@ -13,6 +13,7 @@ import {
 } from '@coterie/wal';
 import type { StoreLimits } from '../store-limits.js';
 import type { RevisionEvents } from '../types.js';
+import { OpenList } from '../open-list.js';
 import { ChangeAssembler } from './change-assembler.js';
 import type { RunPart } from './change-run.js';
 import { segmentName, segmentOrdinal, type HistoryManifest, type HistorySegment } from './manifest.js';
@@ -38,7 +39,7 @@ export class History {
   readonly #writer: HistoryWriter;
   readonly #failed: (error: Error) => void;
   readonly #places = new Map<number, Place>();
-  readonly #holders = new Set<Pick<HistoryManifest, 'segments'>>();
+  readonly #holders = new OpenList<readonly HistorySegment[]>();
   readonly #unreferenced = new Set<number>();
   /** Unreferenced files that another program had open. The next checkpoint tries again. */
   readonly #busy = new Set<number>();
@@ -149,7 +150,7 @@ export class History {
   /** The size of the files that are kept only for their readers. */
   get heldBytes(): number {
     const held = new Map<number, number>();
-    for (const { segments } of this.#holders)
+    for (const segments of this.#holders.items)
       for (const { ordinal, bytes } of segments) if (this.#unreferenced.has(ordinal)) held.set(ordinal, bytes);
     return [...held.values()].reduce((sum, bytes) => sum + bytes, 0);
   }
@@ -161,10 +162,9 @@ export class History {
 
   /** Keeps files until the returned function is called. */
   holdSegments(segments: readonly HistorySegment[]): () => void {
-    const holder = { segments };
-    this.#holders.add(holder);
+    const remove = this.#holders.add(segments);
     return () => {
-      this.#holders.delete(holder);
+      remove();
       if (this.#unreferenced.size > 0 && segments.some(({ ordinal }) => this.#unreferenced.has(ordinal))) this.#sweep();
     };
   }
@@ -221,7 +221,7 @@ export class History {
 
   #sweep(): void {
     const held = new Set<number>();
-    for (const { segments } of this.#holders) for (const { ordinal } of segments) held.add(ordinal);
+    for (const segments of this.#holders.items) for (const { ordinal } of segments) held.add(ordinal);
     for (const ordinal of this.#unreferenced) {
       if (held.has(ordinal)) continue;
       this.#unreferenced.delete(ordinal);

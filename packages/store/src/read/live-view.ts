@@ -15,7 +15,7 @@ export interface ViewSource {
   readonly revision: number;
   readonly reads: PointReads;
   readonly defer: Defer;
-  readonly closed: (view: LiveView, error: () => Error) => void;
+  readonly closed: (error: () => Error) => void;
 }
 
 const viewClosed = (): Error => new CoterieError('ERR_CLOSED', { message: 'the view is closed' });
@@ -101,7 +101,7 @@ export class LiveView implements StoreView {
     this.#cursors.clear();
     this.#source.memtables.active.closeView();
     this.#source.image.release();
-    this.#source.closed(this, error);
+    this.#source.closed(error);
   }
 
   /** The records on disk with the memtables' changes, in pages that are not empty. Skips known runs of deleted keys. */

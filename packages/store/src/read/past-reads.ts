@@ -6,6 +6,7 @@ import { partitionPoint } from '../history/change-run.js';
 import type { Layers } from '../memory/layers.js';
 import type { RecentChanges } from '../memory/recent-changes.js';
 import { RecordCache } from '../memory/record-cache.js';
+import { OpenList } from '../open-list.js';
 import { compactedError } from '../store-errors.js';
 import type { StoreLimits } from '../store-limits.js';
 import type { KeyVersion, PageSize, StoreView, VersionPage } from '../types.js';
@@ -33,7 +34,7 @@ export class PastReads {
   readonly #cache: RecordCache;
   readonly #pageQueue = new PageQueue();
   /** The revision that each open read needs. */
-  readonly #open = new Map<LiveView, number>();
+  readonly #open = new OpenList<{ readonly later: LiveView; readonly revision: number }>();
 
   constructor(sources: PastSources, limits: StoreLimits, defer: Defer) {
     this.#sources = sources;
@@ -95,7 +96,7 @@ export class PastReads {
 
   /** Ends the reads of revisions below a compacted one. */
   endBefore(compacted: number): void {
-    for (const [later, revision] of this.#open)
+    for (const { later, revision } of this.#open.items)
       if (revision < compacted) later.end(() => compactedError(revision, this.#sources.compactRevision));
   }
 
@@ -111,12 +112,12 @@ export class PastReads {
   #hold(revision: number): { readonly later: LiveView; readonly changes: LaterChanges } {
     const { views, recent, history } = this.#sources;
     const later = views.open(recent.lastRevision, (error) => {
-      this.#open.delete(later);
+      remove();
       changes.end(error);
       releaseFiles();
       releaseRuns();
     });
-    this.#open.set(later, revision);
+    const remove = this.#open.add({ later, revision });
     const [all, inMemory] = [history.segments, recent.firstRevision];
     const from = partitionPoint(0, all.length, (at) => all[at]!.lastRevision <= revision);
     const to = partitionPoint(from, all.length, (at) => Math.max(all[at]!.firstRevision, revision + 1) < inMemory);

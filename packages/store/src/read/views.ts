@@ -1,6 +1,7 @@
 import { CoterieError } from '@coterie/errors';
 import type { Defer } from '../completion.js';
 import type { Layers } from '../memory/layers.js';
+import { OpenList } from '../open-list.js';
 import { LiveView } from './live-view.js';
 import type { Memtable } from '../memory/memtable.js';
 import type { PointReads } from './point-reads.js';
@@ -17,8 +18,7 @@ export class Views {
   readonly #reads: PointReads;
   readonly #limits: StoreLimits;
   readonly #defer: Defer;
-  /** In the order in which they were opened. */
-  readonly #open = new Set<LiveView>();
+  readonly #open = new OpenList<LiveView>();
   /** Memtables that are on disk and that a view may still read. */
   #retired: Memtable[] = [];
 
@@ -41,19 +41,19 @@ export class Views {
       revision,
       reads: this.#reads,
       defer: this.#defer,
-      closed: (closed, error) => {
-        this.#open.delete(closed);
+      closed: (error) => {
+        remove();
         onEnd?.(error);
       },
     });
-    this.#open.add(view);
+    const remove = this.#open.add(view);
     return view;
   }
 
   /** Called when a memtable is checkpointed. Ends the oldest views if they retain more than `viewBytes`. */
   retired(memtable: Memtable): void {
     this.#retired.push(memtable);
-    for (const view of this.#open) {
+    for (const view of this.#open.items) {
       if (this.#heldBytes() <= this.#limits.viewBytes) return;
       view.end(heldTooLong);
     }
@@ -61,12 +61,12 @@ export class Views {
   }
 
   endAll(error: Error): void {
-    for (const view of this.#open) view.end(() => error);
+    for (const view of this.#open.items) view.end(() => error);
   }
 
   #heldBytes(): number {
     const held = new Set<Memtable>();
-    for (const { memtables } of this.#open) {
+    for (const { memtables } of this.#open.items) {
       held.add(memtables.active);
       if (memtables.frozen !== undefined) held.add(memtables.frozen);
     }
