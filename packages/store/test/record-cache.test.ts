@@ -1,6 +1,7 @@
 import { SeededRandom } from '@coterie/raft/testing';
 import { expect, test } from 'vitest';
 import { RecordCache } from '../src/memory/record-cache.js';
+import { recordHeadBytes } from '../src/memory/record-codec.js';
 import type { KeyRecord } from '../src/types.js';
 import { bytes, makeRecord } from './fixture.js';
 
@@ -151,4 +152,11 @@ test('ticks reclaim what the last writes have left', () => {
   for (const at of upTo(20_000).reverse()) cache.put(`key-${at}`, undefined);
   for (let ticks = 0; ticks < 3; ticks++) cache.tick();
   expect(cache.bytes).toBeLessThan(800_000);
+});
+
+test('a large value from the disk is kept and read without a copy', () => {
+  const cache = new RecordCache(1 << 20);
+  const value = new Uint8Array(recordHeadBytes + 10_000).subarray(recordHeadBytes);
+  cache.put('k', { value, createRevision: 1, modRevision: 1, version: 1, lease: 0, crc32c: 0 });
+  expect((cache.get('k') as { value: Uint8Array }).value).toBe(value);
 });

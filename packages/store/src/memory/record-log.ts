@@ -163,7 +163,8 @@ export class RecordLog {
   /** A record that stays valid. */
   record(address: Address): KeyRecord | undefined {
     const record = this.borrow(address);
-    if (record !== undefined) (record as { value: Uint8Array }).value = this.#copies.keep(record.value);
+    if (record !== undefined && record.value.length <= slabValueBytes)
+      (record as { value: Uint8Array }).value = this.#copies.keep(record.value);
     return record;
   }
 
