@@ -1,7 +1,9 @@
 import { heapLimitBytes, setImmediate } from '@coterie/system';
 
-/** The work per event-loop iteration: a message counts as one step, and so does each KiB of a frame. */
+/** The work per event-loop iteration: each KiB of a frame counts as one step. */
 const stepsPerTurn = 1_024;
+/** Starting a call takes up to 0.1 ms while its code is not optimized yet. */
+export const messageSteps = 4;
 /** The bytes of large responses after which no further read starts in the same iteration. */
 const bytesPerTurn = 4 << 20;
 

@@ -5,7 +5,7 @@ import { closeCodes } from '../wire/hello.js';
 import type { Keepalive } from '../connection/keepalive.js';
 import { checkFrame } from './check-frame.js';
 import type { ClientPort } from './client-port.js';
-import type { ClientShare } from './client-share.js';
+import { messageSteps, type ClientShare } from './client-share.js';
 
 type Listener = (message: unknown) => void;
 
@@ -245,7 +245,7 @@ export class SocketPort implements ClientPort {
       for (const message of messages) {
         if (dropped()) return;
         for (const listener of this.#listeners.message) listener(message);
-        yield 1;
+        yield messageSteps;
       }
     } catch (error) {
       // A malformed or unexpected frame must never throw into the application.
