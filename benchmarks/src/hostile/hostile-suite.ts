@@ -21,6 +21,7 @@ export const hostileSuite: Suite = {
       const failures: string[] = [];
       try {
         await cluster.start(1_000);
+        cluster.lowerFollowersPriority();
         for (const input of inputs.filter(({ name }) => options.cases?.has(name) !== false)) {
           for (const account of input.accounts) {
             options.signal.throwIfAborted();

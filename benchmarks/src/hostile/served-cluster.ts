@@ -1,6 +1,7 @@
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import fs from 'node:fs';
+import os from 'node:os';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
@@ -69,6 +70,16 @@ export class ServedCluster {
     for (const name of names) this.#spawn(name);
     await this.#untilLeader();
     await this.#fill();
+  }
+
+  /** Followers apply the same transactions at the same time. In production they would not take the leader's cores. */
+  lowerFollowersPriority(): void {
+    for (const name of names.slice(1)) {
+      const { pid } = this.#members.get(name)!;
+      // Linux has a priority for each thread.
+      const threads = process.platform === 'linux' ? fs.readdirSync(`/proc/${pid}/task`) : [pid];
+      for (const thread of threads) os.setPriority(Number(thread), os.constants.priority.PRIORITY_BELOW_NORMAL);
+    }
   }
 
   /** Replaces the leader's process, so that memory which an earlier input left behind hides no growth. */
