@@ -20,6 +20,8 @@ export interface Call {
   readonly memory: Allowance;
   /** @throws StatusError if the caller is not authenticated */
   user(): User;
+  /** Like `user`, but not tied to the end of the call, which saves creating a signal. */
+  account(): User;
   /** Encodes entries for the `pages` of a range response. */
   encodePage(kvs: readonly KeyValue[]): Uint8Array;
 }

@@ -46,7 +46,7 @@ export class KvService {
 
   async range(request: RangeRequest, call: Call): Promise<object> {
     const query = queryOf(request);
-    call.user().rights?.check([{ role: 'read', range: query.range }]);
+    call.account().rights?.check([{ role: 'read', range: query.range }]);
     const consistency = request.serializable ? 'serializable' : 'linearizable';
     const read = (): ReturnType<RangeReader['read']> =>
       this.#reader.read(query, consistency, this.#reader.newReply(call));

@@ -84,8 +84,12 @@ export class Exchange implements Call {
   }
 
   user(): User {
+    return (this.#user ??= this.account().until(this.#abort.signal));
+  }
+
+  account(): User {
     if (this.#caller instanceof StatusError) throw this.#caller;
-    return (this.#user ??= this.#caller.until(this.#abort.signal));
+    return this.#caller;
   }
 
   encodePage(kvs: readonly KeyValue[]): Uint8Array {

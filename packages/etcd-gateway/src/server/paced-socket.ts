@@ -1,11 +1,13 @@
 import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
-import type { Pacer } from '@coterie/system';
+import { setImmediate, type Pacer } from '@coterie/system';
 import { authorityRepair, prefaceBytes } from './first-request.js';
 
 const resetStream = 3;
 /** The frames that Node receives at a time. */
 const sliceFrames = 128;
+/** Output up to this size waits one event-loop iteration for more. */
+const heldBytesMax = 2 << 10;
 
 /**
  * A connection as Node's HTTP/2 server sees it. Given the socket itself, Node handles up to 2 MiB of frames without a
@@ -37,8 +39,21 @@ export class PacedSocket extends Duplex {
     this.#resume?.();
   }
 
+  /** Node writes trailers one iteration after their response. Sending both together saves a system call and a packet. */
   override _writev(chunks: readonly { readonly chunk: Buffer }[], done: (error?: Error | null) => void): void {
-    this.#socket.write(Buffer.concat(chunks.map(({ chunk }) => chunk)), done);
+    const [socket, bytes] = [this.#socket, Buffer.concat(chunks.map(({ chunk }) => chunk))];
+    if (socket.writableLength + bytes.length > heldBytesMax) {
+      socket.write(bytes, done);
+      socket.uncork();
+      return;
+    }
+    if (socket.writableCorked === 0) {
+      socket.cork();
+      // The first immediate still runs in this iteration.
+      setImmediate(() => setImmediate(() => socket.uncork()));
+    }
+    socket.write(bytes);
+    done();
   }
 
   override _final(done: () => void): void {
@@ -46,6 +61,7 @@ export class PacedSocket extends Duplex {
   }
 
   override _destroy(error: Error | null, done: (error: Error | null) => void): void {
+    this.#socket.uncork();
     this.#socket.destroy();
     done(error);
   }
