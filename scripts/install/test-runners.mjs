@@ -62,8 +62,8 @@ const runners = {
 };
 
 /**
- * Runs the examples in each test runner: with real timers, with fake ones, and with fake ones that were installed before
- * Coterie was loaded.
+ * Runs the examples in each test runner: with real timers, with fake ones, and with fake ones that were installed
+ * before Coterie was loaded.
  *
  * @param {Pick<import('./folder.mjs').Folder, 'write' | 'run'>} folder has coterie, jest and vitest installed
  * @param {string} node

@@ -120,7 +120,7 @@ export class Deadlines {
     for (const waiting of this.#all()) waiting.end(error);
   }
 
-  /** A closed connection aborts thousands of calls for one reason. A stack trace for each would stall the event loop. */
+  /** A closed connection aborts thousands of calls for one reason. A stack trace for each would stall the loop. */
   #aborted(what: string, signal: AbortSignal): CoterieError {
     if (this.#lastAbort?.what !== what || this.#lastAbort.error.cause !== signal.reason)
       this.#lastAbort = { what, error: aborted(what, signal) };

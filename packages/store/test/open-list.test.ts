@@ -3,7 +3,7 @@ import { OpenList } from '../src/open-list.js';
 
 it('keeps the order whichever items are removed, also twice', () => {
   const list = new OpenList<string[]>();
-  const removers = [...'abcde'].map((name) => list.add([name]));
+  const removers = ['a', 'b', 'c', 'd', 'e'].map((name) => list.add([name]));
   for (const at of [2, 0, 4, 2, 4]) removers[at]!();
   const removeLast = list.add(['f']);
   expect([list.size, list.items.flat()]).toEqual([3, ['b', 'd', 'f']]);

@@ -46,7 +46,8 @@ const discardMs = 3_000;
 
 /**
  * Discards the rest of the request's body, and then calls `answer`. An earlier answer can get lost: closing resets a
- * connection that is still sending, and after an `Upgrade` header Node drops a request that arrives with the body's end.
+ * connection that is still sending, and after an `Upgrade` header Node drops a request that arrives with the body's
+ * end.
  *
  * After `waitMs`, or beyond `piecesMax` pieces, it calls `answer` anyway, and the response closes the connection.
  */

@@ -181,7 +181,7 @@ describe('progress', () => {
       world.put(key);
       world.publish();
       const effects = { changes: [], compactRevision: world.hub.offering, raised: false, sessionEvents: [] };
-      world.hub.applied(effects);
+      world.hub.applied({ ...effects, replayBytes: 0 });
       world.scheduler.run();
     }
     expect((await watch.next())?.map(({ kind, revision }) => [kind, revision])).toEqual([

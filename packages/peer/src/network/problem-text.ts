@@ -53,8 +53,7 @@ const remedies: Readonly<Record<Exclude<LinkFaultReason, 'other-list'>, Remedy>>
     `set the same cluster.id on both, or correct the address of '${name}' if it is another cluster's`,
   misdirected: (_, { directory }) =>
     `compare cluster.peers on both sides (here ${addresses(directory)}), and the name under which each process is opened`,
-  'not-admitted': () =>
-    'give it the same cluster.secret; with certificates, also one for its name or host',
+  'not-admitted': () => 'give it the same cluster.secret; with certificates, also one for its name or host',
   'name-taken': () =>
     'was its data directory copied, or was it started twice? Each process needs its own name and directory',
   'one-way': ({ name }, { directory }) =>

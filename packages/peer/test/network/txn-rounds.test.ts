@@ -20,7 +20,7 @@ function account(cheap = () => false) {
       sequence,
       commands: 64,
       bytes,
-      submit: () => void submitted.push(name + sequence),
+      submit: () => void submitted.push(`${name}${sequence}`),
     });
   const nextRound = async (error?: Error): Promise<string[]> => {
     submitted.length = 0;
@@ -50,7 +50,7 @@ test('waiting batches are limited, and a resend replaces them', async () => {
 test("a gateway's account has four writes with ranges open at a time, and any number of small ones", async () => {
   const open: string[] = [];
   const write = ({ kind }: { kind: string }) => new Promise(() => open.push(kind));
-  const rights = new Rights('one', { secret: 'unused', roles: { '': 'write' } });
+  const rights = new Rights('one', { roles: { '': 'write' } });
   const user = new GatewayUser({ write } as unknown as GatewayEngine, {} as never, rights);
   for (let at = 0; at < 10; at++) {
     void user.write({ kind: 'delete', range: { start: 'a', end: 'b' }, prev: false });
@@ -95,7 +95,7 @@ test("a gateway's large write waits only until its deadline or signal, and plain
   const open: { timeoutMs: number | undefined; end: () => void }[] = [];
   const write = (_: unknown, { timeoutMs }: { timeoutMs?: number }) =>
     new Promise<void>((end) => open.push({ timeoutMs, end }));
-  const rights = new Rights('one', { secret: 'unused', roles: { '': 'admin' } });
+  const rights = new Rights('one', { roles: { '': 'admin' } });
   const user = new GatewayUser({ write } as unknown as GatewayEngine, {} as never, rights, {}, 50);
   const abort = new AbortController();
   for (const prev of [true, false, false]) void user.write(puts(prev));

@@ -67,7 +67,6 @@ const waitingAt = new WeakMap<object, Set<Counting>>();
 export function latchAt(kv: Kv<string, LatchState>, name: string, key: string, clock: RecipeClock): Latch {
   const conflict = (what: string) =>
     new CoterieError('ERR_CONFLICT', { message: `${name} ${what}`, outcome: 'not-applied', retryable: false });
-  const missing = ({ count, done }: LatchState) => Math.max(0, count - done.length);
   const add = (state: LatchState | undefined, batch: readonly Counting[]): LatchState | undefined => {
     if (state === undefined) throw conflict('does not exist yet: call init() first');
     const done = new Set(state.done);
@@ -121,38 +120,48 @@ export function latchAt(kv: Kv<string, LatchState>, name: string, key: string, c
       }
     },
     async wait(opts) {
-      const call = new Call(callOptions(opts), clock);
-      let fail!: () => void;
-      const lost = new Promise<never>((_resolve, reject) => {
-        fail = () => reject(conflict('was deleted before it opened'));
-      });
-      let existed = false;
-      let timer: unknown;
-      const isOpen = (entries: Entries<LatchState>): true | undefined => {
-        const state = entries.get(key)?.value;
-        if (state === undefined) {
-          if (existed) timer ??= forCalls(clock).setInterval(fail, recreateMs);
-          return undefined;
-        }
-        existed = true;
-        stopTimer();
-        return missing(state) === 0 ? true : undefined;
-      };
-      const stopTimer = (): void => {
-        if (timer !== undefined) forCalls(clock).clearInterval(timer);
-        timer = undefined;
-      };
-      try {
-        // An old state may be that of the round before, whose latch was deleted.
-        await until(kv, { gte: key, lte: key }, isOpen, call, clock, { since: 'now', lost });
-      } finally {
-        existed = false;
-        stopTimer();
-      }
+      const deleted = () => conflict('was deleted before it opened');
+      await untilOpen(kv, key, new Call(callOptions(opts), clock), clock, deleted);
     },
     async delete(opts) {
       const { deleted } = await kv.delete(key, callOptions(opts));
       return deleted > 0;
     },
   };
+}
+
+async function untilOpen(
+  kv: Kv<string, LatchState>,
+  key: string,
+  call: Call,
+  clock: RecipeClock,
+  deleted: () => CoterieError,
+): Promise<void> {
+  let fail!: () => void;
+  const lost = new Promise<never>((_resolve, reject) => {
+    fail = () => reject(deleted());
+  });
+  let existed = false;
+  let timer: unknown;
+  const isOpen = (entries: Entries<LatchState>): true | undefined => {
+    const state = entries.get(key)?.value;
+    if (state === undefined) {
+      if (existed) timer ??= forCalls(clock).setInterval(fail, recreateMs);
+      return undefined;
+    }
+    existed = true;
+    stopTimer();
+    return state.done.length >= state.count ? true : undefined;
+  };
+  const stopTimer = (): void => {
+    if (timer !== undefined) forCalls(clock).clearInterval(timer);
+    timer = undefined;
+  };
+  try {
+    // An old state may be that of the round before, whose latch was deleted.
+    await until(kv, { gte: key, lte: key }, isOpen, call, clock, { since: 'now', lost });
+  } finally {
+    existed = false;
+    stopTimer();
+  }
 }

@@ -58,7 +58,10 @@ export class Sessions {
     const share = found ?? { sessions: new Sessions(this.#kv, this.ttlMs, this.clock), reports: 0 };
     if (found === undefined) this.#forReports.push(share);
     share.reports++;
-    return { sessions: share.sessions, release: () => void share.reports-- };
+    const release = (): void => {
+      share.reports--;
+    };
+    return { sessions: share.sessions, release };
   }
 
   /** Waits for a leader, however long that takes: whoever waits with it has limits of its own. */

@@ -78,7 +78,8 @@ export class GroupSource implements MessageSource {
   async #settle(limits: CallOptions, write: (limits: CallOptions) => Promise<void>): Promise<void> {
     for (const backoff = new Backoff(); ;) {
       try {
-        return await write(limits);
+        await write(limits);
+        return;
       } catch (error) {
         const isLimited = limits.signal !== undefined || limits.timeoutMs !== undefined;
         if (isLimited || !(error instanceof CoterieError && outage.has(error.code))) throw error;

@@ -191,12 +191,11 @@ test.each([
     const locks = createLocks(a.kv, { clock: a.clock, ttlMs });
     const burst = Array.from({ length: 130 }, (_, n) => locks.mutex(`row/${n}`).run(() => undefined));
     await world.settle();
-    const result = mutexOf(a)
-      [method]({ timeoutMs })
-      .then(
-        (lock) => lock?.mode,
-        (error: unknown) => (error as { code: string }).code,
-      );
+    const mutex = mutexOf(a);
+    const result = mutex[method]({ timeoutMs }).then(
+      (lock) => lock?.mode,
+      (error: unknown) => (error as { code: string }).code,
+    );
     await a.kv.put('k', 'v');
     await world.pass(timeoutMs ?? 2.5 * ttlMs);
     resume();

@@ -23,7 +23,9 @@ function ownPm2(home: string): (...args: string[]) => Promise<string> {
   const env = { ...Object.fromEntries(outside), ...offline, PM2_HOME: home };
   const pm2 = async (...args: string[]): Promise<string> =>
     (await promisify(execFile)(process.execPath, [bin, ...args], { env })).stdout;
-  onTestFinished(async () => void (await pm2('kill')));
+  onTestFinished(async () => {
+    await pm2('kill');
+  });
   return pm2;
 }
 

@@ -123,7 +123,9 @@ describe('a worker thread that hosts the peer', () => {
       .then(({ openSharedPeer }) => openSharedPeer(${JSON.stringify(options)}))
       .then(() => require('node:worker_threads').parentPort.postMessage('open'))`;
     const thread = new Thread(program, { eval: true, execArgv: [] });
-    onTestFinished(async () => void (await thread.terminate()));
+    onTestFinished(async () => {
+      await thread.terminate();
+    });
     await once(thread, 'message');
     const workers = new Workers();
     const attached = await workers.start(options!);

@@ -2,8 +2,9 @@
 import http from 'node:http';
 import { closeOnSignals, createLocks, openSharedPeer } from 'coterie';
 
-const onHost = () => process.send?.({ hosts: true });
-const shared = await openSharedPeer({ ...JSON.parse(process.env.SHARED_OPTIONS), onHost });
+const send = (/** @type {object} */ message) => process.send?.(message);
+const onHost = () => send({ hosts: true });
+const shared = await openSharedPeer({ ...JSON.parse(process.env.SHARED_OPTIONS ?? ''), onHost });
 const add = () => shared.txn({ success: [shared.op.add('counter', 1)] });
 
 if (process.env.HTTP_PORT === undefined) await work();
@@ -21,18 +22,20 @@ function serve() {
 }
 
 async function work() {
-  const fail = (what) => process.send({ failure: `${process.pid}: ${what}` });
+  const fail = (/** @type {unknown} */ what) => send({ failure: `${process.pid}: ${what}` });
   const own = `own/${process.pid}`;
   const locks = createLocks(shared);
   const lock = await locks.mutex(own).acquire();
   let adding = true;
   let closing = false;
+  /** @type {number | undefined} */
   let seen;
   lock.signal.addEventListener('abort', () => closing || fail('lost its lock'));
 
   const follow = async () => {
     for await (const { events } of shared.watch('counter', { initial: true })) {
-      for (const { entry } of events) {
+      for (const { type, entry } of events) {
+        if (type !== 'put') throw new Error('the counter was deleted');
         if (seen !== undefined && Number(entry.value) !== seen + 1) fail(`saw ${entry.value} after ${seen}`);
         seen = Number(entry.value);
       }
@@ -46,7 +49,7 @@ async function work() {
     for (let count = 1; adding; count++) {
       const startedMs = performance.now();
       await lock.kv.txn({ success: [shared.op.add('counter', 1), shared.op.put(own, String(count))] });
-      process.send({ count, tookMs: performance.now() - startedMs });
+      send({ count, tookMs: performance.now() - startedMs });
       await new Promise((resolve) => setTimeout(resolve, 20));
     }
   };
@@ -55,19 +58,19 @@ async function work() {
   process.on('message', async ({ order, ms, counter }) => {
     if (order === 'block') {
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
-      process.send({ unblocked: true });
-    } else if (order === 'status') process.send({ member: (await shared.status()).name });
+      send({ unblocked: true });
+    } else if (order === 'status') send({ member: (await shared.status()).name });
     else if (order === 'check') {
       while (seen !== counter) await new Promise((resolve) => setTimeout(resolve, 10));
-      process.send({ checked: lock.held });
+      send({ checked: lock.held });
     } else {
       adding = false;
       await writing;
-      if (order === 'rest') return void process.send({ rests: true });
+      if (order === 'rest') return void send({ rests: true });
       closing = true;
       await shared.close();
       // Nothing else keeps the process alive.
-      process.disconnect();
+      process.disconnect?.();
     }
   });
 }
