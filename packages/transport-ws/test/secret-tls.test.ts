@@ -4,7 +4,7 @@ import https from 'node:https';
 import net from 'node:net';
 import tls from 'node:tls';
 import type { LinkFault } from '@coterie/raft';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test } from 'vitest';
 import { channelOf } from '../src/auth/cluster-secret.js';
 import { secretDialling } from '../src/auth/secret-tls.js';
 import type { WsTransportOptions } from '../src/options.js';
@@ -49,6 +49,17 @@ describe("tls: 'secret'", () => {
     await until('the heartbeat', () => b.beats.includes(7));
     expect(a.peer.address).toMatch(/^wss:/);
     expect(a.transport.connectionStatistics().certificateExpiryMs).toEqual({ listen: undefined, dial: undefined });
+  });
+
+  test('connects although the process defaults to at most TLS 1.2', async () => {
+    const { DEFAULT_MAX_VERSION } = tls;
+    onTestFinished(() => void Object.assign(tls, { DEFAULT_MAX_VERSION }));
+    Object.assign(tls, { DEFAULT_MAX_VERSION: 'TLSv1.2' });
+    const { port } = await open(1, bySecret);
+    const socket = tls.connect({ ...secretDialling, host: '127.0.0.1', port });
+    await once(socket, 'secureConnect');
+    expect(socket.getProtocol()).toBe('TLSv1.3');
+    socket.destroy();
   });
 
   test('every session has an ephemeral key and its own channel binding, also a resumed one', async () => {

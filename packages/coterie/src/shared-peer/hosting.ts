@@ -11,6 +11,7 @@ import {
   wallNow,
 } from '@coterie/system';
 import { LocalDialler, sameLock, type ExpectedPeer } from '@coterie/transport-ws/local';
+import { holderOf, whyOnlyAttach } from './directory-users.js';
 import type { SharedPeerOptions } from './shared-peer.js';
 
 /** Validated options with the real path of the data directory. */
@@ -23,7 +24,7 @@ const headStartMs = 200;
 const headStartMsMax = 1_000;
 /** The wait after this process has failed to host the peer. It doubles while failures are less than a minute apart. */
 const backoffMs = { first: 250, max: 5_000, reset: 60_000 };
-/** How often the host checks that its directory still exists, and how long an open waits for the next host if not. */
+/** How often the host checks that its directory still exists, and how long an open waits for another host. */
 const lockCheckMs = { every: 1_000, wait: 5_000 };
 
 /** One process's part in keeping a peer open: it hosts the peer, or stands by until the host is gone. */
@@ -37,7 +38,8 @@ export class Hosting {
   readonly #dialler: LocalDialler;
   readonly #closing = new AbortController();
   #running: Promise<void> | undefined;
-  #whyNoSocket = '';
+  #dialError: NodeJS.ErrnoException | undefined;
+  #whyOnlyAttach: string | undefined;
   #notBeforeMs = 0;
   #failure = { atMs: -Infinity, waitMs: 0 };
   /** Whether the lock of the latest host is still in the directory. */
@@ -52,17 +54,21 @@ export class Hosting {
   /**
    * Resolves once this process or another one hosts the peer.
    *
-   * @throws CoterieError ERR_DATA_DIR_IN_USE after `timeoutMs`; the errors of `openPeer`
+   * @throws CoterieError ERR_DATA_DIR_IN_USE after `timeoutMs`; ERR_STORAGE for root; the errors of `openPeer`
    */
   async start(timeoutMs: number): Promise<void> {
-    const untilMs = monotonicNow() + timeoutMs;
+    const sinceMs = monotonicNow();
     // Nothing else keeps the process alive yet.
     const hold = setTimeout(() => undefined, timerMsMax);
     try {
       let term = await this.#join();
       for (; term === undefined; term = await this.#join()) {
-        if (monotonicNow() >= untilMs) {
-          const message = `the data directory ${this.#options.dataDir} is in use by a process that has not accepted a connection for ${timeoutMs} ms (${this.#whyNoSocket}): stop that process, or open it with openSharedPeer there too`;
+        if (this.#whyOnlyAttach !== undefined && monotonicNow() >= sinceMs + Math.min(timeoutMs, lockCheckMs.wait))
+          throw new CoterieError('ERR_STORAGE', { message: this.#whyOnlyAttach });
+        if (monotonicNow() >= sinceMs + timeoutMs) {
+          const code = this.#dialError?.code ?? '';
+          const cure = ['ENOENT', 'ECONNREFUSED'].includes(code) ? 'use openSharedPeer there too' : 'resume it';
+          const message = `the data directory ${this.#options.dataDir} is in use by ${holderOf(this.#options.dataDir)}, which has not accepted a connection for ${timeoutMs} ms (${String(this.#dialError?.message)}): stop that process, or ${code === 'EACCES' ? 'run as its user' : cure}`;
           throw new CoterieError('ERR_DATA_DIR_IN_USE', { message });
         }
         await pause();
@@ -111,14 +117,16 @@ export class Hosting {
     const { signal } = this.#closing;
     try {
       const { rank } = await this.#dialler.standBy(this.#openedMs, signal);
-      this.fault = undefined;
+      this.fault = this.#whyOnlyAttach = undefined;
       this.#locked = sameLock(this.#options.dataDir);
       return { ended: rank.then((newer) => this.#defer(Math.min(headStartMsMax, newer * headStartMs))) };
     } catch (error) {
       if (error instanceof CoterieError) throw error;
-      this.#whyNoSocket = (error as Error).message;
+      this.#dialError = error as Error;
     }
-    if (monotonicNow() < this.#notBeforeMs) return undefined;
+    this.#whyOnlyAttach ??= whyOnlyAttach(this.#options.dataDir);
+    this.fault = this.#whyOnlyAttach ?? this.fault;
+    if (this.#whyOnlyAttach !== undefined || monotonicNow() < this.#notBeforeMs) return undefined;
     const { onHost: _hook, openTimeoutMs: _, ...options } = this.#options;
     const peer = await tryHostPeer(options, signal);
     return peer && { ended: this.#host(peer) };

@@ -16,6 +16,7 @@ interface Attachment {
   readonly clusterId: string;
   handles: number;
   closing?: Promise<void>;
+  whole?: object;
 }
 
 /** By the real path of the data directory. Hot reload may load this module again, so the map is global. */
@@ -65,7 +66,9 @@ async function open(given: SharedPeerOptions): Promise<SharedPeer> {
   const close = (): Promise<void> => (attachment.closing ??= end());
   const handle = handleOf(client.ref(), hosting, async () => (--attachment.handles > 0 ? undefined : close()));
   // For closeOnSignals: the process is ending, and abandoned handles are never closed.
-  return Object.defineProperty(handle, Symbol.for('coterie.close-at-exit'), { value: { close } });
+  return Object.defineProperty(handle, Symbol.for('coterie.close-at-exit'), {
+    value: (attachment.whole ??= { close }),
+  });
 }
 
 function attach(options: HostingOptions, prepared: Prepared, openTimeoutMs: number): Attachment {

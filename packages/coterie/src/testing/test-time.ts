@@ -9,6 +9,8 @@ const awakeMs = 200;
 const settleMs = 5_000;
 /** When an `advance` or a call has waited for this many tasks, each takes 1 ms, so that no loop can stop time. */
 const instantTasksMax = 10_000;
+/** How long `advance` waits for a cron run, in real time. */
+const runWaitMs = 1_000;
 
 /** As with the timers of Node.js, no delay is shorter than 1 ms. */
 const wholeMs = (ms: number): number => Math.max(1, Math.ceil(ms));
@@ -43,6 +45,8 @@ export class TestTime {
   readonly recipeClock = this.#recipeClock();
   readonly #cluster: TimedCluster;
   readonly #advances: { readonly untilMs: number; readonly resolve: () => void }[] = [];
+  /** The cron runs that `advance` waits for, each with the timers of the calls that have started since. */
+  readonly #runs = new Set<Set<unknown>>();
   /** When a timer is due whose real duration has passed. */
   #passMs = 0;
   /** When the last slowed task is due. */
@@ -103,7 +107,7 @@ export class TestTime {
   }
 
   /** A timer that a call waits for also fires after its real duration, so that the call ends without `advance`. */
-  #recipeClock(): KvClock {
+  #recipeClock(): KvClock & { waitFor(work: Promise<void>): void } {
     const clock = this.#clock(
       () => false,
       (task) => task(),
@@ -118,14 +122,29 @@ export class TestTime {
         void this.run();
       };
       reals.set(timer, this.#real.setInterval(pass, ms));
+      for (const timers of this.#runs) timers.add(timer);
       return timer;
     };
     const clearInterval = (timer: unknown): void => {
       if (timer === undefined) return;
       this.#real.clearInterval(reals.get(timer as object));
       clock.clearInterval(timer);
+      for (const timers of this.#runs) timers.delete(timer);
     };
-    return { ...clock, clearInterval, forCalls: { ...clock, setInterval, clearInterval } };
+    const forCalls = { ...clock, setInterval, clearInterval };
+    return { ...clock, clearInterval, forCalls, waitFor: (work) => this.#waitFor(work) };
+  }
+
+  /** Otherwise hours would pass during a handler's real I/O, and the next runs would be skipped as overlapping. */
+  #waitFor(work: Promise<void>): void {
+    const timers = new Set<unknown>();
+    const end = (): void => {
+      this.#real.clearInterval(limit);
+      if (this.#runs.delete(timers)) void this.run();
+    };
+    const limit = this.#real.setInterval(end, runWaitMs);
+    this.#runs.add(timers);
+    work.then(end, end);
   }
 
   /** Resolves when `ms` have passed after any earlier `advance`, and nothing is due. */
@@ -203,6 +222,7 @@ export class TestTime {
     const [next] = this.#advances;
     const waits = this.#cluster.waits();
     if (!this.#slowed || !waits) this.#instantTasks = 0;
+    if (next !== undefined && !waits && [...this.#runs].some((timers) => timers.size === 0)) return false;
     if (this.#skipUntilMs !== undefined) {
       if (waits || !this.#step(this.#skipUntilMs)) this.wake();
     } else if (this.#held !== undefined) this.#release();

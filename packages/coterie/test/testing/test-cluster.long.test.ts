@@ -30,6 +30,20 @@ describe('time', () => {
     expect(now()).toBe(midnight);
   });
 
+  test('waits for the real I/O of a cron handler, but not for one that never ends', async () => {
+    const { peers, advance, close } = await createTestCluster({ size: 1, now: midnight + minuteMs });
+    onTestFinished(close);
+    const cron = createCron(peers[0]);
+    let runs = 0;
+    const work = (): Promise<unknown> => new Promise((resolve) => setTimeout(resolve, 150)).then(() => runs++);
+    await cron.schedule('io', '0 * * * *', work, { tz: 'UTC' });
+    const stuck = ({ signal }: { signal: AbortSignal }): Promise<unknown> =>
+      new Promise((resolve) => signal.addEventListener('abort', resolve));
+    await cron.schedule('stuck', '30 * * * *', stuck, { tz: 'UTC' });
+    await advance(4 * hourMs);
+    expect(runs).toBe(4);
+  });
+
   test('stands still while an isolated peer retries in the background', async () => {
     const { peers, now, isolate, advance } = await started();
     await createLocks(peers[0]).mutex('m').acquire();

@@ -1,5 +1,5 @@
 import type { Logger } from '@coterie/kv';
-import { closeThing, type Closing } from './close-thing.js';
+import { closeThing, wholeOf, type Closing } from './close-thing.js';
 import { serverOf, SocketTracker } from './socket-tracker.js';
 
 /** The polling interval for a closing server. */
@@ -9,6 +9,9 @@ const pollMs = 20;
 export class CloseInOrder {
   readonly #things: readonly { readonly thing: Closing; readonly name: string; readonly tracker?: SocketTracker }[];
   readonly #logger: Logger;
+  /** For each resource, a promise that resolves when its turn has come. */
+  readonly turns = new Map<Closing, Promise<void>>();
+  readonly #reach = new Map<Closing, () => void>();
   #late = false;
 
   constructor(things: readonly Closing[], logger: Logger) {
@@ -16,8 +19,10 @@ export class CloseInOrder {
     this.#things = things.map((thing, i) => {
       const server = serverOf(thing);
       const name = `${i + 1}: ${thing.constructor?.name ?? 'object'}`;
-      return { thing, name, ...(server === undefined ? {} : { tracker: new SocketTracker(server) }) };
+      return { thing: wholeOf(thing), name, ...(server === undefined ? {} : { tracker: new SocketTracker(server) }) };
     });
+    for (const { thing } of this.#things)
+      this.turns.set(thing, new Promise((resolve) => this.#reach.set(thing, resolve)));
   }
 
   /** Stops tracking the servers. */
@@ -33,14 +38,17 @@ export class CloseInOrder {
   /**
    * Starts closing each resource when the previous one has closed. A server counts as closed once it has answered all
    * requests, because its remaining sockets may belong to a peer later in the list. Resolves when all are closed.
+   * A resource other than a server also waits for its turn in each of `lists` that names it.
    */
-  async run(): Promise<void> {
+  async run(lists: readonly CloseInOrder[]): Promise<void> {
     const open = new Set<string>();
     const closing: Promise<void>[] = [];
     const alone: Promise<void>[] = [];
     for (const { thing, name, tracker } of this.#things) {
       open.add(name);
-      const done = this.#close(thing, name).then(() => void open.delete(name));
+      this.#reach.get(thing)?.();
+      const turns = tracker === undefined ? lists.flatMap((list) => list.turns.get(thing) ?? []) : [];
+      const done = this.#close(thing, name, turns).then(() => void open.delete(name));
       closing.push(done);
       if (tracker === undefined) alone.push(done);
       await this.#until(done, tracker);
@@ -56,8 +64,9 @@ export class CloseInOrder {
     await Promise.all(closing);
   }
 
-  async #close(thing: Closing, name: string): Promise<void> {
+  async #close(thing: Closing, name: string, turns: readonly Promise<void>[]): Promise<void> {
     try {
+      await Promise.all(turns);
       await closeThing(thing);
     } catch (error) {
       this.#logger.error({ error, thing: name }, 'close failed');

@@ -29,6 +29,9 @@ const inOrderShare = 0.8;
  */
 const sameSignalMs = 300;
 
+/** The calls for one set of signals. They are global, because hot reload may load this module again. */
+const groups = globalThis as unknown as Record<symbol, { lists: Set<CloseInOrder>; stopListening?: () => void }>;
+
 /**
  * Graceful shutdown: on the first signal, closes `things` in order. It then removes its handlers and raises the signal
  * again, so the process exits with the platform's usual code. A second signal ends the process immediately.
@@ -36,6 +39,9 @@ const sameSignalMs = 300;
  * If `close` takes a callback, as an HTTP server's does, the callback is awaited. A server that has only WebSockets
  * left does not delay the next item, so a peer and its server can be listed in either order. Remaining sockets are
  * closed last. After 80 % of the timeout, everything still open is closed regardless of order.
+ *
+ * Calls with the same signals close their lists side by side, with the newest call's timeout. An item of several lists,
+ * other than a server, is closed when all of them have reached it.
  *
  * The application's own handlers for these signals keep working. They receive the signal again once everything is
  * closed, and then decide whether the process exits.
@@ -54,16 +60,18 @@ export function closeOnSignals(things: readonly Closing[], opts: CloseOnSignalsO
   const logger = guardedLogger(opts.logger);
   warnOfUnknown(opts, opts.logger && logger);
   const closing = new CloseInOrder(things, logger);
+  const group = (groups[Symbol.for(`coterie.close-on ${[...signals].sort().join()}`)] ??= { lists: new Set() });
+  group.lists.add(closing);
   let firstAtMs: number | undefined;
   let ending = false;
-  const remove = (): void => {
-    stopListening();
-    closing.stop();
+  const remove = (lists: Iterable<CloseInOrder>): void => {
+    for (const list of lists) if (group.lists.delete(list)) list.stop();
+    if (group.lists.size === 0) group.stopListening?.();
   };
   const end = (signal: NodeJS.Signals): void => {
     if (ending) return;
     ending = true;
-    void endBySignal(signal, remove);
+    void endBySignal(signal, () => remove(group.lists));
   };
   const onSignal = (signal: NodeJS.Signals): void => {
     if (firstAtMs !== undefined) {
@@ -74,20 +82,23 @@ export function closeOnSignals(things: readonly Closing[], opts: CloseOnSignalsO
     }
     firstAtMs = performance.now();
     logger.info({ signal }, 'closing');
+    const lists = [...group.lists];
     const timers = [
-      after(timeoutMs * inOrderShare, () => closing.hurry()),
+      after(timeoutMs * inOrderShare, () => lists.forEach((list) => list.hurry())),
       after(timeoutMs, () => {
         logger.warn({ signal, timeoutMs }, 'closing took too long: exiting');
         end(signal);
       }),
     ];
-    void closing.run().then(() => {
+    void Promise.all(lists.map((list) => list.run(lists))).then(() => {
       for (const timer of timers) clearTimeout(timer);
       end(signal);
     });
   };
   const stopListening = onStopRequest(signals, onSignal);
-  return { [Symbol.dispose]: remove };
+  group.stopListening?.();
+  group.stopListening = stopListening;
+  return { [Symbol.dispose]: () => remove([closing]) };
 }
 
 /** A delay beyond the timer's range never fires, but still keeps the process alive. */

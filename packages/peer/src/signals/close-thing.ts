@@ -26,10 +26,12 @@ export function closeThing(thing: Closing): Promise<void> {
   const timer = setTimeout(() => {
     for (const client of clientsOf(thing)) client.terminate();
   }, clientMs);
-  // A handle of a shared peer stands for all handles of its process.
-  const whole = Reflect.get(thing, Symbol.for('coterie.close-at-exit')) as Closing | undefined;
-  return closed(whole ?? thing).finally(() => clearTimeout(timer));
+  return closed(thing).finally(() => clearTimeout(timer));
 }
+
+/** A handle of a shared peer stands for all handles of its process. */
+export const wholeOf = (thing: Closing): Closing =>
+  (Reflect.get(thing, Symbol.for('coterie.close-at-exit')) as Closing | undefined) ?? thing;
 
 function closed(thing: Closing): Promise<void> {
   return new Promise((resolve, reject) => {

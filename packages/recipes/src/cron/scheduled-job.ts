@@ -227,6 +227,7 @@ export class ScheduledJob<T extends AnyKv> implements CronJob {
     if (holding === undefined) return;
     const work = holding.during(this.#run(holding, at)).finally(() => this.#running.delete(holding));
     this.#running.set(holding, work);
+    sessions.clock.waitFor?.(work);
   }
 
   async #run(holding: Holding, at: number): Promise<void> {

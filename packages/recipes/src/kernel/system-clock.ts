@@ -9,6 +9,8 @@ export interface RecipeClock {
   clearInterval(handle: unknown): void;
   /** This clock, for the timeouts and pauses of a call. A virtual clock must fire those, or the call would hang. */
   readonly forCalls?: RecipeClock | undefined;
+  /** Tells a virtual clock of a cron run, which may need real time. */
+  waitFor?(work: Promise<void>): void;
 }
 
 /** Time of the running process. */

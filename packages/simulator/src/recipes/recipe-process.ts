@@ -53,7 +53,7 @@ export class RecipeProcess {
     this.member = member;
     this.ttlMs = ttlMs;
     const { process } = member;
-    const clock: Required<Omit<RecipeClock, 'forCalls'>> = {
+    const clock: Required<Omit<RecipeClock, 'forCalls' | 'waitFor'>> = {
       now: () => process.clock.now(),
       // Set by others: it goes on while the machine sleeps.
       wallNow: () => epochMs + process.wallOffsetMs + world.time.now,

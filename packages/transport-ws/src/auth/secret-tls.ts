@@ -14,8 +14,10 @@ const secretCharactersMin = 32;
 const identity = 'coterie-secret-1';
 const psk = Buffer.alloc(32);
 
+// The process's default maximum may be lower, as with `--tls-max-v1.2`.
+const versions = { minVersion: 'TLSv1.3', maxVersion: 'TLSv1.3' } as const;
 // Node's pre-shared keys work only with SHA-256 suites. The empty `ca` avoids parsing the built-in CAs.
-const common = { minVersion: 'TLSv1.3', ciphers: 'TLS_AES_128_GCM_SHA256', ca: [] } satisfies TlsOptions;
+const common = { ...versions, ciphers: 'TLS_AES_128_GCM_SHA256', ca: [] } satisfies TlsOptions;
 
 /** The listener's options for `tls: 'secret'`. It has no certificate, so a caller that expects one fails. */
 export const secretListening: TlsOptions = {

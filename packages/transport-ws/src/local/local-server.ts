@@ -39,6 +39,8 @@ export class LocalServer {
   /** Publishes again if a file was deleted, as cleaners of temporary files do. Undefined while that is under way. */
   #repair: (() => void) | undefined;
   #closed = false;
+  /** `process.exit()` would leave the socket, on which tools such as `fs.cp` fail. */
+  readonly #onExit = (): void => void this.#server.close();
 
   /** @param name the member's name */
   constructor(name: string, accept: (port: ClientPort) => void) {
@@ -61,6 +63,7 @@ export class LocalServer {
   async start(dir: string, clusterId: string): Promise<void> {
     const dataDir = fs.realpathSync.native(dir);
     const locked = sameLock(dataDir);
+    process.on('exit', this.#onExit);
     let published = await this.#publish(dataDir, clusterId);
     const repair = (): void => {
       // Without the lock, the directory may have another host.
@@ -100,6 +103,7 @@ export class LocalServer {
   /** Removes the socket, and drops all connections. Their clients resend what is unanswered. */
   close(): void {
     this.#closed = true;
+    process.off('exit', this.#onExit);
     this.#server.close();
     this.#keepalive.stop();
     void this.#sockets.destroyAll();
