@@ -11,8 +11,9 @@ const interruptWithinMs = 2000;
  * leadership handed to anybody. A removed member runs on until it notices; then its disk is wiped and it joins anew.
  */
 export class MembershipFaults extends FaultFamily {
+  /** Without 'member promoted': the leader nearly always promotes a listed learner first, so a batch may lack it. */
   override readonly counts = [
-    ...['leadership transfer asked', 'member demoted', 'member promoted', 'member removed', 'several members changed'],
+    ...['leadership transfer asked', 'member demoted', 'member removed', 'several members changed'],
     'leader died in a joint change',
     ...[
       'joint change left by hand',
