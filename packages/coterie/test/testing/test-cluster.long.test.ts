@@ -158,7 +158,7 @@ describe('an awaited call finishes without advance', () => {
   test('when updates back off, and when a lock times out', async () => {
     const { peers } = await started();
     const lock = await createLocks(peers[0]).mutex('m').acquire();
-    const views: Kv[] = [...peers, ...peers, ...peers, lock.kv, lock.kv, lock.kv];
+    const views = [...peers, ...peers, ...peers, lock.kv, lock.kv, lock.kv] as Kv[];
     await Promise.all(views.map((kv) => kv.update('n', (value) => String(Number(value ?? 0) + 1))));
     expect((await peers[0].get('n'))?.value).toBe('12');
     const late = createLocks(peers[1]).mutex('m').acquire({ timeoutMs: 100 });
@@ -377,7 +377,7 @@ test('a lease that another peer revoked is lost at its next renewal, also in a l
 test.each([1, 3])('ttl() counts the time before all of %i peers crashed', async (size) => {
   const { peers, advance, crash, restart, close } = await createTestCluster({ size });
   onTestFinished(close);
-  await peers[0]!.put('k', 'v', { ttlMs: 10 * minuteMs });
+  await peers[0].put('k', 'v', { ttlMs: 10 * minuteMs });
   await advance(8 * minuteMs);
   const names = peers.map(({ name }) => name);
   for (const name of names) await crash(name);

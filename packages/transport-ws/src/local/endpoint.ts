@@ -28,7 +28,8 @@ export function newAddresses(dataDir: string): readonly string[] {
   const name = `coterie-${randomBytes(6).toString('hex')}`;
   if (process.platform === 'win32') return [`\\\\.\\pipe\\${name}`];
   const socket = `${name}.sock`;
-  return [socket, path.resolve(os.tmpdir(), socket), `/tmp/${socket}`].filter(
+  // TMPDIR can be too long. POSIX guarantees the last directory.
+  return [socket, path.resolve(os.tmpdir(), socket), path.join('/tmp', socket)].filter(
     (address) => Buffer.byteLength(socketPath(dataDir, address)) <= pathBytesMax,
   );
 }
