@@ -70,8 +70,10 @@ it("applies another caller's write before an account's backlog of transactions, 
   const client = await connect({ name: 'one', urls: [url], cluster: { id: 'c', secret } });
   onTestFinished(() => client.close());
   await Promise.all([peer.put('k', ''), client.put('k', '')]);
+  // Only transactions that read wait for their turn.
+  const success = [client.op.get('k'), client.op.put('k', '')];
   const backlog = Array.from({ length: 1_000 }, (_, at) =>
-    at % 100 === 99 ? client.put(at === 999 ? 'last' : 'k', '') : client.txn({ success: [client.op.put('k', '')] }),
+    at % 100 === 99 ? client.put(at === 999 ? 'last' : 'k', '') : client.txn({ success }),
   );
   const revisions = (await Promise.all(backlog)).map(({ revision }) => revision);
   expect(revisions).toEqual(revisions.toSorted((a, b) => a - b));

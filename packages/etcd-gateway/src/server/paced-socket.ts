@@ -39,7 +39,7 @@ export class PacedSocket extends Duplex {
     this.#resume?.();
   }
 
-  /** Node writes trailers one iteration after their response. Sending both together saves a system call and a packet. */
+  /** Node writes trailers one iteration after their response. Sending both at once saves a system call and a packet. */
   override _writev(chunks: readonly { readonly chunk: Buffer }[], done: (error?: Error | null) => void): void {
     const [socket, bytes] = [this.#socket, Buffer.concat(chunks.map(({ chunk }) => chunk))];
     if (socket.writableLength + bytes.length > heldBytesMax) {
