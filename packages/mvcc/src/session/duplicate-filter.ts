@@ -103,7 +103,8 @@ export class DuplicateFilter implements CommandFilter, SessionListener {
     this.#runs.delete(session);
   }
 
-  settled(session: number, sequence: number): void {
+  /** Released programs may call this without arguments. No session has the id 0. */
+  settled(session = 0, sequence = 0): void {
     if (sequence < (this.#postponed.get(session)?.sequence ?? Infinity)) return;
     this.#postponed.delete(session);
     if (this.#oldest?.session === session) this.#oldest = undefined;
