@@ -124,6 +124,7 @@ try {
     const fromTarballs = folderFor(runtime);
     await tryOut('tarballs', fromTarballs, tarballs);
     console.log(`tarballs: ${bundled(fromTarballs)}`);
+    if (runtime !== (newest ?? thisRuntime)) continue;
     fromTarballs.npm('install', '--no-audit', '--no-fund', '--save-dev', 'jest@30', 'vitest@4');
     console.log(`tarballs: ${testRunners(fromTarballs, runtime.node)}`);
   }
