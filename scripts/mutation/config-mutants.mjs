@@ -17,15 +17,15 @@ const withKvMethod = (context, name, method) => {
 export const configMutants = [
   {
     name: 'config-watch-replays',
-    place: ['recipes/config/client/feed', 'Feed'],
-    broken: (Feed) =>
+    place: ['recipes/config/client/feed', 'runningFeed'],
+    broken: (runningFeed) =>
       function (context) {
         const watch = (/** @type {unknown} */ ranges, /** @type {any} */ opts) =>
           context.kv.watch(ranges, { ...opts, fromRevision: Math.max(1, opts.fromRevision - 20) });
-        return new Feed(withKvMethod(context, 'watch', watch));
+        return runningFeed(withKvMethod(context, 'watch', watch));
       },
     why: 'the watch starts before the revision of the first read, so a client goes back to older releases',
-    seed: 3,
+    seed: 2,
     world,
   },
   {

@@ -272,7 +272,7 @@ const state = [
         return new CheckedCursor(range, unchecked, ...more);
       },
     why: 'a page of a range lacks the keys of a damaged block, and nobody says so (iterators of LevelDB)',
-    seed: 299416142,
+    seed: 14,
     // Nobody else looks for damage.
     world: practising(['block'], {
       ...{ simulatedMs: 12_000, checkpointBytes: 4 * kib },

@@ -87,7 +87,7 @@ export const operationsMutants = [
         return changes;
       },
     why: 'a checkpoint that a crash interrupted during a forced recovery cannot be completed (release 0.3.0)',
-    seed: 6,
+    seed: 11,
     world: operating({ runbooks: ['recover'], crashChance: 0.2 }, { simulatedMs: 20_000, checkpointBatchBytes: 500 }),
   },
   {
@@ -122,7 +122,7 @@ export const operationsMutants = [
         return follow.call(this, proposer);
       },
     why: 'resends wait for a send window that their lost originals fill, so the client never writes again (release 0.3.0)',
-    seed: 3,
+    seed: 4,
     world: operating({ runbooks: ['backup'], burst: true }),
   },
 ];
