@@ -8,7 +8,8 @@ export interface JobOptions {
   readonly seedWallMs?: number;
 }
 
-const defaultSeedWallMs = 300_000;
+/** The slowest seeds of the recipes take four minutes of CPU time, and the machine may be busy. */
+const defaultSeedWallMs = 1_200_000;
 /** A process is replaced after so many seeds, so that what one leaves behind cannot add up. */
 const seedsPerProcess = 40;
 
@@ -31,7 +32,7 @@ async function work(queue: Iterator<SimTask>, told: (outcome: SimOutcome) => voi
   let child: ChildProcess | undefined;
   let done = 0;
   for (let next = queue.next(); next.done !== true; next = queue.next()) {
-    child ??= fork(worker, [], { execArgv: ['--max-old-space-size=1536'] });
+    child ??= fork(worker, [], { execArgv: ['--max-old-space-size=1536', '--max-semi-space-size=64'] });
     const outcome = await perform(child, next.value, seedWallMs);
     told(outcome);
     if ('answer' in outcome && ++done % seedsPerProcess !== 0) continue;
