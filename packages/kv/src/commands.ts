@@ -37,6 +37,17 @@ export {
 } from './command/encode.js';
 export { changedStore, keptBytes, keptForm, returnsEntries } from './command/stored-outcome.js';
 export {
+  claimedKey,
+  jobKey,
+  jobOrder,
+  jobPriority,
+  numberedKey,
+  parseJobKey,
+  returnedKey,
+  type JobKey,
+  type JobState,
+} from './command/job-key.js';
+export {
   compareKeys,
   disjointRanges,
   inRange,
@@ -52,6 +63,7 @@ export type {
   CompareSign,
   Comparison,
   DeleteOperation,
+  JobClaim,
   KeyRequest,
   LeaseHandle,
   LeaseRequest,

@@ -19,7 +19,7 @@ export const featureLevels = {
   membership: 5,
   /** Keys with a TTL have limits of their own, instead of counting as leases. */
   expiry: 6,
-  /** An add can give a new key a TTL. What a command or an entry reads is limited (`scanBytes`). */
+  /** An add can give a new key a TTL. Reads of a command or an entry are limited (`scanBytes`). Jobs are queued. */
   counters: 7,
 } as const;
 
@@ -38,6 +38,10 @@ export function levelOf(request: WriteRequest | Operation): number {
       return featureLevels.quotas;
     case 'revokeLease':
       return request.within === undefined ? featureLevels.base : featureLevels.reach;
+    case 'put':
+      return request.enqueue === undefined ? featureLevels.base : featureLevels.counters;
+    case 'delete':
+      return request.claim === undefined ? featureLevels.base : featureLevels.counters;
     case 'add':
       return request.ttlMs === undefined ? featureLevels.base : featureLevels.counters;
     case 'txn':

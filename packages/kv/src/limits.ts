@@ -48,6 +48,8 @@ export const replicatedLimits = {
   ttlKeyBytes: 256 * MiB,
   /** Keys of one lease: they all go in one revision. Their bytes are bounded by `revisionBytes` for the same reason. */
   leaseKeys: 10_000,
+  /** Jobs that one operation claims. A lease with jobs may have only half of `leaseKeys` and `revisionBytes`. */
+  claimedJobs: 1_000,
   /** Ranges that the keys of a lease may have to be in for it to end. */
   leaseRanges: 1_000,
   /** The shortest and the longest time to live. */

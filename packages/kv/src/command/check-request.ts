@@ -1,8 +1,9 @@
 import { CoterieError, invalidWrite } from '@coterie/errors';
 import { defaultLimits, type MvccLimits, replicatedLimits } from '../limits.js';
 import type { BinaryKey, KeyRange } from './binary-key.js';
+import { isClaimable, parseJobKey } from './job-key.js';
 import { inRange, onlyKey } from './key-range.js';
-import type { AddOperation, Comparison, Operation, TxnOperation, WriteRequest } from './operation.js';
+import type { AddOperation, Comparison, JobClaim, Operation, TxnOperation, WriteRequest } from './operation.js';
 import { checkLeaseOfPut, checkLeaseRequest, checkTtl } from './check-lease.js';
 import { nestingMax } from './request-codec.js';
 
@@ -87,6 +88,7 @@ class RequestCheck {
   }
 
   condition(request: Extract<WriteRequest, { kind: 'put' | 'delete' }>): void {
+    if ('enqueue' in request || 'claim' in request) throw invalidWrite('request', 'is valid only in a transaction');
     if (request.ifRevision === undefined) return;
     checkInteger(request.ifRevision, 'ifRevision');
     if (request.kind === 'delete' && onlyKey(request.range) === undefined) {
@@ -101,9 +103,12 @@ class RequestCheck {
         this.#key(operation.key);
         this.#value(operation.value);
         checkLeaseOfPut(operation);
+        if (operation.enqueue === true && parseJobKey(operation.key) === undefined)
+          throw invalidWrite('key', 'is not the key of a job');
         return;
       case 'delete':
         this.#range(operation.range);
+        if (operation.claim !== undefined) checkClaim(operation.range, operation.claim);
         return;
       case 'get':
         this.#key(operation.key);
@@ -212,6 +217,13 @@ function joined(a: Effects, b: Effects): Effects {
   for (const key of b.puts) a.puts.add(key);
   a.deletes.push(...b.deletes);
   return a;
+}
+
+function checkClaim(range: KeyRange, { limit, lease }: JobClaim): void {
+  checkInteger(lease, 'lease');
+  if (!isClaimable(range)) throw invalidWrite('range', 'is not the waiting jobs of a queue');
+  if (!Number.isInteger(limit) || limit < 1 || limit > replicatedLimits.claimedJobs)
+    throw invalidWrite('limit', `must be an integer from 1 to ${replicatedLimits.claimedJobs}`);
 }
 
 function checkAddition(operation: AddOperation): void {

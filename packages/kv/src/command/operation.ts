@@ -25,11 +25,20 @@ export interface PutOperation {
   readonly lease?: number | 'keep';
   /** A lease of the key's own, of this time to live. Not with `lease`. */
   readonly ttlMs?: number;
+  /** The key is that of a job, and apply fills in its place in the queue. Only within a transaction. */
+  readonly enqueue?: true;
 }
 export interface DeleteOperation {
   readonly kind: 'delete';
   readonly range: KeyRange;
   readonly prev: boolean;
+  /** Only within a transaction. */
+  readonly claim?: JobClaim;
+}
+/** Deletes only the first `limit` of a queue's waiting jobs, and puts them among its running ones, with a lease. */
+export interface JobClaim {
+  readonly limit: number;
+  readonly lease: number;
 }
 export interface GetOperation {
   readonly kind: 'get';

@@ -45,6 +45,7 @@ const limitNames: Readonly<Record<number, string>> = {
   [replicatedLimits.revisionBytes]: 'revisionBytes',
   [replicatedLimits.revisionBytes / 2]: 'half of revisionBytes',
   [replicatedLimits.changesPerRevision]: 'changesPerRevision, txnRangeEntries or leaseKeys',
+  [replicatedLimits.leaseKeys / 2]: 'half of leaseKeys',
 };
 
 /** The error that a caller sees. Its outcome is always known: not applied. */

@@ -1,6 +1,7 @@
 import { replicatedLimits } from '../limits.js';
 import { type ByteReader, corrupt } from './byte-reader.js';
 import type { ByteWriter } from './byte-writer.js';
+import { isClaimable, parseJobKey } from './job-key.js';
 import { prefixRange } from './key-range.js';
 import { leaseTag, readLeaseRequest, readTtl, writeLeaseRequest } from './lease-codec.js';
 import { readBound, readKey, readRange, writeRange } from './range-codec.js';
@@ -22,6 +23,9 @@ import type {
  * are equal on all members, so what cannot be read is unreadable everywhere.
  */
 export const operationTag = { put: 1, delete: 2, get: 3, range: 4, add: 5, txn: 6, compact: 7 } as const;
+
+/** Each is followed by the put or the delete that it changes. */
+const jobTag = { enqueue: 17, claim: 18 } as const;
 
 /** Tags of settings; as those of operations. */
 const settingTag = { setQuota: 12, removeQuota: 13, countQuota: 14, raiseLevel: 15 } as const;
@@ -78,6 +82,12 @@ function writeSetting(out: ByteWriter, request: SettingRequest): void {
 }
 
 function writeOperation(out: ByteWriter, operation: Operation, ifRevision?: number): void {
+  if (operation.kind === 'put' && operation.enqueue === true) out.u8(jobTag.enqueue);
+  if (operation.kind === 'delete' && operation.claim !== undefined) {
+    out.u8(jobTag.claim);
+    out.uint(operation.claim.limit);
+    out.uint(operation.claim.lease);
+  }
   out.u8(operationTag[operation.kind]);
   switch (operation.kind) {
     case 'put':
@@ -179,7 +189,7 @@ export function readRequest(from: ByteReader): WriteRequest {
   if (setting !== undefined) return setting;
   const operation = readOperation(from, tag, 1);
   if (operation.kind === 'add' || operation.kind === 'txn') return operation;
-  throw corrupt(`a ${operation.kind} is no write`);
+  throw corrupt(`this ${operation.kind} is valid only in a transaction`);
 }
 
 function readSetting(from: ByteReader, tag: number): SettingRequest | undefined {
@@ -238,9 +248,25 @@ function readOperation(from: ByteReader, tag: number, depth: number): Operation 
       return readAdd(from);
     case operationTag.txn:
       return readTxn(from, depth);
+    case jobTag.enqueue:
+    case jobTag.claim:
+      return readJobOperation(from, tag, depth);
     default:
       throw corrupt(`unknown operation ${tag}`);
   }
+}
+
+function readJobOperation(from: ByteReader, tag: number, depth: number): Operation {
+  const claim =
+    tag === jobTag.claim ? { limit: from.uint(replicatedLimits.claimedJobs), lease: from.uint() } : undefined;
+  const inner = from.u8();
+  const operation =
+    inner === operationTag.put || inner === operationTag.delete ? readOperation(from, inner, depth) : undefined;
+  if (operation?.kind === 'put' && claim === undefined && parseJobKey(operation.key) !== undefined)
+    return { ...operation, enqueue: true };
+  if (operation?.kind === 'delete' && claim !== undefined && claim.limit > 0 && isClaimable(operation.range))
+    return { ...operation, claim };
+  throw corrupt('an operation on jobs does not name a queue');
 }
 
 function readRangeOperation(from: ByteReader): Operation {

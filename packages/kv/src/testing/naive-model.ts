@@ -1,6 +1,7 @@
 import type {
   AddOperation,
   Comparison,
+  DeleteOperation,
   KeyRequest,
   Operation,
   OperationResult,
@@ -258,6 +259,13 @@ class Work {
     for (const entry of gone) this.events.push({ key: entry.key, before: entry, after: undefined, reason });
     this.now = this.now.filter(({ lease }) => lease !== id);
     this.leases.end(id);
+    for (const { key, value } of gone) {
+      const job = /^(.*\/)(running|delayed)(\/[0-9a-f]{24}\/[^/]+\/)([0-9])\.job$/s.exec(key);
+      if (job === null) continue;
+      const waiting = `${job[1]}waiting${job[3]}${Math.min(9, Number(job[4]) + (job[2] === 'running' ? 1 : 0))}.job`;
+      if (find(this.now, waiting) === undefined && gone.every((each) => each.key !== waiting))
+        this.#set(waiting, value, 0);
+    }
     return gone.length;
   }
 
@@ -313,7 +321,11 @@ class Work {
     });
   }
 
-  #put({ key, value, prev, lease, ttlMs }: PutOperation): Extract<OperationResult, { kind: 'put' }> {
+  #put(put: PutOperation): Extract<OperationResult, { kind: 'put' }> {
+    const { value, prev, lease, ttlMs } = put;
+    const place =
+      (this.#revision + 1).toString(16).padStart(14, '0') + this.events.length.toString(16).padStart(4, '0');
+    const key = put.enqueue ? put.key.replace(/[0-9a-f]{18}(?=\/[^/]+\/[0-9]\.job$)/, place) : put.key;
     const had = find(this.now, key)?.lease ?? 0;
     let chosen = lease === 'keep' ? had : (lease ?? 0);
     if (ttlMs !== undefined) chosen = this.leases.grant(0, ttlMs, true).id;
@@ -350,14 +362,18 @@ class Work {
     return before;
   }
 
-  #delete(operation: {
-    readonly range: KeyRange;
-    readonly prev: boolean;
-  }): Extract<OperationResult, { kind: 'delete' }> {
-    const gone = this.now.filter(({ key }) => within(key, operation.range));
+  #delete(operation: DeleteOperation): Extract<OperationResult, { kind: 'delete' }> {
+    const { range, claim } = operation;
+    const gone = this.now.filter(({ key }) => within(key, range)).slice(0, claim?.limit);
     for (const { key } of gone) this.#once(key);
     for (const entry of gone) this.events.push({ key: entry.key, before: entry, after: undefined });
-    this.now = this.now.filter(({ key }) => !within(key, operation.range));
+    const deleted = new Set(gone);
+    this.now = this.now.filter((entry) => !deleted.has(entry));
+    if (claim !== undefined) {
+      const { id } = this.#leasesBefore.get(claim.lease);
+      const running = range.start.replace(/waiting\/$/, 'running/');
+      for (const { key, value } of gone) this.#set(running + key.slice(running.length), value, id);
+    }
     return { kind: 'delete', deleted: gone.length, ...(operation.prev ? { prev: gone } : {}) };
   }
 

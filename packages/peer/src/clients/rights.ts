@@ -1,9 +1,11 @@
 import { CoterieError } from '@coterie/errors';
 import {
+  claimedKey,
   disjointRanges,
   inRange,
   keyAlone,
   onlyKey,
+  parseJobKey,
   prefixRange,
   type KeyRange,
   type LeaseHandle,
@@ -212,11 +214,14 @@ export function* needsOf(request: WriteRequest | Operation): Iterable<Need> {
   switch (request.kind) {
     case 'put':
     case 'add':
+      if ('enqueue' in request) yield { role: 'write', range: prefixRange(parseJobKey(request.key)!.queue) };
       yield { role: 'write', range: keyAlone(request.key) };
       if (revealsValues(request)) yield { role: 'read', range: keyAlone(request.key) };
       return;
     case 'delete':
       yield { role: 'write', range: request.range };
+      if (request.claim !== undefined)
+        yield { role: 'write', range: prefixRange(claimedKey(request.range, request.range.start)) };
       if (revealsValues(request)) yield { role: 'read', range: request.range };
       return;
     case 'get':
@@ -244,6 +249,9 @@ export function* leasesOf(request: WriteRequest | Operation): Iterable<LeaseUse>
   switch (request.kind) {
     case 'put':
       if (typeof request.lease === 'number') yield { id: request.lease, use: 'tie' };
+      return;
+    case 'delete':
+      if (request.claim !== undefined) yield { id: request.claim.lease, use: 'tie' };
       return;
     case 'txn':
       for (const branch of [request.success, request.failure]) for (const each of branch) yield* leasesOf(each);

@@ -1,8 +1,9 @@
 import { invariant } from '@coterie/errors';
-import { inRange, type DeleteReason, type LeaseRequest } from '@coterie/kv/commands';
+import { featureLevels, inRange, returnedKey, type DeleteReason, type LeaseRequest } from '@coterie/kv/commands';
 import type { KeyEvent, RevisionEvents } from '@coterie/store';
 import { type Execution, refuse, type TxnState } from './execution.js';
 import { checkGrant } from './lease-use.js';
+import { nextRecord } from './record.js';
 
 /** What a command on leases does. */
 export function executeLease(request: LeaseRequest, state: TxnState): Execution {
@@ -48,7 +49,7 @@ function executeRevoke(request: Extract<LeaseRequest, { kind: 'revokeLease' }>, 
     outcome: {
       kind: 'revokeLease',
       revision: change?.revision ?? state.revision,
-      deleted: change?.events.length ?? 0,
+      deleted: change?.events.filter(({ after }) => after === undefined).length ?? 0,
     },
     change,
     leases: [{ kind: 'end', id }],
@@ -87,12 +88,29 @@ function notFound(): Execution {
   return refuse({ kind: 'refused', code: 'ERR_LEASE_NOT_FOUND' });
 }
 
-/** The one revision that deletes all keys of a lease, in key order (as etcd); undefined when it has none. */
+/**
+ * The one revision that deletes all keys of a lease, in key order (as etcd); undefined when it has none. Jobs among them
+ * then wait in their queue again.
+ */
 export function endOfLease(state: TxnState, id: number, reason: DeleteReason): RevisionEvents | undefined {
   const events: KeyEvent[] = state.leases.keysOf(id).map((key) => {
     const before = state.lookup(key);
     invariant(before?.lease === id, 'a lease knows its keys', { lease: id, found: before?.lease });
     return { key, after: undefined, before, reason };
   });
-  return events.length === 0 ? undefined : { revision: state.revision + 1, events };
+  if (events.length === 0) return undefined;
+  const movesJobs = (state.featureLevel ?? featureLevels.base) >= featureLevels.counters;
+  return { revision: state.revision + 1, events: movesJobs ? [...events, ...returnedJobs(events, state)] : events };
+}
+
+function returnedJobs(deletes: readonly KeyEvent[], state: TxnState): Iterable<KeyEvent> {
+  const puts = new Map<string, KeyEvent>();
+  for (const deleted of deletes) {
+    const key = returnedKey(deleted.key);
+    // Only plain puts can make two jobs with one key. The first then stays, because a revision changes a key once.
+    if (key === undefined || puts.has(key) || state.lookup(key) !== undefined) continue;
+    const after = nextRecord(key, deleted.before!.value, undefined, state.revision + 1, 0);
+    puts.set(key, { key, after, before: undefined });
+  }
+  return puts.values();
 }

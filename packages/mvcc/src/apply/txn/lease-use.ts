@@ -14,6 +14,7 @@ export class LeaseUse {
   readonly #state: TxnState;
   readonly #view: LeaseView;
   readonly #grants: LeaseGrant[] = [];
+  #claiming: Set<number> | undefined;
 
   constructor(state: TxnState) {
     this.#state = state;
@@ -38,6 +39,12 @@ export class LeaseUse {
     return lease;
   }
 
+  /** The lease of a claim. @throws Refused ERR_LEASE_NOT_FOUND */
+  claim(lease: number): number {
+    (this.#claiming ??= new Set()).add(lease);
+    return this.choose({ key: '', lease }, undefined);
+  }
+
   /** The `remainingMs` of an add's result. Only an add with `ttlMs` has it, so that older levels' data is unchanged. */
   remaining({ ttlMs }: AddOperation, before: KeyRecord | undefined): { readonly remainingMs: number } | undefined {
     if (ttlMs === undefined) return undefined;
@@ -58,8 +65,11 @@ export class LeaseUse {
     for (const [id, { keys, bytes }] of deltas) {
       const lease = this.#view.usage(id);
       const keysAfter = (lease?.keys ?? 0) + keys;
-      if (keysAfter > replicatedLimits.leaseKeys) throw tooLarge(replicatedLimits.leaseKeys);
-      if ((lease?.bytes ?? 0) + bytes > replicatedLimits.revisionBytes) throw tooLarge(replicatedLimits.revisionBytes);
+      // The end of a lease moves its jobs, which takes two changes each.
+      const share = this.#claiming?.has(id) === true ? 1 / 2 : 1;
+      const [keysMax, bytesMax] = [replicatedLimits.leaseKeys * share, replicatedLimits.revisionBytes * share];
+      if (keysAfter > keysMax) throw tooLarge(keysMax);
+      if ((lease?.bytes ?? 0) + bytes > bytesMax) throw tooLarge(bytesMax);
       if (lease?.own === true && keysAfter === 0) freed++;
     }
     if (this.#grants.length > 0) this.#checkGrants(this.#grants.length - freed);

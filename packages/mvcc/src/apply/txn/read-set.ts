@@ -57,7 +57,7 @@ export class ReadSet {
   readonly #keys: BinaryKey[] = [];
   readonly #ranges: CommandRange[] = [];
   readonly #keyDeletes: BinaryKey[] = [];
-  readonly #rangeDeletes: KeyRange[] = [];
+  readonly #rangeDeletes: { readonly range: KeyRange; readonly most: number }[] = [];
   #leasesEnd = false;
   #command = 0;
   #first = true;
@@ -94,8 +94,8 @@ export class ReadSet {
     const ranges = this.#rangeDeletes;
     for (const deleted of ranges) {
       if (surplus >= surplusMax) return surplusMax;
-      const meets = ranges.length > comparedMax || rangesOverlap(deleted, range);
-      if (meets) surplus += replicatedLimits.changesPerRevision;
+      const meets = ranges.length > comparedMax || rangesOverlap(deleted.range, range);
+      if (meets) surplus += deleted.most;
     }
     return Math.min(surplus, surplusMax);
   }
@@ -114,6 +114,9 @@ export class ReadSet {
   #operation(operation: Operation): void {
     switch (operation.kind) {
       case 'put':
+        // The key of a new job is not known before apply. It is missing, which LevelDB's filters tell from memory.
+        if (operation.enqueue === undefined) this.#keys.push(operation.key);
+        return;
       case 'get':
       case 'add':
         this.#keys.push(operation.key);
@@ -134,7 +137,12 @@ export class ReadSet {
     }
   }
 
-  #delete({ range, prev }: DeleteOperation): void {
+  #delete({ range, prev, claim }: DeleteOperation): void {
+    if (claim !== undefined) {
+      this.#read(range, claim.limit, { values: 'returned' });
+      this.#rangeDeletes.push({ range, most: claim.limit });
+      return;
+    }
     // A delete is refused at the first record beyond the revision's size, and 10,000 values could take gigabytes.
     const { changesPerRevision, revisionBytes } = replicatedLimits;
     this.#read(range, changesPerRevision + 1, {
@@ -143,7 +151,7 @@ export class ReadSet {
       bytes: revisionBytes,
     });
     const key = onlyKey(range);
-    if (key === undefined) this.#rangeDeletes.push(range);
+    if (key === undefined) this.#rangeDeletes.push({ range, most: changesPerRevision });
     else this.#keyDeletes.push(key);
   }
 

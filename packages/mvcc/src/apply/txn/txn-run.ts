@@ -2,8 +2,11 @@ import { invariant } from '@coterie/errors';
 import {
   type AddOperation,
   type BinaryKey,
+  claimedKey,
   type DeleteOperation,
+  type JobClaim,
   type KeyRange,
+  numberedKey,
   onlyKey,
   type Operation,
   type OperationResult,
@@ -93,18 +96,29 @@ export class TxnRun {
   }
 
   delete(operation: DeleteOperation): { readonly deleted: number; readonly prev?: readonly RawEntry[] } {
-    const found = this.#find(operation.range, replicatedLimits.changesPerRevision + 1);
-    if (onlyKey(operation.range) === undefined) for (const each of found) this.#state.countRead?.(storedBytes(each));
+    const { range, claim } = operation;
+    const found = this.#find(range, claim?.limit ?? replicatedLimits.changesPerRevision + 1);
+    if (onlyKey(range) === undefined) for (const each of found) this.#state.countRead?.(storedBytes(each));
     // Also above the limit: adding the changes one by one ends with the refusal that says so.
     this.#writes.delete(found);
+    if (claim !== undefined) this.#claim(range, claim, found);
     if (!operation.prev) return { deleted: found.length };
     return { deleted: found.length, prev: found.map(({ key, record }) => this.#entry(key, record)) };
+  }
+
+  #claim(range: KeyRange, claim: JobClaim, jobs: readonly KeyedRecord[]): void {
+    const lease = this.leases.claim(claim.lease);
+    for (const { key, record } of jobs) {
+      const running = claimedKey(range, key);
+      this.#put(running, record.value, this.#writes.lookup(running), lease);
+    }
   }
 
   #operation(operation: Exclude<Operation, TxnOperation>): OperationResult {
     switch (operation.kind) {
       case 'put': {
-        const { key, value, prev } = operation;
+        const { value, prev, enqueue } = operation;
+        const key = enqueue ? numberedKey(operation.key, this.#state.revision + 1, this.#writes.size) : operation.key;
         const before = this.#writes.lookup(key);
         this.#put(key, value, before, this.leases.choose(operation, before));
         return prev && before !== undefined ? { kind: 'put', prev: this.#entry(key, before) } : { kind: 'put' };

@@ -18,6 +18,10 @@ export class WriteSet {
     this.#state = state;
   }
 
+  get size(): number {
+    return this.#changes.size;
+  }
+
   get changed(): boolean {
     return this.#changes.size > 0;
   }
