@@ -42,6 +42,7 @@ export { leaseAgeMs } from './api/lease/lease-age.js';
 export { KvLifecycle } from './api/runtime/lifecycle.js';
 export { defaultKvLimits, resolveKvLimits, type KvLimits } from './api/limits.js';
 export { guardedLogger, type Logger } from './api/logger.js';
+export { claimOp, enqueueOp } from './api/txn/job-operations.js';
 export { cmp, op } from './api/txn/operations.js';
 export { checkName, checkOptionNames, nearestName, shown } from './api/options/option-checks.js';
 export { notSent } from './api/outcome.js';
@@ -114,4 +115,5 @@ export { traceContextOf, type TraceContext, type WriteTrace } from './tracing/tr
 export type { TracedRequest } from './tracing/traced-engine.js';
 export { Histogram, type HistogramValue } from './metrics/histogram.js';
 export { metricNamesMax, recipeMeterOf } from './metrics/recipe-meter.js';
-export type { ConfigReading, LockMeter, NamedMeters, OperationMeter, RecipeMeter } from './metrics/recipe-meter.js';
+export type { ConfigReading, LockMeter, NamedMeters, OperationMeter } from './metrics/recipe-meter.js';
+export type { QueueMeter, RecipeMeter } from './metrics/recipe-meter.js';

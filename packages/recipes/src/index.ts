@@ -95,6 +95,19 @@ export type { SemaphoreState } from './locks/observe-semaphore.js';
 export type { Acquired } from './locks/release.js';
 export type { RwLock, WriteLock } from './locks/rw-lock.js';
 export type { PermitOptions, Semaphore } from './locks/semaphore.js';
+export type { QueueJob } from './queues/attempt.js';
+export { createQueue, type Queue, type QueueCounts } from './queues/create-queue.js';
+export type { FailedJob } from './queues/failed-jobs.js';
+export type { AddedJob } from './queues/producer.js';
+export type {
+  FailedJobsOptions,
+  QueueBackoff,
+  QueueJobOptions,
+  QueueOptions,
+  QueueRetryOptions,
+  QueueWorkerOptions,
+} from './queues/queue-options.js';
+export type { QueueWorker } from './queues/worker.js';
 export type { Balancer, PickHints, PickOutcome } from './registry/balancers/balancer.js';
 export { consistentHash, sticky, subset } from './registry/balancers/hash.js';
 export { leastPending, peakEwma } from './registry/balancers/load.js';

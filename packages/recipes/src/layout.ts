@@ -9,7 +9,7 @@ export { placeOfJob } from './cron/job-place.js';
 export type { JobState } from './cron/job-state.js';
 export type { RunRecord } from './cron/run-history.js';
 export { timesOf } from './cron/times.js';
-export { areaOf, escaped, keyOf } from './kernel/names.js';
+export { areaOf, escaped, keyOf, unescaped } from './kernel/names.js';
 export { queueStateOf, type Ticket } from './kernel/queue.js';
 export { alone, limitOf, permits, readersOrWriter } from './kernel/rules.js';
 export { urlOf, type InstanceRecord } from './registry/instance.js';

@@ -19,15 +19,32 @@ export class OperationMeter {
 }
 
 /** Meters by a name that the application chooses. Names may be generated, so their number is limited. */
-export class NamedMeters {
-  readonly byName = new Map<string, OperationMeter>();
+export class NamedMeters<M = OperationMeter> {
+  readonly byName = new Map<string, M>();
+  readonly #Meter: new () => M;
 
-  of(name: string): OperationMeter {
+  constructor(Meter: new () => M) {
+    this.#Meter = Meter;
+  }
+
+  of(name: string): M {
     const key = this.byName.has(name) || this.byName.size < metricNamesMax ? name : overflowName;
     let meter = this.byName.get(key);
-    if (meter === undefined) this.byName.set(key, (meter = new OperationMeter()));
+    if (meter === undefined) this.byName.set(key, (meter = new this.#Meter()));
     return meter;
   }
+}
+
+/** What one process has done with a job queue. */
+export class QueueMeter {
+  /** Handler calls that returned or threw. */
+  readonly attempts = new OperationMeter();
+  /** Jobs that were stored as failed. */
+  failed = 0;
+  /** Jobs whose lease was lost. */
+  lost = 0;
+  /** The result of the last `counts()`. */
+  counts: Readonly<Record<string, number>> | undefined;
 }
 
 /** The waits and losses of one kind of lock. */
@@ -63,8 +80,9 @@ export class RecipeMeter {
     semaphore: new LockMeter(),
     election: new LockMeter(),
   };
-  readonly cronRuns = new NamedMeters();
-  readonly registryCalls = new NamedMeters();
+  readonly cronRuns = new NamedMeters(OperationMeter);
+  readonly registryCalls = new NamedMeters(OperationMeter);
+  readonly queues = new NamedMeters(QueueMeter);
   /** One entry per open configuration client. */
   readonly configClients = new Set<() => ConfigReading>();
 }

@@ -13,7 +13,9 @@ export interface TracedCall {
   readonly service?: string;
   /** The method of a singleton service. */
   readonly method?: string;
-  /** For `singleton.serve`: the context of a caller in another process. */
+  /** For `queue.add` and `queue.process`: the name of the queue. */
+  readonly queue?: string;
+  /** For `singleton.serve` and `queue.process`: the context of a caller in another process. */
   readonly parent?: TraceContext | undefined;
   /** A `start` subscriber sets this to continue its trace in other processes. */
   context?: TraceContext;

@@ -23,7 +23,13 @@ export interface Tracing extends Disposable, AsyncDisposable {
 }
 
 /** `SpanKind` and `SpanStatusCode.ERROR`, which are stable in API 1.x. */
-const kinds = { internal: 0, server: 1, client: 2 } as const;
+const kinds = { internal: 0, server: 1, client: 2, producer: 3, consumer: 4 } as const;
+/** All other calls are of the kind `client`. */
+const kindsOfCalls: Readonly<Record<string, number>> = {
+  'singleton.serve': kinds.server,
+  'queue.add': kinds.producer,
+  'queue.process': kinds.consumer,
+};
 const errorStatus = { code: 2 };
 /** The SDK's default limit of links per span. */
 const linksMax = 128;
@@ -86,13 +92,11 @@ class Adapter implements Tracing {
         : trace.setSpanContext(this.#api.ROOT_CONTEXT, this.#remote(call.parent));
     if (this.#options.requireParentSpan === true && trace.getSpan(parent) === undefined) return;
     const attributes = {
-      ...(call.service === undefined
-        ? { 'db.system.name': 'coterie', 'db.operation.name': operation }
-        : { 'rpc.system': 'coterie', 'rpc.service': call.service, 'rpc.method': call.method }),
+      ...conventionsOf(call),
       ...(call.member !== undefined && { 'coterie.member': call.member }),
       ...(this.#options.keys === true && call.key !== undefined && { 'coterie.key': call.key }),
     };
-    const kind = operation === 'singleton.serve' ? kinds.server : kinds.client;
+    const kind = kindsOfCalls[operation] ?? kinds.client;
     const span = this.#startSpan(`coterie.${operation}`, { kind, attributes }, parent);
     this.#spans.set(call, span);
     call.context = contextOf(span);
@@ -140,6 +144,13 @@ class Adapter implements Tracing {
     const traceState = tracestate === undefined ? undefined : this.#api.createTraceState?.(tracestate);
     return { traceId, spanId, traceFlags: Number.parseInt(flags, 16), traceState, isRemote: true };
   }
+}
+
+/** The attributes of OpenTelemetry's semantic conventions. */
+function conventionsOf({ operation, service, method, queue }: TracedCall): object {
+  if (queue !== undefined) return { 'messaging.system': 'coterie', 'messaging.destination.name': queue };
+  if (service !== undefined) return { 'rpc.system': 'coterie', 'rpc.service': service, 'rpc.method': method };
+  return { 'db.system.name': 'coterie', 'db.operation.name': operation };
 }
 
 /** Does not use the global propagator, which may be set to another format and would also send baggage. */

@@ -1,11 +1,19 @@
-import type { AnyOp, Kv } from '@coterie/kv';
+import type { AnyOp, Kv, TxnOp } from '@coterie/kv';
 import { inRootContext } from '@coterie/system';
 import { batchIsRefused } from './batch-refusal.js';
 
+export type AnyTxnOp = TxnOp<readonly AnyOp[], readonly AnyOp[]>;
+
+/** The revision of the commit, and whether the settlement's own compares held. */
+export interface Settled {
+  readonly revision: number;
+  readonly succeeded: boolean;
+}
+
 interface Settlement {
   readonly id: string;
-  readonly operation: AnyOp;
-  resolve(revision: number): void;
+  readonly operation: AnyTxnOp;
+  resolve(settled: Settled): void;
   reject(error: unknown): void;
 }
 
@@ -22,11 +30,8 @@ export class Settlements {
     this.#kv = kv;
   }
 
-  /**
-   * @param id of the claimed item. Two operations on one item never share a transaction.
-   * @returns the revision of the commit
-   */
-  write(id: string, operation: AnyOp): Promise<number> {
+  /** @param id of the claimed item. Two operations on one item never share a transaction. */
+  write(id: string, operation: AnyTxnOp): Promise<Settled> {
     return new Promise((resolve, reject) => {
       this.#queue.push({ id, operation, resolve, reject });
       if (!this.#sending) void inRootContext(() => this.#sendAll());
@@ -66,8 +71,8 @@ export class Settlements {
 
   async #send(batch: readonly Settlement[]): Promise<void> {
     try {
-      const { revision } = await this.#kv.txn({ success: batch.map(({ operation }) => operation) });
-      for (const settlement of batch) settlement.resolve(revision);
+      const { revision, results } = await this.#kv.txn({ success: batch.map(({ operation }) => operation) });
+      batch.forEach((settlement, at) => settlement.resolve({ revision, succeeded: results[at]!.succeeded }));
     } catch (error) {
       if (batchIsRefused(error) && batch.length > 1) await Promise.all(batch.map((one) => this.#send([one])));
       else for (const settlement of batch) settlement.reject(error);

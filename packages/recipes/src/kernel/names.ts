@@ -21,6 +21,7 @@ export type Kind =
   | 'limiter'
   | 'mutex'
   | 'notice'
+  | 'queue'
   | 'rw'
   | 'semaphore'
   | 'sequence'
@@ -53,6 +54,8 @@ export const areaOf = (kind: Kind): string => `${area}/${kind}/`;
 
 /** A name as a part of a key. */
 export const escaped = (name: string): string => name.replaceAll('%', '%25').replaceAll('/', '%2F');
+
+export const unescaped = (part: string): string => part.replaceAll('%2F', '/').replaceAll('%25', '%');
 
 /** @throws CoterieError ERR_INVALID_ARGUMENT for what is no text, empty, too long, or cannot be written as UTF-8 */
 export function wellFormed(argument: string, text: unknown, bytesMax = nameBytesMax): asserts text is string {

@@ -30,6 +30,12 @@ export function pauseOf(kv: AnyKv): Promise<void> | undefined {
   return new Promise((resolve) => void pace.waiting.push(resolve));
 }
 
+/** Yields to the event loop. */
+export function nextTurn(kv: AnyKv): Promise<void> {
+  const { scheduler } = placeIn(kv);
+  return new Promise((resolve) => (scheduler === undefined ? resolve() : scheduler.defer(resolve)));
+}
+
 /** Runs `write` in order with the store's other such writes, a limited number at a time. @throws as `call.wait` */
 export async function paced<T>(kv: AnyKv, call: Call, write: () => Promise<T>): Promise<T> {
   const { store } = placeIn(kv);

@@ -1,7 +1,7 @@
 import { expireKey, op, type AnyOp, type CallOptions, type Entry, type ExtendedKv } from '@coterie/kv';
 import { inRootContext } from '@coterie/system';
 import { ClaimLoop, type ClaimLayout } from '../claims/claim-loop.js';
-import { Settlements } from '../claims/settlements.js';
+import { Settlements, type AnyTxnOp } from '../claims/settlements.js';
 import { startIdleTimer } from '../kernel/background.js';
 import { warn } from '../kernel/report.js';
 import { GroupView } from './group-view.js';
@@ -142,8 +142,9 @@ export class Group implements ClaimLayout<Claim> {
     await this.#settle(position, op.txn({ compare: [held], success }), opts);
   }
 
-  async #settle(position: Position, operation: AnyOp, opts: CallOptions): Promise<number> {
-    if (opts.signal === undefined && opts.timeoutMs === undefined) return this.#settlements.write(position, operation);
+  async #settle(position: Position, operation: AnyTxnOp, opts: CallOptions): Promise<number> {
+    if (opts.signal === undefined && opts.timeoutMs === undefined)
+      return (await this.#settlements.write(position, operation)).revision;
     // One caller's limits must not apply to the writes of others.
     return (await this.#place.kv.txn({ success: [operation] }, opts)).revision;
   }

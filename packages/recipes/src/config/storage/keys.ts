@@ -1,4 +1,4 @@
-import { escaped } from '../../kernel/names.js';
+import { escaped, unescaped } from '../../kernel/names.js';
 
 /** The prefix of all configuration. It is outside `~recipes/`, which every user of a lock may write. */
 export const configArea = '~config/';
@@ -41,6 +41,6 @@ export function keysOf(name: string): Keys {
 /** The namespace that a key under `configArea` belongs to, if it follows the layout. */
 export function namespaceOf(key: string): string | undefined {
   const segment = /^([^/]+)\//.exec(key.slice(configArea.length))?.[1];
-  const name = segment?.replaceAll('%2F', '/').replaceAll('%25', '%');
+  const name = segment === undefined ? undefined : unescaped(segment);
   return name !== undefined && escaped(name) === segment ? name : undefined;
 }

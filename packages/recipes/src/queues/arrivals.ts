@@ -1,0 +1,87 @@
+import type { Range } from '@coterie/kv';
+import { inRootContext } from '@coterie/system';
+import { Backoff } from '../kernel/backoff.js';
+import { sleep } from '../kernel/waiting.js';
+import { pausedKey, type QueuePlace } from './job-record.js';
+
+/** A watch delivers whole jobs, so it ends at this backlog. Claims then find out when the queue is empty again. */
+const watchedJobsMax = 100;
+
+/** Tells a worker whether a claim can find a job, so that it neither polls nor writes while it is idle. */
+export class Arrivals {
+  readonly #place: QueuePlace;
+  readonly #changed: () => void;
+  readonly #backoff = new Backoff();
+  #watch: AbortController | undefined;
+  /** Exact at the watch's revision, because the watch starts from an empty queue. */
+  #waiting = 0;
+  #addedAt = 0;
+  #emptyAt = 0;
+
+  constructor(place: QueuePlace, changed: () => void) {
+    this.#place = place;
+    this.#changed = changed;
+  }
+
+  get state(): 'none' | 'some' | 'unknown' {
+    if (this.#watch === undefined) return 'unknown';
+    return this.#waiting > 0 && this.#addedAt > this.#emptyAt ? 'some' : 'none';
+  }
+
+  /** Reads the head of the queue. @returns whether there is a job to claim */
+  async look(signal: AbortSignal): Promise<boolean> {
+    const { revision, entries } = await this.#place.kv.range(this.#range, { limit: 1, keysOnly: true, signal });
+    if (signal.aborted) return false;
+    if (entries.length === 0) this.foundEmpty(revision);
+    else if (entries[0]!.key === pausedKey(this.#place)) this.foundPaused(revision);
+    return this.#watch === undefined;
+  }
+
+  foundEmpty(revision: number): void {
+    this.#emptyAt = revision;
+    if (this.#watch === undefined) this.#start(this.#range, revision);
+  }
+
+  foundPaused(revision: number): void {
+    this.stop();
+    this.#start(pausedKey(this.#place), revision);
+  }
+
+  stop(): void {
+    this.#watch?.abort();
+    this.#watch = undefined;
+  }
+
+  get #range(): Range {
+    return { prefix: `${this.#place.prefix}waiting` };
+  }
+
+  #start(target: Range | string, revision: number): void {
+    const watch = (this.#watch = new AbortController());
+    this.#waiting = this.#addedAt = 0;
+    void inRootContext(async () => {
+      // After an error, as after a normal end, the next read or claim finds the current state or reports the cause.
+      await this.#follow(target, revision + 1, watch.signal).catch(() =>
+        sleep(this.#backoff.next(), this.#place.clock, watch.signal),
+      );
+      if (this.#watch !== watch) return;
+      this.stop();
+      this.#changed();
+    });
+  }
+
+  async #follow(target: Range | string, fromRevision: number, signal: AbortSignal): Promise<void> {
+    const paused = pausedKey(this.#place);
+    for await (const { revision, events } of this.#place.kv.watch(target, { fromRevision, signal })) {
+      if (signal.aborted) return;
+      this.#backoff.reset();
+      for (const { type, entry } of events) {
+        if (entry.key === paused) return;
+        if (type === 'put') this.#addedAt = revision;
+        this.#waiting += type === 'put' ? 1 : -1;
+      }
+      if (this.#waiting > watchedJobsMax) return;
+      if (this.state === 'some') this.#changed();
+    }
+  }
+}

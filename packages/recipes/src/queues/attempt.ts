@@ -1,0 +1,87 @@
+import { callChannel, kindOf, traceCall, type AnyOp, type TxnResult, type TxnSpec } from '@coterie/kv';
+import { warn } from '../kernel/report.js';
+import type { Claim, Failure } from './claim.js';
+import type { QueuePlace } from './job-record.js';
+
+/** One attempt of a job, as its handler sees it. */
+export interface QueueJob<T> {
+  /** The same for every attempt. Use it as an idempotency key. */
+  readonly id: string;
+  readonly data: T;
+  /** Starts at 1. A run that was lost or released does not count. */
+  readonly attempt: number;
+  /** Aborts when this worker has lost the job, or has released it while closing. Its result is then refused. */
+  readonly signal: AbortSignal;
+  /**
+   * Runs a transaction like `kv.txn`, and completes the job as part of its `success` branch. So that branch is applied
+   * at most once per job. If `failure` runs instead, the job goes on.
+   *
+   * @throws CoterieError ERR_LOCK_LOST if this worker does not hold the job; and the errors of `txn`
+   */
+  complete<const S extends readonly AnyOp[] = [], const F extends readonly AnyOp[] = []>(
+    spec: TxnSpec<S, F>,
+  ): Promise<TxnResult<S, F, unknown, unknown>>;
+}
+
+export type Handler = (job: QueueJob<unknown>) => unknown;
+
+const errorLengthMax = 2_000;
+const stackLengthMax = 4_000;
+
+/** Runs the handler, and starts to store the outcome. It never rejects. */
+export async function attempt(place: QueuePlace, claim: Claim, handler: Handler): Promise<void> {
+  const { clock, member, name: queue } = place;
+  const { attempts, backoffMs, trace: parent } = claim.head;
+  const used = (claim.head.used ?? 0) + 1;
+  const startedMs = clock.now();
+  const run = (): Promise<void> => callHandler(claim, used, handler);
+  try {
+    await (callChannel.hasSubscribers ? traceCall({ operation: 'queue.process', member, queue, parent }, run) : run());
+    place.meter.attempts.record(true, clock.now() - startedMs);
+    claim.complete();
+  } catch (thrown) {
+    place.meter.attempts.record(false, clock.now() - startedMs);
+    const failure = { ...describe(thrown), used };
+    if (!claim.abort.aborted)
+      warn(place.logger, { queue, id: claim.id, attempt: used, error: failure.stack ?? failure.error }, 'a job threw');
+    // The exponent is bounded, because 0 times Infinity is NaN.
+    if (used < attempts) claim.retry(used, Math.min(backoffMs[1], backoffMs[0] * 2 ** Math.min(used - 1, 64)));
+    else claim.fail(failure);
+  }
+}
+
+async function callHandler(claim: Claim, number: number, handler: Handler): Promise<void> {
+  let committing: Promise<unknown> | undefined;
+  await handler({
+    id: claim.id,
+    data: JSON.parse(claim.text) as unknown,
+    attempt: number,
+    get signal() {
+      // A handler that has blocked the event loop sees the loss before any timer fires.
+      void claim.held;
+      return claim.abort.signal;
+    },
+    complete(spec) {
+      const result = claim.completeWith(spec);
+      const done = (): void => {
+        if (committing === result) committing = undefined;
+      };
+      committing = result;
+      result.then(done, done);
+      return result as never;
+    },
+  });
+  // The handler did not await `complete`. If that fails, the job must not complete without its effects.
+  if (committing !== undefined) await committing;
+}
+
+function describe(thrown: unknown): Failure {
+  try {
+    const { name = 'Error', message, stack } = Object(thrown) as Partial<Error>;
+    const error = typeof message === 'string' ? `${name}: ${message}` : String(thrown);
+    const text = typeof stack === 'string' ? stack.slice(0, stackLengthMax) : undefined;
+    return { error: error.slice(0, errorLengthMax), stack: text };
+  } catch {
+    return { error: `the handler threw ${kindOf(thrown)}` };
+  }
+}

@@ -1,0 +1,201 @@
+import { invalidWrite } from '@coterie/errors';
+import { isPlainObject, kindOf, onceAborted, op } from '@coterie/kv';
+import type { AnyKv, AnyOp, Compare, Entry, Lease, TxnResult, TxnSpec } from '@coterie/kv';
+import { jobKey, jobOrder, parseJobKey, type JobKey } from '@coterie/kv/commands';
+import type { Settlements } from '../claims/settlements.js';
+import { Backoff } from '../kernel/backoff.js';
+import { storeIsClosed, storeIsFull } from '../kernel/lasting-faults.js';
+import { LazySignal } from '../kernel/lazy-signal.js';
+import { lockLost } from '../kernel/lock-lost.js';
+import { escaped, unescaped } from '../kernel/names.js';
+import { warn } from '../kernel/report.js';
+import { sleep } from '../kernel/waiting.js';
+import { decodeJob, encodeJob, failedPrefix, idKey, paddedLike } from './job-record.js';
+import type { JobHead, QueuePlace } from './job-record.js';
+import { ttlMsMin } from './queue-options.js';
+
+/** What the claims of one worker share. */
+export interface ClaimContext {
+  readonly place: QueuePlace;
+  /** The application's view, which runs the handlers' operations. */
+  readonly view: AnyKv;
+  readonly settlements: Settlements;
+  readonly failedRetentionMs: number;
+}
+
+/** Why a job failed. */
+export type Failure = Pick<JobHead, 'used' | 'stack'> & { readonly error: string };
+
+export type AnyTxnResult = TxnResult<AnyOp[], AnyOp[], unknown, unknown>;
+
+/** A worker's hold on one job, and the writes that end it. Each is refused once the job has left this holder. */
+export class Claim {
+  readonly id: string;
+  readonly head: JobHead;
+  readonly text: string;
+  readonly losses: number;
+  readonly abort = new LazySignal();
+  /** Resolves when the job is settled or lost. */
+  readonly ended: Promise<void>;
+  readonly #context: ClaimContext;
+  readonly #lease: Lease;
+  readonly #key: string;
+  readonly #parts: JobKey;
+  readonly #value: string;
+  readonly #revision: number;
+  #end: (() => void) | undefined;
+  #settling = false;
+
+  /** @param waiting the job's entry before the claim at `revision` */
+  constructor(context: ClaimContext, lease: Lease, waiting: Entry, revision: number) {
+    const { prefix: queue } = context.place;
+    const rest = waiting.key.slice(`${queue}waiting/`.length);
+    const foreign = { queue, state: 'waiting', order: jobOrder(0), id: escaped(`?${rest}`), losses: 0 } as const;
+    this.#context = context;
+    this.#lease = lease;
+    this.#key = `${queue}running/${rest}`;
+    this.#parts = parseJobKey(waiting.key) ?? foreign;
+    this.#value = waiting.value;
+    this.#revision = revision;
+    this.id = unescaped(this.#parts.id);
+    this.losses = this.#parts.losses;
+    ({ head: this.head, text: this.text } = decodeJob(waiting.value));
+    const unlisten = onceAborted(lease.signal, () => this.#lose());
+    this.ended = new Promise<void>((resolve) => (this.#end = resolve)).then(unlisten);
+    if (lease.signal.aborted) this.#lose();
+  }
+
+  /** Reads the clock, so it is right on the first line after a blocked event loop. */
+  get held(): boolean {
+    if (!this.#lease.held) this.#lose();
+    return this.#end !== undefined;
+  }
+
+  /** Commits the handler's transaction. The job completes with its `success` branch. */
+  async completeWith(spec: TxnSpec<readonly AnyOp[], readonly AnyOp[]>): Promise<AnyTxnResult> {
+    if (!isPlainObject(spec)) throw invalidWrite('spec', `must be { compare, success, failure }, not ${kindOf(spec)}`);
+    const { success = [] } = spec as { success?: unknown };
+    if (!Array.isArray(success)) throw invalidWrite('success', `must be an array, not ${kindOf(success)}`);
+    if (this.#settling || !this.held) throw this.#lostError();
+    const inner = op.txn({ ...spec, success: [...(success as AnyOp[]), ...this.#removal()] });
+    // Not in a batch, whose compares see none of each other's writes, and which may not write a key twice. Without a
+    // timeout, so that the outcome is known.
+    const outer = await this.#context.view.txn(
+      { compare: [this.#isHeld()], success: [inner] },
+      { timeoutMs: Infinity },
+    );
+    if (!outer.succeeded) {
+      this.#lose();
+      throw this.#lostError();
+    }
+    const { succeeded, revision, results } = outer.results[0];
+    if (succeeded) this.#finish();
+    return { succeeded, revision, results: succeeded ? results.slice(0, success.length) : results } as AnyTxnResult;
+  }
+
+  complete(): void {
+    void this.#settle(() => this.#removal());
+  }
+
+  /** Returns the job to its place in the queue. It has shown that it does not kill its worker. */
+  retry(used: number, delayMs: number): void {
+    const key = jobKey({ ...this.#parts, state: delayMs > 0 ? 'delayed' : 'waiting', losses: 0 });
+    const ttl = delayMs > 0 ? { ttlMs: Math.max(delayMs, ttlMsMin) } : {};
+    const { op: ops } = this.#context.place.kv;
+    void this.#settle(() => [ops.delete(this.#key), ops.put(key, this.#with({ used, strikes: undefined }), ttl)]);
+  }
+
+  fail(failure: Failure): void {
+    const { place, failedRetentionMs: ttlMs } = this.#context;
+    const key = failedPrefix(place, this.id) + this.#parts.order;
+    const head = { ...this.head, ...failure, strikes: undefined, failedAt: Math.round(place.wallNow()) };
+    const operations = (isFull: boolean): AnyOp[] => {
+      const value = isFull ? this.#shortened(head) : encodeJob({ head, text: this.text });
+      return [...this.#removal(), place.kv.op.put(key, value, ttlMs === Infinity ? {} : { ttlMs })];
+    };
+    void this.#settle(operations).then((stored) => (place.meter.failed += Number(stored)));
+  }
+
+  /** Returns the job as it was before this claim. */
+  async release(): Promise<void> {
+    const { op: ops } = this.#context.place.kv;
+    await this.#settle(() => [ops.delete(this.#key), ops.put(jobKey(this.#parts), this.#value)]);
+    return this.ended;
+  }
+
+  /** Records that the job is about to run in isolation. */
+  async strike(): Promise<void> {
+    const value = this.#with({ strikes: (this.head.strikes ?? 0) + 1 });
+    await this.#write(() => [this.#context.place.kv.op.put(this.#key, value, { lease: 'keep' })]);
+  }
+
+  /** Only the first settlement counts. */
+  async #settle(operations: (isFull: boolean) => AnyOp[]): Promise<boolean> {
+    if (this.#settling) return false;
+    this.#settling = true;
+    const written = await this.#write(operations);
+    this.#finish();
+    return written;
+  }
+
+  /** Tries for as long as the job is held. Giving up earlier would leave it on a lease that is still renewed. */
+  async #write(operations: (isFull: boolean) => AnyOp[]): Promise<boolean> {
+    const { place, settlements } = this.#context;
+    for (let [backoff, isFull] = [new Backoff(), false]; this.held;) {
+      try {
+        const txn = op.txn({ compare: [this.#isHeld()], success: operations(isFull) });
+        if ((await settlements.write(this.#key, txn)).succeeded) return true;
+        this.#lose();
+      } catch (error) {
+        if (storeIsClosed(error)) this.#lose();
+        else if (storeIsFull(error) && !isFull) isFull = true;
+        else {
+          warn(place.logger, { queue: place.name, id: this.id, error: String(error) }, 'a job was not updated yet');
+          await sleep(backoff.next(), place.clock, this.#lease.signal);
+        }
+      }
+    }
+    return false;
+  }
+
+  #isHeld(): Compare {
+    return this.#context.place.kv.cmp.createRevision(this.#key, '==', this.#revision);
+  }
+
+  #removal(): AnyOp[] {
+    const { place } = this.#context;
+    const keys = this.head.unique ? [this.#key, idKey(place, this.id)] : [this.#key];
+    return keys.map((key) => place.kv.op.delete(key));
+  }
+
+  #with(changes: Partial<JobHead>): string {
+    return paddedLike(encodeJob({ head: { ...this.head, ...changes }, text: this.text }), this.#value);
+  }
+
+  /** A failed job with as much of its error as fits in the space that it has. */
+  #shortened(failed: JobHead & Failure): string {
+    const room = Buffer.byteLength(this.#value) - Buffer.byteLength(this.text);
+    const head = { ...failed, stack: undefined, error: failed.error.slice(0, room) };
+    while (head.error !== '' && Buffer.byteLength(encodeJob({ head, text: '' })) > room)
+      head.error = head.error.slice(0, -1);
+    return encodeJob({ head, text: this.text });
+  }
+
+  #finish(): void {
+    this.#end?.();
+    this.#end = undefined;
+  }
+
+  #lose(): void {
+    if (this.#end === undefined) return;
+    const { logger, name, meter } = this.#context.place;
+    this.#finish();
+    meter.lost++;
+    warn(logger, { queue: name, id: this.id }, 'the worker lost a job');
+    this.abort.abort(() => this.#lostError());
+  }
+
+  #lostError(): Error {
+    return lockLost(`job '${this.id}' of the queue '${this.#context.place.name}'`, 'this worker does not hold it');
+  }
+}

@@ -1,0 +1,140 @@
+import type { AnyKv, AnyOp, CallOptions, Kv } from '@coterie/kv';
+import { wallNow } from '@coterie/system';
+import { Settlements } from '../claims/settlements.js';
+import { callOptions, checkFunction, checkKv, optionsOf } from '../kernel/arguments.js';
+import { backgroundOf } from '../kernel/background.js';
+import { meterOf } from '../kernel/meters.js';
+import { keyOf } from '../kernel/names.js';
+import { integerIn } from '../kernel/numbers.js';
+import { systemRandomBytes } from '../kernel/system-random-bytes.js';
+import { placeIn, unfenced } from '../kernel/unfenced.js';
+import type { Handler, QueueJob } from './attempt.js';
+import { listFailed, removeFailed, retryFailed, type FailedJob } from './failed-jobs.js';
+import { pausedKey, type QueuePlace } from './job-record.js';
+import { Producer, type AddedJob } from './producer.js';
+import { defaultRetries, delayMsMax, retriesOf, ttlMsMin, workerSettings } from './queue-options.js';
+import type { FailedJobsOptions, QueueJobOptions, QueueOptions, QueueWorkerOptions } from './queue-options.js';
+import { Worker, type QueueWorker } from './worker.js';
+
+/** The number of jobs in each state, at one revision. */
+export interface QueueCounts {
+  readonly waiting: number;
+  /** Includes jobs that wait for their next attempt. */
+  readonly delayed: number;
+  readonly active: number;
+  readonly failed: number;
+}
+
+/** A durable queue of JSON jobs. The type of their data is not checked at run time. */
+export interface Queue<T> {
+  readonly name: string;
+  /**
+   * Adds a job. Resolves once a quorum has stored it.
+   *
+   * @throws CoterieError ERR_INVALID_ARGUMENT, ERR_TOO_LARGE above 256 KiB, ERR_NO_SPACE; and the errors of any write
+   */
+  add(data: T, opts?: QueueJobOptions & CallOptions): Promise<AddedJob>;
+  /**
+   * Adds up to 100,000 jobs in order, after checking all of them. A bulk is atomic up to 1,000 small jobs or 900 KiB.
+   * A larger one takes several transactions, and `timeoutMs` applies to each.
+   *
+   * @throws CoterieError as `add`
+   */
+  addBulk(jobs: readonly (QueueJobOptions & { data: T })[], opts?: CallOptions): Promise<AddedJob[]>;
+  /**
+   * Builds a transaction operation that adds the job if its branch runs.
+   *
+   * @throws CoterieError ERR_INVALID_ARGUMENT, ERR_TOO_LARGE
+   */
+  addOp(data: T, opts?: QueueJobOptions): AnyOp;
+  /**
+   * Starts a worker. A job completes when the handler returns, and uses up an attempt when it throws.
+   *
+   * @throws CoterieError ERR_INVALID_ARGUMENT, ERR_CLOSED
+   */
+  process(handler: (job: QueueJob<T>) => unknown, opts?: QueueWorkerOptions): QueueWorker;
+  /** Its cost grows with the number of jobs. */
+  counts(opts?: CallOptions): Promise<QueueCounts>;
+  /** Stops all workers from claiming jobs. Claimed jobs go on, and `add` still works. */
+  pause(opts?: CallOptions): Promise<void>;
+  resume(opts?: CallOptions): Promise<void>;
+  isPaused(opts?: CallOptions): Promise<boolean>;
+  /** Returns a page of failed jobs, ordered by id. Generated ids are ordered by the time of their `add`. */
+  failed(opts?: FailedJobsOptions): Promise<FailedJob<T>[]>;
+  /**
+   * Adds a failed job again, with all its attempts.
+   *
+   * @returns false if no failed job has this id, or if an unfinished one has it
+   */
+  retry(id: string, opts?: CallOptions): Promise<boolean>;
+  /** Deletes the failed jobs with this id. @returns whether there was one */
+  remove(id: string, opts?: CallOptions): Promise<boolean>;
+}
+
+const weekMs = 7 * 86_400_000;
+const textView = (kv: AnyKv): Kv => kv.withEncoding({ key: 'utf8', value: 'utf8' });
+
+async function countJobs({ kv, prefix, meter }: QueuePlace, opts: CallOptions | undefined): Promise<QueueCounts> {
+  const limits = callOptions(opts);
+  const count = (state: string, revision?: number): Promise<{ count: number; revision: number }> =>
+    kv.range({ prefix: `${prefix}${state}/` }, { ...limits, countOnly: true, revision });
+  const { count: active, revision } = await count('running');
+  const others = await Promise.all(['waiting', 'delayed', 'failed'].map((state) => count(state, revision)));
+  const [waiting, delayed, failed] = others.map((each) => each.count) as [number, number, number];
+  return { ...(meter.counts = { waiting, delayed, active, failed }) };
+}
+
+/**
+ * Creates a handle of a job queue. It uses no resources until `process` is called.
+ *
+ * @throws CoterieError ERR_INVALID_ARGUMENT
+ * @example
+ * ```ts
+ * import type { Kv } from '@coterie/kv';
+ * import { createQueue } from '@coterie/recipes';
+ *
+ * export async function mail(kv: Kv, send: (to: string) => Promise<void>): Promise<void> {
+ *   const emails = createQueue<{ to: string }>(kv, { name: 'emails', attempts: 5 });
+ *   emails.process((job) => send(job.data.to), { concurrency: 16 });
+ *   await emails.add({ to: 'ada@example.com' });
+ * }
+ * ```
+ */
+export function createQueue<T = unknown>(kv: AnyKv, opts: QueueOptions): Queue<T> {
+  checkKv(kv);
+  const given = optionsOf(opts, ['name', 'attempts', 'backoff', 'failedRetentionMs', 'logger', 'clock', 'randomBytes']);
+  const { name = '', failedRetentionMs = weekMs, randomBytes = systemRandomBytes } = given;
+  const prefix = `${keyOf('queue', name)}/`;
+  if (failedRetentionMs !== Infinity) integerIn(failedRetentionMs, 'failedRetentionMs', ttlMsMin, delayMsMax);
+  checkFunction(randomBytes, 'randomBytes');
+  const retries = retriesOf(given, defaultRetries);
+  const { logger, clock } = backgroundOf(kv, given);
+  const { member, namespace } = placeIn(kv);
+  const place: QueuePlace = {
+    ...{ kv: textView(kv), name, prefix, logger, clock, member, namespaceBytes: namespace.length },
+    meter: meterOf(kv).queues.of(name),
+    wallNow: () => clock.wallNow?.() ?? wallNow(),
+  };
+  const producer = new Producer(place, retries, Buffer.from(randomBytes(9)).toString('base64url'));
+  return {
+    name,
+    add: (data, options) => producer.add(data, options),
+    addBulk: (jobs, options) => producer.addBulk(jobs, options),
+    addOp: (data, options) => producer.addOp(data, options),
+    process(handler, options) {
+      checkFunction(handler, 'handler');
+      // A worker is fenced by its own lease, and must be able to release its jobs.
+      const view = unfenced(kv);
+      const own = { ...place, kv: textView(view) };
+      const context = { place: own, view, settlements: new Settlements(own.kv), failedRetentionMs };
+      return new Worker(context, handler as Handler, workerSettings(options), () => randomBytes(1)[0]! / 256);
+    },
+    counts: (options) => countJobs(place, options),
+    pause: async (options) => void (await place.kv.put(pausedKey(place), '', callOptions(options))),
+    resume: async (options) => void (await place.kv.delete(pausedKey(place), callOptions(options))),
+    isPaused: async (options) => (await place.kv.get(pausedKey(place), callOptions(options))) !== undefined,
+    failed: (options) => listFailed(place, options),
+    retry: (id, options) => retryFailed(place, id, options),
+    remove: (id, options) => removeFailed(place, id, options),
+  };
+}

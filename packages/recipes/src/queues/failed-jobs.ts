@@ -1,0 +1,60 @@
+import { invalidWrite } from '@coterie/errors';
+import type { CallOptions } from '@coterie/kv';
+import { jobPriority } from '@coterie/kv/commands';
+import { callOptions } from '../kernel/arguments.js';
+import { unescaped } from '../kernel/names.js';
+import { integerIn } from '../kernel/numbers.js';
+import { decodeJob, failedPrefix, idKey, type QueuePlace } from './job-record.js';
+import { addOperation } from './producer.js';
+import { checkJobId, type FailedJobsOptions } from './queue-options.js';
+
+/** A job that has used up its attempts, or has kept killing its workers. */
+export interface FailedJob<T> {
+  readonly id: string;
+  readonly data: T;
+  /** How many attempts threw. */
+  readonly attempts: number;
+  readonly failedAt: Date;
+  /** The last error, as `name: message`. */
+  readonly error: string;
+  readonly stack: string | undefined;
+  /** The `after` of the next page. */
+  readonly cursor: string;
+}
+
+/** Jobs of the largest size then fit in one read. */
+const pageJobsMax = 200;
+
+export async function listFailed<T>(place: QueuePlace, opts: FailedJobsOptions | undefined): Promise<FailedJob<T>[]> {
+  const { limit = 100, after = '', ...limits } = callOptions(opts, ['limit', 'after']);
+  if (typeof after !== 'string') throw invalidWrite('after', 'must be the cursor of a failed job');
+  const prefix = `${place.prefix}failed/`;
+  const read = { ...limits, limit: integerIn(limit, 'limit', 1, pageJobsMax) };
+  const { entries } = await place.kv.range({ prefix, gt: prefix + after }, read);
+  return entries.map(({ key, value }) => {
+    const { head, text } = decodeJob(value);
+    const cursor = key.slice(prefix.length);
+    return {
+      ...{ id: unescaped(cursor.split('/')[0]!), data: JSON.parse(text) as T, attempts: head.used ?? 0 },
+      ...{ failedAt: new Date(head.failedAt ?? 0), error: head.error ?? '', stack: head.stack, cursor },
+    };
+  });
+}
+
+export async function retryFailed(place: QueuePlace, id: string, opts: CallOptions | undefined): Promise<boolean> {
+  checkJobId(id);
+  const [{ kv }, prefix, limits] = [place, failedPrefix(place, id), callOptions(opts)];
+  const [entry] = (await kv.range({ prefix }, { ...limits, limit: 1, reverse: true })).entries;
+  if (entry === undefined) return false;
+  const { head, text } = decodeJob(entry.value);
+  const { attempts, backoffMs, unique, trace } = head;
+  const priority = jobPriority(entry.key.slice(prefix.length));
+  const job = { id, priority, delayMs: 0, head: { attempts, backoffMs, unique, trace }, text };
+  const compare = [kv.cmp.modRevision(entry.key, '==', entry.modRevision), kv.cmp.version(idKey(place, id), '==', 0)];
+  return (await kv.txn({ compare, success: [kv.op.delete(entry.key), addOperation(place, job)] }, limits)).succeeded;
+}
+
+export async function removeFailed(place: QueuePlace, id: string, opts: CallOptions | undefined): Promise<boolean> {
+  checkJobId(id);
+  return (await place.kv.delete({ prefix: failedPrefix(place, id) }, callOptions(opts))).deleted > 0;
+}

@@ -1,0 +1,129 @@
+import { CoterieError } from '@coterie/errors';
+import { claimOp, type Lease } from '@coterie/kv';
+import { ClaimLoop, type ClaimLayout } from '../claims/claim-loop.js';
+import { startIdleTimer } from '../kernel/background.js';
+import { Backoff } from '../kernel/backoff.js';
+import { isForbidden, storeIsClosed } from '../kernel/lasting-faults.js';
+import { leaseIsGone, mayBeApplied } from '../kernel/lock-lost.js';
+import { warn } from '../kernel/report.js';
+import { sleep } from '../kernel/waiting.js';
+import { Arrivals } from './arrivals.js';
+import { Claim, type ClaimContext } from './claim.js';
+import { pausedKey } from './job-record.js';
+
+/** One claim takes at most so many jobs, and aims at this size. */
+const batch = { jobs: 128, bytes: 2 << 20 } as const;
+/** An unused lease is revoked after one to two times this, so that an idle worker renews nothing. */
+const idleMs = 500;
+/** After so many empty claims in a row, others are faster, and this process pauses between its claims. */
+const missesMax = 3;
+
+/** Claims jobs for one worker, under a lease that it has only while there is work. */
+export class JobClaims implements ClaimLayout<Claim> {
+  readonly loop: ClaimLoop<Claim>;
+  batchMax: number = batch.jobs;
+  readonly #context: ClaimContext;
+  readonly #ttlMs: number;
+  readonly #signal: AbortSignal;
+  readonly #arrivals: Arrivals;
+  readonly #backoff = new Backoff();
+  #lease: Lease | undefined;
+  /** Unsettled jobs, and the claim in flight. */
+  #uses = 0;
+  #wasUsed = false;
+  #misses = 0;
+
+  /** @param signal aborts when the worker stops taking jobs */
+  constructor(context: ClaimContext, ttlMs: number, random: () => number, signal: AbortSignal) {
+    this.#context = context;
+    this.#ttlMs = ttlMs;
+    this.#signal = signal;
+    this.loop = new ClaimLoop(this, context.place.clock, random);
+    this.#arrivals = new Arrivals(context.place, () => this.loop.wake());
+    signal.addEventListener('abort', () => this.#arrivals.stop(), { once: true });
+  }
+
+  async claim(wanted: () => number): Promise<readonly Claim[] | 'lost'> {
+    const [{ place }, { state }] = [this.#context, this.#arrivals];
+    if (state === 'none') return [];
+    let limit = 0;
+    this.#uses++;
+    try {
+      if (this.#lease?.held !== true) {
+        if (state === 'unknown' && !(await this.#arrivals.look(this.#signal))) return [];
+        await this.#grant();
+      }
+      limit = wanted();
+      return limit === 0 || this.#lease?.held !== true ? 'lost' : await this.#take(this.#lease, limit);
+    } catch (error) {
+      // Jobs that were claimed without an answer return when the lease ends.
+      if (limit > 0 && (mayBeApplied(error) || leaseIsGone(error))) void this.revoke();
+      const isTooLarge = error instanceof CoterieError && error.code === 'ERR_TOO_LARGE';
+      if (isForbidden(error) || storeIsClosed(error) || (isTooLarge && limit > 1)) throw error;
+      // The lease is full. The slot of the next job that ends claims again.
+      if (isTooLarge && this.#uses > 1) return [];
+      if (!this.#signal.aborted)
+        warn(place.logger, { queue: place.name, error: String(error) }, 'claiming jobs failed');
+      await sleep(this.#backoff.next(), place.clock, this.#signal);
+      this.loop.wake();
+      return [];
+    } finally {
+      this.#uses--;
+    }
+  }
+
+  unclaim(claim: Claim): Promise<void> {
+    return claim.release();
+  }
+
+  /** Never rejects: a lease that is not revoked expires. */
+  async revoke(): Promise<void> {
+    await this.#lease?.close().catch(() => undefined);
+  }
+
+  async #take(lease: Lease, limit: number): Promise<readonly Claim[] | 'lost'> {
+    const { place } = this.#context;
+    const waiting = place.kv.op.delete({ prefix: `${place.prefix}waiting/` }, { prev: true });
+    const compare = [place.kv.cmp.version(pausedKey(place), '==', 0)];
+    this.#wasUsed = true;
+    // Without a signal or a timeout: a claim that is committed must be known, to be run or undone.
+    const { succeeded, revision, results } = await place.kv.txn(
+      { compare, success: [claimOp(waiting, { limit, lease: lease.id })] },
+      { timeoutMs: Infinity },
+    );
+    this.#backoff.reset();
+    const entries = succeeded ? results[0].prev! : [];
+    if (entries.length < limit && !this.#signal.aborted) {
+      if (succeeded) this.#arrivals.foundEmpty(revision);
+      else this.#arrivals.foundPaused(revision);
+    }
+    if (entries.length === 0) return ++this.#misses >= missesMax ? 'lost' : [];
+    this.#misses = 0;
+    const bytes = entries.reduce((sum, { value }) => sum + value.length + 1, 0);
+    this.batchMax = Math.min(batch.jobs, Math.ceil((batch.bytes * entries.length) / bytes));
+    this.#uses += entries.length;
+    return entries.map((entry) => {
+      const claim = new Claim(this.#context, lease, entry, revision);
+      void claim.ended.then(this.#claimEnded);
+      return claim;
+    });
+  }
+
+  readonly #claimEnded = (): void => {
+    this.#uses--;
+    this.loop.wake();
+  };
+
+  async #grant(): Promise<void> {
+    const { kv, clock } = this.#context.place;
+    const lease = await kv.lease({ ttlMs: this.#ttlMs, signal: this.#signal });
+    this.#lease = lease;
+    if (!lease.held) return;
+    const revokeIfIdle = (): void => {
+      if (this.#uses === 0 && !this.#wasUsed) void this.revoke();
+      this.#wasUsed = this.#uses > 0;
+    };
+    const timer = startIdleTimer(clock, revokeIfIdle, idleMs);
+    lease.signal.addEventListener('abort', () => clock.clearInterval(timer), { once: true });
+  }
+}

@@ -1,0 +1,77 @@
+import type { Kv, QueueMeter, TraceContext } from '@coterie/kv';
+import type { Background } from '../kernel/background.js';
+import { escaped } from '../kernel/names.js';
+import type { Retries } from './queue-options.js';
+
+/**
+ * One queue in one store. Its keys, behind `prefix`:
+ *
+ * - `waiting/`, `delayed/`, `running/`: jobs, under the keys that `jobKey` describes
+ * - `failed/<id>/<order>`: failed jobs, with their retention as the TTL
+ * - `ids/<id>`: the ids that the application gave to unfinished jobs
+ * - `waiting-paused`: exists while the queue is paused
+ */
+export interface QueuePlace extends Background {
+  /** With text keys and values. */
+  readonly kv: Kv;
+  readonly name: string;
+  readonly prefix: string;
+  readonly member: string | undefined;
+  readonly namespaceBytes: number;
+  readonly meter: QueueMeter;
+  wallNow(): number;
+}
+
+/** Sorts right before the waiting jobs, so that one read or watch covers both. */
+export const pausedKey = ({ prefix }: QueuePlace): string => `${prefix}waiting-paused`;
+export const idKey = ({ prefix }: QueuePlace, id: string): string => `${prefix}ids/${escaped(id)}`;
+export const failedPrefix = ({ prefix }: QueuePlace, id: string): string => `${prefix}failed/${escaped(id)}/`;
+
+/** What is stored beside a job's data. */
+export interface JobHead extends Retries {
+  /** The attempts that have failed. */
+  readonly used?: number | undefined;
+  /** Whether the job has a key in `ids/`. */
+  readonly unique?: true | undefined;
+  /** How often it was started in isolation and did not end. See `isolation.ts`. */
+  readonly strikes?: number | undefined;
+  readonly trace?: TraceContext | undefined;
+  readonly failedAt?: number | undefined;
+  readonly error?: string | undefined;
+  readonly stack?: string | undefined;
+}
+
+/** A job's value. `text` is its data as JSON, which is never encoded again, because a handler may change the object. */
+export interface JobRecord {
+  readonly head: JobHead;
+  readonly text: string;
+}
+
+/** Trailing spaces of a new job. Its counters and the start of an error then fit when the store is full. */
+const reserve = ' '.repeat(96);
+const dataField = ',"data":';
+
+/** One JSON object, with the data last. */
+export const encodeJob = ({ head, text }: JobRecord): string =>
+  `${JSON.stringify(head).slice(0, -1)}${dataField}${text}}`;
+
+export const encodeNewJob = (record: JobRecord): string => encodeJob(record) + reserve;
+
+/** Fills a value up to the size of the one that it replaces, so that the reserve is kept. */
+export const paddedLike = (value: string, before: string): string =>
+  value + ' '.repeat(Math.max(0, Buffer.byteLength(before) - Buffer.byteLength(value)));
+
+/** Any other value, which only a plain put can have stored, decodes as a job with an `error`. */
+export function decodeJob(value: string): JobRecord {
+  try {
+    // Within a JSON string the quotes would be escaped, so the first match is the field.
+    const at = value.indexOf(dataField);
+    const head = JSON.parse(`${value.slice(0, at)}}`) as JobHead;
+    if (at > 0 && head.attempts >= 1 && head.backoffMs.length === 2)
+      return { head, text: value.trimEnd().slice(at + dataField.length, -1) };
+  } catch {
+    // Reported below.
+  }
+  const head: JobHead = { attempts: 1, backoffMs: [0, 0], error: 'the stored value is not a job' };
+  return { head, text: JSON.stringify(value.slice(0, 1_000)) };
+}

@@ -1,0 +1,174 @@
+import { CoterieError, invalidWrite } from '@coterie/errors';
+import { callChannel, enqueueOp, isPlainObject, jsonText, kindOf, op, traceCall } from '@coterie/kv';
+import type { AnyOp, CallOptions, TraceContext } from '@coterie/kv';
+import { jobKey, jobOrder } from '@coterie/kv/commands';
+import { callOptions, optionsOf } from '../kernel/arguments.js';
+import { escaped } from '../kernel/names.js';
+import { nextTurn } from '../kernel/pacing.js';
+import { encodeNewJob, idKey, type JobRecord, type QueuePlace } from './job-record.js';
+import { jobOptionNames, jobSettings, ttlMsMin } from './queue-options.js';
+import type { JobSettings, QueueJobOptions, Retries } from './queue-options.js';
+
+/** The result of adding a job. */
+export interface AddedJob {
+  readonly id: string;
+  /** False if an unfinished job has this id. */
+  readonly added: boolean;
+}
+
+/** A job that is checked, and not stored yet. */
+export interface NewJob extends JobRecord {
+  readonly id: string;
+  readonly priority: number;
+  readonly delayMs: number;
+}
+
+const dataBytesMax = 256 * 1024;
+const bulkJobsMax = 100_000;
+/** The limits of one transaction of a bulk. Its jobs are nested in groups, because a branch takes 128 operations. */
+const chunk = { jobs: 1_000, bytes: 900 * 1024, groupJobs: 50 } as const;
+/** The store's allowance for the operations and the head of one job. */
+const jobOverheadBytes = 512;
+
+/** The operation that adds a job. With a `unique` id, it is a transaction that fails while the id is in use. */
+export function addOperation(place: QueuePlace, job: NewJob): AnyOp {
+  const [{ kv, prefix: queue }, { id, delayMs }] = [place, job];
+  const state = delayMs > 0 ? 'delayed' : 'waiting';
+  const key = jobKey({ queue, state, order: jobOrder(job.priority), id: escaped(id), losses: 0 });
+  const put = enqueueOp(kv.op.put(key, encodeNewJob(job), delayMs > 0 ? { ttlMs: Math.max(delayMs, ttlMsMin) } : {}));
+  if (job.head.unique === undefined) return put;
+  const taken = idKey(place, id);
+  return op.txn({ compare: [kv.cmp.version(taken, '==', 0)], success: [kv.op.put(taken, ''), put] });
+}
+
+const wasAdded = (result: unknown): boolean => (result as { succeeded?: boolean }).succeeded !== false;
+
+/** Checks jobs and adds them. */
+export class Producer {
+  readonly #place: QueuePlace;
+  readonly #defaults: Retries;
+  readonly #unique: string;
+  #sequence = 0;
+
+  /** @param unique differs from that of every other producer */
+  constructor(place: QueuePlace, defaults: Retries, unique: string) {
+    this.#place = place;
+    this.#defaults = defaults;
+    this.#unique = unique;
+  }
+
+  async add(data: unknown, opts: (QueueJobOptions & CallOptions) | undefined): Promise<AddedJob> {
+    const { signal, timeoutMs, ...given } = callOptions(opts, jobOptionNames);
+    const job = this.#check(data, jobSettings(given, this.#defaults));
+    const { results } = await this.#traced((trace) =>
+      this.#place.kv.txn({ success: [this.#operation(job, trace)] }, { signal, timeoutMs }),
+    );
+    return { id: job.id, added: wasAdded(results[0]) };
+  }
+
+  addOp(data: unknown, opts: QueueJobOptions | undefined): AnyOp {
+    const job = this.#check(data, jobSettings(optionsOf(opts, jobOptionNames), this.#defaults));
+    let context: TraceContext | undefined;
+    void this.#traced(async (trace) => void (context = trace));
+    return this.#operation(job, context);
+  }
+
+  async addBulk(given: unknown, opts: CallOptions | undefined): Promise<AddedJob[]> {
+    const limits = callOptions(opts);
+    if (!Array.isArray(given)) throw invalidWrite('jobs', `must be an array, not ${kindOf(given)}`);
+    if (given.length > bulkJobsMax) throw tooLarge(`a bulk has ${given.length} jobs`, bulkJobsMax);
+    const chunks: NewJob[][] = [];
+    let bytes = Infinity;
+    for (const [at, each] of [...(given as readonly unknown[])].entries()) {
+      const job = this.#checkInBulk(each, at);
+      const size = this.#bytesOf(job);
+      if (bytes + size > chunk.bytes || chunks.at(-1)!.length === chunk.jobs) {
+        if (chunks.push([]) > 1) await nextTurn(this.#place.kv);
+        bytes = 0;
+      }
+      chunks.at(-1)!.push(job);
+      bytes += size;
+    }
+    return this.#traced(async (trace) => {
+      const results: AddedJob[] = [];
+      for (const jobs of chunks)
+        results.push(...(await this.#send(jobs, trace, limits).catch((error: unknown) => partly(error, results))));
+      return results;
+    });
+  }
+
+  async #send(jobs: readonly NewJob[], trace: TraceContext | undefined, limits: CallOptions): Promise<AddedJob[]> {
+    // A transaction may not write the key of an id twice.
+    const firsts = new Map<string, NewJob>();
+    for (const job of jobs) if (!firsts.has(job.id)) firsts.set(job.id, job);
+    const operations = [...firsts.values()].map((job) => this.#operation(job, trace));
+    const success = [];
+    while (operations.length > 0) success.push(op.txn({ success: operations.splice(0, chunk.groupJobs) }));
+    const { results } = await this.#place.kv.txn({ success }, limits);
+    const added = results.flatMap((group) => group.results.map(wasAdded));
+    let at = 0;
+    return jobs.map((job) => ({ id: job.id, added: firsts.get(job.id) === job && added[at++]! }));
+  }
+
+  #bytesOf({ id, text, head }: NewJob): number {
+    const keyBytes = Buffer.byteLength(this.#place.prefix + escaped(id)) + this.#place.namespaceBytes;
+    const traceBytes = callChannel.hasSubscribers ? 600 : 0;
+    return Buffer.byteLength(text) + keyBytes * (head.unique ? 4 : 1) + traceBytes + jobOverheadBytes;
+  }
+
+  #checkInBulk(given: unknown, at: number): NewJob {
+    if (!isPlainObject(given)) throw invalidWrite(`jobs[${at}]`, `must be { data, ...options }, not ${kindOf(given)}`);
+    try {
+      const { data, ...opts } = optionsOf(given, ['data', ...jobOptionNames]);
+      return this.#check(data, jobSettings(opts, this.#defaults));
+    } catch (error) {
+      if (error instanceof CoterieError) error.message = `jobs[${at}]: ${error.message}`;
+      throw error;
+    }
+  }
+
+  #check(data: unknown, { id, priority, delayMs, attempts, backoffMs }: JobSettings): NewJob {
+    const text = jsonText(data, 'data');
+    const bytes = Buffer.byteLength(text);
+    if (bytes > dataBytesMax)
+      throw tooLarge(`a job of the queue '${this.#place.name}' has ${bytes} bytes`, dataBytesMax);
+    const head = { attempts, backoffMs, unique: id === undefined ? undefined : (true as const) };
+    return { id: id ?? this.#nextId(), priority, delayMs, head, text };
+  }
+
+  /** Starts with the time, so that failed jobs are listed in about the order in which they were added. */
+  #nextId(): string {
+    const time = Math.round(this.#place.wallNow()).toString(36).padStart(9, '0');
+    return `${time}-${this.#unique}-${(this.#sequence++).toString(36).padStart(4, '0')}`;
+  }
+
+  #operation(job: NewJob, trace: TraceContext | undefined): AnyOp {
+    return addOperation(this.#place, trace === undefined ? job : { ...job, head: { ...job.head, trace } });
+  }
+
+  #traced<T>(run: (trace: TraceContext | undefined) => Promise<T>): Promise<T> {
+    const { member, name: queue } = this.#place;
+    return callChannel.hasSubscribers ? traceCall({ operation: 'queue.add', member, queue }, run) : run(undefined);
+  }
+}
+
+function tooLarge(what: string, limit: number): CoterieError {
+  return new CoterieError('ERR_TOO_LARGE', {
+    message: `${what}; the limit is ${limit}`,
+    limit,
+    outcome: 'not-applied',
+  });
+}
+
+/** Earlier transactions of the bulk stay applied, so the call as a whole must not claim that nothing was. */
+function partly(error: unknown, done: readonly AddedJob[]): never {
+  if (done.length === 0 || !(error instanceof CoterieError)) throw error;
+  const message = `the bulk failed after its first ${done.length} jobs: ${error.message}`;
+  const { code, limit } = error as CoterieError<'ERR_NO_SPACE'>;
+  throw new CoterieError(code, {
+    message,
+    outcome: 'unknown',
+    cause: error,
+    ...(limit === undefined ? {} : { limit }),
+  });
+}

@@ -1,0 +1,132 @@
+import { placeOf, type CallOptions, type Closable } from '@coterie/kv';
+import { inRootContext } from '@coterie/system';
+import { callOptions } from '../kernel/arguments.js';
+import { closedError } from '../kernel/background.js';
+import { storeIsClosed } from '../kernel/lasting-faults.js';
+import { report } from '../kernel/report.js';
+import { within } from '../kernel/waiting.js';
+import { attempt, type Handler } from './attempt.js';
+import type { Claim, ClaimContext } from './claim.js';
+import { awaitTurn, isSuspect, killsWorkers } from './isolation.js';
+import { JobClaims } from './job-claims.js';
+import type { WorkerSettings } from './queue-options.js';
+
+/** Runs the jobs of one queue in this process. */
+export interface QueueWorker extends Closable {
+  /**
+   * Takes no more jobs, and lets the running ones finish. When `timeoutMs` has passed or `signal` aborts, it aborts
+   * their signals and releases them, which uses up no attempt. The default timeout is `closeTimeoutMs`.
+   */
+  close(opts?: CallOptions): Promise<void>;
+  /** Resolves when the worker or its store has closed. Rejects with `ERR_PERMISSION`, which also ends the worker. */
+  readonly closed: Promise<void>;
+}
+
+/** What a closing store gives running jobs. Its other close hooks must fit in its timeout too. */
+const storeCloseMs = 1_000;
+/** The longest wait for releasing jobs. They return when the lease expires anyway. */
+const releaseTimeoutMs = 1_000;
+/** The open workers of each store. */
+const byStore = new WeakMap<object, Set<Worker>>();
+
+export class Worker implements QueueWorker {
+  readonly closed: Promise<void>;
+  readonly #context: ClaimContext;
+  readonly #handler: Handler;
+  readonly #settings: WorkerSettings;
+  readonly #store: object;
+  readonly #stop = new AbortController();
+  readonly #deadline = new AbortController();
+  readonly #claims: JobClaims;
+  /** From their delivery until their handler has returned. */
+  readonly #running = new Set<Claim>();
+  #failure: Error | undefined;
+
+  constructor(context: ClaimContext, handler: Handler, settings: WorkerSettings, random: () => number) {
+    const { kv } = context.place;
+    this.#context = context;
+    this.#handler = handler;
+    this.#settings = settings;
+    this.#store = placeOf(kv).store;
+    const workers = byStore.get(this.#store) ?? new Set<Worker>();
+    // Hooks run one after the other, so the first one closes all workers together.
+    const hook = kv.onClose(() => Promise.all([...workers].map((each) => each.close({ timeoutMs: storeCloseMs }))));
+    byStore.set(this.#store, workers.add(this));
+    this.#claims = new JobClaims(context, settings.ttlMs, random, this.#stop.signal);
+    this.closed = inRootContext(() => this.#live()).finally(() => {
+      workers.delete(this);
+      hook[Symbol.dispose]();
+    });
+    // Awaiting it is optional.
+    this.closed.catch(() => undefined);
+  }
+
+  async close(opts?: CallOptions): Promise<void> {
+    const { signal, timeoutMs = this.#settings.closeTimeoutMs } = callOptions(opts);
+    const closed = this.closed.catch(() => undefined);
+    const limits = { signal, timeoutMs: timeoutMs === Infinity ? undefined : timeoutMs };
+    this.#stop.abort();
+    if (signal?.aborted !== true) await within(closed, limits, this.#context.place.clock).catch(() => undefined);
+    this.#deadline.abort();
+    await closed;
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  async #live(): Promise<void> {
+    const { clock } = this.#context.place;
+    const settled = new Set<Promise<void>>();
+    const slots = Array.from({ length: this.#settings.concurrency }, () => this.#work(settled));
+    const drained = Promise.all(slots).then(() => Promise.all([this.#claims.loop.close(), ...settled]));
+    await within(drained, { signal: this.#deadline.signal, timeoutMs: undefined }, clock).catch(() => undefined);
+    for (const claim of this.#running) {
+      settled.add(claim.release());
+      claim.abort.abort(() => closedError('the worker'));
+    }
+    const limits = { signal: undefined, timeoutMs: releaseTimeoutMs };
+    // Revoking the lease first would count as a loss for these jobs.
+    const released = Promise.all([this.#claims.loop.close(), ...settled]).then(() => this.#claims.revoke());
+    await within(released, limits, clock).catch(() => void this.#claims.revoke());
+    if (this.#failure !== undefined) throw this.#failure;
+  }
+
+  /** One slot. It claims its next job while the result of the last one is committed, so both share a log entry. */
+  async #work(settled: Set<Promise<void>>): Promise<void> {
+    const { signal } = this.#stop;
+    try {
+      for (let last = Promise.resolve(); ;) {
+        const claim = await this.#claims.loop.next(signal);
+        this.#running.add(claim);
+        await last;
+        settled.delete(last);
+        await this.#run(claim);
+        this.#running.delete(claim);
+        settled.add((last = claim.ended));
+      }
+    } catch (error) {
+      if (signal.aborted) return;
+      if (!storeIsClosed(error)) {
+        this.#failure = error as Error;
+        report(this.#context.place.logger, `the worker of the queue '${this.#context.place.name}' has stopped`, error);
+      }
+      void this.close();
+    }
+  }
+
+  async #run(claim: Claim): Promise<void> {
+    const { place } = this.#context;
+    const error = killsWorkers(claim) ? 'the job kept killing or blocking its workers' : claim.head.error;
+    if (error !== undefined) return claim.fail({ error });
+    if (isSuspect(claim)) {
+      await awaitTurn(this.#store, claim, place.clock, this.#settings.ttlMs);
+      if (!this.#stop.signal.aborted) await claim.strike();
+    }
+    if (this.#stop.signal.aborted) return claim.release();
+    if (!claim.held) return;
+    const work = attempt(place, claim, this.#handler);
+    place.clock.waitFor?.(work);
+    return work;
+  }
+}

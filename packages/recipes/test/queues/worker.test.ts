@@ -1,0 +1,254 @@
+import { op } from '@coterie/kv';
+import { describe, expect, it } from 'vitest';
+import { failure, threeProcesses, World } from '../world.js';
+import { counted, held, queueIn, upTo } from './support.js';
+
+const jobs = (count: number) => upTo(count).map((data) => ({ data }));
+
+it('claims and completes in batches, never above its concurrency, and is silent when idle', async () => {
+  const { world, a, b } = threeProcesses();
+  let [running, most, done] = [0, 0, 0];
+  const handler = async () => {
+    most = Math.max(most, ++running);
+    await Promise.resolve();
+    running--;
+    done++;
+  };
+  queueIn(b).process(handler, { concurrency: 32 });
+  await world.pass(500);
+  expect(b.writes).toBe(0);
+  await queueIn(a).addBulk(jobs(320));
+  await expect.poll(() => done, { timeout: 20_000 }).toBe(320);
+  await world.pass(1_500);
+  const { writes, watchesOpened } = b;
+  expect([most, writes < 30]).toEqual([32, true]);
+  await world.pass(20_000, 500);
+  expect([b.writes, b.watchesOpened, b.clock.timers.size]).toEqual([writes, watchesOpened, 0]);
+});
+
+it('finds a due job after its watch broke (bullmq#2534)', async () => {
+  const { world, a, b } = threeProcesses();
+  const { runs, handler } = held();
+  queueIn(b).process(handler);
+  await world.settle();
+  b.watchesBreak = 1;
+  await queueIn(a).add(1, { delayMs: 500 });
+  await world.pass(1_000);
+  expect([b.watchesBreak, runs.length]).toEqual([0, 1]);
+});
+
+describe('a lost lease', () => {
+  it("returns a crashed worker's jobs within the TTL, in order, without using an attempt", async () => {
+    const { world, a, b } = threeProcesses();
+    await queueIn(a).addBulk(jobs(66));
+    queueIn(b).process(held().handler, { concurrency: 64, ttlMs: 1_000 });
+    await world.settle();
+    b.kill();
+    await world.pass(1_050);
+    expect(await queueIn(a).counts()).toEqual(counted({ waiting: 66 }));
+    const { runs, handler } = held();
+    queueIn(a).process(handler, { concurrency: 66 });
+    await world.settle();
+    expect(runs.map(({ job }) => [job.data, job.attempt])).toEqual(upTo(66).map((data) => [data, 1]));
+  });
+
+  it('aborts the signal of a handler that blocked the event loop, and refuses its result (bullmq#3056)', async () => {
+    const { world, a, b } = threeProcesses();
+    const [first, second] = [held(), held()];
+    await queueIn(a).addBulk(jobs(2));
+    queueIn(b).process(first.handler, { ttlMs: 1_000, concurrency: 2 });
+    await world.settle();
+    queueIn(a).process(second.handler, { concurrency: 2 });
+    b.blocked = true;
+    await world.pass(1_100);
+    const { job } = first.runs[0]!;
+    expect(job.signal.reason).toMatchObject({ code: 'ERR_LOCK_LOST' });
+    expect((await failure(job.complete({ success: [op.put('effect', '1')] }))).code).toBe('ERR_LOCK_LOST');
+    first.runs[0]!.finish();
+    first.runs[1]!.fail(new Error('too late'));
+    await world.settle();
+    expect([second.runs.length, await a.kv.get('effect')]).toEqual([2, undefined]);
+    expect(await queueIn(a).counts()).toEqual(counted({ active: 2 }));
+  });
+
+  it('refuses the result of a holder that does not know yet', async () => {
+    const { world, a, b } = threeProcesses();
+    const { runs, handler } = held();
+    await queueIn(a).add(1);
+    queueIn(b).process(handler);
+    await world.settle();
+    const [{ lease }] = (await a.kv.range({ prefix: '~recipes/' })).entries as never as [{ lease: number }];
+    await world.engine.write({ kind: 'revokeLease', id: lease, generation: 0 }, {});
+    queueIn(a).process(handler);
+    await world.settle();
+    const complete = (at: number) => runs[at]!.job.complete({ success: [op.add('effects', 1)] });
+    expect((await failure(complete(0))).code).toBe('ERR_LOCK_LOST');
+    expect([runs[0]!.job.signal.aborted, (await complete(1)).results]).toEqual([true, [{ value: 1 }]]);
+  });
+
+  it('fails the job that keeps killing its worker, and none of its neighbors (bullmq#1171)', async () => {
+    const world = new World();
+    const owner = world.process('owner');
+    const done = new Set<number>();
+    await queueIn(owner).addBulk(jobs(20));
+    let kills = 0;
+    for (let isAlive = false; !isAlive; kills += Number(!isAlive)) {
+      const process = world.process('worker');
+      isAlive = true;
+      const handler = async ({ data }: { data: number }) => {
+        if (data === 7) process.kill();
+        if (data === 7) isAlive = false;
+        await world.settle();
+        if (isAlive) done.add(data);
+      };
+      queueIn<number>(process, { failedRetentionMs: 9_000 }).process(handler, { concurrency: 20, ttlMs: 1_000 });
+      for (let turn = 0; turn < 30; turn++) await world.settle();
+      await world.pass(1_100);
+    }
+    expect([kills, done.size]).toEqual([4, 19]);
+    expect(await queueIn(owner).failed()).toMatchObject([
+      { data: 7, attempts: 0, error: expect.stringMatching(/kept killing/) },
+    ]);
+    await world.pass(9_000, 1_000);
+    expect(await world.keys()).toEqual([]);
+  });
+
+  it('does not run long jobs one after the other because two crashes interrupted them', async () => {
+    const { world, a, b, c } = threeProcesses();
+    const { runs, handler } = held();
+    await queueIn(a).addBulk(jobs(3));
+    for (const process of [a, b, c]) {
+      runs.length = 0;
+      queueIn(process).process(handler, { concurrency: 3, ttlMs: 1_000 });
+      await world.settle();
+      if (process !== c) process.kill();
+      await world.pass(process === c ? 2_200 : 1_100);
+    }
+    expect(runs).toHaveLength(3);
+  });
+});
+
+describe('a lost answer', () => {
+  it('to a claim leaves no job behind', async () => {
+    const { world, a, b } = threeProcesses();
+    const seen: unknown[] = [];
+    await queueIn(a).add(1);
+    b.fates.push('answered', 'answer-lost');
+    queueIn(b).process((job) => seen.push(job.data));
+    await world.pass(500);
+    expect([seen, await world.keys()]).toEqual([[1], []]);
+  });
+
+  it.each(['answer-lost', 'lost'] as const)('to a completion (%s) neither repeats nor keeps the job', async (fate) => {
+    const { world, a, b } = threeProcesses();
+    const { runs, handler } = held();
+    await queueIn(a).add(1);
+    queueIn(b).process(handler, { concurrency: 2 });
+    await world.settle();
+    b.fates.push(fate);
+    runs[0]!.finish();
+    await world.pass(500);
+    expect([runs.length, await world.keys()]).toEqual([1, []]);
+  });
+});
+
+describe('complete', () => {
+  it('commits effects of concurrent jobs on one key, in the encoding of the view, and only once', async () => {
+    const { world, a } = threeProcesses();
+    const kv = a.kv.namespace('app/').withEncoding({ value: 'json' });
+    const queue = queueIn<number>({ ...a, kv } as never, { attempts: 3, backoff: 0 });
+    await queue.addBulk(jobs(10));
+    const handler = async (job: Parameters<Parameters<typeof queue.process>[0]>[0]) => {
+      await job.complete({ success: [op.add('total', 1), op.put(`done/${job.data}`, { at: job.attempt })] });
+      throw new Error('after the commit');
+    };
+    queue.process(handler, { concurrency: 10 });
+    await world.settle();
+    expect([(await kv.get('total'))?.value, (await kv.get('done/9'))?.value]).toEqual([10, { at: 1 }]);
+    expect(await queue.counts()).toEqual(counted({}));
+  });
+
+  it('leaves the job running if a compare fails', async () => {
+    const { world, a } = threeProcesses();
+    const { runs, handler } = held();
+    await queueIn(a).add(1);
+    queueIn(a).process(handler);
+    await world.settle();
+    const spec = { compare: [a.kv.cmp.version('x', '>', 0)], failure: [op.get('x')] };
+    expect(await runs[0]!.job.complete(spec)).toMatchObject({ succeeded: false, results: [undefined] });
+    expect(await queueIn(a).counts()).toEqual(counted({ active: 1 }));
+  });
+
+  it('fails the attempt if it was not awaited and is refused', async () => {
+    const { world, a } = threeProcesses();
+    await a.kv.put('total', 'text');
+    await queueIn(a).add(1);
+    queueIn(a).process((job) => void job.complete({ success: [op.add('total', 1)] }));
+    await world.settle();
+    expect(await queueIn(a).failed()).toMatchObject([{ error: expect.stringMatching(/CoterieError/) }]);
+  });
+});
+
+describe('close', () => {
+  it('renews the lease until a long job has finished, and takes no other (bull#1415)', async () => {
+    const { world, a } = threeProcesses();
+    const { runs, handler } = held();
+    await queueIn(a).addBulk(jobs(2));
+    const worker = queueIn(a).process(handler, { ttlMs: 1_000 });
+    await world.settle();
+    const closing = worker.close({ timeoutMs: Infinity });
+    await world.pass(5_000);
+    expect(runs[0]!.job.signal.aborted).toBe(false);
+    runs[0]!.finish();
+    await closing;
+    expect([await queueIn(a).counts(), a.clock.timers.size, a.openWatches]).toEqual([counted({ waiting: 1 }), 0, 0]);
+  });
+
+  it.each(['worker', 'store'])(
+    'of the %s releases running jobs unchanged at the deadline (pg-boss#303)',
+    async (what) => {
+      const { world, a, b } = threeProcesses();
+      await queueIn(a).addBulk(jobs(3));
+      const stored = async () => (await a.kv.range({ all: true })).entries.map(({ key, value }) => [key, value]);
+      const before = await stored();
+      const handler = ({ signal }: { signal: AbortSignal }) =>
+        new Promise((_, reject) => signal.addEventListener('abort', reject));
+      const workers = upTo(2).map(() => queueIn(b).process(handler, { closeTimeoutMs: 1_000 }));
+      await world.settle();
+      const closing = what === 'store' ? b.close() : Promise.all(workers.map((worker) => worker.close()));
+      await world.pass(900);
+      expect(await queueIn(a).counts()).toEqual(counted({ waiting: 1, active: 2 }));
+      await world.pass(200);
+      await Promise.all([closing, ...workers.map(({ closed }) => closed)]);
+      expect(await stored()).toEqual(before);
+    },
+  );
+
+  it('undoes a claim that is in flight', async () => {
+    const { world, a, b } = threeProcesses();
+    const { runs, handler } = held();
+    await queueIn(a).add(1);
+    const before = await world.keys();
+    b.fates.push('answered', 'answer-late');
+    const worker = queueIn(b).process(handler);
+    await world.settle();
+    const closing = worker.close();
+    b.cut = false;
+    await closing;
+    expect([runs, await world.keys()]).toEqual([[], before]);
+  });
+
+  it('ends without a quorum', async () => {
+    const { world, a, b } = threeProcesses();
+    const { runs, handler } = held();
+    await queueIn(a).add(1);
+    const worker = queueIn(b).process(handler);
+    await world.settle();
+    b.cut = true;
+    const closing = worker.close({ timeoutMs: 100 });
+    await world.pass(1_300);
+    await closing;
+    expect(runs[0]!.job.signal.aborted).toBe(true);
+    b.cut = false;
+  });
+});
