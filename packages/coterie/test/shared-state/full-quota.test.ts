@@ -1,5 +1,5 @@
 import { expect, it, onTestFinished } from 'vitest';
-import { createCache, createCron, createLocks, createRegistry, openPeer } from '../../src/index.js';
+import { createCache, createCron, createLocks, createQueue, createRegistry, openPeer } from '../../src/index.js';
 
 const patient = { timeout: 4_000, interval: 10 };
 
@@ -36,6 +36,23 @@ it('a cache that starts with a full quota cannot be invalidated, so it keeps no 
   await cache.get('key');
   version++;
   await expect.poll(() => cache.get('key'), patient).toBe(version);
+});
+
+it('a queue refuses jobs, and a worker that starts later drains it, with retries, releases and failures', async () => {
+  const { peer, fill } = await open();
+  const queue = createQueue<string>(peer, { name: 'q', attempts: 11, backoff: 0 });
+  await queue.addBulk([{ data: 'slow' }, { data: 'good', id: 'x' }, { data: 'bad' }]);
+  await queue.add('bad', { attempts: 2, backoff: 100, delayMs: 100 });
+  await fill();
+  await expect(queue.add('more')).rejects.toMatchObject({ code: 'ERR_NO_SPACE', outcome: 'not-applied' });
+  const stuck = queue.process(() => new Promise(() => undefined));
+  await expect.poll(async () => (await queue.counts()).active, patient).toBe(1);
+  await stuck.close({ timeoutMs: 0 });
+  const handler = ({ data }: { data: string }) => data === 'bad' && Promise.reject(new Error('ü!'.repeat(500)));
+  queue.process(handler, { concurrency: 4 });
+  await expect.poll(() => queue.counts(), patient).toEqual({ waiting: 0, delayed: 0, active: 0, failed: 2 });
+  const error = expect.stringMatching(/^Error: (ü!){10}/);
+  expect(await queue.failed()).toMatchObject([11, 2].map((attempts) => ({ attempts, error })));
 });
 
 it('a lock is released by force, and its holder notices', async () => {

@@ -1,4 +1,5 @@
 import fc from 'fast-check';
+import { jobKey, jobOrder, type JobState } from '../../src/command/job-key.js';
 import { keyAlone, prefixRange } from '../../src/command/key-range.js';
 import type {
   AddOperation,
@@ -198,3 +199,46 @@ export const anExpiringAdd: fc.Arbitrary<KeyRequest> = fc
     const add = { ...addition, ttlMs };
     return alone ? add : { kind: 'txn', compare: [], success: [add, { kind: 'get', key: add.key }], failure: [] };
   });
+
+const aQueue = fc.constantFrom('a/', 'q/');
+const aJobKey = (state: fc.Arbitrary<JobState>) =>
+  fc
+    .record({
+      queue: aQueue,
+      state,
+      order: fc.nat(2).map((priority) => jobOrder(priority)),
+      id: fc.constantFrom('x', 'y\n\xff'),
+      losses: fc.constantFrom(0, 8, 9),
+    })
+    .map(jobKey);
+const aJobPut = (state: fc.Arbitrary<JobState>) =>
+  fc.record({ kind: fc.constant('put' as const), key: aJobKey(state), value: aValue, prev: fc.boolean() });
+
+const aJobOperation: fc.Arbitrary<Operation> = fc.oneof(
+  { weight: 3, arbitrary: aJobPut(fc.constant('waiting')).map((put) => ({ ...put, enqueue: true as const })) },
+  fc.tuple(aJobPut(fc.constant('delayed')), aTtl).map(([put, ttlMs]) => ({ ...put, ttlMs, enqueue: true as const })),
+  {
+    weight: 3,
+    arbitrary: fc.record({
+      kind: fc.constant('delete' as const),
+      range: aQueue.map((queue) => prefixRange(`${queue}waiting/`)),
+      prev: fc.boolean(),
+      claim: fc.record({ limit: fc.integer({ min: 1, max: 3 }), lease: fc.integer({ min: 1, max: 2 }) }),
+    }),
+  },
+  // Plain puts can make keys that collide when they move.
+  fc
+    .tuple(aJobPut(fc.constantFrom('waiting', 'delayed', 'running')), fc.constantFrom({}, { lease: 1 }))
+    .map(([put, lease]) => ({ ...put, ...lease })),
+);
+
+/** Transactions on job queues, and the leases that they use. They need feature level 7. */
+export const aJobRequest: fc.Arbitrary<KeyRequest> = fc.oneof(
+  fc.record({ kind: fc.constant('grantLease' as const), id: fc.integer({ min: 1, max: 2 }), ttlMs: aTtl }),
+  {
+    weight: 3,
+    arbitrary: fc
+      .array(aJobOperation, { minLength: 1, maxLength: 3 })
+      .map((success): KeyRequest => ({ kind: 'txn', compare: [], success, failure: [] })),
+  },
+);

@@ -12,7 +12,7 @@ import {
   firstFeatureLevel,
 } from '@coterie/kv/commands';
 import { crc32c } from '@coterie/wal';
-import { aLeaseRequest, aRequest, aSetting } from '../../../kv/test/command/request-arbitrary.js';
+import { aJobRequest, aLeaseRequest, aRequest, aSetting } from '../../../kv/test/command/request-arbitrary.js';
 import { cluster, Replica } from '../machine/replica.js';
 
 /**
@@ -124,6 +124,11 @@ export function drawGoldenLog(level: number): GoldenLog {
     entries.push([encodeOpenSession('e'.repeat(16))]);
     for (const [at, request] of [add('hits', 60_000), add('hits', 500), both].entries())
       entries.push([encodeWrite(session, at + 1, 1, request)]);
+    // Jobs are added and claimed, and return when their leases are revoked.
+    const revoke = fc.constantFrom(1, 2).map((id) => ({ kind: 'revokeLease', id, generation: 0 }) as const);
+    const jobs = fc.sample(fc.oneof({ weight: 6, arbitrary: aJobRequest }, revoke), { numRuns: 120, seed: level });
+    const writes = jobs.map((request, at) => encodeWrite(session, at + 4, at + 1, request));
+    while (writes.length > 0) entries.push(writes.splice(0, 4));
   }
   entries.push([Uint8Array.of(9, 9, 9)], [encodeEndSession(sessions[0]!), encodeEndSession(sessions[1]!)]);
   const drawn = entries.map((each, at) => ({

@@ -1,8 +1,15 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { checkRequest, encodeExpireLeases, newestFeatureLevel, type KeyRequest } from '@coterie/kv/commands';
+import { checkRequest, encodeExpireLeases, jobKey, jobOrder, keptForm } from '@coterie/kv/commands';
+import {
+  newestFeatureLevel,
+  prefixRange,
+  type KeyRequest,
+  type Operation,
+  type WriteResult,
+} from '@coterie/kv/commands';
 import { NaiveModel } from '@coterie/kv/testing';
-import { aLeaseRequest, anExpiringAdd, aRequest } from '../../../kv/test/command/request-arbitrary.js';
+import { aJobRequest, aLeaseRequest, anExpiringAdd, aRequest } from '../../../kv/test/command/request-arbitrary.js';
 import { LogWriter } from '../machine/log-writer.js';
 import { Replica } from '../machine/replica.js';
 
@@ -12,12 +19,13 @@ interface Step {
   readonly requests: readonly KeyRequest[];
 }
 
-const aStep: fc.Arbitrary<Step> = fc.record({
-  waitMs: fc.oneof(fc.constant(0), fc.integer({ min: 0, max: 300 })),
-  requests: fc.array(fc.oneof({ weight: 3, arbitrary: aLeaseRequest }, aRequest, anExpiringAdd), {
-    maxLength: 4,
-  }),
-});
+const stepOf = (request: fc.Arbitrary<KeyRequest>): fc.Arbitrary<Step> =>
+  fc.record({
+    waitMs: fc.oneof(fc.constant(0), fc.integer({ min: 0, max: 300 })),
+    requests: fc.array(request, { maxLength: 4 }),
+  });
+const aStep = stepOf(fc.oneof({ weight: 3, arbitrary: aLeaseRequest }, aRequest, anExpiringAdd));
+const aJobStep = stepOf(fc.oneof({ weight: 8, arbitrary: aJobRequest }, aLeaseRequest, aRequest));
 
 function valid(request: KeyRequest): boolean {
   try {
@@ -33,13 +41,17 @@ function endDue(replica: Replica, writer: LogWriter): void {
   for (;;) {
     const due = replica.machine.takeDueLeases(writer.stampMs);
     if (due.length === 0) return;
-    replica.apply(writer.append([encodeExpireLeases(due)]));
+    // The order is the leader's choice, and shows in the revisions of returned jobs. The model uses that of granting.
+    replica.apply(writer.append([encodeExpireLeases(due.toSorted((a, b) => a.generation - b.generation))]));
   }
 }
 
-test('leases, their keys and what their requests answer are those of a plain model', async () => {
+test.each([
+  ['keys', aStep, 200],
+  ['jobs', aJobStep, 60],
+])('leases, their %s and what their requests answer are those of a plain model', async (_, step, numRuns) => {
   await fc.assert(
-    fc.asyncProperty(fc.array(aStep, { maxLength: 25, size: 'max' }), async (steps) => {
+    fc.asyncProperty(fc.array(step, { maxLength: 25, size: 'max' }), async (steps) => {
       const writer = new LogWriter();
       const replica = new Replica().apply(...writer.log);
       replica.apply(writer.write({ kind: 'raiseLevel', level: newestFeatureLevel, members: [1, 2, 3, 4] }));
@@ -66,8 +78,39 @@ test('leases, their keys and what their requests answer are those of a plain mod
         );
       }
     }),
-    { numRuns: 200 },
+    { numRuns },
   );
+});
+
+test('the jobs of a claim whose result was not received are reconstructed from history', async () => {
+  const writer = new LogWriter();
+  const replica = new Replica().apply(...writer.log);
+  const txn = (...success: Operation[]) => ({ kind: 'txn', compare: [], success, failure: [] }) as const;
+  const add = (id: string): Operation => {
+    const key = jobKey({ queue: 'q/', state: 'waiting', order: jobOrder(0), id, losses: 0 });
+    return { kind: 'put', key, value: Buffer.from(id), prev: false, enqueue: true };
+  };
+  const range = prefixRange('q/waiting/');
+  const claim = txn(add('c'), { kind: 'delete', range, prev: true, claim: { limit: 2, lease: 1 } });
+  replica.apply(writer.write({ kind: 'raiseLevel', level: newestFeatureLevel, members: [1, 2, 3, 4] }));
+  replica.apply(writer.write({ kind: 'grantLease', id: 1, ttlMs: 100 }, txn(add('b'), add('a')), claim));
+  const outcome = replica.told.at(-1)![3] as WriteResult;
+  replica.apply(writer.write({ kind: 'revokeLease', id: 1, generation: 0 }));
+  const prev = ['b', 'a'].map((id) => ({ key: expect.stringContaining(`/${id}/0.job`) }));
+  expect(outcome).toMatchObject({ results: [{}, { deleted: 2, prev }] });
+  expect(await replica.machine.recall(claim, keptForm(outcome) as WriteResult)).toEqual(outcome);
+});
+
+test('below feature level 7, the end of a lease deletes a key that looks like a job', async () => {
+  const writer = new LogWriter();
+  const replica = new Replica().apply(...writer.log);
+  const key = jobKey({ queue: 'q/', state: 'running', order: jobOrder(0), id: 'x', losses: 0 });
+  const put = { kind: 'put', key, value: new Uint8Array(1), prev: false, lease: 1 } as const;
+  replica.apply(writer.write({ kind: 'raiseLevel', level: 6, members: [1, 2, 3, 4] }));
+  replica.apply(
+    writer.write({ kind: 'grantLease', id: 1, ttlMs: 100 }, put, { kind: 'revokeLease', id: 1, generation: 0 }),
+  );
+  expect([replica.machine.revision, await replica.entries()]).toEqual([3, []]);
 });
 
 test('a replica that goes on from a checkpoint has the same leases, keys and hash as one that never stopped', async () => {
