@@ -1,6 +1,7 @@
 import { configMutants } from './config-mutants.mjs';
 import { membershipMutants } from './membership-mutants.mjs';
 import { operationsMutants } from './operations-mutants.mjs';
+import { queueMutants } from './queue-mutants.mjs';
 
 /** @typedef {import('../../packages/simulator/build/index.js').SimOptions} World */
 
@@ -408,6 +409,7 @@ export const mutants = [
   ...reads,
   ...state,
   ...recipes,
+  ...queueMutants,
   ...clients,
   ...configMutants,
   ...membershipMutants,

@@ -1,5 +1,6 @@
 import os from 'node:os';
 import { parseArgs } from 'node:util';
+import { recipeNames } from './recipes/recipe-names.js';
 import { runTasks, type SimOutcome } from './sim-jobs.js';
 import type { SimReport } from './sim-report.js';
 import { SimSummary } from './sim-summary.js';
@@ -17,6 +18,7 @@ Runs clusters under faults in virtual time. See docs/simulator.md.
   --minutes M   mean simulated minutes of faults per seed (default: 4, or 1 with --world membership)
   --seconds S   exact simulated seconds of faults per seed, instead of --minutes (default with --world operations: 20)
   --recipes     add clients that use the recipes
+  --recipe R    the same with only this recipe, such as "job queue"; can be repeated
   --no-config   leave out the live configuration workload
   --jobs J      number of processes (default: one per core)
   --twice       run every seed twice and compare event hashes (default: one seed in twenty)
@@ -33,6 +35,7 @@ function readOptions() {
         minutes: { type: 'string' },
         seconds: { type: 'string' },
         recipes: { type: 'boolean', default: false },
+        recipe: { type: 'string', multiple: true },
         'no-config': { type: 'boolean', default: false },
         /** Accepted and ignored: every world is drawn from its seed. */
         swarm: { type: 'boolean', default: true },
@@ -57,8 +60,10 @@ const isStatic = values.world === 'static';
 const minutes = values.minutes ?? (isStatic ? '4' : '1');
 const seconds = values.seconds ?? (values.world === 'operations' && values.minutes === undefined ? '20' : undefined);
 const length = seconds === undefined ? `--minutes ${minutes}` : `--seconds ${seconds}`;
+const recipeFlags =
+  values.recipe?.map((name) => ` --recipe "${name}"`).join('') ?? (values.recipes ? ' --recipes' : '');
 const worlds = isStatic
-  ? `${length}${values.recipes ? ' --recipes' : ''}${values['no-config'] ? ' --no-config' : ''}`
+  ? `${length}${recipeFlags}${values['no-config'] ? ' --no-config' : ''}`
   : `--world ${values.world} ${length}`;
 
 async function main(): Promise<number> {
@@ -66,13 +71,18 @@ async function main(): Promise<number> {
     say(usage);
     return 0;
   }
+  const recipesUsed = (values.recipe ?? recipeNames).map(
+    (given) =>
+      recipeNames.find((name) => name === given) ??
+      refuse(`--recipe takes one of ${recipeNames.join(', ')}, not '${given}'`),
+  );
   const workloads = new Map<string, SimOptions>([
-    ['static', { recipes: values.recipes, config: !values['no-config'] }],
+    ['static', { recipes: recipeFlags !== '', recipesUsed, config: !values['no-config'] }],
     ['membership', { membership: {} }],
     ['operations', { operations: {} }],
   ]).get(values.world);
   if (workloads === undefined) refuse(`--world must be static, membership or operations, not '${values.world}'`);
-  if (!isStatic && values.recipes) refuse(`--recipes is not available with --world ${values.world}`);
+  if (!isStatic && recipeFlags !== '') refuse(`recipes are not available with --world ${values.world}`);
   const options =
     seconds === undefined
       ? { ...workloads, meanMs: positive('minutes', minutes) * 60_000 }

@@ -36,3 +36,9 @@ describe.each([
     expect(stderr).toContain(named);
   });
 });
+
+it('lists the recipes when --recipe names an unknown one', () => {
+  const { status, stderr } = run('../build/sim-cli.js', ['--recipe', 'flat']);
+  expect(status).toBe(2);
+  expect(stderr).toMatch(/job queue, not 'flat'/);
+});

@@ -88,6 +88,15 @@ describe('the whole stack in virtual time', () => {
     );
   });
 
+  it('checks a job queue, and counts no event of an unused recipe', async () => {
+    const world = { simulatedMs: 10_000, members: 3, lateMembers: 0, heldMs: 0, paceMs: 500, families: [] };
+    const report = await runSeed(1, { ...world, recipeClients: 8, recipesUsed: ['job queue'] });
+    expect(report.problems).toEqual([]);
+    for (const event of ['delayed to waiting', 'running to failed', 'deduplicated', 'effects committed'])
+      expect(report.counts[`job ${event}`], event).toBeGreaterThan(0);
+    for (const event of ['lock acquired', 'holder observed']) expect(report.counts).not.toHaveProperty([event]);
+  });
+
   it('checks live configuration on members and remote clients, and replays it exactly', async () => {
     const world = { simulatedMs: 10_000, config: true, members: 3, lateMembers: 0, remotes: 2, families: [] };
     const report = await runSeed(1, world);

@@ -1,4 +1,5 @@
 import type { Lease, RawEvent } from '@coterie/kv';
+import { parseJobKey } from '@coterie/kv/commands';
 import type { ClientHost } from '../clients/client-host.js';
 import type { SimMember } from '../sim-member.js';
 import type { SimCounts } from '../sim-counts.js';
@@ -238,7 +239,12 @@ export class LeaseLedger {
     const keys = this.#keysOf.get(id)?.size ?? 0;
     if (gone.some((event) => event.reason !== reason || this.#leaseOf.get(event.key) !== id))
       wrong('ends more than one lease');
-    if (gone.length !== events.length || gone.length !== keys) wrong(`takes ${gone.length} of its ${keys} keys`);
+    // The queue's own ledger checks which jobs return.
+    const returned = events.filter(
+      (event) => event.type === 'put' && parseJobKey(event.entry.key)?.state === 'waiting',
+    );
+    if (gone.length + returned.length !== events.length || gone.length !== keys)
+      wrong(`takes ${gone.length} of its ${keys} keys`);
     if (reason === 'revoked' && !this.#revoking.has(id)) wrong('was asked for by nobody');
     const { untilMs } = this.#terms.get(id) ?? { untilMs: 0 };
     const byMs = this.#times[revision] ?? Infinity;

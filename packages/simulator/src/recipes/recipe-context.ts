@@ -4,7 +4,7 @@ import { CoterieError } from '@coterie/errors';
 import type { Lock } from '@coterie/recipes';
 import type { SimWorld } from '../sim-world.js';
 import { QueueLedger, type Grant, type Handle } from './queue-ledger.js';
-import type { RecipeName } from './recipe-names.js';
+import { recipeNames, type RecipeName } from './recipe-names.js';
 import type { RecipeProcess } from './recipe-process.js';
 
 /** One recipe, as clients use it. */
@@ -27,6 +27,13 @@ const writesMax = 3;
 const area = '~recipes/';
 const longestRestMs = 400;
 
+/** A recipe's `randomBytes`. The first call is for its id, which `serial` makes unique. Later ones are for jitter. */
+export function serialBytes(serial: number): (length: number) => Uint8Array {
+  let calls = 0;
+  return (length) =>
+    calls++ === 0 ? Buffer.from(String(serial).padStart(length, '0')) : Buffer.alloc(length, 97 * (serial + calls));
+}
+
 /** What all clients of recipes share. */
 export class RecipeContext {
   readonly world: SimWorld;
@@ -38,15 +45,12 @@ export class RecipeContext {
   constructor(world: SimWorld) {
     this.world = world;
     this.ledger = new QueueLedger(world);
-    this.world.counts.declare([
-      'write through a fence',
-      'late write refused by its fence',
-      'event loop blocked',
-      'store closed in the middle',
-      'holder observed',
-      'wait for a turn given up',
-      'lock gone before its release',
-    ]);
+    world.counts.declare(['store closed in the middle']);
+    // A run of only some recipes need not show these.
+    if (world.parameters.recipesUsed.length === recipeNames.length) {
+      world.counts.declare(['write through a fence', 'late write refused by its fence', 'event loop blocked']);
+      world.counts.declare(['holder observed', 'wait for a turn given up', 'lock gone before its release']);
+    }
     world.onRevision((_revision, events) => {
       for (const event of events) {
         const key = event.type === 'put' ? event.entry.key : event.key;

@@ -15,6 +15,7 @@ export const recipeNames = [
   'cache',
   'rate limiter',
   'topic',
+  'job queue',
 ] as const;
 
 export type RecipeName = (typeof recipeNames)[number];

@@ -10,12 +10,14 @@ import { Deletions } from './deletions.js';
 import { Discovery } from './discovery.js';
 import { DoubleBarriers } from './double-barriers.js';
 import { Elections } from './elections.js';
+import { JobQueues } from './job-queues.js';
 import { Jobs } from './jobs.js';
 import { Latches } from './latches.js';
 import { Mutexes } from './mutexes.js';
 import { queueAt } from './queue-rules.js';
 import { RateLimiters } from './rate-limiters.js';
 import { RecipeContext, type RecipeUse, type RecipeUseClass } from './recipe-context.js';
+import { recipeNames, type RecipeName } from './recipe-names.js';
 import { RecipeProcess } from './recipe-process.js';
 import { RegistryOutages } from './registry-outages.js';
 import { ReadWriteLocks } from './rw-locks.js';
@@ -23,23 +25,24 @@ import { Semaphores } from './semaphores.js';
 import { Services } from './services.js';
 import { SimTopics } from './topics.js';
 
-const uses: readonly RecipeUseClass[] = [
-  Mutexes,
-  ReadWriteLocks,
-  Semaphores,
-  Elections,
-  SimBarriers,
-  DoubleBarriers,
-  Latches,
-  Jobs,
-  Services,
-  Discovery,
-  RegistryOutages,
-  Deletions,
-  Caches,
-  RateLimiters,
-  SimTopics,
-];
+const uses: Readonly<Record<RecipeName, RecipeUseClass>> = {
+  mutex: Mutexes,
+  'read-write lock': ReadWriteLocks,
+  semaphore: Semaphores,
+  election: Elections,
+  barrier: SimBarriers,
+  'double barrier': DoubleBarriers,
+  latch: Latches,
+  cron: Jobs,
+  singleton: Services,
+  registry: Discovery,
+  'registry outage': RegistryOutages,
+  deletion: Deletions,
+  cache: Caches,
+  'rate limiter': RateLimiters,
+  topic: SimTopics,
+  'job queue': JobQueues,
+};
 
 /** In ms. */
 const timesToLive = [400, 2000, 10_000];
@@ -84,9 +87,9 @@ export class SimRecipes {
     this.#world = world;
     this.#leases = new NotedLeases(world);
     this.#context = new RecipeContext(world);
-    const all = uses.map((Use) => new Use(this.#context));
-    world.counts.declare(all.map(operationsOf));
-    this.#uses = all.filter(({ recipe }) => world.parameters.recipesUsed.includes(recipe));
+    const used = recipeNames.filter((name) => world.parameters.recipesUsed.includes(name));
+    this.#uses = used.map((name) => new uses[name](this.#context));
+    world.counts.declare(this.#uses.map(operationsOf));
     // Behind all of them.
     world.onRevision((revision) => this.#context.shown(revision));
     this.#random = new SeededRandom(Math.imul(seed, 0x9e3779b1) ^ 0x4ec1);

@@ -1,6 +1,6 @@
 import type { SeededRandom } from '@coterie/raft/testing';
 import { createTopics, type Topic, type TopicMessage } from '@coterie/recipes';
-import type { RecipeContext, RecipeUse } from './recipe-context.js';
+import { serialBytes, type RecipeContext, type RecipeUse } from './recipe-context.js';
 import type { RecipeProcess } from './recipe-process.js';
 
 const prefix = '~recipes/topic/events/';
@@ -178,11 +178,7 @@ export class SimTopics implements RecipeUse {
   }
 
   #topicIn(app: RecipeProcess): Topic<number> {
-    const serial = this.#topics.size;
-    let calls = 0;
-    // The first call is for the publisher's id, and later ones are for jitter.
-    const randomBytes = (length: number): Uint8Array =>
-      calls++ === 0 ? Buffer.from(String(serial).padStart(length, '0')) : Buffer.alloc(length, 97 * (serial + calls));
+    const randomBytes = serialBytes(this.#topics.size);
     const topic = this.#topics.get(app) ?? createTopics(app.kv, { clock: app.clock, randomBytes }).topic('events');
     this.#topics.set(app, topic);
     return topic;

@@ -1,0 +1,116 @@
+import type { RawEvent } from '@coterie/kv';
+import type { RecipeContext } from './recipe-context.js';
+
+export const queuePrefix = '~recipes/queue/work/';
+/** Each job with effects has a counter here. */
+export const effectsPrefix = '~recipes/effects/';
+
+/** One job. Its data is its index in the ledger. Clients set the fields up to `removable`, and the history the rest. */
+export interface SimJob {
+  readonly priority: number;
+  readonly attempts: number;
+  readonly backoffMs: number;
+  /** Whether its handlers complete it with `job.complete`. */
+  readonly hasEffects: boolean;
+  /** By attempt: its delay, and the earliest true time at which that began. */
+  readonly delays: Map<number, { readonly ms: number; readonly sinceMs: number }>;
+  throws: number;
+  /** The highest revision that a process had applied when it started a run that then succeeded. */
+  succeededFrom?: number;
+  removable?: boolean;
+  state?: string | undefined;
+  id?: string;
+  /** Rises in the order of adding. */
+  rank?: number;
+  claimedAt?: number;
+  completedAt?: number;
+}
+
+const moves = new Set([
+  ...['new to waiting', 'new to delayed', 'delayed to waiting', 'waiting to running', 'running to waiting'],
+  ...['running to delayed', 'running to failed', 'running to gone', 'failed to waiting', 'failed to gone'],
+]);
+const isUnfinished = ({ state }: SimJob): boolean => state === 'waiting' || state === 'delayed' || state === 'running';
+const textOf = ({ value }: { readonly value: Uint8Array }): string => Buffer.from(value).toString();
+
+/** Follows every job through the store's history, and checks each move. */
+export class JobLedger {
+  readonly jobs: SimJob[] = [];
+  readonly unfinished = new Set<SimJob>();
+  paused = false;
+  readonly #context: RecipeContext;
+  readonly #byKey = new Map<string, number>();
+  #ranks = 0;
+
+  constructor(context: RecipeContext) {
+    this.#context = context;
+    context.world.counts.declare([...moves, 'lost', 'isolated', 'failed by strikes'].map((what) => `job ${what}`));
+    context.world.onRevision((revision, events) => this.#shown(revision, events));
+  }
+
+  report(data: number, problem: string): void {
+    this.#context.report(`job queue: job ${data} ${problem}`);
+  }
+
+  #shown(revision: number, events: readonly RawEvent[]): void {
+    // By job: the put of its new key, or else the delete of its old one.
+    const changes = new Map<number, RawEvent>();
+    const effects = new Set<number>();
+    for (const event of events) {
+      const key = event.type === 'put' ? event.entry.key : event.key;
+      if (event.type === 'put' && key.startsWith(effectsPrefix)) effects.add(Number(key.slice(effectsPrefix.length)));
+      if (key === `${queuePrefix}waiting-paused`) this.paused = event.type === 'put';
+      else if (event.type !== 'put') {
+        const data = this.#byKey.get(key);
+        if (data !== undefined && !changes.has(data)) changes.set(data, event);
+        this.#byKey.delete(key);
+      } else if (key.startsWith(queuePrefix) && !key.startsWith(`${queuePrefix}ids/`)) {
+        const { data } = JSON.parse(textOf(event.entry)) as { data: number };
+        // Only a strike writes a job in place.
+        if (this.#byKey.get(key) === data) this.#context.count('job isolated');
+        else changes.set(data, event);
+        this.#byKey.set(key, data);
+      }
+    }
+    const isLeaseEnd = events.some((event) => event.type === 'delete' && event.reason !== 'deleted');
+    // The jobs of one transaction were added in the order of their data.
+    for (const [data, event] of [...changes].sort(([a], [b]) => a - b)) this.#move(data, event, revision, isLeaseEnd);
+    for (const data of new Set([...changes.keys(), ...effects])) {
+      const job = this.jobs[data]!;
+      if (effects.has(data) !== (job.hasEffects && job.completedAt === revision))
+        this.report(data, `has its effects apart from its completion, at ${revision}`);
+      if ([...this.#byKey.values()].filter((each) => each === data).length > 1) this.report(data, 'is stored twice');
+      for (const other of this.unfinished) {
+        if (other !== job && other.id === job.id && isUnfinished(job)) this.report(data, `shares its id ${job.id}`);
+        if (job.claimedAt === revision && other.state === 'waiting')
+          if ((other.priority - job.priority || other.rank! - job.rank!) < 0)
+            this.report(data, `is claimed before job ${this.jobs.indexOf(other)}`);
+      }
+    }
+  }
+
+  #move(data: number, event: RawEvent, revision: number, isLeaseEnd: boolean): void {
+    const job = this.jobs[data]!;
+    const [state, , id] = (event.type === 'put' ? event.entry.key.slice(queuePrefix.length) : 'gone').split('/');
+    const move = `${job.state ?? 'new'} to ${state}`;
+    const wrong = (why: string): void => this.report(data, `moves from ${move} at ${revision}${why}`);
+    if (!moves.has(move)) wrong('');
+    this.#context.count(`job ${move}`);
+    if (move === 'running to waiting' && isLeaseEnd) this.#context.count('job lost');
+    if (state === 'running') {
+      job.claimedAt = revision;
+      if (this.paused) wrong(', while the queue is paused');
+    } else if (move === 'running to gone') {
+      job.completedAt = revision;
+      if (isLeaseEnd || (job.succeededFrom ?? 0) < job.claimedAt!) wrong(', but its holder did not complete it');
+    } else if (event.type === 'put' && state === 'failed') {
+      const { used = 0, error } = JSON.parse(textOf(event.entry)) as { used?: number; error: string };
+      if (error.startsWith('the job kept')) this.#context.count('job failed by strikes');
+      else if (used !== job.attempts) wrong(`, after ${used} of ${job.attempts} attempts`);
+    } else if (move === 'failed to gone' && !isLeaseEnd && job.removable !== true) wrong(', but was not removed');
+    if (id !== undefined && !isUnfinished(job)) Object.assign(job, { id, rank: this.#ranks++ });
+    job.state = state;
+    if (isUnfinished(job)) this.unfinished.add(job);
+    else this.unfinished.delete(job);
+  }
+}

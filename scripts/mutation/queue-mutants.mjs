@@ -1,0 +1,63 @@
+/** @typedef {import('./mutants.mjs').Mutant} Mutant */
+
+/** @type {Mutant['world']} */
+const world = {
+  ...{ members: 3, lateMembers: 0, remotes: 1, families: [], simulatedMs: 15_000, paceMs: 500, clients: 1 },
+  ...{ recipeClients: 8, recipesUsed: ['job queue'], options: { electionTimeoutMs: 300, heartbeatMs: 30 } },
+};
+
+/** Bugs of the job queue. @type {readonly Mutant[]} */
+export const queueMutants = [
+  {
+    name: 'job-completed-by-anyone',
+    place: ['recipes/queues/claim', 'Claim'],
+    broken: (Claim) =>
+      function (context, ...rest) {
+        const txn = (/** @type {object} */ spec, /** @type {unknown} */ opts) =>
+          context.view.txn({ ...spec, compare: [] }, opts);
+        return new Claim({ ...context, view: { txn } }, ...rest);
+      },
+    why: "a completion does not compare the job's holder, so a worker that has lost the job commits its effects too",
+    seed: 2,
+    world,
+  },
+  {
+    name: 'job-deleted-with-its-lease',
+    place: ['kv/command/job-key', 'returnedKey'],
+    broken: (returnedKey) => (key) => (key.includes('/running/') ? undefined : returnedKey(key)),
+    why: "the end of a worker's lease deletes its running jobs like any other keys",
+    seed: 1,
+    world,
+  },
+  {
+    name: 'job-delay-ignored',
+    place: ['recipes/queues/queue-options', 'jobSettings'],
+    broken: (jobSettings) => (opts, defaults) => ({ ...jobSettings(opts, defaults), delayMs: 0 }),
+    why: 'a delayed job is added as a waiting one',
+    seed: 1,
+    world,
+  },
+  {
+    name: 'job-numbered-backwards',
+    place: ['kv/command/job-key', 'numberedKey'],
+    broken: (numberedKey) => (key, revision, index) => numberedKey(key, revision, 0xffff - index),
+    why: 'the jobs of one transaction are claimed in reverse order',
+    seed: 1,
+    world,
+  },
+  {
+    name: 'job-claimed-while-paused',
+    place: ['recipes/queues/job-claims', 'JobClaims'],
+    broken: (JobClaims) =>
+      function (context, ...rest) {
+        const { kv } = context.place;
+        const txn = (/** @type {object} */ spec, /** @type {unknown} */ opts) => kv.txn({ ...spec, compare: [] }, opts);
+        const get = (/** @type {any} */ _, /** @type {string | symbol} */ key) =>
+          key === 'txn' ? txn : typeof kv[key] === 'function' ? kv[key].bind(kv) : kv[key];
+        return new JobClaims({ ...context, place: { ...context.place, kv: new Proxy({}, { get }) } }, ...rest);
+      },
+    why: 'a claim does not compare the pause key, so a busy worker goes on after a pause',
+    seed: 1,
+    world,
+  },
+];
