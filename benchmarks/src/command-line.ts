@@ -14,6 +14,7 @@ export interface CommandLine {
   readonly cases: ReadonlySet<string> | undefined;
   readonly clients: readonly number[] | undefined;
   readonly minutes: number | undefined;
+  readonly jobs: number | undefined;
   readonly against: string | undefined;
   readonly seconds: number | undefined;
   readonly target: Target | undefined;
@@ -26,6 +27,7 @@ export interface CommandLine {
 }
 
 const repeatMax = 100;
+const jobsMax = 100_000;
 /** A week. */
 const minutesMax = 7 * 24 * 60;
 const repeatDefault = { quick: 1, full: 3 };
@@ -49,6 +51,7 @@ export function readCommandLine(args: readonly string[]): CommandLine {
       cases: { type: 'string' },
       clients: { type: 'string' },
       minutes: { type: 'string' },
+      jobs: { type: 'string' },
       against: { type: 'string' },
       json: { type: 'string' },
       html: { type: 'string' },
@@ -81,13 +84,14 @@ export function readCommandLine(args: readonly string[]): CommandLine {
   }
   const cases = list(values.cases);
   const minutes = minutesOf(values.minutes, cases);
+  const jobs = jobsOf(values.jobs, suites);
   const seconds = values.seconds === undefined ? undefined : Number(values.seconds);
   if (seconds !== undefined && !(seconds >= secondsMin && seconds <= secondsMax)) {
     throw new Error(`--seconds must be a number from ${secondsMin} to ${secondsMax}`);
   }
   const [systems, target] = [list(values.systems), targetOf(values)];
   if (target !== undefined && systems !== undefined) throw new Error('--systems cannot be combined with --urls');
-  return { suites, quick, repeat, systems, cases, clients, minutes, seconds, against, target, json, html, data };
+  return { suites, quick, repeat, systems, cases, clients, minutes, jobs, seconds, against, target, json, html, data };
 }
 
 type TargetFlags = Partial<Record<'urls' | 'cluster' | 'name' | 'prefix', string> & { insecure: boolean }>;
@@ -101,6 +105,16 @@ function targetOf({ urls, cluster, name, prefix, insecure }: TargetFlags): Targe
   const id = cluster ?? process.env.COTERIE_CLUSTER ?? '';
   if (id === '') throw new Error('--urls needs the cluster id: pass --cluster, or set COTERIE_CLUSTER');
   return { urls: urls.split(',').map((url) => url.trim()), cluster: id, name, prefix, insecure, credentials: true };
+}
+
+function jobsOf(given: string | undefined, suites: readonly string[]): number | undefined {
+  if (given === undefined) return undefined;
+  if (!suites.includes('queue')) throw new Error('--jobs applies only to the suite queue');
+  const jobs = Number(given);
+  if (!Number.isInteger(jobs) || jobs < 1 || jobs > jobsMax) {
+    throw new Error(`--jobs must be a whole number from 1 to ${jobsMax}`);
+  }
+  return jobs;
 }
 
 function minutesOf(given: string | undefined, cases: ReadonlySet<string> | undefined): number | undefined {

@@ -17,6 +17,8 @@ export interface SuiteOptions {
   readonly clients: readonly number[] | undefined;
   /** For how long a suite that watches a cluster over time does so; undefined: as long as it thinks right. */
   readonly minutes: number | undefined;
+  /** The jobs per row of `queue`; undefined: each row's own number. */
+  readonly jobs?: number | undefined;
   /** Another checkout, built, to compare this one with. */
   readonly against?: string | undefined;
   /** The measured time per row, for `overview` and `cluster`. */

@@ -46,6 +46,8 @@ describe('the command line of the benchmarks', () => {
     ['--urls ws://a:1 --cluster c --systems coterie', 'cannot be combined'],
     ['--urls ws://a:1 --cluster=', 'needs the cluster id'],
     ['--prefix app/', 'need --urls'],
+    ['commit --jobs 5', 'only to the suite queue'],
+    ['queue --jobs 0', 'whole number from 1'],
     ['--seconds x', 'must be a number'],
   ])('explains what is wrong with %s', (args, message) => {
     expect(() => readCommandLine(args.split(' '))).toThrow(message);

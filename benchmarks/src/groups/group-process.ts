@@ -2,18 +2,7 @@
 import { subscribe } from 'node:diagnostics_channel';
 import type { Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type * as Coterie from 'coterie';
-import type { WorkerReply } from '../load/worker-messages.js';
-
-/** What the process is started with. Without `member`, it is a remote client. */
-export type GroupProcessOptions =
-  | { readonly redisPort: number }
-  | {
-      /** The module to import as `coterie`. */
-      readonly build: string;
-      readonly peers: Readonly<Record<string, string>>;
-      readonly member?: { readonly name: string; readonly port: number; readonly dataDir: string };
-    };
+import { obeyOrders, openKv, type ProcessOptions, type StoreOptions } from './deployed-process.js';
 
 /** A request to the process. */
 export type Order =
@@ -43,22 +32,9 @@ subscribe('net.client.socket', (message) => void sockets.push((message as { sock
 const bytesRead = (): number => sockets.reduce((sum, socket) => sum + socket.bytesRead, 0);
 const nowMs = (): number => performance.timeOrigin + performance.now();
 
-async function coterieBroker({
-  build,
-  peers,
-  member,
-}: Extract<GroupProcessOptions, { build: string }>): Promise<Broker> {
-  const { openPeer, connect, createTopics } = (await import(build)) as typeof Coterie;
-  const cluster = { id: 'bench', secret: 'the secret of this benchmark' };
-  const peer =
-    member &&
-    (await openPeer({
-      ...{ name: member.name, dataDir: member.dataDir, listen: { port: member.port, host: '127.0.0.1' } },
-      cluster: { ...cluster, peers },
-    }));
-  await peer?.ready();
-  const kv = peer ?? (await connect({ urls: Object.values(peers), cluster }));
-  const topics = createTopics(kv);
+async function coterieBroker(given: StoreOptions): Promise<Broker> {
+  const { coterie, kv, peer } = await openKv(given);
+  const topics = coterie.createTopics(kv);
   return {
     publish: (topic, data) => topics.topic(topic).publish(data),
     async *consume(topic, signal) {
@@ -92,7 +68,7 @@ async function redisBroker(port: number): Promise<Broker> {
   };
 }
 
-const options = JSON.parse(process.argv[2] ?? '{}') as GroupProcessOptions;
+const options = JSON.parse(process.argv[2] ?? '{}') as ProcessOptions;
 const broker = await ('redisPort' in options ? redisBroker(options.redisPort) : coterieBroker(options));
 let progress = { handled: 0, beganMs: 0, endedMs: 0, bytes: 0 };
 let stop = new AbortController();
@@ -132,12 +108,4 @@ async function obey(order: Order): Promise<unknown> {
   }
 }
 
-process.on('message', ({ id, request }: { id: number; request: Order }) => {
-  const reply = (message: WorkerReply): void => void process.send?.(message);
-  obey(request).then(
-    (result) => reply({ id, result }),
-    (error: unknown) => reply({ id, error: String(error) }),
-  );
-});
-process.on('disconnect', () => process.exit());
-process.send?.('open');
+obeyOrders(obey);

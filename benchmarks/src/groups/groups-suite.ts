@@ -1,15 +1,13 @@
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
-import { freePorts } from '@coterie/examples/free-ports';
-import { startWorkers, Worker } from '../load/worker.js';
+import type { Worker } from '../load/worker.js';
 import { median } from '../row.js';
 import { inFolder, type MicroRow, type Suite, type SuiteOptions } from '../suite.js';
-import { answers, redis, spawnRedis } from '../systems/redis.js';
-import { stopServers } from '../systems/server-process.js';
-import { memberNames } from '../systems/system.js';
+import { redis } from '../systems/redis.js';
 import { table } from '../table.js';
-import type { GroupProcessOptions, Order, Progress } from './group-process.js';
+import { askAll, withDeployment } from './deployment.js';
+import type { Order, Progress } from './group-process.js';
 
 const systems = ['coterie', 'coterie-0.3.0', 'redis'] as const;
 type SystemName = (typeof systems)[number];
@@ -49,21 +47,20 @@ const pollMs = 100;
 const drainMsMax = 300_000;
 let topics = 0;
 
-const askAll = <T>(workers: readonly Worker[], order: Order): Promise<T[]> =>
-  Promise.all(workers.map((worker) => worker.ask<T>(order)));
+const tell = <T>(workers: readonly Worker[], order: Order): Promise<T[]> => askAll<T>(workers, order);
 const sum = (values: readonly number[]): number => values.reduce((all, value) => all + value, 0);
 
 /** Publishes a backlog, and times it from the first `subscribe` to the last acknowledgement. */
 async function drain(processes: readonly Worker[], each: Case, messages: number, signal: AbortSignal) {
   const { workers, workMs = 0, bytes = 100 } = each;
   const topic = `jobs-${topics++}`;
-  await askAll(processes.slice(0, 1), { type: 'publish', topic, messages, bytes });
-  await askAll(processes, { type: 'drain', topic, workers, workMs });
+  await tell(processes.slice(0, 1), { type: 'publish', topic, messages, bytes });
+  await tell(processes, { type: 'drain', topic, workers, workMs });
   for (let waitedMs = 0; waitedMs < drainMsMax; waitedMs += pollMs) {
     await sleep(pollMs, undefined, { signal });
-    const all = await askAll<Progress>(processes, { type: 'progress' });
+    const all = await tell<Progress>(processes, { type: 'progress' });
     if (sum(all.map(({ handled }) => handled)) < messages) continue;
-    await askAll(processes, { type: 'stop' });
+    await tell(processes, { type: 'stop' });
     const ms = Math.max(...all.map(({ endedMs }) => endedMs)) - Math.min(...all.map(({ beganMs }) => beganMs));
     return { rate: (1_000 * messages) / ms, download: sum(all.map((one) => one.bytes)) / messages / bytes };
   }
@@ -79,31 +76,15 @@ async function releasedBuild(folder: string): Promise<string> {
 
 async function measure(system: SystemName, names: readonly string[], options: SuiteOptions, folder: string) {
   const { quick, repeat, signal } = options;
-  const ports = await freePorts(3);
-  const peers = Object.fromEntries(memberNames().map((name, i) => [name, `ws://127.0.0.1:${ports[i]!}`]));
   const build = system === 'coterie-0.3.0' ? await releasedBuild(folder) : 'coterie';
-  const servers = system === 'redis' ? [spawnRedis(folder, ports[0]!)] : [];
-  const started: Worker[] = [];
-  const start = async (name: string, own?: object): Promise<Worker> => {
-    const given: GroupProcessOptions = system === 'redis' ? { redisPort: ports[0]! } : { build, peers, ...own };
-    const worker = new Worker(name, processModule, given);
-    started.push(worker);
-    await startWorkers([worker]);
-    return worker;
-  };
-  try {
-    if (system === 'redis') await answers(ports[0]!, signal);
-    const members = await Promise.all(
-      memberNames().map((name, i) =>
-        start(name, { member: { name, port: ports[i]!, dataDir: path.join(folder, name) } }),
-      ),
-    );
+  const plan = { program: processModule, build: system === 'redis' ? undefined : build, folder, signal };
+  return withDeployment(plan, async ({ members, startClient }) => {
     const clients: Worker[] = [];
     const rows: MicroRow[] = [];
     for (const name of names) {
       const each = cases[name]!;
-      while (clients.length < (each.clients ?? 0)) clients.push(await start(`client ${clients.length}`));
-      const leader = members[Math.max(0, (await askAll<boolean>(members, { type: 'leads' })).indexOf(true))]!;
+      while (clients.length < (each.clients ?? 0)) clients.push(await startClient(`client ${clients.length}`));
+      const leader = members[Math.max(0, (await tell<boolean>(members, { type: 'leads' })).indexOf(true))]!;
       const local = each.members === undefined ? [leader] : members.slice(0, each.members);
       const processes = each.clients === undefined ? local : clients.slice(0, each.clients);
       // Four busy workers would need more than ten seconds for the full backlog.
@@ -118,10 +99,7 @@ async function measure(system: SystemName, names: readonly string[], options: Su
       rows.push({ case: name, system, opsPerSec, usPerOp: 1e6 / opsPerSec, ...note });
     }
     return rows;
-  } finally {
-    await Promise.all(started.map((worker) => worker.close()));
-    await stopServers(servers);
-  }
+  });
 }
 
 /** Consumer groups that drain a backlog. */

@@ -10,6 +10,7 @@ import { leadershipCases } from './leadership-cases.js';
 import { limiterCases } from './limiter-cases.js';
 import { lockCases } from './lock-cases.js';
 import { measure, type Cost } from './measure.js';
+import { queueCases } from './queue-cases.js';
 import { registryCases } from './registry-cases.js';
 import { topicCases } from './topic-cases.js';
 
@@ -24,6 +25,7 @@ const families: Readonly<Record<string, readonly GrowthCase[]>> = {
   cache: cacheCases,
   limiter: limiterCases,
   topics: topicCases,
+  queues: queueCases,
   adapters: adapterCases,
 };
 
