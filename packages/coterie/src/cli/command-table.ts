@@ -2,6 +2,7 @@ import { backupCommand, restoreCommand, verifyCommand } from './backup/commands.
 import { membersCommand, transferCommand } from './members-command.js';
 import type { CommandSpec } from './command.js';
 import { configCommand } from './config/commands.js';
+import { queueCommand } from './queue/commands.js';
 import { serveCommand } from './serve/command.js';
 
 const keys = () => import('./keys.js');
@@ -45,7 +46,7 @@ Exits with 1 if --if-revision does not match.`,
     description: `Prints the number of deleted keys. Deleting nothing is not an error.
 More than 10,000 keys or 64 MiB are deleted in slices, which is not atomic. If interrupted, run it again.
 Recipes store their state under ~recipes/ and ~config. Deleting these keys prints a warning: lock holders and
-leaders lose what they hold, and counters and configuration are lost. --keep-recipes skips them.`,
+leaders lose what they hold, and counters, jobs and configuration are lost. --keep-recipes skips them.`,
     examples: ['coterie del greeting', 'coterie del --prefix seat/', 'coterie del --all --keep-recipes'],
     load: async () => (await import('./delete.js')).del,
   },
@@ -142,6 +143,7 @@ Options go before COMMAND. The -- is required if ARGS contain --env-file, which 
     load: async () => (await import('./lock.js')).lock,
   },
   config: configCommand,
+  queue: queueCommand,
   members: membersCommand,
   transfer: transferCommand,
   status: {

@@ -38,7 +38,7 @@ export function warnOfDeletedRecipeKeys(count: number): void {
   if (count === 0) return;
   printError(
     `warning: deleted ${count} recipe ${count === 1 ? 'key' : 'keys'} (under ~recipes/ or ~config). This releases ` +
-      "locks and leadership, and erases counters and configuration. 'coterie del --keep-recipes' skips these keys.",
+      "locks and leadership, and erases counters, jobs and configuration. 'coterie del --keep-recipes' skips them.",
   );
 }
 

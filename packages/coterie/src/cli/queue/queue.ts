@@ -1,0 +1,97 @@
+import { invalid } from '@coterie/errors';
+import { createQueue, type Queue } from '@coterie/recipes';
+import type { Call, Command, Connection } from '../command.js';
+import { notFound, printRow } from '../config/printing.js';
+import { exitCodes } from '../errors.js';
+import { numberOption } from '../quantities.js';
+import { failedIds, queueExists, queueNames } from './queue-keys.js';
+
+const pageJobs = 50;
+const dataLengthMax = 200;
+
+async function storeOf({ connect, options: { prefix = '' } }: Call): Promise<Connection['kv']> {
+  const { kv } = await connect();
+  return prefix === '' ? kv : kv.namespace(Buffer.from(prefix));
+}
+
+/** Runs a command on the named queue. An empty queue has no keys, so it cannot be told from a mistyped name. */
+async function withQueue(
+  call: Call,
+  run: (queue: Queue<unknown>, kv: Connection['kv']) => Promise<number>,
+  hint = "'coterie queue list' shows the queues",
+): Promise<number> {
+  const [name = ''] = call.operands;
+  const kv = await storeOf(call);
+  if (call.options.yes === true || (await queueExists(kv, name))) return run(createQueue(kv, { name }), kv);
+  return notFound(`the queue '${name}' does not exist or is empty; ${hint}`);
+}
+
+async function printCounts({ out }: Call, queue: Queue<unknown>): Promise<number> {
+  const [states, paused] = await Promise.all([queue.counts(), queue.isPaused()]);
+  const columns = Object.entries<number>({ ...states }).map(([state, count]) => `${count} ${state}`);
+  await printRow(out, [queue.name, ...columns, ...(paused ? ['paused'] : [])], { name: queue.name, ...states, paused });
+  return exitCodes.success;
+}
+
+export const list: Command = async (call) => {
+  const kv = await storeOf(call);
+  for await (const name of queueNames(kv)) {
+    await printCounts(call, createQueue(kv, { name }));
+    if (call.out.closed.aborted) break;
+  }
+  return exitCodes.success;
+};
+
+export const counts: Command = (call) => withQueue(call, (queue) => printCounts(call, queue));
+
+export const failed: Command = (call) => {
+  let remaining = numberOption(call.options, 'limit') ?? Infinity;
+  return withQueue(call, async (queue) => {
+    for (let after = ''; remaining > 0 && !call.out.closed.aborted;) {
+      const jobs = await queue.failed({ after, limit: Math.min(remaining, pageJobs) });
+      if (jobs.length === 0) break;
+      for (const { cursor, ...job } of jobs) {
+        const json = JSON.stringify(job.data);
+        const data = json.length > dataLengthMax ? `${json.slice(0, dataLengthMax)}…` : json;
+        await printRow(call.out, [job.id, job.failedAt.toISOString(), job.attempts, job.error, data], job);
+        after = cursor;
+      }
+      remaining -= jobs.length;
+    }
+    return exitCodes.success;
+  });
+};
+
+/** Retries or removes the jobs that the command line selects. A refused id does not stop the others. */
+function changeJobs(call: Call, method: 'retry' | 'remove', result: string, refusal = ''): Promise<number> {
+  return withQueue(call, async (queue, kv) => {
+    const given = [...new Set(call.operands.slice(1))].map((id) => [id]);
+    let exitCode: number = exitCodes.success;
+    for await (const ids of call.options.all === true ? failedIds(kv, queue.name) : given) {
+      const changed = await Promise.all(ids.map((id) => queue[method](id)));
+      for (const [at, id] of ids.entries())
+        if (changed[at] === true) await printRow(call.out, [result, id], { id, [result]: true });
+        else exitCode = notFound(`the queue '${queue.name}' has no failed job '${id}'${refusal}`);
+    }
+    return exitCode;
+  });
+}
+
+export const retry: Command = (call) => {
+  const hasIds = call.operands.length > 1;
+  if (hasIds === (call.options.all === true)) throw invalid('queue retry', 'needs either job ids or --all');
+  return changeJobs(call, 'retry', 'retried', ', or an unfinished job has this id');
+};
+
+export const remove: Command = (call) => changeJobs(call, 'remove', 'removed');
+
+async function setPaused({ out }: Call, queue: Queue<unknown>, paused: boolean): Promise<number> {
+  await (paused ? queue.pause() : queue.resume());
+  await printRow(out, [paused ? 'paused' : 'resumed', queue.name], { name: queue.name, paused });
+  return exitCodes.success;
+}
+
+export const pause: Command = (call) =>
+  withQueue(call, (queue) => setPaused(call, queue, true), 'add --yes to pause it anyway');
+
+export const resume: Command = (call) => withQueue(call, (queue) => setPaused(call, queue, false));
