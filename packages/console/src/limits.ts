@@ -1,8 +1,8 @@
 /** The console's fixed limits. `docs/console.md` lists them. */
 export const limits = Object.freeze({
-  /** Rows in a page of keys, instances, items or audit entries. */
+  /** Rows in a page of keys, instances, failed jobs, items or audit entries. */
   pageRows: 50,
-  /** Rows in a page of locks, elections, jobs, services, namespaces or releases. Each row needs its own reads. */
+  /** Rows in a page of locks, elections, jobs, queues, services, namespaces or releases, which each need reads. */
   pageGroups: 25,
   /** Records, and their bytes, that one request reads to count or filter them. */
   scanRecords: 20_000,

@@ -166,6 +166,18 @@ export interface Job {
   readonly runs: readonly { readonly at: number; readonly by: string; readonly ok: boolean; readonly error?: string }[];
 }
 
+export interface JobQueue extends Readonly<Record<'waiting' | 'delayed' | 'active' | 'failed', number>> {
+  readonly name: string;
+  readonly paused: boolean;
+  readonly writable: boolean;
+}
+
+/** `error`, `stack` and `data`, which is JSON, may be cut. Several failed jobs can have one `id`. */
+export interface FailedJob extends Readonly<Record<'id' | 'attempts' | 'error' | 'stack' | 'data', string>> {
+  readonly key: KeyText;
+  readonly failedAt: number;
+}
+
 /** The number of records in each group. With `partial`, more records exist than were counted. */
 export interface Tally {
   readonly counts: readonly (readonly [group: string, count: number])[];
@@ -285,6 +297,7 @@ export type DraftInput = InNamespace & {
   readonly file?: { readonly json: string; readonly merge: boolean } | undefined;
   readonly saved?: Pick<SavedDraft, 'name' | 'at'> | undefined;
 };
+type OfQueue = Scoped & { readonly queue: string };
 type OfInstance = Scoped & { readonly service: string; readonly name: string };
 /** `hide` leaves out the keys of recipes and configuration, unless the prefix selects them. */
 type Browsing = { readonly prefix: KeyText; readonly hide?: boolean };
@@ -304,6 +317,8 @@ export interface Reads {
   elections: [Listing, Page<Queue>];
   jobs: [Listing, Page<Job>];
   job: [Scoped & { readonly name: string }, Pick<Job, 'runs'>];
+  queues: [Listing, Page<JobQueue>];
+  'failed-jobs': [OfQueue & Paged, Page<FailedJob> & { readonly writable: boolean }];
   services: [Listing, Page<{ readonly name: string; readonly health: Tally }>];
   instances: [
     Scoped & Paged & { readonly service: string; readonly status: string },
@@ -336,6 +351,10 @@ export interface Actions {
   put: { readonly key: KeyText; readonly text: string; readonly hex: boolean; readonly ifRevision: number };
   delete: { readonly key: KeyText; readonly ifRevision: number };
   release: Scoped & { readonly name: string; readonly token: number };
+  'pause-queue': OfQueue;
+  'resume-queue': OfQueue;
+  'retry-job': OfQueue & { readonly name: string };
+  'remove-job': OfQueue & { readonly name: string };
   maintenance: OfInstance;
   resume: OfInstance;
   deregister: OfInstance;

@@ -148,7 +148,14 @@ describe('roles', () => {
     const inside = await createLocks(peer.namespace('teams/billing/')).mutex('inside').acquire();
     const billing = await (await visit(peer)).signIn('billing');
     expect((await billing.read('keys', { prefix: 'teams/' })).items.map(({ key }) => key)).toEqual(['teams/billing/']);
-    const place = { key: 'teams/search/token', prefix: 'teams/search/', namespace: 'n', service: 's', name: 'a' };
+    const place = {
+      key: 'teams/search/token',
+      prefix: 'teams/search/',
+      namespace: 'n',
+      service: 's',
+      queue: 'q',
+      name: 'a',
+    };
     const reads = [
       'keys',
       'key',
@@ -157,6 +164,8 @@ describe('roles', () => {
       'elections',
       'jobs',
       'job',
+      'queues',
+      'failed-jobs',
       'services',
       'instances',
       'namespaces',
@@ -165,6 +174,8 @@ describe('roles', () => {
       expect([name, (await billing.call(name, place)).status]).toEqual([name, 403]);
     for (const name of ['put', 'delete', 'release', 'publish', 'transfer', 'promote', 'demote', 'remove'])
       expect([name, (await billing.call(name, { ...place, ifRevision: 0, token: 1 })).status]).toEqual([name, 403]);
+    for (const name of ['pause-queue', 'resume-queue', 'retry-job', 'remove-job'])
+      expect([name, (await billing.call(name, place)).status]).toEqual([name, 403]);
     expect((await billing.send('GET', '/console-api/backup', { 'sec-fetch-site': 'same-origin' })).status).toBe(403);
     await billing.act('release', { scope: 'teams/billing/', name: 'inside', token: inside.token });
     await expect.poll(() => String(inside.signal.reason)).toContain('force-released by billing in the console');

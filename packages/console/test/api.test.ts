@@ -1,6 +1,6 @@
 import fs from 'node:fs';
 import { openPeer, type Peer } from '@coterie/peer';
-import { createConfig, createLocks, createRegistry } from '@coterie/recipes';
+import { createConfig, createLocks, createQueue, createRegistry } from '@coterie/recipes';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { valueOf } from '../src/api/bytes-as-text.js';
 import { latencyOf } from '../src/api/recorder.js';
@@ -113,6 +113,63 @@ it("shows a lock's age and TTL, and no age for the ticket of an older release", 
   expect(current?.ageMs).toBeLessThan(60_000);
 });
 
+describe('queues', () => {
+  const target = { scope: 'app/', queue: 'mail/é' };
+
+  async function withFailed(ids: readonly string[], data: unknown = { to: 'ann' }) {
+    const queue = createQueue(peer.namespace(target.scope), { name: target.queue });
+    await queue.addBulk(ids.map((id) => ({ id, data })));
+    const worker = queue.process(() => Promise.reject(new Error('bounced')), { concurrency: 16 });
+    await expect.poll(async () => (await queue.counts()).failed, { timeout: 20_000 }).toBe(ids.length);
+    await worker.close();
+    return queue;
+  }
+
+  it('are counted, paused and resumed, and their failed jobs retried and removed', async () => {
+    const queue = await withFailed(['a/1', 'b', 'c']);
+    await queue.add(1, { delayMs: 600_000 });
+    const as = (role: 'read' | 'write') =>
+      visit(peer, { authenticate: () => ({ name: 'ann', roles: { 'app/': role } }) });
+    const [reader, writer] = [await as('read'), await as('write')];
+    for (const visitor of [reader, await visit(peer, { open: true, readOnly: true })]) {
+      expect((await visitor.read('queues', target)).items).toMatchObject([{ failed: 3, writable: false }]);
+      expect((await visitor.read('failed-jobs', target)).writable).toBe(false);
+      for (const action of ['pause-queue', 'resume-queue', 'retry-job', 'remove-job'] as const)
+        await expect(visitor.act(action, { ...target, name: 'b' })).rejects.toThrow(/^403/);
+    }
+    const [first] = (await writer.read('failed-jobs', target)).items;
+    expect(first).toMatchObject({ id: 'a/1', attempts: '1', error: 'Error: bounced', data: '{"to":"ann"}' });
+    await writer.act('pause-queue', target);
+    await writer.act('retry-job', { ...target, name: 'a/1' });
+    await writer.act('remove-job', { ...target, name: 'b' });
+    for (const action of ['retry-job', 'remove-job'] as const)
+      await expect(writer.act(action, { ...target, name: 'b' })).rejects.toThrow(/^409/);
+    expect((await writer.read('queues', target)).items).toEqual([
+      { name: target.queue, waiting: 1, delayed: 1, active: 0, failed: 1, paused: true, writable: true },
+    ]);
+    await writer.act('resume-queue', target);
+    expect(await queue.isPaused()).toBe(false);
+    await expect(writer.act('pause-queue', { scope: 'app/' })).rejects.toThrow(/^400/);
+  });
+
+  it('list each failed job once across pages, with its data cut', async () => {
+    const ids = Array.from({ length: 60 }, (_, at) => `job${100 + at}`);
+    await withFailed(ids, 'x'.repeat(10_000));
+    const first = await page.read('failed-jobs', target);
+    const second = await page.read('failed-jobs', { ...target, from: first.next });
+    expect([...first.items, ...second.items].map(({ id }) => id)).toEqual(ids);
+    expect([first.items[0]?.data, second.next]).toEqual([`"${'x'.repeat(1_023)}…`, undefined]);
+  });
+
+  it('keep the delay of a job that is edited in the key browser', async () => {
+    await createQueue(peer, { name: 'q' }).add('old', { delayMs: 600_000 });
+    expect((await page.read('keys', { hide: true })).items).toEqual([]);
+    const { key, value, modRevision } = (await peer.range({ prefix: '~recipes/queue/' })).entries[0]!;
+    await page.act('put', { key, text: value.replace('old', 'new'), ifRevision: modRevision });
+    expect((await page.read('key', { key })).entry?.lease?.ttlMs).toBe(600_000);
+  });
+});
+
 describe('services', () => {
   const instance = { name: 'pay', id: 'a/1', address: '127.0.0.1', port: 80 };
   const target = { service: 'pay', name: 'a/1' };
@@ -158,7 +215,9 @@ it('lists recipes whose records were damaged by hand', async () => {
   await peer.put('~recipes/cron/j/state', '{"expression":"never","running":[null]}');
   await peer.put('~config/n/head', '[]');
   expect((await page.read('instances', { service: 's' })).items).toMatchObject([{ id: '{}' }]);
-  for (const name of ['services', 'locks', 'jobs', 'namespaces'] as const)
+  await peer.put('~recipes/queue/q/failed/a/1', '{"used":{},"failedAt":{"valueOf":1},"error":[1]}');
+  expect((await page.read('failed-jobs', { queue: 'q' })).items).toMatchObject([{ id: 'a', failedAt: 0, data: '' }]);
+  for (const name of ['services', 'locks', 'jobs', 'queues', 'namespaces'] as const)
     expect((await page.read(name)).items).toHaveLength(1);
 });
 

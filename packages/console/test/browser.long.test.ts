@@ -1,7 +1,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { freePorts } from '@coterie/examples/free-ports';
-import { connect, createConfig, createCron, createElections, createLocks, createRegistry } from 'coterie';
+import { connect, createConfig, createCron, createElections, createLocks, createQueue, createRegistry } from 'coterie';
 import type { Browser } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { run, start, type Running } from '../../coterie/test/cli/command.js';
@@ -75,6 +75,7 @@ describe.skipIf(lacks({ chromium: chromiumPath !== undefined }))(
         ['Coordination', 'No lock is held'],
         ['Elections', 'No election has'],
         ['Cron jobs', 'No cron job'],
+        ['Queues', 'No queue has'],
         ['Services', 'No service has'],
         ['Configuration', 'No configuration has'],
       ] as const;
@@ -161,6 +162,47 @@ describe.skipIf(lacks({ chromium: chromiumPath !== undefined }))(
       await serve('c');
       await ofLeader.page.getByText('Disconnected.').waitFor({ state: 'detached' });
       await tab.sees('No problems.');
+    });
+
+    test('shows queues and failed jobs, and pauses, retries and removes', async () => {
+      const queue = createQueue(client, { name: 'emails' });
+      await queue.addBulk([
+        { id: html, data: { html } },
+        { id: 'large', data: 'x'.repeat(5_000) },
+        { data: { to: 'ann' } },
+      ]);
+      const worker = queue.process(() => Promise.reject(new Error(`bounced ${html}`)));
+      await expect.poll(async () => (await queue.counts()).failed, patiently).toBe(3);
+      await worker.close();
+
+      const tab = await signedIn('admin', 'coordination?tab=queues');
+      await tab.button('Pause: emails').click();
+      await tab.confirm('Pause');
+      await tab.button('Resume: emails').waitFor();
+      expect(await queue.isPaused()).toBe(true);
+      await tab.checkAccessibility();
+      await tab.follow('emails');
+      await tab.row('"to":"ann"').getByText(`Error: bounced ${html}`, { exact: true }).click();
+      await tab.sees('browser.long.test.ts', tab.row('"to":"ann"'));
+      await tab.checkAccessibility();
+      await tab.button(`Retry: ${html}`).click();
+      await tab.confirm('Retry');
+      await tab.button('Remove: large').click();
+      await tab.confirm('Remove');
+      await expect.poll(() => tab.row().count(), patiently).toBe(1);
+      await tab.follow('Queues');
+      await tab.button('Resume: emails').click();
+      await tab.confirm('Resume');
+      await tab.row('emails', 'not paused').waitFor();
+      expect(await tab.row().locator('td').allInnerTexts()).toEqual([
+        'emails',
+        'not paused',
+        '1',
+        '0',
+        '0',
+        '1',
+        'Pause',
+      ]);
     });
 
     test('shows locks, elections, jobs and services, and releases a lock', async () => {
@@ -342,6 +384,8 @@ describe.skipIf(lacks({ chromium: chromiumPath !== undefined }))(
           cluster: 'zone-a',
           'keys?key=logo': 'ff 00 01',
           coordination: 'held',
+          'coordination?tab=queues': 'emails',
+          'coordination?tab=queues&queue=emails': '{"to":"ann"}',
           'services?service=pay': 'first',
           config: 'pay/prod',
         },

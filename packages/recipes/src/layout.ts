@@ -12,5 +12,6 @@ export { timesOf } from './cron/times.js';
 export { areaOf, escaped, keyOf, unescaped } from './kernel/names.js';
 export { queueStateOf, type Ticket } from './kernel/queue.js';
 export { alone, limitOf, permits, readersOrWriter } from './kernel/rules.js';
+export type { JobHead } from './queues/job-record.js';
 export { urlOf, type InstanceRecord } from './registry/instance.js';
 export { instanceKeys, instancesOf } from './registry/keys.js';

@@ -19,6 +19,7 @@ import { clusterActions, clusterReads } from './cluster.js';
 import { configActions, draftReads } from './config-changes.js';
 import { configReads } from './config-reads.js';
 import { coordinationActions, coordinationReads } from './coordination.js';
+import { queueActions, queueReads } from './job-queues.js';
 import { keyActions, keyReads } from './keys.js';
 import { fieldText } from './listing.js';
 import { Recorder } from './recorder.js';
@@ -30,6 +31,7 @@ const allReads: ReadRoutes = {
   ...clusterReads,
   ...keyReads,
   ...coordinationReads,
+  ...queueReads,
   ...serviceReads,
   ...configReads,
   ...draftReads,
@@ -38,13 +40,14 @@ const allActions: ActionRoutes = {
   ...clusterActions,
   ...keyActions,
   ...coordinationActions,
+  ...queueActions,
   ...serviceActions,
   ...configActions,
 };
 const reads = new Map<string, Route>(Object.entries(allReads));
 const actions = new Map<string, Route>(Object.entries(allActions));
 /** The fields that name what an action has changed. */
-const targetFields = new Set(['key', 'scope', 'namespace', 'service', 'name']);
+const targetFields = new Set(['key', 'scope', 'namespace', 'service', 'queue', 'name']);
 
 /** A request with its response. `original` is the request as the framework passed it. */
 export interface Exchange {

@@ -111,10 +111,10 @@ export class Scanner {
   }
 
   /** One page of the records for which `rowOf` returns a row. */
-  async page<T, R>(range: KeyRange, rowOf: (value: Partial<T>) => R | undefined): Promise<Page<R>> {
+  async page<T, R>(range: KeyRange, rowOf: (value: Partial<T>, key: BinaryKey) => R | undefined): Promise<Page<R>> {
     const items: R[] = [];
-    const next = await this.scan<T>(range, ({ value }) => {
-      const row = rowOf(value);
+    const next = await this.scan<T>(range, ({ key, value }) => {
+      const row = rowOf(value, key);
       return row === undefined || (items.length < limits.pageRows && items.push(row));
     });
     return { items, next: next && keyTextOf(next) };

@@ -53,11 +53,11 @@ export interface Paging<P> {
 }
 
 /** Reads a list page by page. Another input starts at the first page. */
-export function usePages<N extends keyof Reads>(name: N, input: Reads[N][0]): Paging<Reads[N][1]> {
+export function usePages<N extends keyof Reads>(name: N, input: Reads[N][0], everyMs = 1_000): Paging<Reads[N][1]> {
   const list = JSON.stringify([name, input]);
   const [place, setPlace] = useState({ list, cursors: [] as readonly string[] });
   const cursors = place.list === list ? place.cursors : [];
-  const live = useRead(name, { ...input, from: cursors.at(-1) });
+  const live = useRead(name, { ...input, from: cursors.at(-1) }, { everyMs });
   return { live, cursors, turn: (next) => setPlace({ list, cursors: next }) };
 }
 

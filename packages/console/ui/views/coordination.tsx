@@ -7,10 +7,11 @@ import { Card, Heading, Search, Tabs } from '../parts/layout.js';
 import { Badge, Loaded } from '../parts/states.js';
 import { PagedTable, Table, usePages, type Columns } from '../parts/table.js';
 import { go, href, type Route } from '../route.js';
+import { FailedJobs, JobQueues } from './job-queues.js';
 import { ScopeField } from './scope.js';
 
-const tabs = { locks: 'Locks', elections: 'Elections', jobs: 'Cron jobs' };
-const lists = { locks: Locks, elections: Elections, jobs: Jobs };
+const tabs = { locks: 'Locks', elections: 'Elections', jobs: 'Cron jobs', queues: 'Queues' };
+const lists = { locks: Locks, elections: Elections, jobs: Jobs, queues: JobQueues };
 
 type Listing = { scope: string; filter: string };
 
@@ -33,6 +34,8 @@ export function CoordinationView({ route, user }: { route: Route; user: SessionU
       <Tabs tabs={tabs} current={tab} hrefOf={(each) => href('coordination', { tab: each, scope })} />
       {job !== '' ? (
         <Runs scope={scope} job={job} />
+      ) : route.param('queue') !== '' ? (
+        <FailedJobs scope={scope} queue={route.param('queue')} />
       ) : (
         <Card title={tabs[tab]} actions={search}>
           <List scope={scope} filter={filter} />
