@@ -1,10 +1,19 @@
 import { X509Certificate } from 'node:crypto';
+import { once } from 'node:events';
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { freePort } from '@coterie/examples/free-ports';
 import { expect, onTestFinished, test } from 'vitest';
-import { connect, createConfig, createCron, createLocks, createRegistry, openPeer } from '../../src/index.js';
+import {
+  connect,
+  createConfig,
+  createCron,
+  createLocks,
+  createQueue,
+  createRegistry,
+  openPeer,
+} from '../../src/index.js';
 import { openSolo, patiently, read } from './readings.js';
 
 test('counters match the operations of a peer', async () => {
@@ -124,6 +133,42 @@ test('cron runs are counted by result', async () => {
   expect(await read(peer, 'cron_runs_total', { cron_job: 'bad', result: 'error' })).toBe(runs.bad);
   expect(await read(peer, 'cron_run_duration_seconds')).toBe(runs.good + runs.bad);
   expect(await read(peer, 'locks_lost_total')).toBe(0);
+});
+
+test('job attempts, failed and lost jobs, and the last counts of a queue are reported', async () => {
+  const peer = await openSolo();
+  const queue = createQueue<string>(peer.namespace('app/'), { name: 'mail', attempts: 2, backoff: 0 });
+  await queue.addBulk([{ data: 'good' }, { data: 'bad' }, { data: 'later', delayMs: 600_000 }]);
+  const worker = queue.process(({ data }) => data === 'good' || Promise.reject(new Error(data)));
+  await expect.poll(() => read(peer, 'queue_jobs_failed_total', { queue: 'mail' }), patiently).toBe(1);
+  await worker.close();
+  expect(await read(peer, 'queue_attempts_total', { queue: 'mail', result: 'ok' })).toBe(1);
+  expect(await read(peer, 'queue_attempts_total', { queue: 'mail', result: 'error' })).toBe(2);
+  expect(await read(peer, 'queue_attempt_duration_seconds', { queue: 'mail' })).toBe(3);
+  expect(await read(peer, 'queue_jobs')).toBeUndefined();
+  await queue.counts();
+  const states = ['waiting', 'delayed', 'active', 'failed'].map((state) => read(peer, 'queue_jobs', { state }));
+  expect(await Promise.all(states)).toEqual([0, 1, 0, 1]);
+
+  expect(await read(peer, 'queue_jobs_lost_total')).toBe(0);
+  await queue.add('slow');
+  let started = false;
+  const holder = queue.process(
+    ({ signal }) => {
+      started = true;
+      return once(signal, 'abort');
+    },
+    { closeTimeoutMs: 0 },
+  );
+  await expect.poll(() => started, patiently).toBe(true);
+  const [running] = (await peer.range({ prefix: 'app/~recipes/queue/mail/running/' })).entries;
+  await (await peer.attachLease(running!.lease!)).revoke();
+  await expect.poll(() => read(peer, 'queue_jobs_lost_total', { queue: 'mail' }), patiently).toBe(1);
+  await holder.close();
+
+  await Promise.all(Array.from({ length: 101 }, (_, i) => createQueue(peer, { name: `q${i}` }).counts()));
+  expect(await read(peer, 'queue_attempts_total', { queue: '(other)' })).toBe(0);
+  expect(await read(peer, 'queue_jobs', { queue: '(other)' })).toBeUndefined();
 });
 
 test('service calls are counted, and generated names share one series beyond the limit', async () => {

@@ -7,7 +7,7 @@ import { freePort } from '@coterie/examples/free-ports';
 import { expect, onTestFinished, test } from 'vitest';
 import { parse } from 'yaml';
 import { lacks } from '../../../system/test/requirements.js';
-import { connect, createConfig, createCron, createRegistry, toPrometheusText } from '../../src/index.js';
+import { connect, createConfig, createCron, createQueue, createRegistry, toPrometheusText } from '../../src/index.js';
 import { start, type Running } from '../cli/command.js';
 import { openSolo, read } from './readings.js';
 
@@ -146,6 +146,7 @@ test.skipIf(lacks({ Prometheus: installed }))(
   async () => {
     const peer = await openSolo();
     await createCron(peer).schedule('a "job"', '* * * * * *', () => undefined);
+    await createQueue(peer, { name: 'a "queue"' }).counts();
     await createConfig(peer).namespace('pay').client();
     await createRegistry(peer)
       .service('pay')

@@ -9,6 +9,8 @@ export function recipeReadings(meter: RecipeMeter): Readings {
   const waits: Operations = locks.map(([kind, lock]) => [kind, lock.waits]);
   const runs = [...meter.cronRuns.byName];
   const calls = [...meter.registryCalls.byName];
+  const queues = [...meter.queues.byName];
+  const attempts: Operations = queues.map(([name, queue]) => [name, queue.attempts]);
   const configs = oldestConfigs(meter);
   return {
     coterie_lock_waits_total: results('kind', waits),
@@ -18,6 +20,14 @@ export function recipeReadings(meter: RecipeMeter): Readings {
     // Prometheus reserves the label `job`, and Kubernetes scrape configurations set `service` and `namespace`.
     coterie_cron_runs_total: results('cron_job', runs),
     coterie_cron_run_duration_seconds: durations('cron_job', runs),
+    coterie_queue_attempts_total: results('queue', attempts),
+    coterie_queue_attempt_duration_seconds: durations('queue', attempts),
+    coterie_queue_jobs_failed_total: queues.map(([queue, { failed }]) => sample(failed, { queue })),
+    coterie_queue_jobs_lost_total: queues.map(([queue, { lost }]) => sample(lost, { queue })),
+    // Further queues share one meter, which has the counts of only one of them.
+    coterie_queue_jobs: queues
+      .slice(0, metricNamesMax)
+      .flatMap(([queue, { counts = {} }]) => Object.entries(counts).map(([state, n]) => sample(n, { queue, state }))),
     coterie_registry_calls_total: results('callee', calls),
     coterie_registry_call_duration_seconds: durations('callee', calls),
     coterie_config_version: configs.map(({ namespace, version }) => sample(version, { config: namespace })),
