@@ -5,7 +5,7 @@ import { subscribe, tracingChannel, unsubscribe } from 'node:diagnostics_channel
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import { until } from '../../../peer/test/e2e/processes/until.js';
-import { createLocks, createSingletons, openPeer, traceWithOpenTelemetry } from '../../src/index.js';
+import { createLocks, createQueue, createSingletons, openPeer, traceWithOpenTelemetry } from '../../src/index.js';
 import type { Peer, TracedCall, TracingOptions } from '../../src/index.js';
 import { CutNetwork } from '../surface/cut-network.js';
 
@@ -108,6 +108,36 @@ describe('the OpenTelemetry adapter', () => {
     expect(more).toEqual([]);
     expect(batch!.links.map(({ context }) => context.spanId)).toEqual(puts.map(({ spanId }) => spanId));
     for (const { links } of spans) expect(links[0]!.context.spanId).toBe(batch!.spanContext().spanId);
+  });
+
+  test('continues the trace of add, addOp and addBulk in each attempt of the job', async () => {
+    trace({ requireParentSpan: true });
+    const options = { name: 'mail', attempts: 2, backoff: 0 };
+    const queue = createQueue<string>(follower(), options);
+    const added = {
+      add: await request(() => queue.add('add')),
+      addOp: await request(() => follower().txn({ success: [queue.addOp('addOp')] })),
+      addBulk: await request(() => queue.addBulk([{ data: 'addBulk' }, { data: 'addBulk' }])),
+    };
+    const active: [string, api.SpanContext | undefined][] = [];
+    const leader = network.peers.find((peer) => peer.status().role === 'leader')!;
+    const worker = createQueue<string>(leader, options).process(({ data, attempt }) => {
+      active.push([data, api.trace.getActiveSpan()?.spanContext()]);
+      if (data === 'add' && attempt === 1) throw new RangeError('private');
+    });
+    await until('five attempts', async () => named('coterie.queue.process').length === 5 || undefined);
+    await worker.close();
+
+    const [adds, attempts] = [named('coterie.queue.add'), named('coterie.queue.process')];
+    expect(adds.map((span) => span.spanContext().traceId)).toEqual(Object.values(added));
+    const attributes = { 'messaging.system': 'coterie', 'messaging.destination.name': 'mail' };
+    for (const span of adds) expect(span).toMatchObject({ kind: api.SpanKind.PRODUCER, attributes });
+    for (const [data, context] of active) {
+      const span = attempts.find((each) => each.spanContext().spanId === context?.spanId);
+      const { traceId, spanId } = adds[Object.keys(added).indexOf(data)]!.spanContext();
+      expect(span).toMatchObject({ kind: api.SpanKind.CONSUMER, attributes, parentSpanContext: { traceId, spanId } });
+    }
+    expect(attempts.flatMap((span) => span.attributes['error.type'] ?? [])).toEqual(['RangeError']);
   });
 
   test('follows writes that had to wait for capacity', async () => {
