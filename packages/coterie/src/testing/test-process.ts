@@ -8,6 +8,8 @@ import type { TestTime } from './test-time.js';
 
 /** A call moves time for at most this long beyond its timeout. */
 const waitMsMax = 30_000;
+/** Beside an endless loop, every few `get` calls take longer. In lockstep, one loop of updates would always win. */
+const slowGet = { every: 3, ms: 30 };
 
 interface PendingCall {
   readonly sinceMs: number;
@@ -39,6 +41,7 @@ export class TestProcess {
   readonly #ports: DataDirPorts;
   readonly #calls = new Set<PendingCall>();
   #crashed = false;
+  #gets = 0;
 
   constructor({ name, urls, time, random, transport, previous }: ProcessParts) {
     const clock = time.engineClock(() => this.#crashed);
@@ -109,6 +112,10 @@ export class TestProcess {
       const moves = endless ? 'never' : own ? 'always' : request?.kind === 'renewLeases' ? 'never' : 'with-quorum';
       // A write may set a deadline within the current skip.
       if (name === 'write') this.#time.wake();
+      if (name === 'get' && this.#time.slowed && ++this.#gets % slowGet.every === 0) {
+        const late = (): Promise<void> => new Promise((resolve) => this.#time.schedule(slowGet.ms, resolve));
+        return this.#record(() => Promise.resolve(start()).finally(late), moves, control);
+      }
       if (!['iterate', 'leases', 'backup', 'statuses'].includes(name)) return this.#record(start, moves, control);
       const stream = start() as EngineStream<unknown>;
       return { next: () => this.#record(() => stream.next(), moves), close: () => stream.close() };

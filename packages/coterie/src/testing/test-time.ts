@@ -78,14 +78,14 @@ export class TestTime {
   }
 
   /** Whether time must move although a loop of calls may always have a task due. */
-  get #slowed(): boolean {
+  get slowed(): boolean {
     if (this.#held !== undefined) return false;
     if (this.#advances.length > 0) return this.#instantTasks > instantTasksMax;
     return this.now < this.#passMs || this.#cluster.waits(this.tasks - instantTasksMax);
   }
 
   readonly schedule = (ms: number, task: () => void): void => {
-    const slowed = ms < 1 && this.#slowed;
+    const slowed = ms < 1 && this.slowed;
     if (slowed) this.#slowedMs = this.now + 1;
     this.#time.schedule(slowed ? 1 : ms, () => {
       this.tasks++;
@@ -221,7 +221,7 @@ export class TestTime {
   async #moveOn(): Promise<boolean> {
     const [next] = this.#advances;
     const waits = this.#cluster.waits();
-    if (!this.#slowed || !waits) this.#instantTasks = 0;
+    if (!this.slowed || !waits) this.#instantTasks = 0;
     if (next !== undefined && !waits && [...this.#runs].some((timers) => timers.size === 0)) return false;
     if (this.#skipUntilMs !== undefined) {
       if (waits || !this.#step(this.#skipUntilMs)) this.wake();

@@ -310,6 +310,18 @@ test('bad input is refused by name', async () => {
   expect(() => isolate('z')).toThrow('must be one of a, b, c');
 });
 
+test('contending loops of updates all make progress', async () => {
+  const { peers } = await started();
+  const counts = [0, 0, 0];
+  await Promise.all(
+    peers.map(async (peer, at) => {
+      for (; counts.some((count) => count < 5); counts[at]!++)
+        await peer.update('n', (n) => String(Number(n ?? 0) + 1));
+    }),
+  );
+  expect((await peers[0].get('n'))?.value).toBe(String(counts.reduce((sum, count) => sum + count)));
+});
+
 describe('beside an endless loop of writes', () => {
   async function whileWriting(kv: Kv, run: () => Promise<unknown>): Promise<void> {
     const stop = new AbortController();
