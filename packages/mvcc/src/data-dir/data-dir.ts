@@ -25,6 +25,7 @@ const logPattern = /^wal(-\d+)?$/;
  * store/     the checkpoints
  * REBUILD    exists while the store must be rebuilt
  * TIME       the last saved log time
+ * ANCHOR     a shared peer's log time and system clocks; SOCKET has its address
  * ```
  */
 export class DataDir {

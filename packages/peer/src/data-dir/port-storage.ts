@@ -6,9 +6,11 @@ import type { MemberLog, PeerStorage } from './storage.js';
 /** The data directory of a peer over the file ports: a real disk, memory, or a simulated disk. */
 export class PortStorage implements PeerStorage {
   readonly inMemory: boolean;
+  readonly anchor: PeerStorage['anchor'];
   readonly #dir: DataDir;
 
-  constructor(ports: DataDirPorts, inMemory = false) {
+  constructor(ports: DataDirPorts & Pick<PeerStorage, 'anchor'>, inMemory = false) {
+    this.anchor = ports.anchor;
     this.inMemory = inMemory;
     this.#dir = new DataDir(ports);
   }

@@ -3,6 +3,7 @@ import type { LogStorage } from '@coterie/raft';
 import type { Store } from '@coterie/store';
 import type { LogToResume } from '@coterie/wal';
 import type { Identity } from './identity.js';
+import type { TimeAnchor } from './time-anchor.js';
 
 /** A member's write-ahead log. */
 export interface MemberLog extends LogStorage {
@@ -25,6 +26,8 @@ export interface PeerStorage {
   readonly path?: string;
   /** Set if nothing outlives the process. */
   readonly inMemory?: boolean;
+  /** Only a shared peer has one. */
+  readonly anchor?: TimeAnchor | undefined;
   /** Waits up to a few seconds while a previous owner in this process closes the directory. */
   untilLeft(): Promise<void>;
   /**

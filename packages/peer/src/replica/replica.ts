@@ -110,6 +110,7 @@ export class Replica implements MaintenanceHost {
     // Before the proposer: the filter must forget a refused command before the proposer resends it.
     machine.listen(filter);
     machine.listen(this.clients);
+    const { anchor } = parts.storage;
     const lent = { ...loaded };
     this.node = new RaftNode({
       id: identity.memberId!,
@@ -117,6 +118,10 @@ export class Replica implements MaintenanceHost {
       core: { ...parts.core, group: identity.uid! },
       loaded: lent,
       logTime: parts.storage.notedTime(identity),
+      resumeLogTime: (term, ms) =>
+        anchor !== undefined && machine.cluster()?.members.length === 1
+          ? anchor.resume(`${identity.uid} ${identity.incarnation}`, term, ms)
+          : ms,
       storage: log,
       machine,
       snapshots: machine,
@@ -219,6 +224,7 @@ export class Replica implements MaintenanceHost {
   /** @param traces see {@link WriteTracer.submitted} */
   submit(commands: readonly Uint8Array[], traces?: unknown): SubmitResult {
     if (this.#holdsWrites?.() === true) return { ok: false, reason: 'overloaded' };
+    this.#storage.anchor?.keep(this.node.logTimeMs());
     const result = this.node.submit(commands);
     if (traces !== undefined && result.ok) this.tracer?.submitted(commands, traces);
     return result;

@@ -130,13 +130,13 @@ export class LogTime {
    * @returns whether it knows log time as well as anybody does. One that is not {@link sure} does not: its stamp would
    *   take back what others have counted, and they lead in its place if it leaves them the time
    */
-  begin(term: number, stampMs: number): boolean {
+  begin(term: number, stampMs: number, resume?: (term: number, logTimeMs: number) => number): boolean {
     const { sure } = this;
     if (this.ready(term)) return sure;
     this.#count(term, stampMs);
     // Above all others' stamps, so that everybody sees that this one has stamped.
-    const { logTimeMs, atMs } = this.#known;
-    this.#known = { logTimeMs: Math.max(logTimeMs, stampMs + 1), atMs };
+    const [logTimeMs, atMs] = [Math.max(this.#known.logTimeMs, stampMs + 1), this.#known.atMs];
+    this.#known = { logTimeMs: resume?.(term, logTimeMs) ?? logTimeMs, atMs };
     this.#stamping = term;
     this.#stampingSinceMs = atMs;
     this.#behind = false;

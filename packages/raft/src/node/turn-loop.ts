@@ -215,7 +215,7 @@ export class TurnLoop {
   #beginStamps(): void {
     const stampMs = this.#parts.machine.logTimeMs();
     if (this.logTime.adopt(this.core.term, stampMs)) this.#parts.notices?.({ type: 'hint', action: 'logTime' });
-    const sure = this.logTime.begin(this.core.term, stampMs);
+    const sure = this.logTime.begin(this.core.term, stampMs, this.#parts.resumeLogTime);
     if (sure && this.logTime.now()! - stampMs >= this.#parts.options.heartbeatMs) this.intake.stamp();
   }
 
