@@ -41,6 +41,7 @@ import { MemberPool, type PoolOptions, type Use } from './member-pool.js';
 import type { ClientPorts } from './ports.js';
 import { RemoteManagement } from './remote-management.js';
 import { RemoteSession, sentBytesMax } from './remote-session.js';
+import { ReopenQueue } from './reopen-queue.js';
 import { InitialWatch, readAhead, ResumingIterate, ResumingWatch, type StreamHost } from './resuming-streams.js';
 import { RetryBudget } from './retry-budget.js';
 
@@ -66,6 +67,7 @@ export class RemoteEngine implements KvEngine {
   readonly #session: RemoteSession;
   readonly #proposer: Proposer;
   readonly #queue: WriteQueue;
+  readonly #reopening: ReopenQueue;
   /** The newest revision that this client has been shown: no member may show it an older state. */
   #revision = 0;
   /** The epoch of the history in which a write that refers to leases or revisions was issued. */
@@ -104,6 +106,8 @@ export class RemoteEngine implements KvEngine {
       whyRefuse: (request) => this.#whyOutdated(request) ?? this.pool.refusal ?? this.#proposer.whyFull(request),
       take: (request, control) => this.#proposer.write(request, control),
     });
+    const writes = () => ({ issued: this.#writesIssued, settled: this.#writesIssued - this.#writes });
+    this.#reopening = new ReopenQueue(this.pool, this.#deadlines, () => this.#pause(0, undefined), writes);
     this.pool.history.onReplaced(() => this.#replaced());
   }
 
@@ -382,7 +386,7 @@ export class RemoteEngine implements KvEngine {
         if (this.pool.closed || !(error instanceof CoterieError)) throw error;
         // How a member of a release up to 0.2.0 shows that the cluster was bootstrapped again.
         if (!history.known && error.code === 'ERR_FUTURE_REVISION') this.#revision = 0;
-        if (isGone(error)) return this.#pause(0, signal);
+        if (isGone(error)) return timeoutMs === 0 ? this.#reopening.wait(signal) : this.#pause(0, signal);
         if (refusals++ === 0) refusedSinceMs = clock.now();
         const refusedMs = clock.now() - refusedSinceMs;
         // A member without capacity may refuse a new watch, as a peer does, but must not end one that moves to it.

@@ -8,6 +8,8 @@ import { currentRevision } from './first-news.js';
 const readAheadBytes = 64 * 1024;
 /** The memory of a batch or an event, besides keys and values. */
 const overheadBytes = 384;
+/** A member that stops ends all its watches. A stack trace for each would stall the event loop. */
+let stopped: CoterieError | undefined;
 
 /** The client's state at one time. A watch compares two of them to learn what happened since it was called. */
 export interface Moment {
@@ -79,7 +81,7 @@ abstract class Resuming<Item, Piece> implements EngineStream<Item> {
         const pieces = await stream.next();
         if (signal.aborted) return undefined;
         if (pieces === undefined) {
-          if (!this.ends) throw new CoterieError('ERR_CLOSED', { message: 'the member has stopped' });
+          if (!this.ends) throw (stopped ??= new CoterieError('ERR_CLOSED', { message: 'the member has stopped' }));
           this.#done = true;
           return undefined;
         }

@@ -236,7 +236,10 @@ class Connection {
       const call = this.#take(id);
       call?.reject(this.#explained(call.write, 'unknown') ?? lost(call.write));
     }
-    for (const stream of [...this.#streams.values()]) stream.fail(this.#explained(false, 'unknown') ?? lost(false));
+    // One error for all, because thousands of stack traces would stall the event loop.
+    let error: CoterieError | undefined;
+    for (const stream of [...this.#streams.values()])
+      stream.fail((error ??= this.#explained(false, 'unknown') ?? lost(false)));
     this.#streams.clear();
     this.#settleClosed();
   }
