@@ -10,11 +10,13 @@ export class CloseInOrder {
   readonly #things: readonly { readonly thing: Closing; readonly name: string; readonly tracker?: SocketTracker }[];
   readonly #logger: Logger;
   /** For each resource, a promise that resolves when its turn has come. */
-  readonly turns = new Map<Closing, Promise<void>>();
+  readonly #turns = new Map<Closing, Promise<void>>();
   readonly #reach = new Map<Closing, () => void>();
   #late = false;
+  readonly timeoutMs: number;
 
-  constructor(things: readonly Closing[], logger: Logger) {
+  constructor(things: readonly Closing[], logger: Logger, timeoutMs: number) {
+    this.timeoutMs = timeoutMs;
     this.#logger = logger;
     this.#things = things.map((thing, i) => {
       const server = serverOf(thing);
@@ -22,7 +24,15 @@ export class CloseInOrder {
       return { thing: wholeOf(thing), name, ...(server === undefined ? {} : { tracker: new SocketTracker(server) }) };
     });
     for (const { thing } of this.#things)
-      this.turns.set(thing, new Promise((resolve) => this.#reach.set(thing, resolve)));
+      this.#turns.set(thing, new Promise((resolve) => this.#reach.set(thing, resolve)));
+  }
+
+  /** For each resource, a promise that resolves when all of `lists` that name it have reached it. */
+  static barriers(lists: readonly CloseInOrder[]): ReadonlyMap<Closing, Promise<unknown>> {
+    const all = new Map<Closing, Promise<unknown>>();
+    for (const list of lists)
+      for (const [thing, turn] of list.#turns) all.set(thing, Promise.all([all.get(thing), turn]));
+    return all;
   }
 
   /** Stops tracking the servers. */
@@ -38,17 +48,17 @@ export class CloseInOrder {
   /**
    * Starts closing each resource when the previous one has closed. A server counts as closed once it has answered all
    * requests, because its remaining sockets may belong to a peer later in the list. Resolves when all are closed.
-   * A resource other than a server also waits for its turn in each of `lists` that names it.
+   * A resource other than a server also waits for its barrier.
    */
-  async run(lists: readonly CloseInOrder[]): Promise<void> {
+  async run(barriers: ReadonlyMap<Closing, Promise<unknown>>): Promise<void> {
     const open = new Set<string>();
     const closing: Promise<void>[] = [];
     const alone: Promise<void>[] = [];
     for (const { thing, name, tracker } of this.#things) {
       open.add(name);
       this.#reach.get(thing)?.();
-      const turns = tracker === undefined ? lists.flatMap((list) => list.turns.get(thing) ?? []) : [];
-      const done = this.#close(thing, name, turns).then(() => void open.delete(name));
+      const barrier = tracker === undefined ? barriers.get(thing) : undefined;
+      const done = this.#close(thing, name, barrier).then(() => void open.delete(name));
       closing.push(done);
       if (tracker === undefined) alone.push(done);
       await this.#until(done, tracker);
@@ -64,9 +74,9 @@ export class CloseInOrder {
     await Promise.all(closing);
   }
 
-  async #close(thing: Closing, name: string, turns: readonly Promise<void>[]): Promise<void> {
+  async #close(thing: Closing, name: string, barrier: Promise<unknown> | undefined): Promise<void> {
     try {
-      await Promise.all(turns);
+      if (barrier !== undefined) await this.#until(barrier);
       await closeThing(thing);
     } catch (error) {
       this.#logger.error({ error, thing: name }, 'close failed');

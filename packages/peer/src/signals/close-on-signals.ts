@@ -40,7 +40,7 @@ const groups = globalThis as unknown as Record<symbol, { lists: Set<CloseInOrder
  * left does not delay the next item, so a peer and its server can be listed in either order. Remaining sockets are
  * closed last. After 80 % of the timeout, everything still open is closed regardless of order.
  *
- * Calls with the same signals close their lists side by side, with the newest call's timeout. An item of several lists,
+ * Calls with the same signals close their lists side by side, each with its own timeout. An item of several lists,
  * other than a server, is closed when all of them have reached it.
  *
  * The application's own handlers for these signals keep working. They receive the signal again once everything is
@@ -59,7 +59,7 @@ export function closeOnSignals(things: readonly Closing[], opts: CloseOnSignalsO
   check(things, signals, timeoutMs);
   const logger = guardedLogger(opts.logger);
   warnOfUnknown(opts, opts.logger && logger);
-  const closing = new CloseInOrder(things, logger);
+  const closing = new CloseInOrder(things, logger, timeoutMs);
   const group = (groups[Symbol.for(`coterie.close-on ${[...signals].sort().join()}`)] ??= { lists: new Set() });
   group.lists.add(closing);
   let firstAtMs: number | undefined;
@@ -83,17 +83,19 @@ export function closeOnSignals(things: readonly Closing[], opts: CloseOnSignalsO
     firstAtMs = performance.now();
     logger.info({ signal }, 'closing');
     const lists = [...group.lists];
-    const timers = [
-      after(timeoutMs * inOrderShare, () => lists.forEach((list) => list.hurry())),
-      after(timeoutMs, () => {
-        logger.warn({ signal, timeoutMs }, 'closing took too long: exiting');
-        end(signal);
-      }),
-    ];
-    void Promise.all(lists.map((list) => list.run(lists))).then(() => {
+    const barriers = CloseInOrder.barriers(lists);
+    const run = async (list: CloseInOrder): Promise<void> => {
+      const timers = [
+        after(list.timeoutMs * inOrderShare, () => list.hurry()),
+        after(list.timeoutMs, () => {
+          if (!ending) logger.warn({ signal, timeoutMs: list.timeoutMs }, 'closing took too long: exiting');
+          end(signal);
+        }),
+      ];
+      await list.run(barriers);
       for (const timer of timers) clearTimeout(timer);
-      end(signal);
-    });
+    };
+    void Promise.all(lists.map(run)).then(() => end(signal));
   };
   const stopListening = onStopRequest(signals, onSignal);
   group.stopListening?.();

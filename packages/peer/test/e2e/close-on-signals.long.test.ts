@@ -159,6 +159,25 @@ describe.skipIf(lacks('signals'))('closeOnSignals', () => {
     expect(by).toBe('SIGTERM');
   }, 30_000);
 
+  it('gives each call its own timeout', async () => {
+    const slow = `{ close: () => sleep(600).then(() => say('slow closed')) }`;
+    const finished = await closes(`
+      closeOnSignals([${slow}], ${patient});
+      closeOnSignals([{ close() {} }], { timeoutMs: 200, logger });
+    `);
+    expect(finished).toEqual({ lines: ['slow closed'], by: 'SIGTERM' });
+    const stuck = await closes(`
+      closeOnSignals([{ close: () => new Promise(() => {}) }], { timeoutMs: 200, logger });
+      closeOnSignals([{ close() {} }], ${patient});
+    `);
+    expect(stuck.lines).toContain('warn: closing took too long: exiting');
+  }, 30_000);
+
+  it('closes an item of 20,000 calls within the default timeout', async () => {
+    const code = `const item = { close() {} }; for (let n = 0; n < 20_000; n++) closeOnSignals([item], { logger });`;
+    expect(await closes(code)).toEqual({ lines: [], by: 'SIGTERM' });
+  }, 30_000);
+
   it('passes a callback only to a close that takes one, and goes on when one fails', async () => {
     const { lines } = await closes(`
       const flag = async (force) => say('force', force);
