@@ -66,7 +66,7 @@ export function checkClientOptions(options: ClientOptions<'secret'>): Readonly<R
   checkOptionNames('cluster.', cluster, knownOfCluster);
   checkName('cluster.id', cluster['id']);
   if (cluster['secret'] !== undefined && (typeof cluster['secret'] !== 'string' || cluster['secret'].length < 16))
-    throw invalid('cluster.secret', 'must be a string of 16 characters or more');
+    throw invalid('cluster.secret', "must be a string of 16 characters or more (32 with tls: 'secret')");
   if (name !== undefined && (typeof name !== 'string' || name === ''))
     throw invalid('name', "must be a name in the members' clients option");
   checkTls(options.tls, options.urls);

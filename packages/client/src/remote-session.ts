@@ -21,6 +21,8 @@ type State = Extract<SessionNews, { kind: 'state' }>;
 type Ask = (ask: (engine: MemberEngine, control: CallControl) => Promise<WriteResult>) => Promise<WriteResult>;
 
 const none: State = { kind: 'state', last: 0, outcomes: [] };
+const notJoinedText =
+  'has not joined a cluster yet: start the other members, or, if none has data, use cluster.peers instead of cluster.join';
 /** A refusal by the member counts for so long: then it is asked again. */
 const refusedMs = 50;
 /** The send window of a client. Further writes wait in the client, because a member would refuse them repeatedly. */
@@ -94,9 +96,10 @@ export class RemoteSession implements SessionReplica, SessionLookup {
     const known = { cause: error, outcome: error.outcome ?? 'unknown' };
     const refusal = this.#shutOut ?? this.#pool.refusal;
     if (refusal !== undefined) return new CoterieError(refusal.code, { ...known, message: refusal.message });
-    const { outage } = this.#pool;
-    if (outage === undefined) return error;
-    return new CoterieError(error.code, { ...known, message: `${error.message}; ${outage.message}` });
+    const { outage, news } = this.#pool;
+    const reason = outage?.message ?? (news?.history === null ? `'${news.name}' ${notJoinedText}` : undefined);
+    if (reason === undefined) return error;
+    return new CoterieError(error.code, { ...known, message: `${error.message}; ${reason}` });
   }
 
   /** Why a member refused a command, by its sequence. */

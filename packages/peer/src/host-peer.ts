@@ -24,7 +24,8 @@ export async function prepareSharedPeer(given: PeerOptions | ReplicaOptions): Pr
   await preloadLevel();
   const { dir, files } = diskPorts(dataDir, undefined);
   try {
-    files.mkdir(dir);
+    // `mkdir` syncs the disk even if the directory exists. The process that hosts the peer does that anyway.
+    if (!fs.existsSync(dir)) files.mkdir(dir);
     return { ...prepared, options: { ...prepared.options, dataDir: fs.realpathSync.native(dir) } };
   } catch (error) {
     throw directoryError(dir, error);

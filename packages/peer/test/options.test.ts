@@ -43,6 +43,7 @@ describe('options that cannot be', () => {
     ['learner', { ...list, learner: true }, 'needs cluster.join'],
     ['zone', { ...list, zone: '' }, 'must be a string of 1 to 128'],
     ['cluster.secret', listWith({ secret: 's3' }), 'must be a string of 16 characters or more'],
+    ['cluster.secret', { ...listWith({ secret: '' }), listen: { port: 0, tls: 'secret' } }, "32 with tls: 'secret'"],
     ['cluster.secret', listWith({ secret: [] }), 'a list of the new and the old one'],
     ['cluster.lenient', listWith({ lenient: 'yes' })],
     ['cluster.lenient', listWith({ lenient: true }), 'set one of them'],

@@ -3,10 +3,14 @@ import { CoterieError, invalid } from '@coterie/errors';
 import { markReloadable, type CoterieKv } from '@coterie/kv';
 import { prepareSharedPeer, type PeerOptions } from '@coterie/peer';
 import { inRootContext } from '@coterie/system';
+import { readEndpoint } from '@coterie/transport-ws/local';
 import { Hosting, type HostingOptions } from './hosting.js';
 import type { SharedPeer, SharedPeerOptions } from './shared-peer.js';
 
 type Prepared = Awaited<ReturnType<typeof prepareSharedPeer>>;
+
+/** How long an open waits for the client to reach a new host. */
+const newHostMs = 5_000;
 
 /** What all handles of one data directory in this process share. */
 interface Attachment {
@@ -15,6 +19,8 @@ interface Attachment {
   readonly name: string;
   readonly clusterId: string;
   handles: number;
+  /** The host at the latest open, and the client's first answer since then. */
+  host?: { readonly token: string | undefined; readonly reached: Promise<unknown> };
   closing?: Promise<void>;
   whole?: object;
 }
@@ -57,6 +63,12 @@ async function open(given: SharedPeerOptions): Promise<SharedPeer> {
   }
   attachment.handles++;
   const [client] = await Promise.all([attachment.client, hosting.reopen(options)]);
+  // A new host may have a new directory. The client must drop its old leases before the caller can use them.
+  const token = tokenOf(dataDir);
+  attachment.host ??= { token, reached: Promise.resolve() };
+  if (token !== undefined && token !== attachment.host.token)
+    attachment.host = { token, reached: client.status({ timeoutMs: newHostMs }).catch(() => undefined) };
+  await attachment.host.reached;
   const end = async (): Promise<void> => {
     attachments().delete(dataDir);
     // The client's last writes need a host, which may have to be this process if all of them are closing.
@@ -69,6 +81,15 @@ async function open(given: SharedPeerOptions): Promise<SharedPeer> {
   return Object.defineProperty(handle, Symbol.for('coterie.close-at-exit'), {
     value: (attachment.whole ??= { close }),
   });
+}
+
+/** Every host publishes a token of its own. */
+function tokenOf(dataDir: string): string | undefined {
+  try {
+    return readEndpoint(dataDir).token;
+  } catch {
+    return undefined;
+  }
 }
 
 function attach(options: HostingOptions, prepared: Prepared, openTimeoutMs: number): Attachment {

@@ -10,7 +10,7 @@ export function checkedSecrets(argument: string, given: unknown): readonly strin
       `must be one secret, or a list of the new and the old one, not a list of ${secrets.length}`,
     );
   if (secrets.some((secret) => typeof secret !== 'string' || secret.length < 16))
-    throw invalid(argument, 'must be a string of 16 characters or more, such as `coterie secret` prints');
+    throw invalid(argument, "must be a string of 16 characters or more (32 with tls: 'secret'): run `coterie secret`");
   return secrets as readonly string[];
 }
 

@@ -4,6 +4,7 @@ import fs from 'node:fs';
 import { createServer, type IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { CoterieError } from '@coterie/errors';
+import { clearTimeout, setTimeout } from '@coterie/system';
 import type { RawData, WebSocket } from 'ws';
 import { ws as library } from '#libraries';
 import { ClusterSecret } from '../auth/cluster-secret.js';
@@ -20,7 +21,7 @@ import { fileName, newAddresses, sameFile, sameLock, socketPath, standbyName, wr
 
 /** Two for each attached process. */
 const connectionsMax = 4_096;
-/** What a connection may send, and how long it may be silent, before it has proved the token. */
+/** What a connection may send, and how long it may stay open, before it has proved the token. */
 const unproven = { bytes: 16 << 10, ms: 5_000 };
 const backlogBytesMax = 256 << 20;
 const wsOptions = { noServer: true, maxPayload: 16 << 20, maxPendingAutoPongs: pendingPongsMax };
@@ -32,6 +33,7 @@ export class LocalServer {
   readonly #token = randomBytes(32);
   readonly #server = createServer((request) => request.socket.destroy());
   readonly #sockets = new Sockets();
+  readonly #proofTimers = new WeakMap<Socket, NodeJS.Timeout>();
   readonly #keepalive = new Keepalive(1_000, 3, () => this.#repair?.());
   readonly #share = new ClientShare();
   /** When each process that could take over opened the peer. */
@@ -48,8 +50,12 @@ export class LocalServer {
     this.#accept = accept;
     this.#sockets.unref();
     this.#server.maxConnections = connectionsMax;
-    this.#server.on('connection', (socket: Socket) => this.#sockets.track(socket));
-    this.#server.timeout = unproven.ms;
+    this.#server.on('connection', (socket: Socket) => {
+      this.#sockets.track(socket);
+      const timer = setTimeout(() => socket.destroy(), unproven.ms).unref();
+      this.#proofTimers.set(socket, timer);
+      socket.once('close', () => clearTimeout(timer));
+    });
     this.#server.on('upgrade', (request: IncomingMessage, _, head: Buffer) => this.#upgrade(request, head));
     // An unhandled 'error' would end the process. A failed accept is retried by its caller.
     this.#server.on('error', () => undefined).unref();
@@ -124,7 +130,7 @@ export class LocalServer {
       const count = (): void => {
         if (socket.bytesRead > unproven.bytes) socket.destroy();
       };
-      socket.on('data', count).setTimeout(unproven.ms, () => socket.destroy());
+      socket.on('data', count);
       ws.on('error', () => socket.destroy());
       ws.once('message', (data: RawData) => {
         const name = this.#welcome(ws, data as Buffer, new Handshake(rules, socket, [offer, answer]));
@@ -132,7 +138,8 @@ export class LocalServer {
           ws.close(closeCodes.notAdmitted, 'the token differs');
           return;
         }
-        socket.off('data', count).setTimeout(0);
+        socket.off('data', count);
+        clearTimeout(this.#proofTimers.get(socket));
         const port = new SocketPort(
           { ws, socket },
           { backlogBytesMax, keepalive: this.#keepalive, share: this.#share },

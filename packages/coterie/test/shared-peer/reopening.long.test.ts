@@ -1,0 +1,95 @@
+import { once } from 'node:events';
+import fs from 'node:fs';
+import { syncBuiltinESMExports } from 'node:module';
+import net from 'node:net';
+import path from 'node:path';
+import { freePort } from '@coterie/examples/free-ports';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { createLocks, openSharedPeer, type SharedPeer, type SharedPeerOptions } from '../../src/index.js';
+import { failure, solo, temporaryFolder } from '../thread/threaded.js';
+
+const unix = process.platform !== 'win32';
+const patient = { timeout: 20_000, interval: 10 };
+const nothing = (): void => undefined;
+const logger = { debug: nothing, info: nothing, warn: nothing, error: nothing };
+
+async function open(options: Partial<SharedPeerOptions>): Promise<SharedPeer> {
+  const shared = await openSharedPeer({ ...solo, logger, ...options } as SharedPeerOptions);
+  onTestFinished(() => shared.close());
+  return shared;
+}
+
+it('a takeover completes a write before many watches resume, and creates no error for each of them', async () => {
+  const dataDir = temporaryFolder();
+  const host = await open({ dataDir });
+  Reflect.deleteProperty(globalThis, Symbol.for('coterie.shared-peers'));
+  const survivor = await open({ dataDir });
+  const count = 2_000;
+  const seen: string[] = [];
+  const follow = async (): Promise<void> => {
+    for await (const { events } of survivor.watch('k'))
+      for (const event of events) if (event.type === 'put') seen.push(event.entry.value);
+  };
+  for (let n = 0; n < count; n++) follow().catch(nothing);
+  await survivor.put('k', 'before');
+  await vi.waitFor(() => expect(seen).toHaveLength(count), patient);
+  // Every error that is created sets its name.
+  const defined = vi.spyOn(Object, 'defineProperty');
+  onTestFinished(() => defined.mockRestore());
+  await host.close();
+  await survivor.put('k', 'after');
+  await survivor.get('k');
+  const resumed = seen.length - count;
+  const errors = new Set(defined.mock.calls.map(([target]) => target).filter((target) => target instanceof Error));
+  defined.mockRestore();
+  // The old host refuses the watches that reach it while it closes.
+  expect([...errors].filter(({ message }) => message !== 'the peer is closed').length).toBeLessThan(count / 4);
+  expect(resumed).toBeLessThan(count);
+  await vi.waitFor(() => expect(seen.slice(count)).toEqual(Array(count).fill('after')), patient);
+});
+
+it('a further open does not sync the disk', async () => {
+  const dataDir = temporaryFolder();
+  await (await open({ dataDir })).put('k', 'v');
+  const sync = vi.spyOn(fs, 'fsyncSync');
+  syncBuiltinESMExports();
+  onTestFinished(() => {
+    sync.mockRestore();
+    syncBuiltinESMExports();
+  });
+  await open({ dataDir });
+  expect(sync).not.toHaveBeenCalled();
+});
+
+it.runIf(unix)('the first lock works after an open has replaced a deleted directory', async () => {
+  const dataDir = temporaryFolder();
+  const old = await open({ dataDir });
+  await createLocks(old).mutex('old').acquire();
+  fs.rmSync(dataDir, { recursive: true });
+  await vi.waitFor(() => expect(old.peer).toBeUndefined(), patient);
+  await vi.waitFor(() => failure(old.get('k', { timeoutMs: 2_500 })), patient);
+  const mutex = createLocks(await open({ dataDir })).mutex('new');
+  await expect(mutex.run((lock) => lock.kv.put('k', 'v'))).resolves.toMatchObject({ ok: true });
+});
+
+it('drops a connection that keeps sending without proving the token', async () => {
+  const dataDir = temporaryFolder();
+  await open({ dataDir });
+  const { address } = JSON.parse(fs.readFileSync(path.join(dataDir, 'SOCKET'), 'utf8')) as { address: string };
+  const socket = net.connect(unix ? path.resolve(dataDir, address) : address).on('error', nothing);
+  await once(socket.resume(), 'connect');
+  socket.write('GET / HTTP/1.1\r\nx: ');
+  const timer = setInterval(() => socket.write('a'), 500);
+  onTestFinished(() => clearInterval(timer));
+  await vi.waitFor(() => expect(socket.destroyed).toBe(true), { timeout: 12_000 });
+}, 30_000);
+
+it('a write explains that an empty member is still waiting to join', async () => {
+  const listen = { host: '127.0.0.1', port: await freePort() };
+  const cluster = { id: 'shop', join: [`ws://127.0.0.1:${await freePort()}`] };
+  const shared = await open({ dataDir: temporaryFolder(), listen, cluster });
+  await expect(shared.put('k', 'v', { timeoutMs: 1_000 })).rejects.toMatchObject({
+    code: 'ERR_NO_LEADER',
+    message: expect.stringContaining('has not joined a cluster yet'),
+  });
+});
