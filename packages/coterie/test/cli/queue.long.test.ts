@@ -45,7 +45,8 @@ test('list and counts show each queue, in a namespace too, and skip foreign keys
 });
 
 test('an unknown queue is reported, and only pause --yes creates it', async () => {
-  const commands = [['counts'], ['failed'], ['retry', '--all'], ['remove', 'id'], ['pause'], ['resume']] as const;
+  expect(await coterie('counts', 'typo')).toMatchObject({ code: 0, err: expect.stringContaining('is empty') });
+  const commands = [['retry', '--all'], ['remove', 'id'], ['pause'], ['resume']] as const;
   for (const [command, ...rest] of commands) {
     const err = expect.stringContaining("'typo' does not exist or is empty");
     expect(await coterie(command, 'typo', ...rest)).toEqual({ code: 1, out: '', err });

@@ -14,8 +14,8 @@ export const queueCommand: CommandSpec = {
   description: `list and counts print the name, the number of jobs in each state, and whether the queue is paused.
 failed prints the id, time, attempts, error and the start of the data. With --json, nothing is cut.
 retry --all retries each job that had failed when the command started, once.
-A queue exists only while it has jobs or is paused. Exits with 1 if the queue or a failed job does not exist,
-or if a job cannot be retried because an unfinished job has its id.`,
+A queue exists only while it has jobs or is paused. A change exits with 1 if the queue or the failed job
+does not exist, or if a job cannot be retried because an unfinished job has its id.`,
   examples: ['coterie queue list', 'coterie queue failed emails --limit 10', 'coterie queue retry emails --all'],
   optionHelp: {
     prefix: 'the key prefix of the kv.namespace() that contains the queues',

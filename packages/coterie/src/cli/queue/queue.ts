@@ -14,16 +14,23 @@ async function storeOf({ connect, options: { prefix = '' } }: Call): Promise<Con
   return prefix === '' ? kv : kv.namespace(Buffer.from(prefix));
 }
 
-/** Runs a command on the named queue. An empty queue has no keys, so it cannot be told from a mistyped name. */
+/**
+ * Runs a command on the named queue. An empty queue has no keys, so it cannot be told from a mistyped name. Commands
+ * that only read then warn and go on, because scripts poll them.
+ */
 async function withQueue(
   call: Call,
+  use: 'read' | 'change',
   run: (queue: Queue<unknown>, kv: Connection['kv']) => Promise<number>,
   hint = "'coterie queue list' shows the queues",
 ): Promise<number> {
   const [name = ''] = call.operands;
   const kv = await storeOf(call);
-  if (call.options.yes === true || (await queueExists(kv, name))) return run(createQueue(kv, { name }), kv);
-  return notFound(`the queue '${name}' does not exist or is empty; ${hint}`);
+  if (call.options.yes !== true && !(await queueExists(kv, name))) {
+    const exitCode = notFound(`the queue '${name}' does not exist or is empty; ${hint}`);
+    if (use === 'change') return exitCode;
+  }
+  return run(createQueue(kv, { name }), kv);
 }
 
 async function printCounts({ out }: Call, queue: Queue<unknown>): Promise<number> {
@@ -42,11 +49,11 @@ export const list: Command = async (call) => {
   return exitCodes.success;
 };
 
-export const counts: Command = (call) => withQueue(call, (queue) => printCounts(call, queue));
+export const counts: Command = (call) => withQueue(call, 'read', (queue) => printCounts(call, queue));
 
 export const failed: Command = (call) => {
   let remaining = numberOption(call.options, 'limit') ?? Infinity;
-  return withQueue(call, async (queue) => {
+  return withQueue(call, 'read', async (queue) => {
     for (let after = ''; remaining > 0 && !call.out.closed.aborted;) {
       const jobs = await queue.failed({ after, limit: Math.min(remaining, pageJobs) });
       if (jobs.length === 0) break;
@@ -64,7 +71,7 @@ export const failed: Command = (call) => {
 
 /** Retries or removes the jobs that the command line selects. A refused id does not stop the others. */
 function changeJobs(call: Call, method: 'retry' | 'remove', result: string, refusal = ''): Promise<number> {
-  return withQueue(call, async (queue, kv) => {
+  return withQueue(call, 'change', async (queue, kv) => {
     const given = [...new Set(call.operands.slice(1))].map((id) => [id]);
     let exitCode: number = exitCodes.success;
     for await (const ids of call.options.all === true ? failedIds(kv, queue.name) : given) {
@@ -92,6 +99,6 @@ async function setPaused({ out }: Call, queue: Queue<unknown>, paused: boolean):
 }
 
 export const pause: Command = (call) =>
-  withQueue(call, (queue) => setPaused(call, queue, true), 'add --yes to pause it anyway');
+  withQueue(call, 'change', (queue) => setPaused(call, queue, true), 'add --yes to pause it anyway');
 
-export const resume: Command = (call) => withQueue(call, (queue) => setPaused(call, queue, false));
+export const resume: Command = (call) => withQueue(call, 'change', (queue) => setPaused(call, queue, false));
