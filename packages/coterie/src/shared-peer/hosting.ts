@@ -1,5 +1,5 @@
 import { CoterieError } from '@coterie/errors';
-import { guardedLogger } from '@coterie/kv';
+import { guardedLogger, placeOf, recipeMeterOf } from '@coterie/kv';
 import { tryHostPeer, type Peer } from '@coterie/peer';
 import {
   clearInterval,
@@ -137,6 +137,8 @@ export class Hosting {
       // The application's handles decide whether the process stays alive.
       this.peer = peer.unref();
       this.fault = undefined;
+      // The peer reports the recipes that run on this process's handles.
+      recipeMeterOf(placeOf(peer).store, this);
       guardedLogger(this.#options.logger).info({ pid: process.pid }, 'this process hosts the shared peer');
       this.#locked = sameLock(this.#options.dataDir);
       const timer = setInterval(() => this.#checkLock(), lockCheckMs.every).unref();

@@ -1,6 +1,6 @@
 import { connectLocal, type ClusterClient } from '@coterie/client';
 import { CoterieError, invalid } from '@coterie/errors';
-import { markReloadable, type CoterieKv } from '@coterie/kv';
+import { markReloadable, placeOf, recipeMeterOf, type CoterieKv } from '@coterie/kv';
 import { prepareSharedPeer, type PeerOptions } from '@coterie/peer';
 import { inRootContext } from '@coterie/system';
 import { readEndpoint } from '@coterie/transport-ws/local';
@@ -106,6 +106,7 @@ function attach(options: HostingOptions, prepared: Prepared, openTimeoutMs: numb
         whyUnhosted: () => hosting.fault,
       });
       markReloadable(client);
+      recipeMeterOf(placeOf(client).store, hosting);
       return client;
     } catch (error) {
       attachments().delete(dataDir);

@@ -56,6 +56,8 @@ describe('openSharedPeer', () => {
     await closed;
     await second.put('n', '31');
     expect([first.peer, second.peer === hosted[1], lock.held]).toEqual([undefined, true, true]);
+    const waits = JSON.stringify((await second.peer!.metrics()).metrics.coterie_lock_waits_total);
+    expect(waits).toMatch(/"kind":"mutex","result":"ok"},"value":1/);
     const seen: string[] = [];
     for await (const { events } of watch) {
       seen.push(...events.flatMap((event) => (event.type === 'put' ? [event.entry.value] : [])));

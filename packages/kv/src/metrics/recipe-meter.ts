@@ -89,9 +89,13 @@ export class RecipeMeter {
 
 const meters = new WeakMap<object, RecipeMeter>();
 
-/** Returns the meter of a store. All its views have the same `Place.store`, and so share the meter. */
-export function recipeMeterOf(store: object): RecipeMeter {
+/**
+ * Returns the meter of a store. All its views have the same `Place.store`, and so share the meter.
+ *
+ * @param sharedWith whose meter the store gets, if it has none yet
+ */
+export function recipeMeterOf(store: object, sharedWith?: object): RecipeMeter {
   let meter = meters.get(store);
-  if (meter === undefined) meters.set(store, (meter = new RecipeMeter()));
+  if (meter === undefined) meters.set(store, (meter = sharedWith ? recipeMeterOf(sharedWith) : new RecipeMeter()));
   return meter;
 }
