@@ -2,6 +2,7 @@ import { InvariantError } from '@coterie/errors';
 import { ByteQueue } from '../history/byte-queue.js';
 import type { DiskImage, RecordCursor } from '../images/disk-image.js';
 import type { Layers } from '../memory/layers.js';
+import type { Version } from '../memory/memtable.js';
 import { mergeOrdered, newest } from '../memory/memtable-stack.js';
 import type { StoreLimits } from '../store-limits.js';
 import type { BinaryKey, KeyRange } from '@coterie/kv/commands';
@@ -11,7 +12,7 @@ import { readAndCache } from './point-reads.js';
 /** The records of a range on disk, without those that were deleted in memory. */
 interface LoadedRange {
   readonly image: DiskImage;
-  readonly records: readonly KeyedRecord[];
+  readonly records: KeyedRecord[];
   /** The exclusive end of the loaded part; undefined if the whole range is loaded. */
   readonly coveredTo: BinaryKey | undefined;
   readonly bytes: number;
@@ -38,6 +39,8 @@ const triesMax = 5;
 const recordBytes = 200;
 const noRanges: Needed = new Map();
 const emptyValue = new Uint8Array(0);
+
+const isDeleted = (version: Version | undefined): boolean => version !== undefined && version.record === undefined;
 
 /**
  * Loads the keys and ranges that entries will read, so that apply does not block on the disk.
@@ -119,6 +122,9 @@ export class Prefetch {
     const { image, memtables } = this.#layers;
     const loaded = this.#ranges.get(rangeId(range));
     if (loaded?.image !== image) return undefined;
+    // Otherwise each scan of a queue's head would pass all that was taken. If such a key returns, it counts as created.
+    const live = loaded.records.findIndex(({ key }) => !isDeleted(memtables.find(key)));
+    if (live !== 0) loaded.records.splice(0, live < 0 ? Infinity : live);
     const found: KeyedRecord[] = [];
     let size = 0;
     const visible = memtables.visible(loaded.records, newest);
@@ -232,7 +238,7 @@ export class Prefetch {
       this.#steps++;
       for (const entry of page) {
         const version = this.#layers.memtables.find(entry.key);
-        if (version !== undefined && version.record === undefined) continue;
+        if (isDeleted(version)) continue;
         if (bytes > bytesMax && records.length >= limit)
           return { image, records, bytes, droppedBytes, coveredTo: entry.key };
         // A newer version in memory may be smaller.
