@@ -25,6 +25,15 @@ export interface FailedJob<T> {
 /** Jobs of the largest size then fit in one read. */
 const pageJobsMax = 200;
 
+/** A job that was edited by hand fails if its data is not JSON, and must not make the list fail too. */
+function dataOf(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return text;
+  }
+}
+
 export async function listFailed<T>(place: QueuePlace, opts: FailedJobsOptions | undefined): Promise<FailedJob<T>[]> {
   const { limit = 100, after = '', ...limits } = callOptions(opts, ['limit', 'after']);
   if (typeof after !== 'string') throw invalidWrite('after', 'must be the cursor of a failed job');
@@ -35,7 +44,7 @@ export async function listFailed<T>(place: QueuePlace, opts: FailedJobsOptions |
     const { head, text } = decodeJob(value);
     const cursor = key.slice(prefix.length);
     return {
-      ...{ id: unescaped(cursor.split('/')[0]!), data: JSON.parse(text) as T, attempts: head.used ?? 0 },
+      ...{ id: unescaped(cursor.split('/')[0]!), data: dataOf(text) as T, attempts: head.used ?? 0 },
       ...{ failedAt: new Date(head.failedAt ?? 0), error: head.error ?? '', stack: head.stack, cursor },
     };
   });

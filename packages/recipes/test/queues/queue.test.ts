@@ -141,12 +141,16 @@ describe('failed jobs', () => {
   it('include a value that is not a job, which blocks nothing', async () => {
     const { world, a, queue } = await failing();
     await a.kv.put('~recipes/queue/q/waiting/0', 'by hand');
+    await a.kv.put('~recipes/queue/q/waiting/1', '{"attempts":1,"backoffMs":[0,0],"data":half}');
     await queue.add('good');
     const seen: unknown[] = [];
     queue.process((job) => seen.push(job.data));
     await world.settle();
     expect(seen).toEqual(['good']);
-    expect(await queue.failed()).toMatchObject([{ data: 'by hand', error: 'the stored value is not a job' }]);
+    expect(await queue.failed()).toMatchObject([
+      { data: 'by hand', error: 'the stored value is not a job' },
+      { data: 'half' },
+    ]);
   });
 });
 
