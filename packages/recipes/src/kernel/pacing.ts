@@ -1,12 +1,15 @@
 import type { AnyKv } from '@coterie/kv';
 import type { Call } from './call.js';
+import type { RecipeClock } from './system-clock.js';
 import { placeIn } from './unfenced.js';
 
 /** A count and not a time, because most of a caller's work comes many microtasks after it has passed. */
 const startsPerTurn = 32;
 /** Writes that commit together are applied and answered in one iteration, however slowly they were started. */
 const writingMax = 128;
+const busyMs = 10;
 
+const busyTurns = new WeakMap<object, { readonly sinceMs: number; readonly next: Promise<void> }>();
 const windows = new WeakMap<object, { free: number; readonly waiting: Set<() => void> }>();
 const byStore = new WeakMap<object, { left: number; readonly waiting: (() => void)[] }>();
 
@@ -34,6 +37,20 @@ export function pauseOf(kv: AnyKv): Promise<void> | undefined {
 export function nextTurn(kv: AnyKv): Promise<void> {
   const { scheduler } = placeIn(kv);
   return new Promise((resolve) => (scheduler === undefined ? resolve() : scheduler.defer(resolve)));
+}
+
+/**
+ * Spreads calls of the application's code, which may block, over event-loop iterations. Their times would otherwise add
+ * up, until heartbeats and renewals are late.
+ *
+ * @returns a promise to await before asking again, once this iteration's calls have taken `busyMs`
+ */
+export function pauseIfBusy(kv: AnyKv, clock: RecipeClock): Promise<void> | undefined {
+  const { store } = placeIn(kv);
+  const turn = busyTurns.get(store);
+  if (turn !== undefined) return clock.now() - turn.sinceMs < busyMs ? undefined : turn.next;
+  busyTurns.set(store, { sinceMs: clock.now(), next: nextTurn(kv).then(() => void busyTurns.delete(store)) });
+  return undefined;
 }
 
 /** Runs `write` in order with the store's other such writes, a limited number at a time. @throws as `call.wait` */

@@ -1,4 +1,4 @@
-import { callChannel, kindOf, traceCall, type AnyOp, type TxnResult, type TxnSpec } from '@coterie/kv';
+import { callChannel, traceCall, type AnyOp, type TxnResult, type TxnSpec } from '@coterie/kv';
 import { warn } from '../kernel/report.js';
 import type { Claim, Failure } from './claim.js';
 import type { QueuePlace } from './job-record.js';
@@ -14,7 +14,8 @@ export interface QueueJob<T> {
   readonly signal: AbortSignal;
   /**
    * Runs a transaction like `kv.txn`, and completes the job as part of its `success` branch. So that branch is applied
-   * at most once per job. If `failure` runs instead, the job goes on.
+   * at most once per job. If `failure` runs instead, the job goes on. If the last call rejects, the attempt fails, even
+   * if the handler returns.
    *
    * @throws CoterieError ERR_LOCK_LOST if this worker does not hold the job; and the errors of `txn`
    */
@@ -27,6 +28,8 @@ export type Handler = (job: QueueJob<unknown>) => unknown;
 
 const errorLengthMax = 2_000;
 const stackLengthMax = 4_000;
+/** Limits both the depth of causes and the errors of an `AggregateError`. */
+const causesMax = 3;
 
 /** Runs the handler, and starts to store the outcome. It never rejects. */
 export async function attempt(place: QueuePlace, claim: Claim, handler: Handler): Promise<void> {
@@ -43,7 +46,11 @@ export async function attempt(place: QueuePlace, claim: Claim, handler: Handler)
     place.meter.attempts.record(false, clock.now() - startedMs);
     const failure = { ...describe(thrown), used };
     if (!claim.abort.aborted)
-      warn(place.logger, { queue, id: claim.id, attempt: used, error: failure.stack ?? failure.error }, 'a job threw');
+      warn(
+        place.logger,
+        { queue, id: claim.id, attempt: used, error: failure.error, stack: failure.stack },
+        'a job threw',
+      );
     // The exponent is bounded, because 0 times Infinity is NaN.
     if (used < attempts) claim.retry(used, Math.min(backoffMs[1], backoffMs[0] * 2 ** Math.min(used - 1, 64)));
     else claim.fail(failure);
@@ -62,26 +69,32 @@ async function callHandler(claim: Claim, number: number, handler: Handler): Prom
       return claim.abort.signal;
     },
     complete(spec) {
-      const result = claim.completeWith(spec);
-      const done = (): void => {
-        if (committing === result) committing = undefined;
-      };
-      committing = result;
-      result.then(done, done);
-      return result as never;
+      committing = claim.completeWith(spec);
+      committing.catch(() => undefined);
+      return committing as never;
     },
   });
-  // The handler did not await `complete`. If that fails, the job must not complete without its effects.
+  // The handler may not have awaited `complete`. If that failed, the job must not complete without its effects.
   if (committing !== undefined) await committing;
 }
 
 function describe(thrown: unknown): Failure {
   try {
-    const { name = 'Error', message, stack } = Object(thrown) as Partial<Error>;
-    const error = typeof message === 'string' ? `${name}: ${message}` : String(thrown);
+    const { stack } = Object(thrown) as Partial<Error>;
     const text = typeof stack === 'string' ? stack.slice(0, stackLengthMax) : undefined;
-    return { error: error.slice(0, errorLengthMax), stack: text };
+    return { error: summary(thrown, 0).slice(0, errorLengthMax), stack: text };
   } catch {
-    return { error: `the handler threw ${kindOf(thrown)}` };
+    return { error: 'the handler threw a value that cannot be read' };
   }
+}
+
+/** Leaves out an error's other properties. Those of HTTP clients, for example, contain credentials. */
+function summary(thrown: unknown, depth: number): string {
+  if (typeof thrown !== 'object' || thrown === null) return String(thrown);
+  const { name = 'Error', message, code, cause, errors } = thrown as Partial<AggregateError & { code: unknown }>;
+  if (typeof message !== 'string') return JSON.stringify(thrown);
+  const causes =
+    depth < causesMax ? [cause, ...(Array.isArray(errors) ? (errors.slice(0, causesMax) as unknown[]) : [])] : [];
+  const own = `${name}: ${message}${typeof code === 'string' ? ` (${code})` : ''}`;
+  return [own, ...causes.flatMap((each) => (each === undefined ? [] : summary(each, depth + 1)))].join('; caused by ');
 }

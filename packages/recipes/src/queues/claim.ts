@@ -10,8 +10,9 @@ import { lockLost } from '../kernel/lock-lost.js';
 import { escaped, unescaped } from '../kernel/names.js';
 import { warn } from '../kernel/report.js';
 import { sleep } from '../kernel/waiting.js';
-import { decodeJob, encodeJob, failedPrefix, idKey, paddedLike } from './job-record.js';
+import { decodeJob, encodeJob, failedKey, idKey, paddedLike } from './job-record.js';
 import type { JobHead, QueuePlace } from './job-record.js';
+import { asSuccessor } from './producer.js';
 import { ttlMsMin } from './queue-options.js';
 
 /** What the claims of one worker share. */
@@ -77,7 +78,12 @@ export class Claim {
     const { success = [] } = spec as { success?: unknown };
     if (!Array.isArray(success)) throw invalidWrite('success', `must be an array, not ${kindOf(success)}`);
     if (this.#settling || !this.held) throw this.#lostError();
-    const inner = op.txn({ ...spec, success: [...(success as AnyOp[]), ...this.#removal()] });
+    const { place } = this.#context;
+    const given = success as AnyOp[];
+    // A job that is added under this one's id takes over its key in `ids/`.
+    const effects = given.map((each) => (this.head.unique && asSuccessor(each, place, this.id)) ?? each);
+    const keepsId = effects.some((each, at) => each !== given[at]);
+    const inner = op.txn({ ...spec, success: [...effects, ...this.#removal().slice(0, keepsId ? 1 : 2)] });
     // Not in a batch, whose compares see none of each other's writes, and which may not write a key twice. Without a
     // timeout, so that the outcome is known.
     const outer = await this.#context.view.txn(
@@ -97,17 +103,14 @@ export class Claim {
     void this.#settle(() => this.#removal());
   }
 
-  /** Returns the job to its place in the queue. It has shown that it does not kill its worker. */
+  /** The job has shown that it does not kill its worker. */
   retry(used: number, delayMs: number): void {
-    const key = jobKey({ ...this.#parts, state: delayMs > 0 ? 'delayed' : 'waiting', losses: 0 });
-    const ttl = delayMs > 0 ? { ttlMs: Math.max(delayMs, ttlMsMin) } : {};
-    const { op: ops } = this.#context.place.kv;
-    void this.#settle(() => [ops.delete(this.#key), ops.put(key, this.#with({ used, strikes: undefined }), ttl)]);
+    this.#putBack(this.#with({ used, strikes: undefined }), 0, delayMs);
   }
 
   fail(failure: Failure): void {
     const { place, failedRetentionMs: ttlMs } = this.#context;
-    const key = failedPrefix(place, this.id) + this.#parts.order;
+    const key = failedKey(place, this.id, this.#parts.order);
     const head = { ...this.head, ...failure, strikes: undefined, failedAt: Math.round(place.wallNow()) };
     const operations = (isFull: boolean): AnyOp[] => {
       const value = isFull ? this.#shortened(head) : encodeJob({ head, text: this.text });
@@ -117,9 +120,8 @@ export class Claim {
   }
 
   /** Returns the job as it was before this claim. */
-  async release(): Promise<void> {
-    const { op: ops } = this.#context.place.kv;
-    await this.#settle(() => [ops.delete(this.#key), ops.put(jobKey(this.#parts), this.#value)]);
+  release(delayMs = 0): Promise<void> {
+    this.#putBack(this.#value, this.losses, delayMs);
     return this.ended;
   }
 
@@ -127,6 +129,14 @@ export class Claim {
   async strike(): Promise<void> {
     const value = this.#with({ strikes: (this.head.strikes ?? 0) + 1 });
     await this.#write(() => [this.#context.place.kv.op.put(this.#key, value, { lease: 'keep' })]);
+  }
+
+  /** The job keeps its place in the queue. */
+  #putBack(value: string, losses: number, delayMs: number): void {
+    const key = jobKey({ ...this.#parts, state: delayMs > 0 ? 'delayed' : 'waiting', losses });
+    const ttl = delayMs > 0 ? { ttlMs: Math.max(delayMs, ttlMsMin) } : {};
+    const { kv } = this.#context.place;
+    void this.#settle(() => [kv.op.delete(this.#key), kv.op.put(key, value, ttl)]);
   }
 
   /** Only the first settlement counts. */

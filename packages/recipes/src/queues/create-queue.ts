@@ -9,6 +9,7 @@ import { integerIn } from '../kernel/numbers.js';
 import { systemRandomBytes } from '../kernel/system-random-bytes.js';
 import { placeIn, unfenced } from '../kernel/unfenced.js';
 import type { Handler, QueueJob } from './attempt.js';
+import { cancelJob } from './cancel-job.js';
 import { listFailed, removeFailed, retryFailed, type FailedJob } from './failed-jobs.js';
 import { pausedKey, type QueuePlace } from './job-record.js';
 import { Producer, type AddedJob } from './producer.js';
@@ -35,8 +36,8 @@ export interface Queue<T> {
    */
   add(data: T, opts?: QueueJobOptions & CallOptions): Promise<AddedJob>;
   /**
-   * Adds up to 100,000 jobs in order, after checking all of them. A bulk is atomic up to 1,000 small jobs or 900 KiB.
-   * A larger one takes several transactions, and `timeoutMs` applies to each.
+   * Adds up to 100,000 jobs in order, after checking all of them. A bulk of more than 1,000 jobs or about 900 KiB takes
+   * several transactions, and `timeoutMs` applies to each.
    *
    * @throws CoterieError as `add`
    */
@@ -53,6 +54,8 @@ export interface Queue<T> {
    * @throws CoterieError ERR_INVALID_ARGUMENT, ERR_CLOSED
    */
   process(handler: (job: QueueJob<T>) => unknown, opts?: QueueWorkerOptions): QueueWorker;
+  /** Deletes the waiting or delayed job that was added with this `id`. @returns false if it is running or finished */
+  cancel(id: string, opts?: CallOptions): Promise<boolean>;
   /** Its cost grows with the number of jobs. */
   counts(opts?: CallOptions): Promise<QueueCounts>;
   /** Stops all workers from claiming jobs. Claimed jobs go on, and `add` still works. */
@@ -62,7 +65,7 @@ export interface Queue<T> {
   /** Returns a page of failed jobs, ordered by id. Generated ids are ordered by the time of their `add`. */
   failed(opts?: FailedJobsOptions): Promise<FailedJob<T>[]>;
   /**
-   * Adds a failed job again, with all its attempts.
+   * Adds the oldest failed job with this id again, with all its attempts.
    *
    * @returns false if no failed job has this id, or if an unfinished one has it
    */
@@ -111,7 +114,7 @@ export function createQueue<T = unknown>(kv: AnyKv, opts: QueueOptions): Queue<T
   const { logger, clock } = backgroundOf(kv, given);
   const { member, namespace } = placeIn(kv);
   const place: QueuePlace = {
-    ...{ kv: textView(kv), name, prefix, logger, clock, member, namespaceBytes: namespace.length },
+    ...{ kv: textView(kv), name, prefix, logger, clock, member, namespace },
     meter: meterOf(kv).queues.of(name),
     wallNow: () => clock.wallNow?.() ?? wallNow(),
   };
@@ -129,6 +132,7 @@ export function createQueue<T = unknown>(kv: AnyKv, opts: QueueOptions): Queue<T
       const context = { place: own, view, settlements: new Settlements(own.kv), failedRetentionMs };
       return new Worker(context, handler as Handler, workerSettings(options), () => randomBytes(1)[0]! / 256);
     },
+    cancel: (id, options) => cancelJob(place, id, options),
     counts: (options) => countJobs(place, options),
     pause: async (options) => void (await place.kv.put(pausedKey(place), '', callOptions(options))),
     resume: async (options) => void (await place.kv.delete(pausedKey(place), callOptions(options))),

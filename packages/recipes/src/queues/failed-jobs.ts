@@ -1,10 +1,9 @@
 import { invalidWrite } from '@coterie/errors';
 import type { CallOptions } from '@coterie/kv';
-import { jobPriority } from '@coterie/kv/commands';
 import { callOptions } from '../kernel/arguments.js';
 import { unescaped } from '../kernel/names.js';
 import { integerIn } from '../kernel/numbers.js';
-import { decodeJob, failedPrefix, idKey, type QueuePlace } from './job-record.js';
+import { decodeJob, failedPrefix, idKey, priorityOfFailed, type QueuePlace } from './job-record.js';
 import { addOperation } from './producer.js';
 import { checkJobId, type FailedJobsOptions } from './queue-options.js';
 
@@ -15,7 +14,7 @@ export interface FailedJob<T> {
   /** How many attempts threw. */
   readonly attempts: number;
   readonly failedAt: Date;
-  /** The last error, as `name: message`. */
+  /** The last error, as `name: message`, with its code and causes. */
   readonly error: string;
   readonly stack: string | undefined;
   /** The `after` of the next page. */
@@ -53,11 +52,11 @@ export async function listFailed<T>(place: QueuePlace, opts: FailedJobsOptions |
 export async function retryFailed(place: QueuePlace, id: string, opts: CallOptions | undefined): Promise<boolean> {
   checkJobId(id);
   const [{ kv }, prefix, limits] = [place, failedPrefix(place, id), callOptions(opts)];
-  const [entry] = (await kv.range({ prefix }, { ...limits, limit: 1, reverse: true })).entries;
+  const [entry] = (await kv.range({ prefix }, { ...limits, limit: 1 })).entries;
   if (entry === undefined) return false;
   const { head, text } = decodeJob(entry.value);
   const { attempts, backoffMs, unique, trace } = head;
-  const priority = jobPriority(entry.key.slice(prefix.length));
+  const priority = priorityOfFailed(entry.key);
   const job = { id, priority, delayMs: 0, head: { attempts, backoffMs, unique, trace }, text };
   const compare = [kv.cmp.modRevision(entry.key, '==', entry.modRevision), kv.cmp.version(idKey(place, id), '==', 0)];
   return (await kv.txn({ compare, success: [kv.op.delete(entry.key), addOperation(place, job)] }, limits)).succeeded;

@@ -1,33 +1,47 @@
 /*
  * A crash costs every running job its lease, and only one of them may be the cause. So lost leases alone fail no job.
- * After the second one, a job is a suspect. A process starts its suspects one at a time, and records a strike before
- * each start. Only strikes fail a job.
+ * After the second one, a job is a suspect. A process runs its suspects one at a time, and records a strike before each
+ * start. Only strikes fail a job.
  */
 import type { RecipeClock } from '../kernel/system-clock.js';
 import { within } from '../kernel/waiting.js';
 import type { Claim } from './claim.js';
 
-const suspectLosses = 2;
-const strikesMax = 2;
+/** The run of a suspect. */
+interface Turn {
+  readonly untilMs: number;
+  /** Resolves when the run has ended, or has turned out to be long. */
+  readonly waited: Promise<void>;
+  isLong: boolean;
+}
 
-/** The end of the last suspect's turn, by store. */
-const lastTurns = new WeakMap<object, Promise<void>>();
+const suspectLosses = 2;
+/**
+ * How many lease TTLs a run excludes other suspects, by its strikes so far. Without a limit, long jobs that two
+ * deployments have interrupted would run strictly one after the other.
+ */
+const turnTtls = [1, 60];
+/** Other suspects wait this long for a run, since they occupy their slots meanwhile. */
+const longMs = 1_000;
+
+/** By store. */
+const turns = new WeakMap<object, Turn>();
 
 export const isSuspect = ({ losses }: Claim): boolean => losses >= suspectLosses;
-export const killsWorkers = ({ head }: Claim): boolean => (head.strikes ?? 0) >= strikesMax;
+export const hasAllStrikes = ({ head }: Claim): boolean => (head.strikes ?? 0) >= turnTtls.length;
 
-/**
- * Resolves when the suspect may start, or has ended.
- *
- * @param firstTurnMs how long a suspect without a strike keeps the next one waiting. Long jobs that two deployments
- *   have interrupted would otherwise run strictly one after the other.
- */
-export function awaitTurn(store: object, claim: Claim, clock: RecipeClock, firstTurnMs: number): Promise<void> {
-  const before = lastTurns.get(store) ?? Promise.resolve();
-  const limits = { signal: undefined, timeoutMs: claim.head.strikes === undefined ? firstTurnMs : undefined };
-  lastTurns.set(
-    store,
-    before.then(() => within(claim.ended, limits, clock)).catch(() => undefined),
-  );
-  return Promise.race([before, claim.ended]);
+/** @returns false if a long run has the turn */
+export async function takeTurn(store: object, claim: Claim, clock: RecipeClock, ttlMs: number): Promise<boolean> {
+  for (let other = turns.get(store); other !== undefined && clock.now() < other.untilMs; other = turns.get(store)) {
+    if (other.isLong) return false;
+    await other.waited;
+  }
+  const ended = claim.ended.then(() => void (turns.get(store) === turn && turns.delete(store)));
+  const turn: Turn = {
+    untilMs: clock.now() + ttlMs * (turnTtls[claim.head.strikes ?? 0] ?? 1),
+    waited: within(ended, { signal: undefined, timeoutMs: longMs }, clock).catch(() => void (turn.isLong = true)),
+    isLong: false,
+  };
+  turns.set(store, turn);
+  return true;
 }

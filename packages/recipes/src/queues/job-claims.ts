@@ -22,14 +22,14 @@ const missesMax = 3;
 export class JobClaims implements ClaimLayout<Claim> {
   readonly loop: ClaimLoop<Claim>;
   batchMax: number = batch.jobs;
+  /** Unsettled jobs, and the claim in flight. */
+  uses = 0;
   readonly #context: ClaimContext;
   readonly #ttlMs: number;
   readonly #signal: AbortSignal;
   readonly #arrivals: Arrivals;
   readonly #backoff = new Backoff();
   #lease: Lease | undefined;
-  /** Unsettled jobs, and the claim in flight. */
-  #uses = 0;
   #wasUsed = false;
   #misses = 0;
 
@@ -47,7 +47,7 @@ export class JobClaims implements ClaimLayout<Claim> {
     const [{ place }, { state }] = [this.#context, this.#arrivals];
     if (state === 'none') return [];
     let limit = 0;
-    this.#uses++;
+    this.uses++;
     try {
       if (this.#lease?.held !== true) {
         if (state === 'unknown' && !(await this.#arrivals.look(this.#signal))) return [];
@@ -61,14 +61,14 @@ export class JobClaims implements ClaimLayout<Claim> {
       const isTooLarge = error instanceof CoterieError && error.code === 'ERR_TOO_LARGE';
       if (isForbidden(error) || storeIsClosed(error) || (isTooLarge && limit > 1)) throw error;
       // The lease is full. The slot of the next job that ends claims again.
-      if (isTooLarge && this.#uses > 1) return [];
+      if (isTooLarge && this.uses > 1) return [];
       if (!this.#signal.aborted)
         warn(place.logger, { queue: place.name, error: String(error) }, 'claiming jobs failed');
       await sleep(this.#backoff.next(), place.clock, this.#signal);
       this.loop.wake();
       return [];
     } finally {
-      this.#uses--;
+      this.uses--;
     }
   }
 
@@ -101,7 +101,7 @@ export class JobClaims implements ClaimLayout<Claim> {
     this.#misses = 0;
     const bytes = entries.reduce((sum, { value }) => sum + value.length + 1, 0);
     this.batchMax = Math.min(batch.jobs, Math.ceil((batch.bytes * entries.length) / bytes));
-    this.#uses += entries.length;
+    this.uses += entries.length;
     return entries.map((entry) => {
       const claim = new Claim(this.#context, lease, entry, revision);
       void claim.ended.then(this.#claimEnded);
@@ -110,7 +110,7 @@ export class JobClaims implements ClaimLayout<Claim> {
   }
 
   readonly #claimEnded = (): void => {
-    this.#uses--;
+    this.uses--;
     this.loop.wake();
   };
 
@@ -120,8 +120,8 @@ export class JobClaims implements ClaimLayout<Claim> {
     this.#lease = lease;
     if (!lease.held) return;
     const revokeIfIdle = (): void => {
-      if (this.#uses === 0 && !this.#wasUsed) void this.revoke();
-      this.#wasUsed = this.#uses > 0;
+      if (this.uses === 0 && !this.#wasUsed) void this.revoke();
+      this.#wasUsed = this.uses > 0;
     };
     const timer = startIdleTimer(clock, revokeIfIdle, idleMs);
     lease.signal.addEventListener('abort', () => clock.clearInterval(timer), { once: true });

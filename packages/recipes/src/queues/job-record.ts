@@ -1,4 +1,5 @@
 import type { Kv, QueueMeter, TraceContext } from '@coterie/kv';
+import { jobPriority } from '@coterie/kv/commands';
 import type { Background } from '../kernel/background.js';
 import { escaped } from '../kernel/names.js';
 import type { Retries } from './queue-options.js';
@@ -7,8 +8,8 @@ import type { Retries } from './queue-options.js';
  * One queue in one store. Its keys, behind `prefix`:
  *
  * - `waiting/`, `delayed/`, `running/`: jobs, under the keys that `jobKey` describes
- * - `failed/<id>/<order>`: failed jobs, with their retention as the TTL
- * - `ids/<id>`: the ids that the application gave to unfinished jobs
+ * - `failed/<id>/<revision><index><priority>`: failed jobs, with their retention as the TTL
+ * - `ids/<id>`: the ids that the application gave to unfinished jobs. Its revision and value, the priority, locate the job
  * - `waiting-paused`: exists while the queue is paused
  */
 export interface QueuePlace extends Background {
@@ -17,15 +18,21 @@ export interface QueuePlace extends Background {
   readonly name: string;
   readonly prefix: string;
   readonly member: string | undefined;
-  readonly namespaceBytes: number;
+  readonly namespace: string;
   readonly meter: QueueMeter;
   wallNow(): number;
 }
+
+const priorityDigits = 6;
 
 /** Sorts right before the waiting jobs, so that one read or watch covers both. */
 export const pausedKey = ({ prefix }: QueuePlace): string => `${prefix}waiting-paused`;
 export const idKey = ({ prefix }: QueuePlace, id: string): string => `${prefix}ids/${escaped(id)}`;
 export const failedPrefix = ({ prefix }: QueuePlace, id: string): string => `${prefix}failed/${escaped(id)}/`;
+/** Failed jobs of one id sort by age, so the priority comes last. */
+export const failedKey = (place: QueuePlace, id: string, order: string): string =>
+  failedPrefix(place, id) + order.slice(priorityDigits) + order.slice(0, priorityDigits);
+export const priorityOfFailed = (key: string): number => jobPriority(key.slice(-priorityDigits)) || 0;
 
 /** What is stored beside a job's data. */
 export interface JobHead extends Retries {

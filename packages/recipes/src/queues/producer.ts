@@ -30,6 +30,9 @@ const chunk = { jobs: 1_000, bytes: 900 * 1024, groupJobs: 50 } as const;
 /** The store's allowance for the operations and the head of one job. */
 const jobOverheadBytes = 512;
 
+/** Registered, because hot reload may load another copy of this package. */
+const unique = Symbol.for('coterie.unique-job');
+
 /** The operation that adds a job. With a `unique` id, it is a transaction that fails while the id is in use. */
 export function addOperation(place: QueuePlace, job: NewJob): AnyOp {
   const [{ kv, prefix: queue }, { id, delayMs }] = [place, job];
@@ -38,7 +41,15 @@ export function addOperation(place: QueuePlace, job: NewJob): AnyOp {
   const put = enqueueOp(kv.op.put(key, encodeNewJob(job), delayMs > 0 ? { ttlMs: Math.max(delayMs, ttlMsMin) } : {}));
   if (job.head.unique === undefined) return put;
   const taken = idKey(place, id);
-  return op.txn({ compare: [kv.cmp.version(taken, '==', 0)], success: [kv.op.put(taken, ''), put] });
+  const success = [kv.op.put(taken, String(job.priority)), put];
+  const operation = op.txn({ compare: [kv.cmp.version(taken, '==', 0)], success });
+  return Object.assign(operation, { [unique]: { key: place.namespace + taken, success } });
+}
+
+/** If an operation adds a job with this id to this queue, returns one that does so although the id is in use. */
+export function asSuccessor(operation: AnyOp | undefined, place: QueuePlace, id: string): AnyOp | undefined {
+  const added = (operation as { [unique]?: { key: string; success: AnyOp[] } } | undefined)?.[unique];
+  return added?.key === place.namespace + idKey(place, id) ? op.txn({ success: added.success }) : undefined;
 }
 
 const wasAdded = (result: unknown): boolean => (result as { succeeded?: boolean }).succeeded !== false;
@@ -111,7 +122,7 @@ export class Producer {
   }
 
   #bytesOf({ id, text, head }: NewJob): number {
-    const keyBytes = Buffer.byteLength(this.#place.prefix + escaped(id)) + this.#place.namespaceBytes;
+    const keyBytes = Buffer.byteLength(this.#place.prefix + escaped(id)) + this.#place.namespace.length;
     const traceBytes = callChannel.hasSubscribers ? 600 : 0;
     return Buffer.byteLength(text) + keyBytes * (head.unique ? 4 : 1) + traceBytes + jobOverheadBytes;
   }

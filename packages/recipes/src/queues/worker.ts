@@ -1,13 +1,15 @@
+import { AsyncResource } from 'node:async_hooks';
 import { placeOf, type CallOptions, type Closable } from '@coterie/kv';
 import { inRootContext } from '@coterie/system';
 import { callOptions } from '../kernel/arguments.js';
 import { closedError } from '../kernel/background.js';
 import { storeIsClosed } from '../kernel/lasting-faults.js';
+import { pauseIfBusy } from '../kernel/pacing.js';
 import { report } from '../kernel/report.js';
 import { within } from '../kernel/waiting.js';
 import { attempt, type Handler } from './attempt.js';
 import type { Claim, ClaimContext } from './claim.js';
-import { awaitTurn, isSuspect, killsWorkers } from './isolation.js';
+import { hasAllStrikes, isSuspect, takeTurn } from './isolation.js';
 import { JobClaims } from './job-claims.js';
 import type { WorkerSettings } from './queue-options.js';
 
@@ -24,7 +26,7 @@ export interface QueueWorker extends Closable {
 
 /** What a closing store gives running jobs. Its other close hooks must fit in its timeout too. */
 const storeCloseMs = 1_000;
-/** The longest wait for releasing jobs. They return when the lease expires anyway. */
+/** The longest wait without progress while jobs are released. They return when the lease expires anyway. */
 const releaseTimeoutMs = 1_000;
 /** The open workers of each store. */
 const byStore = new WeakMap<object, Set<Worker>>();
@@ -85,10 +87,14 @@ export class Worker implements QueueWorker {
       settled.add(claim.release());
       claim.abort.abort(() => closedError('the worker'));
     }
-    const limits = { signal: undefined, timeoutMs: releaseTimeoutMs };
     // Revoking the lease first would count as a loss for these jobs.
     const released = Promise.all([this.#claims.loop.close(), ...settled]).then(() => this.#claims.revoke());
-    await within(released, limits, clock).catch(() => void this.#claims.revoke());
+    const limits = { signal: undefined, timeoutMs: releaseTimeoutMs };
+    for (let before = Infinity; this.#claims.uses < before;) {
+      before = this.#claims.uses;
+      await within(released, limits, clock).catch(() => undefined);
+    }
+    void this.#claims.revoke();
     if (this.#failure !== undefined) throw this.#failure;
   }
 
@@ -117,15 +123,20 @@ export class Worker implements QueueWorker {
 
   async #run(claim: Claim): Promise<void> {
     const { place } = this.#context;
-    const error = killsWorkers(claim) ? 'the job kept killing or blocking its workers' : claim.head.error;
+    const [{ ttlMs }, { signal }] = [this.#settings, this.#stop];
+    const error = hasAllStrikes(claim)
+      ? 'the job lost its lease too often: its workers died or blocked'
+      : claim.head.error;
     if (error !== undefined) return claim.fail({ error });
-    if (isSuspect(claim)) {
-      await awaitTurn(this.#store, claim, place.clock, this.#settings.ttlMs);
-      if (!this.#stop.signal.aborted) await claim.strike();
+    if (isSuspect(claim) && !signal.aborted) {
+      if (!(await takeTurn(this.#store, claim, place.clock, ttlMs))) return claim.release(ttlMs);
+      await claim.strike();
     }
-    if (this.#stop.signal.aborted) return claim.release();
+    for (let pause; (pause = pauseIfBusy(place.kv, place.clock)) !== undefined;) await pause;
+    if (signal.aborted) return claim.release();
     if (!claim.held) return;
-    const work = attempt(place, claim, this.#handler);
+    // Otherwise `AsyncLocalStorage.enterWith` in one handler would reach the slot's next job.
+    const work = new AsyncResource('coterie.job').runInAsyncScope(() => attempt(place, claim, this.#handler));
     place.clock.waitFor?.(work);
     return work;
   }

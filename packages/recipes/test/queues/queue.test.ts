@@ -72,26 +72,44 @@ describe('delays and retries', () => {
     expect(await queue.failed()).toMatchObject([failed]);
   });
 
-  it('stores whatever was thrown', async () => {
+  const unreadable = new Proxy({}, { get: (_, key) => (key === 'then' ? undefined : JSON.parse('')) });
+  const refused = Object.assign(new Error('no route'), { code: 'EHOSTUNREACH' });
+  it.each<[unknown, string]>([
+    ['text', 'text'],
+    [undefined, 'undefined'],
+    [{ status: 503 }, '{"status":503}'],
+    [{ cause: unreadable, message: '' }, 'the handler threw a value that cannot be read'],
+    [{ message: 'x'.repeat(1e6) }, `Error: ${'x'.repeat(1_993)}`],
+    [new Error('a,"data":"\ud800'), 'Error: a,"data":"\ud800'],
+    [
+      new TypeError('fetch failed', { cause: new AggregateError([refused], 'all') }),
+      'TypeError: fetch failed; caused by AggregateError: all; caused by Error: no route (EHOSTUNREACH)',
+    ],
+  ])('stores whatever was thrown: %#', async (thrown, error) => {
     const { world, a } = threeProcesses();
-    const thrown = [
-      'text',
-      undefined,
-      Object.create(null),
-      { message: 'x'.repeat(1e6) },
-      new Error('a,"data":"\ud800'),
-    ];
-    const queue = queueIn<number>(a);
-    queue.process((job) => Promise.reject(thrown[job.data]));
-    await queue.addBulk(upTo(5).map((data) => ({ data })));
+    queueIn(a).process(() => Promise.reject(thrown));
+    await queueIn(a).add(1);
     await world.settle();
-    expect((await queue.failed()).map(({ error, data }) => [data, error.slice(0, 17)])).toEqual(
-      ['text', 'undefined', 'the handler threw', 'Error: xxxxxxxxxx', 'Error: a,"data":"'].map((text, at) => [
-        at,
-        text,
-      ]),
-    );
+    expect(await queueIn(a).failed()).toMatchObject([{ error, data: 1 }]);
   });
+});
+
+it('cancels a waiting or delayed job by its id, but not a running one', async () => {
+  const { world, a } = threeProcesses();
+  const queue = queueIn(a);
+  const ids = ['running', 'waiting', 'x/waiting', 'delayed'];
+  await queue.addBulk(ids.map((id, priority) => ({ data: id, id, priority, delayMs: id === 'delayed' ? 500 : 0 })));
+  const { runs, handler } = held();
+  queue.process(handler);
+  await world.settle();
+  const cancel = ['running', 'waiting', 'waiting', 'delayed', 'unknown'];
+  expect(await Promise.all(cancel.map((id) => queue.cancel(id)))).toEqual([false, true, false, true, false]);
+  expect((await queue.add('again', { id: 'delayed', priority: 9 })).added).toBe(true);
+  for (const at of upTo(3)) {
+    runs[at]!.finish();
+    await world.pass(600);
+  }
+  expect([runs.map(({ job }) => job.data), await world.keys()]).toEqual([['running', 'x/waiting', 'again'], []]);
 });
 
 describe('failed jobs', () => {
@@ -127,6 +145,15 @@ describe('failed jobs', () => {
     queue.process((job) => seen.push(job.data, job.attempt));
     await world.settle();
     expect(seen).toEqual(['first', 1, 'again', 1]);
+  });
+
+  it('of one id are retried oldest first', async () => {
+    const { queue, fail } = await failing();
+    await fail({ data: 1, id: 'x', priority: 1 });
+    await fail({ data: 2, id: 'x', priority: 2 });
+    await fail({ data: 3, id: 'x', priority: 0 });
+    await queue.retry('x');
+    expect((await queue.failed()).map(({ data }) => data)).toEqual([2, 3]);
   });
 
   it('do not free or take the id of a newer job (bullmq#3232)', async () => {

@@ -1,3 +1,4 @@
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { op } from '@coterie/kv';
 import { describe, expect, it } from 'vitest';
 import { failure, threeProcesses, World } from '../world.js';
@@ -37,7 +38,57 @@ it('finds a due job after its watch broke (bullmq#2534)', async () => {
   expect([b.watchesBreak, runs.length]).toEqual([0, 1]);
 });
 
+it('yields between handlers that block, so that their times do not add up beyond the lease (bullmq#1028)', async () => {
+  const { world, a } = threeProcesses();
+  await queueIn(a).addBulk(jobs(8));
+  const perTurn = [0];
+  const block = () => {
+    a.clock.ms += 50;
+    if (perTurn[perTurn.length - 1]!++ === 0) process.nextTick(() => perTurn.push(0));
+  };
+  queueIn(a).process(block, { concurrency: 8 });
+  await world.settle();
+  expect(perTurn).toEqual([1, 1, 1, 1, 1, 1, 1, 1, 0]);
+});
+
+it('gives each attempt an async context of its own', async () => {
+  const { world, a } = threeProcesses();
+  const [tenant, seen] = [new AsyncLocalStorage<unknown>(), [] as unknown[]];
+  await queueIn(a).addBulk(jobs(2));
+  queueIn(a).process(({ data }) => {
+    seen.push(tenant.getStore());
+    tenant.enterWith(data);
+  });
+  await world.settle();
+  tenant.disable();
+  expect(seen).toEqual([undefined, undefined]);
+});
+
 describe('a lost lease', () => {
+  it("does not let a suspect's long run occupy the workers of other queues", async () => {
+    const world = new World();
+    const [owner, seen] = [world.process('owner'), [] as unknown[]];
+    await queueIn(owner, { name: 'videos' }).add(0);
+    await queueIn(owner).addBulk(jobs(3));
+    for (const crash of upTo(3)) {
+      const worker = world.process('worker');
+      for (const name of crash < 2 ? ['videos', 'q'] : ['videos'])
+        queueIn(worker, { name }).process(held().handler, { ttlMs: 1_000 });
+      await world.settle();
+      worker.kill();
+      await world.pass(1_100);
+    }
+    const videos = held();
+    queueIn(owner, { name: 'videos' }).process(videos.handler, { ttlMs: 1_000 });
+    await world.settle();
+    queueIn(owner).process(({ data }) => seen.push(data), { ttlMs: 1_000 });
+    await world.pass(1_500);
+    expect(seen).toEqual([1, 2]);
+    videos.runs[0]!.finish();
+    await world.pass(1_500);
+    expect(seen).toEqual([1, 2, 0]);
+  });
+
   it("returns a crashed worker's jobs within the TTL, in order, without using an attempt", async () => {
     const { world, a, b } = threeProcesses();
     await queueIn(a).addBulk(jobs(66));
@@ -107,7 +158,7 @@ describe('a lost lease', () => {
     }
     expect([kills, done.size]).toEqual([4, 19]);
     expect(await queueIn(owner).failed()).toMatchObject([
-      { data: 7, attempts: 0, error: expect.stringMatching(/kept killing/) },
+      { data: 7, attempts: 0, error: expect.stringMatching(/lost its lease/) },
     ]);
     await world.pass(9_000, 1_000);
     expect(await world.keys()).toEqual([]);
@@ -179,12 +230,33 @@ describe('complete', () => {
     expect(await queueIn(a).counts()).toEqual(counted({ active: 1 }));
   });
 
-  it('fails the attempt if it was not awaited and is refused', async () => {
+  it('can add the next job under the id of this one', async () => {
+    const { world, a } = threeProcesses();
+    const [queue, seen] = [queueIn<number>(a), [] as number[]];
+    await queue.add(1, { id: 'poll' });
+    queue.process((job) => {
+      seen.push(job.data);
+      return job.complete({ success: [queueIn(a).addOp(job.data + 1, { id: job.id, delayMs: 200 })] });
+    });
+    await world.settle();
+    await world.pass(300);
+    expect([seen, (await queue.add(0, { id: 'poll' })).added, await queue.cancel('poll')]).toEqual([
+      [1, 2],
+      false,
+      true,
+    ]);
+    expect(await world.keys()).toEqual([]);
+  });
+
+  it.each([0, 1])('fails the attempt if it was not awaited and is refused; %i more steps', async (steps) => {
     const { world, a } = threeProcesses();
     await a.kv.put('total', 'text');
     await queueIn(a).add(1);
-    queueIn(a).process((job) => void job.complete({ success: [op.add('total', 1)] }));
-    await world.settle();
+    queueIn(a).process(async (job) => {
+      void job.complete({ success: [op.add('total', 1)] });
+      if (steps > 0) await world.settle();
+    });
+    await world.pass(500);
     expect(await queueIn(a).failed()).toMatchObject([{ error: expect.stringMatching(/CoterieError/) }]);
   });
 });
@@ -223,6 +295,22 @@ describe('close', () => {
       expect(await stored()).toEqual(before);
     },
   );
+
+  it('waits for slow releases as long as they make progress', async () => {
+    const { world, a, b } = threeProcesses();
+    await queueIn(a).addBulk(jobs(250));
+    const before = await world.keys();
+    const worker = queueIn(b).process(held().handler, { concurrency: 250 });
+    await world.settle();
+    b.fates.push('answer-late', 'answer-late', 'answer-late');
+    const closing = worker.close({ timeoutMs: 0 });
+    for (const _ of upTo(3)) {
+      await world.pass(700);
+      b.cut = false;
+    }
+    await closing;
+    expect(await world.keys()).toEqual(before);
+  });
 
   it('undoes a claim that is in flight', async () => {
     const { world, a, b } = threeProcesses();

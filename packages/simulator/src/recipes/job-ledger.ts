@@ -105,7 +105,7 @@ export class JobLedger {
       if (isLeaseEnd || (job.succeededFrom ?? 0) < job.claimedAt!) wrong(', but its holder did not complete it');
     } else if (event.type === 'put' && state === 'failed') {
       const { used = 0, error } = JSON.parse(textOf(event.entry)) as { used?: number; error: string };
-      if (error.startsWith('the job kept')) this.#context.count('job failed by strikes');
+      if (error.startsWith('the job lost')) this.#context.count('job failed by strikes');
       else if (used !== job.attempts) wrong(`, after ${used} of ${job.attempts} attempts`);
     } else if (move === 'failed to gone' && !isLeaseEnd && job.removable !== true) wrong(', but was not removed');
     if (id !== undefined && !isUnfinished(job)) Object.assign(job, { id, rank: this.#ranks++ });

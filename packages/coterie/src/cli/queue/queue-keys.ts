@@ -29,19 +29,17 @@ export async function queueExists(kv: Store, name: string): Promise<boolean> {
 }
 
 /**
- * Yields pages of the ids that have a failed job now, each id once. Later failures are skipped, or a retry of jobs
+ * Yields pages with the id of each job that is failed now. Later failures are skipped, or a retry of jobs
  * that fail again would never end. It does not read at one revision, which could be compacted meanwhile.
  */
 export async function* failedIds(kv: Store, name: string): AsyncGenerator<readonly string[]> {
   const prefix = prefixOf(name, 'failed/');
   const { entries: last, revision } = await kv.range({ prefix }, { limit: 1, keysOnly: true, reverse: true });
   const idOf = (key: Uint8Array): string => Buffer.from(key.subarray(prefix.length)).toString().split('/')[0]!;
-  let previous: string | undefined;
   for (let gt = prefix; last[0] !== undefined;) {
     const { entries, more } = await kv.range({ gt, lte: last[0].key }, { limit: pageKeys, keysOnly: true });
-    const ids = entries.filter(({ modRevision }) => modRevision <= revision).map(({ key }) => unescaped(idOf(key)));
-    yield [...new Set(ids)].filter((id) => id !== previous);
+    yield entries.filter(({ modRevision }) => modRevision <= revision).map(({ key }) => unescaped(idOf(key)));
     if (!more) return;
-    [gt, previous] = [entries.at(-1)!.key, ids.at(-1) ?? previous];
+    gt = entries.at(-1)!.key;
   }
 }
