@@ -38,6 +38,7 @@ export {
 export { changedStore, keptBytes, keptForm, returnsEntries } from './command/stored-outcome.js';
 export {
   claimedKey,
+  isClaimable,
   jobKey,
   jobOrder,
   jobPriority,

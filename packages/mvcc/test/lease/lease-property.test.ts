@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { checkRequest, encodeExpireLeases, jobKey, jobOrder, keptForm } from '@coterie/kv/commands';
+import { checkRequest, encodeExpireLeases, jobKey, jobOrder, keptForm, keyAlone } from '@coterie/kv/commands';
 import {
   newestFeatureLevel,
   prefixRange,
@@ -10,6 +10,7 @@ import {
 } from '@coterie/kv/commands';
 import { NaiveModel } from '@coterie/kv/testing';
 import { aJobRequest, aLeaseRequest, anExpiringAdd, aRequest } from '../../../kv/test/command/request-arbitrary.js';
+import { readSetOf } from '../../src/apply/txn/read-set.js';
 import { LogWriter } from '../machine/log-writer.js';
 import { Replica } from '../machine/replica.js';
 
@@ -99,6 +100,19 @@ test('the jobs of a claim whose result was not received are reconstructed from h
   const prev = ['b', 'a'].map((id) => ({ key: expect.stringContaining(`/${id}/0.job`) }));
   expect(outcome).toMatchObject({ results: [{}, { deleted: 2, prev }] });
   expect(await replica.machine.recall(claim, keptForm(outcome) as WriteResult)).toEqual(outcome);
+});
+
+test("a claim's prefetch allows for the deletes in its own queue only", () => {
+  const claim = (queue: string): Operation => {
+    return { kind: 'delete', range: prefixRange(`${queue}/waiting/`), prev: true, claim: { limit: 8, lease: 1 } };
+  };
+  const remove = (key: string): Operation => ({ kind: 'delete', range: keyAlone(key), prev: false });
+  const others = Array.from({ length: 100 }, (_, n) => [claim(`q${n}`), remove(`q${n}/running/x`)]).flat();
+  const limitAfter = (...more: Operation[]) =>
+    readSetOf({ kind: 'txn', compare: [], success: [...others, ...more], failure: [] }).ranges.at(-1)!.limit;
+  expect(limitAfter(claim('q'))).toBe(8);
+  expect(limitAfter(remove('q1/waiting/x'), claim('q1/waiting/nested'), claim('q1'))).toBe(8 + 8 + 1 + 8);
+  expect(limitAfter(claim('q1/waiting/nested'))).toBeGreaterThanOrEqual(8 + 8);
 });
 
 test('below feature level 7, the end of a lease deletes a key that looks like a job', async () => {

@@ -33,6 +33,8 @@ const estimate = { max: 1 << 20, min: 16 << 10, decay: 1 / 8 } as const;
 export const largeValueBytes = 64 << 10;
 /** A shared read accepts no more entries once it has this many keys, because its first entry waits for all. */
 const gatheredKeys = 64;
+/** The smallest page of a range once the loaded ranges fill half of their memory. */
+const crowdedRecordsMin = 32;
 /** How many images one load tries. After that, apply reads the keys synchronously. */
 const triesMax = 5;
 /** The memory overhead of a loaded record. */
@@ -215,7 +217,9 @@ export class Prefetch {
     // What remains above the limit belongs to this entry, whose ranges share their bytes.
     const bytesLeft = bytes - Math.max(0, this.#bytes - this.#limits.prefetchBytes);
     const rest = image.deletedRuns.rest(range, false, newest);
-    const cursor = image.iterate(rest, false, this.#limits.sliceBytes, bytesLeft > 0 ? undefined : limit);
+    // Whole pages of many ranges, such as the heads of hundreds of queues, would evict each other before their use.
+    const ahead = this.#bytes > this.#limits.prefetchBytes / 2 ? Math.max(2 * limit, crowdedRecordsMin) : undefined;
+    const cursor = image.iterate(rest, false, this.#limits.sliceBytes, bytesLeft > 0 ? ahead : limit);
     try {
       const loaded = await this.#collect(image, cursor, { ...wanted, bytes: bytesLeft });
       this.#keep(id, loaded, needed);

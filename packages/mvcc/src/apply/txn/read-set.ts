@@ -2,9 +2,11 @@ import {
   type BinaryKey,
   type DeleteOperation,
   inRange,
+  isClaimable,
   type KeyRange,
   onlyKey,
   type Operation,
+  prefixRange,
   rangesOverlap,
   replicatedLimits,
   type TxnOperation,
@@ -16,6 +18,7 @@ import { rangeNeed } from './txn-run.js';
 
 /** Above this many deletes of one kind, each is assumed to overlap every range. Comparing them would cost more. */
 const comparedMax = 64;
+const waitingFolder = '/waiting/';
 
 /**
  * The most deletes before a read: those of earlier commands in the entry (see `deletesPerEntry` and
@@ -58,6 +61,11 @@ export class ReadSet {
   readonly #ranges: CommandRange[] = [];
   readonly #keyDeletes: BinaryKey[] = [];
   readonly #rangeDeletes: { readonly range: KeyRange; readonly most: number }[] = [];
+  /** How many jobs may be claimed, by the start of ranges that cannot overlap each other; and in all. */
+  readonly #claims = new Map<BinaryKey, number>();
+  #claimed = 0;
+  /** The key deletes that may be within such a range. */
+  #waitingDeletes = 0;
   #leasesEnd = false;
   #command = 0;
   #first = true;
@@ -86,9 +94,9 @@ export class ReadSet {
 
   /** How many records of a range the commands collected so far may delete. */
   #surplus(range: KeyRange): number {
-    const keys = this.#keyDeletes;
-    let surplus = keys.length;
-    if (keys.length <= comparedMax) surplus = keys.filter((key) => inRange(key, range)).length;
+    let surplus = isPlainQueue(range)
+      ? this.#waitingDeletes + (this.#claims.get(range.start) ?? 0)
+      : this.#deletedIn(range);
     // Above this limit, a command that reads a range is refused and resent.
     if (this.#leasesEnd) surplus += replicatedLimits.leaseDeletesPerEntry;
     const ranges = this.#rangeDeletes;
@@ -98,6 +106,16 @@ export class ReadSet {
       if (meets) surplus += deleted.most;
     }
     return Math.min(surplus, surplusMax);
+  }
+
+  /** The deletes of single keys and the claims that may affect any range. */
+  #deletedIn(range: KeyRange): number {
+    const keys = this.#keyDeletes;
+    const deleted = keys.length > comparedMax ? keys.length : keys.filter((key) => inRange(key, range)).length;
+    const meets =
+      this.#claims.size > comparedMax ||
+      [...this.#claims.keys()].some((start) => rangesOverlap(prefixRange(start), range));
+    return deleted + (meets ? this.#claimed : 0);
   }
 
   #txn(txn: TxnOperation): void {
@@ -140,7 +158,10 @@ export class ReadSet {
   #delete({ range, prev, claim }: DeleteOperation): void {
     if (claim !== undefined) {
       this.#read(range, claim.limit, { values: 'returned' });
-      this.#rangeDeletes.push({ range, most: claim.limit });
+      if (isPlainQueue(range)) {
+        this.#claims.set(range.start, (this.#claims.get(range.start) ?? 0) + claim.limit);
+        this.#claimed += claim.limit;
+      } else this.#rangeDeletes.push({ range, most: claim.limit });
       return;
     }
     // A delete is refused at the first record beyond the revision's size, and 10,000 values could take gigabytes.
@@ -153,6 +174,7 @@ export class ReadSet {
     const key = onlyKey(range);
     if (key === undefined) this.#rangeDeletes.push({ range, most: changesPerRevision });
     else this.#keyDeletes.push(key);
+    if (key?.includes(waitingFolder) === true) this.#waitingDeletes++;
   }
 
   #read(range: KeyRange, limit: number, use: RangeUse = {}): void {
@@ -161,6 +183,11 @@ export class ReadSet {
     if (key === undefined) this.#ranges.push({ ...common, limit: limit + this.#surplus(range), ...use });
     else this.#keys.push(key);
   }
+}
+
+/** Whether a range is the waiting jobs of a queue, and not within those of another. */
+function isPlainQueue(range: KeyRange): boolean {
+  return isClaimable(range) && range.start.indexOf(waitingFolder) === range.start.length - waitingFolder.length;
 }
 
 /** The read set of one request. */
