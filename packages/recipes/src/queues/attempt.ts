@@ -1,5 +1,8 @@
+import { CoterieError } from '@coterie/errors';
 import { callChannel, traceCall, type AnyOp, type TxnResult, type TxnSpec } from '@coterie/kv';
+import { startIdleTimer } from '../kernel/background.js';
 import { warn } from '../kernel/report.js';
+import type { RecipeClock } from '../kernel/system-clock.js';
 import type { Claim, Failure } from './claim.js';
 import type { QueuePlace } from './job-record.js';
 
@@ -10,7 +13,7 @@ export interface QueueJob<T> {
   readonly data: T;
   /** Starts at 1. A run that was lost or released does not count. */
   readonly attempt: number;
-  /** Aborts when this worker has lost the job, or has released it while closing. Its result is then refused. */
+  /** Aborts when the attempt times out, or this worker has lost or released the job. Its result is then refused. */
   readonly signal: AbortSignal;
   /**
    * Runs a transaction like `kv.txn`, and completes the job as part of its `success` branch. So that branch is applied
@@ -32,12 +35,12 @@ const stackLengthMax = 4_000;
 const causesMax = 3;
 
 /** Runs the handler, and starts to store the outcome. It never rejects. */
-export async function attempt(place: QueuePlace, claim: Claim, handler: Handler): Promise<void> {
+export async function attempt(place: QueuePlace, claim: Claim, handler: Handler, timeoutMs: number): Promise<void> {
   const { clock, member, name: queue } = place;
   const { attempts, backoffMs, trace: parent } = claim.head;
   const used = (claim.head.used ?? 0) + 1;
   const startedMs = clock.now();
-  const run = (): Promise<void> => callHandler(claim, used, handler);
+  const run = (): Promise<void> => limited(callHandler(claim, used, handler), claim, clock, timeoutMs);
   try {
     await (callChannel.hasSubscribers ? traceCall({ operation: 'queue.process', member, queue, parent }, run) : run());
     place.meter.attempts.record(true, clock.now() - startedMs);
@@ -45,7 +48,7 @@ export async function attempt(place: QueuePlace, claim: Claim, handler: Handler)
   } catch (thrown) {
     place.meter.attempts.record(false, clock.now() - startedMs);
     const failure = { ...describe(thrown), used };
-    if (!claim.abort.aborted)
+    if (!claim.isAbandoned)
       warn(
         place.logger,
         { queue, id: claim.id, attempt: used, error: failure.error, stack: failure.stack },
@@ -55,6 +58,20 @@ export async function attempt(place: QueuePlace, claim: Claim, handler: Handler)
     if (used < attempts) claim.retry(used, Math.min(backoffMs[1], backoffMs[0] * 2 ** Math.min(used - 1, 64)));
     else claim.fail(failure);
   }
+}
+
+function limited(work: Promise<void>, claim: Claim, clock: RecipeClock, timeoutMs: number): Promise<void> {
+  if (timeoutMs === Infinity) return work;
+  return new Promise((resolve, reject) => {
+    const expire = (): void => {
+      clock.clearInterval(timer);
+      const error = new CoterieError('ERR_TIMEOUT', { message: `the job did not finish within ${timeoutMs} ms` });
+      reject(error);
+      claim.abort.abort(() => error);
+    };
+    const timer = startIdleTimer(clock, expire, timeoutMs);
+    void work.then(resolve, reject).then(() => clock.clearInterval(timer));
+  });
 }
 
 async function callHandler(claim: Claim, number: number, handler: Handler): Promise<void> {

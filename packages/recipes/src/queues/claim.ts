@@ -72,6 +72,11 @@ export class Claim {
     return this.#end !== undefined;
   }
 
+  /** Whether the job was lost or released under its handler, which may then throw because of that. */
+  get isAbandoned(): boolean {
+    return this.abort.aborted && (this.#settling || this.#end === undefined);
+  }
+
   /** Commits the handler's transaction. The job completes with its `success` branch. */
   async completeWith(spec: TxnSpec<readonly AnyOp[], readonly AnyOp[]>): Promise<AnyTxnResult> {
     if (!isPlainObject(spec)) throw invalidWrite('spec', `must be { compare, success, failure }, not ${kindOf(spec)}`);

@@ -1,5 +1,5 @@
 import { invalidWrite } from '@coterie/errors';
-import type { CallOptions } from '@coterie/kv';
+import { clear, type CallOptions } from '@coterie/kv';
 import { callOptions } from '../kernel/arguments.js';
 import { unescaped } from '../kernel/names.js';
 import { integerIn } from '../kernel/numbers.js';
@@ -64,5 +64,5 @@ export async function retryFailed(place: QueuePlace, id: string, opts: CallOptio
 
 export async function removeFailed(place: QueuePlace, id: string, opts: CallOptions | undefined): Promise<boolean> {
   checkJobId(id);
-  return (await place.kv.delete({ prefix: failedPrefix(place, id) }, callOptions(opts))).deleted > 0;
+  return (await clear(place.kv, { prefix: failedPrefix(place, id) }, callOptions(opts))).deleted > 0;
 }

@@ -1,5 +1,5 @@
 import { CoterieError } from '@coterie/errors';
-import { claimOp, type Lease } from '@coterie/kv';
+import { claimOp, placeOf, type Lease } from '@coterie/kv';
 import { ClaimLoop, type ClaimLayout } from '../claims/claim-loop.js';
 import { startIdleTimer } from '../kernel/background.js';
 import { Backoff } from '../kernel/backoff.js';
@@ -17,6 +17,21 @@ const batch = { jobs: 128, bytes: 2 << 20 } as const;
 const idleMs = 500;
 /** After so many empty claims in a row, others are faster, and this process pauses between its claims. */
 const missesMax = 3;
+/** The most claims that a store has in flight. Its renewals would wait behind those of hundreds of busy queues. */
+const lanesMax = 16;
+
+const lanesByStore = new WeakMap<object, Promise<unknown>[]>();
+
+/** Runs `claim` once the store's claim that began `lanesMax` earlier has ended. */
+function inLane<T>(store: object, claim: () => Promise<T>): Promise<T> {
+  const lanes = lanesByStore.get(store) ?? [];
+  const running = lanes.length < lanesMax ? claim() : lanes.shift()!.then(claim);
+  // Without the result, which would keep the jobs in memory.
+  lanesByStore.set(store, [...lanes, running.then(ignore, ignore)]);
+  return running;
+}
+
+const ignore = (): void => undefined;
 
 /** Claims jobs for one worker, under a lease that it has only while there is work. */
 export class JobClaims implements ClaimLayout<Claim> {
@@ -53,8 +68,10 @@ export class JobClaims implements ClaimLayout<Claim> {
         if (state === 'unknown' && !(await this.#arrivals.look(this.#signal))) return [];
         await this.#grant();
       }
-      limit = wanted();
-      return limit === 0 || this.#lease?.held !== true ? 'lost' : await this.#take(this.#lease, limit);
+      return await inLane(placeOf(place.kv).store, async () => {
+        limit = wanted();
+        return limit === 0 || this.#lease?.held !== true ? 'lost' : this.#take(this.#lease, limit);
+      });
     } catch (error) {
       // Jobs that were claimed without an answer return when the lease ends.
       if (limit > 0 && (mayBeApplied(error) || leaseIsGone(error))) void this.revoke();

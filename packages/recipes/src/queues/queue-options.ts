@@ -49,6 +49,8 @@ export interface QueueWorkerOptions {
   concurrency?: number | undefined;
   /** The TTL of the worker's lease. Jobs of a worker that is silent for longer run again. Default 10,000. */
   ttlMs?: number | undefined;
+  /** After this long, an attempt counts as failed and `job.signal` aborts. By default, there is no limit. */
+  timeoutMs?: number | undefined;
   /** How long `close` lets running jobs finish. Default 30,000. */
   closeTimeoutMs?: number | undefined;
 }
@@ -128,12 +130,13 @@ export type WorkerSettings = Readonly<Record<keyof QueueWorkerOptions, number>>;
 
 /** @throws CoterieError ERR_INVALID_ARGUMENT */
 export function workerSettings(opts: QueueWorkerOptions | undefined): WorkerSettings {
-  const given = optionsOf(opts, ['concurrency', 'ttlMs', 'closeTimeoutMs']);
-  const { concurrency = 1, ttlMs = 10_000, closeTimeoutMs = 30_000 } = given;
+  const given = optionsOf(opts, ['concurrency', 'ttlMs', 'timeoutMs', 'closeTimeoutMs']);
+  const { concurrency = 1, ttlMs = 10_000, timeoutMs = Infinity, closeTimeoutMs = 30_000 } = given;
   return {
     // A slot holds up to two jobs, and a lease up to 5,000.
     concurrency: integerIn(concurrency, 'concurrency', 1, 2_000),
     ttlMs: integerIn(ttlMs, 'ttlMs', ttlMsMin, 2 ** 31 - 1),
+    timeoutMs: numberIn(timeoutMs, 'timeoutMs', 1, Infinity),
     closeTimeoutMs: numberIn(closeTimeoutMs, 'closeTimeoutMs', 0, Infinity),
   };
 }

@@ -1,5 +1,5 @@
 import { AsyncResource } from 'node:async_hooks';
-import { placeOf, type CallOptions, type Closable } from '@coterie/kv';
+import { isReloadable, placeOf, type CallOptions, type Closable } from '@coterie/kv';
 import { inRootContext } from '@coterie/system';
 import { callOptions } from '../kernel/arguments.js';
 import { closedError } from '../kernel/background.js';
@@ -28,8 +28,14 @@ export interface QueueWorker extends Closable {
 const storeCloseMs = 1_000;
 /** The longest wait without progress while jobs are released. They return when the lease expires anyway. */
 const releaseTimeoutMs = 1_000;
-/** The open workers of each store. */
-const byStore = new WeakMap<object, Set<Worker>>();
+
+/** The open workers of a store, with the prefixes of their queues. Hot reload may load this module again. */
+function workersOf(store: object): Map<QueueWorker, string> {
+  const global = globalThis as Record<symbol, WeakMap<object, Map<QueueWorker, string>> | undefined>;
+  const byStore = (global[Symbol.for('coterie.queue-workers')] ??= new WeakMap());
+  if (!byStore.has(store)) byStore.set(store, new Map());
+  return byStore.get(store)!;
+}
 
 export class Worker implements QueueWorker {
   readonly closed: Promise<void>;
@@ -45,15 +51,20 @@ export class Worker implements QueueWorker {
   #failure: Error | undefined;
 
   constructor(context: ClaimContext, handler: Handler, settings: WorkerSettings, random: () => number) {
-    const { kv } = context.place;
+    const { kv, namespace, prefix } = context.place;
     this.#context = context;
     this.#handler = handler;
     this.#settings = settings;
     this.#store = placeOf(kv).store;
-    const workers = byStore.get(this.#store) ?? new Set<Worker>();
+    const workers = workersOf(this.#store);
     // Hooks run one after the other, so the first one closes all workers together.
-    const hook = kv.onClose(() => Promise.all([...workers].map((each) => each.close({ timeoutMs: storeCloseMs }))));
-    byStore.set(this.#store, workers.add(this));
+    const hook = kv.onClose(() =>
+      Promise.all([...workers.keys()].map((each) => each.close({ timeoutMs: storeCloseMs }))),
+    );
+    // On a shared peer, a second worker of one queue comes from a reloaded module.
+    if (isReloadable(placeOf(kv)))
+      for (const [older, queue] of workers) if (queue === namespace + prefix) void older.close();
+    workers.set(this, namespace + prefix);
     this.#claims = new JobClaims(context, settings.ttlMs, random, this.#stop.signal);
     this.closed = inRootContext(() => this.#live()).finally(() => {
       workers.delete(this);
@@ -81,7 +92,7 @@ export class Worker implements QueueWorker {
     const { clock } = this.#context.place;
     const settled = new Set<Promise<void>>();
     const slots = Array.from({ length: this.#settings.concurrency }, () => this.#work(settled));
-    const drained = Promise.all(slots).then(() => Promise.all([this.#claims.loop.close(), ...settled]));
+    const drained = Promise.all(slots).then(() => Promise.all(settled));
     await within(drained, { signal: this.#deadline.signal, timeoutMs: undefined }, clock).catch(() => undefined);
     for (const claim of this.#running) {
       settled.add(claim.release());
@@ -123,7 +134,7 @@ export class Worker implements QueueWorker {
 
   async #run(claim: Claim): Promise<void> {
     const { place } = this.#context;
-    const [{ ttlMs }, { signal }] = [this.#settings, this.#stop];
+    const [{ ttlMs, timeoutMs }, { signal }] = [this.#settings, this.#stop];
     const error = hasAllStrikes(claim)
       ? 'the job lost its lease too often: its workers died or blocked'
       : claim.head.error;
@@ -136,7 +147,9 @@ export class Worker implements QueueWorker {
     if (signal.aborted) return claim.release();
     if (!claim.held) return;
     // Otherwise `AsyncLocalStorage.enterWith` in one handler would reach the slot's next job.
-    const work = new AsyncResource('coterie.job').runInAsyncScope(() => attempt(place, claim, this.#handler));
+    const work = new AsyncResource('coterie.job').runInAsyncScope(() =>
+      attempt(place, claim, this.#handler, timeoutMs),
+    );
     place.clock.waitFor?.(work);
     return work;
   }

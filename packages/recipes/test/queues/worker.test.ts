@@ -1,5 +1,5 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { op } from '@coterie/kv';
+import { markReloadable, op } from '@coterie/kv';
 import { describe, expect, it } from 'vitest';
 import { failure, threeProcesses, World } from '../world.js';
 import { counted, held, queueIn, upTo } from './support.js';
@@ -49,6 +49,47 @@ it('yields between handlers that block, so that their times do not add up beyond
   queueIn(a).process(block, { concurrency: 8 });
   await world.settle();
   expect(perTurn).toEqual([1, 1, 1, 1, 1, 1, 1, 1, 0]);
+});
+
+it('aborts an attempt at its timeout, counts it, and frees the slot of a handler that hangs', async () => {
+  const { world, a } = threeProcesses();
+  const { runs, handler } = held();
+  await queueIn(a).add(0, { attempts: 2, backoff: 0 });
+  queueIn(a).process(handler, { timeoutMs: 500 });
+  await world.settle();
+  await world.pass(1_200);
+  expect(runs.map(({ job }) => [job.attempt, job.signal.reason?.code])).toEqual([1, 2].map((n) => [n, 'ERR_TIMEOUT']));
+  expect(await queueIn(a).failed()).toMatchObject([{ error: expect.stringContaining('500 ms') }]);
+});
+
+it('replaces the older worker of a queue under hot reload, which finishes its job', async () => {
+  const { world, a } = threeProcesses();
+  markReloadable(a.kv);
+  const [before, after] = [held(), held()];
+  await queueIn(a).addBulk(jobs(3));
+  const older = queueIn(a).process(before.handler);
+  queueIn(a, { name: 'other' }).process(before.handler);
+  await world.settle();
+  queueIn(a).process(after.handler);
+  before.runs[0]!.finish();
+  await older.closed;
+  await world.settle();
+  expect([before.runs.length, after.runs.length]).toEqual([1, 1]);
+});
+
+it('has few claims in flight however many queues are busy, so that renewals are not stuck behind them', async () => {
+  const { world, a, b } = threeProcesses();
+  const [names, { runs, handler }] = [upTo(40).map(String), held()];
+  for (const name of names) await queueIn(a, { name }).addBulk(jobs(2));
+  for (const name of names) queueIn(b, { name }).process(handler);
+  await world.settle();
+  const { writes } = b;
+  b.cut = true;
+  for (const run of runs.splice(0)) run.finish();
+  await world.settle();
+  expect(b.writes - writes).toBe(40 + 16);
+  b.cut = false;
+  await expect.poll(() => runs.length).toBe(40);
 });
 
 it('gives each attempt an async context of its own', async () => {
@@ -167,15 +208,15 @@ describe('a lost lease', () => {
   it('does not run long jobs one after the other because two crashes interrupted them', async () => {
     const { world, a, b, c } = threeProcesses();
     const { runs, handler } = held();
-    await queueIn(a).addBulk(jobs(3));
+    await queueIn(a).addBulk(jobs(15));
     for (const process of [a, b, c]) {
       runs.length = 0;
-      queueIn(process).process(handler, { concurrency: 3, ttlMs: 1_000 });
+      queueIn(process).process(handler, { concurrency: 15, ttlMs: 1_000 });
       await world.settle();
       if (process !== c) process.kill();
-      await world.pass(process === c ? 2_200 : 1_100);
+      await world.pass(process === c ? 4_400 : 1_100);
     }
-    expect(runs).toHaveLength(3);
+    expect(runs).toHaveLength(15);
   });
 });
 
