@@ -215,7 +215,7 @@ export interface Kv<K = string, V = string> {
 
   /**
    * Registers a hook that runs before the store closes, for example to release locks or deregister services. Hooks run
-   * newest first, within `closeTimeoutMs`.
+   * newest first, within `closeTimeoutMs`. When their time is up, the remaining hooks are called but not awaited.
    */
   onClose(fn: () => unknown): Disposable;
 }

@@ -239,18 +239,22 @@ describe('a watch over an engine that fails', () => {
 });
 
 describe('the life of a store', () => {
-  it('patience ends with the signal of the owner', async () => {
+  it('calls the remaining handlers without waiting once the signal has fired', async () => {
     const lifecycle = new KvLifecycle();
     const kv = createKv(new ModelEngine(), { lifecycle });
     const ran: string[] = [];
-    kv.onClose(() => void ran.push('never begun'));
+    const errors: unknown[] = [];
+    kv.onClose(() => Promise.reject(new Error('oldest')));
+    kv.onClose(() => new Promise(() => ran.push('older')));
     kv.onClose(() => new Promise(() => ran.push('hangs')));
     const controller = new AbortController();
-    const handlers = lifecycle.runHandlers(() => undefined, controller.signal);
+    const handlers = lifecycle.runHandlers((error) => errors.push(error), controller.signal);
     await turn();
     controller.abort();
     await handlers;
-    expect(ran).toEqual(['hangs']);
+    expect(ran).toEqual(['hangs', 'older']);
+    await turn();
+    expect(errors).toEqual([new Error('oldest')]);
   });
 
   it('tells the owner what handlers throw', async () => {

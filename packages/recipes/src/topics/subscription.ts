@@ -90,7 +90,7 @@ export class Subscription implements TopicSubscription<unknown> {
       try {
         return await attempt();
       } catch (error) {
-        // A store that is slow to close skips its handlers.
+        // A store can close without running its handlers.
         if (storeIsClosed(error)) void this.close();
         if (signal.aborted) break;
         if (!isTransient(error)) {

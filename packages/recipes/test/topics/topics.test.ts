@@ -205,7 +205,6 @@ it.each([undefined, 'g'])('ends a subscription of group %s whose store closes be
   a.fates.push('lost');
   const pulled = topicIn(a).subscribe({ group }).next();
   await expect.poll(() => a.clock.timers.size).toBe(1);
-  // A store skips its remaining handlers when closing times out.
   a.lifecycle.close();
   a.clock.ms += 100;
   a.clock.fire();

@@ -46,14 +46,16 @@ export class KvLifecycle {
    * Runs the handlers one by one, newest first, because later objects may depend on earlier ones.
    *
    * @param onError receives a handler's error; the other handlers still run
-   * @param signal stops waiting for the current handler, and skips the rest
+   * @param signal stops waiting for the current handler, and calls the remaining ones without waiting
    */
   async runHandlers(onError: (error: unknown) => void, signal?: AbortSignal): Promise<void> {
-    for (;;) {
-      if (signal?.aborted === true) return;
-      const handler = this.#handlers.pop();
-      if (handler === undefined) break;
-      await runHandler(handler.fn, onError, signal);
+    while (signal?.aborted !== true && this.#handlers.length > 0)
+      await runHandler(this.#handlers.pop()!.fn, onError, signal);
+    if (signal?.aborted === true) {
+      // They may hold ports or timers. The count is fixed, because a handler can add another one.
+      for (let left = this.#handlers.length; left > 0; left--)
+        void runHandler(() => this.#handlers.pop()?.fn(), onError);
+      return;
     }
     for (const fn of this.#lastly) await runHandler(() => fn(signal), onError, signal);
   }
