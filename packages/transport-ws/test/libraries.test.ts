@@ -23,4 +23,8 @@ it('libraries are found beside a bundle in CommonJS, which has no import.meta.ur
   await bundle.close();
   const libraries = createRequire(import.meta.url)(file) as { ws(): unknown };
   expect(libraries.ws()).toBe('the one beside it');
+  // Jest refuses `require` after a test file has ended, so it must not be called again.
+  const { cache, resolve } = createRequire(file);
+  cache[resolve('ws')]!.exports = 'required again';
+  expect(libraries.ws()).toBe('the one beside it');
 });

@@ -4,4 +4,7 @@ import type Protobuf from 'protobufjs';
 // Node loads the library with the first gateway. Bundlers use `bundled.ts` instead: see `imports` in package.json.
 const load = createRequire((import.meta as { readonly url?: string }).url ?? __filename);
 
-export const protobuf = (): typeof Protobuf => load('protobufjs') as typeof Protobuf;
+// Cached, because Jest refuses `require` once a test file has ended.
+let loaded: typeof Protobuf | undefined;
+
+export const protobuf = (): typeof Protobuf => (loaded ??= load('protobufjs') as typeof Protobuf);

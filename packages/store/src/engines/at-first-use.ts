@@ -11,5 +11,9 @@ const { url } = import.meta as { readonly url?: string };
 // A bundler that does not ask for `module` takes this file all the same, and makes CommonJS of it without a URL.
 const require = createRequire(url ?? __filename);
 
-export const sortedBtree = (): typeof SortedBtree => require('sorted-btree') as typeof SortedBtree;
-export const classicLevel = async (): Promise<typeof ClassicLevel> => require('classic-level') as typeof ClassicLevel;
+// Cached, because Jest refuses `require` once a test file has ended.
+const loaded: { btree?: typeof SortedBtree; level?: typeof ClassicLevel } = {};
+
+export const sortedBtree = (): typeof SortedBtree => (loaded.btree ??= require('sorted-btree') as typeof SortedBtree);
+export const classicLevel = async (): Promise<typeof ClassicLevel> =>
+  (loaded.level ??= require('classic-level') as typeof ClassicLevel);

@@ -10,6 +10,10 @@ const { url } = import.meta as { readonly url?: string };
 // A bundler that does not ask for `module` takes this file all the same, and makes CommonJS of it without a URL.
 const require = createRequire(url ?? __filename);
 
-export const ws = (): typeof Ws => require('ws') as typeof Ws;
+// Cached, because Jest refuses `require` once a test file has ended.
+const loaded: { ws?: typeof Ws; msgpackr?: typeof Msgpackr } = {};
+
+export const ws = (): typeof Ws => (loaded.ws ??= require('ws') as typeof Ws);
 // Its build without a native part: as fast for what is packed here, and loaded in half the time.
-export const msgpackr = (): typeof Msgpackr => require('msgpackr/index-no-eval') as typeof Msgpackr;
+export const msgpackr = (): typeof Msgpackr =>
+  (loaded.msgpackr ??= require('msgpackr/index-no-eval') as typeof Msgpackr);
