@@ -22,7 +22,7 @@ type Ask = (ask: (engine: MemberEngine, control: CallControl) => Promise<WriteRe
 
 const none: State = { kind: 'state', last: 0, outcomes: [] };
 const notJoinedText =
-  'has not joined a cluster yet: start the other members, or, if none has data, use cluster.peers instead of cluster.join';
+  'has not joined a cluster yet: start the other members. If none has data, each must list all of them in cluster.peers';
 /** A refusal by the member counts for so long: then it is asked again. */
 const refusedMs = 50;
 /** The send window of a client. Further writes wait in the client, because a member would refuse them repeatedly. */

@@ -66,9 +66,8 @@ export class Hosting {
         if (this.#whyOnlyAttach !== undefined && monotonicNow() >= sinceMs + Math.min(timeoutMs, lockCheckMs.wait))
           throw new CoterieError('ERR_STORAGE', { message: this.#whyOnlyAttach });
         if (monotonicNow() >= sinceMs + timeoutMs) {
-          const code = this.#dialError?.code ?? '';
-          const cure = ['ENOENT', 'ECONNREFUSED'].includes(code) ? 'use openSharedPeer there too' : 'resume it';
-          const message = `the data directory ${this.#options.dataDir} is in use by ${holderOf(this.#options.dataDir)}, which has not accepted a connection for ${timeoutMs} ms (${String(this.#dialError?.message)}): stop that process, or ${code === 'EACCES' ? 'run as its user' : cure}`;
+          const cure = cureFor(this.#dialError, this.#options.dataDir);
+          const message = `the data directory ${this.#options.dataDir} is in use by ${holderOf(this.#options.dataDir)}, which has not accepted a connection for ${timeoutMs} ms (${String(this.#dialError?.message)}): stop that process, or ${cure}`;
           throw new CoterieError('ERR_DATA_DIR_IN_USE', { message });
         }
         await pause();
@@ -83,8 +82,8 @@ export class Hosting {
   async reopen(options: HostingOptions): Promise<void> {
     const { onHost } = this.#options;
     this.#options = { ...options, onHost: options.onHost ?? onHost };
-    if (!this.#locked()) this.#notBeforeMs = 0;
     this.#checkLock();
+    if (!this.#locked()) this.#notBeforeMs = 0;
     if (onHost === undefined && this.#locked()) this.#runHook();
     for (const untilMs = monotonicNow() + lockCheckMs.wait; !this.#locked() && monotonicNow() < untilMs;)
       await new Promise((resolve) => setTimeout(resolve, pollMs));
@@ -118,7 +117,7 @@ export class Hosting {
     try {
       const { rank } = await this.#dialler.standBy(this.#openedMs, signal);
       this.fault = this.#whyOnlyAttach = undefined;
-      this.#locked = sameLock(this.#options.dataDir);
+      this.#locked = lockCheck(this.#options.dataDir);
       return { ended: rank.then((newer) => this.#defer(Math.min(headStartMsMax, newer * headStartMs))) };
     } catch (error) {
       if (error instanceof CoterieError) throw error;
@@ -140,7 +139,7 @@ export class Hosting {
       // The peer reports the recipes that run on this process's handles.
       recipeMeterOf(placeOf(peer).store, this);
       guardedLogger(this.#options.logger).info({ pid: process.pid }, 'this process hosts the shared peer');
-      this.#locked = sameLock(this.#options.dataDir);
+      this.#locked = lockCheck(this.#options.dataDir);
       const timer = setInterval(() => this.#checkLock(), lockCheckMs.every).unref();
       this.#runHook();
       const { reason, error } = await peer.closed;
@@ -191,6 +190,22 @@ export class Hosting {
     if (logger === undefined) process.emitWarning(`${what}: ${String(error)}`, 'CoterieWarning');
     else guardedLogger(logger).error({ error: String(error) }, what);
   }
+}
+
+/** A replaced lock stays replaced: once the old host has closed it, a new file may get its inode. */
+function lockCheck(dataDir: string): () => boolean {
+  const same = sameLock(dataDir);
+  let kept = true;
+  return () => (kept &&= same());
+}
+
+function cureFor(error: NodeJS.ErrnoException | undefined, dataDir: string): string {
+  if (error?.code === 'EACCES') return 'run as its user';
+  if (error?.code !== 'ENOENT' && error?.code !== 'ECONNREFUSED') return 'resume it';
+  const hidden = error.code === 'ENOENT' && error.syscall === 'connect' && !error.message.includes(dataDir);
+  return hidden && process.platform !== 'win32'
+    ? "shorten the directory's real path to at most 77 bytes. With a longer one, the socket is in that process's temporary folder, which may be private (PrivateTmp, a container)"
+    : 'use openSharedPeer there too';
 }
 
 function pause(): Promise<void> {

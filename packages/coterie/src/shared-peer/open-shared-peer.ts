@@ -1,3 +1,4 @@
+import path from 'node:path';
 import { connectLocal, type ClusterClient } from '@coterie/client';
 import { CoterieError, invalid } from '@coterie/errors';
 import { markReloadable, placeOf, recipeMeterOf, type CoterieKv } from '@coterie/kv';
@@ -44,11 +45,19 @@ function attachments(): Map<string, Attachment> {
  *   errors of `openPeer`
  */
 export function openSharedPeer(options: SharedPeerOptions): Promise<SharedPeer> {
-  return inRootContext(() => open(options));
+  return inRootContext(() => open(withAbsoluteTlsFiles({ ...options })));
+}
+
+/** A takeover reads the files later, possibly after `process.chdir`. The options are not validated yet. */
+function withAbsoluteTlsFiles(options: SharedPeerOptions): SharedPeerOptions {
+  const tls: Record<string, unknown> = { ...(options.listen?.tls as object | undefined) };
+  const names = ['certFile', 'keyFile', 'caFile'].filter((name) => typeof tls[name] === 'string' && tls[name] !== '');
+  for (const name of names) tls[name] = path.resolve(tls[name] as string);
+  return names.length === 0 ? options : Object.assign({}, options, { listen: { ...options.listen, tls } });
 }
 
 async function open(given: SharedPeerOptions): Promise<SharedPeer> {
-  const { onHost, openTimeoutMs = 60_000, ...peerOptions } = { ...given };
+  const { onHost, openTimeoutMs = 60_000, ...peerOptions } = given;
   if (onHost !== undefined && typeof onHost !== 'function') throw invalid('onHost', 'must be a function');
   if (typeof openTimeoutMs !== 'number' || !(openTimeoutMs >= 1))
     throw invalid('openTimeoutMs', 'must be a positive number of ms');
@@ -76,7 +85,7 @@ async function open(given: SharedPeerOptions): Promise<SharedPeer> {
     await hosting.close();
   };
   const close = (): Promise<void> => (attachment.closing ??= end());
-  const handle = handleOf(client.ref(), hosting, async () => (--attachment.handles > 0 ? undefined : close()));
+  const handle = handleOf(client, hosting, async () => (--attachment.handles > 0 ? undefined : close()));
   // For closeOnSignals: the process is ending, and abandoned handles are never closed.
   return Object.defineProperty(handle, Symbol.for('coterie.close-at-exit'), {
     value: (attachment.whole ??= { close }),

@@ -1,3 +1,4 @@
+import fs from 'node:fs';
 import os from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, describe, expect, it, vi } from 'vitest';
@@ -53,6 +54,17 @@ describe('the downtime of a shared peer', () => {
     const options = await prepared();
     setClocks(wall * hourMs, uptime * hourMs);
     expect([await hoursLeft(options), await hoursLeft(options)]).toEqual([left, left]);
+  });
+
+  it('adds the time since a reboot to the time for which the host ran', async () => {
+    const options = await prepared();
+    // As if the host had started two hours before its last write.
+    const file = `${String(options.dataDir)}/ANCHOR`;
+    const anchor = JSON.parse(fs.readFileSync(file, 'utf8')) as Record<string, number>;
+    for (const clock of ['logTimeMs', 'wallMs', 'uptimeMs']) anchor[clock] = anchor[clock]! - 2 * hourMs;
+    fs.writeFileSync(file, JSON.stringify(anchor));
+    setClocks(8 * hourMs, 2 * hourMs);
+    expect(await hoursLeft(options)).toBe(8);
   });
 
   it('may last a year', async () => {

@@ -336,11 +336,12 @@ describe('hot reload', () => {
     await vi.waitFor(() => expect(onHost).toHaveBeenCalledTimes(2), patient);
   });
 
-  it.runIf(unix)('a new handle keeps the process alive, and closeOnSignals closes abandoned handles too', async () => {
+  it.runIf(unix)('ref() applies to all handles, and closeOnSignals closes abandoned handles too', async () => {
     const program = `
       const { closeOnSignals, openSharedPeer } = await import('${new URL('../../dist/index.js', import.meta.url).href}');
       const getKv = () => openSharedPeer(${JSON.stringify({ ...solo, dataDir: temporaryFolder() })});
       (await getKv()).unref();
+      (await getKv()).ref();
       const shared = await getKv();
       shared.onClose(() => console.log('closed'));
       closeOnSignals([shared]);

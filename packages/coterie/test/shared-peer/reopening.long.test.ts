@@ -1,3 +1,4 @@
+import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import fs from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
@@ -7,6 +8,7 @@ import { freePort } from '@coterie/examples/free-ports';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { createLocks, openSharedPeer, type SharedPeer, type SharedPeerOptions } from '../../src/index.js';
 import { failure, solo, temporaryFolder } from '../thread/threaded.js';
+import { hostOptions } from './hosts.js';
 
 const unix = process.platform !== 'win32';
 const patient = { timeout: 20_000, interval: 10 };
@@ -92,4 +94,40 @@ it('a write explains that an empty member is still waiting to join', async () =>
     code: 'ERR_NO_LEADER',
     message: expect.stringContaining('has not joined a cluster yet'),
   });
+});
+
+it('a further open does not undo unref()', async () => {
+  const program = `
+    const { openSharedPeer } = await import('${new URL('../../dist/index.js', import.meta.url).href}');
+    const getKv = () => openSharedPeer(${JSON.stringify({ ...solo, dataDir: temporaryFolder() })});
+    (await getKv()).unref();
+    await (await getKv()).put('k', 'v');
+    setTimeout(() => process.exit(1), 3000).unref();`;
+  expect(await once(spawn(process.execPath, ['--input-type=module', '-e', program]), 'exit')).toEqual([0, null]);
+});
+
+it.runIf(unix)('every open replaces a deleted directory, however often', { timeout: 60_000 }, async () => {
+  const dataDir = temporaryFolder();
+  for (let round = 0; round < 8; round++) {
+    const shared = await open({ dataDir });
+    expect(shared.peer).toBeDefined();
+    await shared.put('k', 'v');
+    if (round < 7) fs.rmSync(dataDir, { recursive: true });
+  }
+});
+
+it('a member of a larger cluster does not wait for overdue leases', { timeout: 60_000 }, async () => {
+  const hosts = await hostOptions(3);
+  const all = await Promise.all(hosts.map(open));
+  await Promise.all(all.map((each) => each.put('k', 'v')));
+  await Promise.all(all.map((each) => each.close()));
+  let fastestMs = Infinity;
+  for (const options of hosts) {
+    const sinceMs = performance.now();
+    const alone = await open(options);
+    fastestMs = Math.min(fastestMs, performance.now() - sinceMs);
+    await alone.close();
+    if (fastestMs < 2_000) break;
+  }
+  expect(fastestMs).toBeLessThan(2_000);
 });

@@ -32,11 +32,13 @@ export async function serveLocally(engine: PeerEngine, options: PeerOptions, log
 }
 
 /** A script's first call must not see a lock that expired while no process hosted the peer. */
-async function endOverdueLeases({ replica, status }: PeerEngine, logger: Logger): Promise<void> {
-  if (replica === undefined || status.members.length > 1) return;
+async function endOverdueLeases({ replica }: PeerEngine, logger: Logger): Promise<void> {
+  if (replica === undefined) return;
   const maintenance = new Maintenance(replica, defaultHistoryLimits, logger);
   let openedMs: number | undefined;
   for (const untilMs = monotonicNow() + overdueMs.wait; monotonicNow() < untilMs;) {
+    // In each round, because the members are known only once the log has been applied.
+    if (replica.node.cluster.members.length > 1) return;
     openedMs ??= replica.logTimeMs();
     // First, because a renewed lease hides later ones from `nextLeaseEndMs` until this check.
     maintenance.endLeases();

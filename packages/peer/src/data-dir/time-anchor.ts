@@ -34,7 +34,8 @@ export class TimeAnchor {
     try {
       const [wallMs, uptimeMs] = [wallNow(), os.uptime() * 1_000];
       const last = JSON.parse(fs.readFileSync(this.#path, 'utf8')) as Anchor;
-      const upMs = uptimeMs >= last.uptimeMs ? uptimeMs - last.uptimeMs : uptimeMs;
+      const ranMs = Math.max(0, logTimeMs - last.logTimeMs);
+      const upMs = uptimeMs >= last.uptimeMs ? uptimeMs - last.uptimeMs : ranMs + uptimeMs;
       const leastMs = Math.floor(last.logTimeMs + Math.min(wallMs - last.wallMs, upMs) - driftMsMax);
       if (last.owner === `${member} ${term - 1}` && Number.isSafeInteger(leastMs))
         resumedMs = Math.max(logTimeMs, leastMs);
