@@ -13,7 +13,7 @@ it.each([0n, 1n])('a lock stays the same if its inode number grows by %s at each
   let ino = 0n;
   const unstable = (...args: Parameters<typeof statSync>): unknown => {
     const stats = statSync(...args);
-    return stats && { ...stats, ino: (ino += step) };
+    return stats && Object.assign(stats, { ino: (ino += step) });
   };
   const spy = vi.spyOn(fs, 'statSync').mockImplementation(unstable as typeof statSync);
   onTestFinished(() => spy.mockRestore());

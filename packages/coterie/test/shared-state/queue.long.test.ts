@@ -30,7 +30,9 @@ test('members, an engine thread and a named client share a queue, and a reader c
   const members = await Promise.all(
     ports.map((port, at) => openPeer({ name: 'abc'[at]!, listen: { port }, cluster, clients, thread: at === 0 })),
   );
-  onTestFinished(async () => void (await Promise.all(members.map((peer) => peer.close()))));
+  onTestFinished(async () => {
+    for (const peer of members) await peer.close();
+  });
   await using shop = await connect({ name: 'shop', urls, cluster: { id: 'shop', secret: clients.shop.secret } });
   await using viewer = await connect({ name: 'viewer', urls, cluster: { id: 'shop', secret: clients.viewer.secret } });
 

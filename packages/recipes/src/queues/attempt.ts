@@ -81,9 +81,7 @@ async function callHandler(claim: Claim, number: number, handler: Handler): Prom
     data: JSON.parse(claim.text) as unknown,
     attempt: number,
     get signal() {
-      // A handler that has blocked the event loop sees the loss before any timer fires.
-      void claim.held;
-      return claim.abort.signal;
+      return claim.signal;
     },
     complete(spec) {
       committing = claim.completeWith(spec);

@@ -66,10 +66,14 @@ export class Claim {
     if (lease.signal.aborted) this.#lose();
   }
 
-  /** Reads the clock, so it is right on the first line after a blocked event loop. */
   get held(): boolean {
-    if (!this.#lease.held) this.#lose();
+    this.#checkLease();
     return this.#end !== undefined;
+  }
+
+  get signal(): AbortSignal {
+    this.#checkLease();
+    return this.abort.signal;
   }
 
   /** Whether the job was lost or released under its handler, which may then throw because of that. */
@@ -101,7 +105,7 @@ export class Claim {
     }
     const { succeeded, revision, results } = outer.results[0];
     if (succeeded) this.#finish();
-    return { succeeded, revision, results: succeeded ? results.slice(0, success.length) : results } as AnyTxnResult;
+    return { succeeded, revision, results: succeeded ? results.slice(0, success.length) : results };
   }
 
   complete(): void {
@@ -194,6 +198,11 @@ export class Claim {
     while (head.error !== '' && Buffer.byteLength(encodeJob({ head, text: '' })) > room)
       head.error = head.error.slice(0, -1);
     return encodeJob({ head, text: this.text });
+  }
+
+  /** Reads the clock, so a loss shows on the first line after a blocked event loop. */
+  #checkLease(): void {
+    if (!this.#lease.held) this.#lose();
   }
 
   #finish(): void {

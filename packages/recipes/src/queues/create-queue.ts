@@ -134,8 +134,12 @@ export function createQueue<T = unknown>(kv: AnyKv, opts: QueueOptions): Queue<T
     },
     cancel: (id, options) => cancelJob(place, id, options),
     counts: (options) => countJobs(place, options),
-    pause: async (options) => void (await place.kv.put(pausedKey(place), '', callOptions(options))),
-    resume: async (options) => void (await place.kv.delete(pausedKey(place), callOptions(options))),
+    async pause(options) {
+      await place.kv.put(pausedKey(place), '', callOptions(options));
+    },
+    async resume(options) {
+      await place.kv.delete(pausedKey(place), callOptions(options));
+    },
     isPaused: async (options) => (await place.kv.get(pausedKey(place), callOptions(options))) !== undefined,
     failed: (options) => listFailed(place, options),
     retry: (id, options) => retryFailed(place, id, options),

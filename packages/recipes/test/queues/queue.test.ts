@@ -27,7 +27,10 @@ describe('order', () => {
   it('keeps queues of similar names, and of other namespaces, apart', async () => {
     const { world, a } = threeProcesses();
     const names = ['q', 'q/waiting', 'q%2Fwaiting', 'qq', 'ü\n'];
-    const queues = [...names.map((name) => queueIn(a, { name })), queueIn({ ...a, kv: a.kv.namespace('n/') })];
+    const queues = [
+      ...names.map((name) => queueIn(a, { name })),
+      queueIn({ clock: a.clock, kv: a.kv.namespace('n/') }),
+    ];
     for (const [at, queue] of queues.entries()) await queue.add(at, { id: 'a/%2F\nü' });
     const seen: unknown[] = [];
     for (const [at, queue] of queues.entries()) queue.process(({ data, id }) => seen.push([at, data, id]));
@@ -87,7 +90,7 @@ describe('delays and retries', () => {
     ],
   ])('stores whatever was thrown: %#', async (thrown, error) => {
     const { world, a } = threeProcesses();
-    queueIn(a).process(() => Promise.reject(thrown));
+    queueIn(a).process(() => Promise.reject(thrown as Error));
     await queueIn(a).add(1);
     await world.settle();
     expect(await queueIn(a).failed()).toMatchObject([{ error, data: 1 }]);

@@ -248,7 +248,7 @@ describe('complete', () => {
   it('commits effects of concurrent jobs on one key, in the encoding of the view, and only once', async () => {
     const { world, a } = threeProcesses();
     const kv = a.kv.namespace('app/').withEncoding({ value: 'json' });
-    const queue = queueIn<number>({ ...a, kv } as never, { attempts: 3, backoff: 0 });
+    const queue = queueIn<number>({ clock: a.clock, kv } as never, { attempts: 3, backoff: 0 });
     await queue.addBulk(jobs(10));
     const handler = async (job: Parameters<Parameters<typeof queue.process>[0]>[0]) => {
       await job.complete({ success: [op.add('total', 1), op.put(`done/${job.data}`, { at: job.attempt })] });
@@ -345,7 +345,7 @@ describe('close', () => {
     await world.settle();
     b.fates.push('answer-late', 'answer-late', 'answer-late');
     const closing = worker.close({ timeoutMs: 0 });
-    for (const _ of upTo(3)) {
+    for (let batch = 0; batch < 3; batch++) {
       await world.pass(700);
       b.cut = false;
     }
