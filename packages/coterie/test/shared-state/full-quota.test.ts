@@ -55,6 +55,15 @@ it('a queue refuses jobs, and a worker that starts later drains it, with retries
   expect(await queue.failed()).toMatchObject([11, 2].map((attempts) => ({ attempts, error })));
 });
 
+it('a failed job that cannot be stored waits as a delayed one, and does not stop the worker', async () => {
+  const { peer } = await open();
+  await peer.quotas.set({ prefix: '~recipes/queue/q/failed/', bytes: 1 });
+  const queue = createQueue<string>(peer, { name: 'q' });
+  await queue.addBulk(['bad', 'good', 'good'].map((data) => ({ data })));
+  queue.process(({ data }) => data === 'bad' && Promise.reject(new Error('no')));
+  await expect.poll(() => queue.counts(), patient).toEqual({ waiting: 0, delayed: 1, active: 0, failed: 0 });
+});
+
 it('a lock is released by force, and its holder notices', async () => {
   const { peer, fill } = await open();
   const locks = createLocks(peer);

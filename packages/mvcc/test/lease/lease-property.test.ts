@@ -102,6 +102,16 @@ test('the jobs of a claim whose result was not received are reconstructed from h
   expect(await replica.machine.recall(claim, keptForm(outcome) as WriteResult)).toEqual(outcome);
 });
 
+test('keys with one deadline expire in the order of their puts, so that delayed jobs keep theirs', () => {
+  const writer = new LogWriter();
+  const replica = new Replica().apply(...writer.log);
+  const put = (n: number) =>
+    ({ kind: 'put', key: `k${n}`, value: new Uint8Array(0), prev: false, ttlMs: 100 }) as const;
+  replica.apply(writer.write(...Array.from({ length: 20 }, (_, n) => put(n))));
+  const order = replica.machine.takeDueLeases(writer.stampMs + 100).map(({ generation }) => generation);
+  expect([order.length, order]).toEqual([20, order.toSorted((a, b) => a - b)]);
+});
+
 test("a claim's prefetch allows for the deletes in its own queue only", () => {
   const claim = (queue: string): Operation => {
     return { kind: 'delete', range: prefixRange(`${queue}/waiting/`), prev: true, claim: { limit: 8, lease: 1 } };

@@ -2,7 +2,6 @@ import { CoterieError } from '@coterie/errors';
 import { callChannel, traceCall, type AnyOp, type TxnResult, type TxnSpec } from '@coterie/kv';
 import { startIdleTimer } from '../kernel/background.js';
 import { warn } from '../kernel/report.js';
-import type { RecipeClock } from '../kernel/system-clock.js';
 import type { Claim, Failure } from './claim.js';
 import type { QueuePlace } from './job-record.js';
 
@@ -33,6 +32,8 @@ const errorLengthMax = 2_000;
 const stackLengthMax = 4_000;
 /** Limits both the depth of causes and the errors of an `AggregateError`. */
 const causesMax = 3;
+/** What is kept of a thrown object that has no message. */
+const plainFields = ['name', 'code', 'status', 'statusCode', 'error', 'reason', 'message'];
 
 /** Runs the handler, and starts to store the outcome. It never rejects. */
 export async function attempt(place: QueuePlace, claim: Claim, handler: Handler, timeoutMs: number): Promise<void> {
@@ -40,38 +41,32 @@ export async function attempt(place: QueuePlace, claim: Claim, handler: Handler,
   const { attempts, backoffMs, trace: parent } = claim.head;
   const used = (claim.head.used ?? 0) + 1;
   const startedMs = clock.now();
-  const run = (): Promise<void> => limited(callHandler(claim, used, handler), claim, clock, timeoutMs);
+  let timer: unknown;
+  let timeout: CoterieError | undefined;
+  const run = (): Promise<void> =>
+    new Promise((resolve, reject) => {
+      const expire = (): void =>
+        reject(
+          (timeout = new CoterieError('ERR_TIMEOUT', { message: `the job did not finish within ${timeoutMs} ms` })),
+        );
+      if (timeoutMs !== Infinity) timer = startIdleTimer(clock, expire, timeoutMs);
+      callHandler(claim, used, handler).then(resolve, reject);
+    });
   try {
     await (callChannel.hasSubscribers ? traceCall({ operation: 'queue.process', member, queue, parent }, run) : run());
     place.meter.attempts.record(true, clock.now() - startedMs);
     claim.complete();
   } catch (thrown) {
     place.meter.attempts.record(false, clock.now() - startedMs);
-    const failure = { ...describe(thrown), used };
-    if (!claim.isAbandoned)
-      warn(
-        place.logger,
-        { queue, id: claim.id, attempt: used, error: failure.error, stack: failure.stack },
-        'a job threw',
-      );
+    const failure = describe(thrown);
+    if (!claim.abort.aborted) warn(place.logger, { queue, id: claim.id, attempt: used, ...failure }, 'a job threw');
     // The exponent is bounded, because 0 times Infinity is NaN.
     if (used < attempts) claim.retry(used, Math.min(backoffMs[1], backoffMs[0] * 2 ** Math.min(used - 1, 64)));
-    else claim.fail(failure);
+    else claim.fail({ ...failure, used });
   }
-}
-
-function limited(work: Promise<void>, claim: Claim, clock: RecipeClock, timeoutMs: number): Promise<void> {
-  if (timeoutMs === Infinity) return work;
-  return new Promise((resolve, reject) => {
-    const expire = (): void => {
-      clock.clearInterval(timer);
-      const error = new CoterieError('ERR_TIMEOUT', { message: `the job did not finish within ${timeoutMs} ms` });
-      reject(error);
-      claim.abort.abort(() => error);
-    };
-    const timer = startIdleTimer(clock, expire, timeoutMs);
-    void work.then(resolve, reject).then(() => clock.clearInterval(timer));
-  });
+  if (timer !== undefined) clock.clearInterval(timer);
+  // Only now, so that a listener cannot complete the job.
+  if (timeout !== undefined) claim.abort.abort(() => timeout);
 }
 
 async function callHandler(claim: Claim, number: number, handler: Handler): Promise<void> {
@@ -107,7 +102,7 @@ function describe(thrown: unknown): Failure {
 function summary(thrown: unknown, depth: number): string {
   if (typeof thrown !== 'object' || thrown === null) return String(thrown);
   const { name = 'Error', message, code, cause, errors } = thrown as Partial<AggregateError & { code: unknown }>;
-  if (typeof message !== 'string') return JSON.stringify(thrown);
+  if (typeof message !== 'string') return JSON.stringify(thrown, plainFields);
   const causes =
     depth < causesMax ? [cause, ...(Array.isArray(errors) ? (errors.slice(0, causesMax) as unknown[]) : [])] : [];
   const own = `${name}: ${message}${typeof code === 'string' ? ` (${code})` : ''}`;

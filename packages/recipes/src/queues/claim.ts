@@ -2,9 +2,10 @@ import { invalidWrite } from '@coterie/errors';
 import { isPlainObject, kindOf, onceAborted, op } from '@coterie/kv';
 import type { AnyKv, AnyOp, Compare, Entry, Lease, TxnResult, TxnSpec } from '@coterie/kv';
 import { jobKey, jobOrder, parseJobKey, type JobKey } from '@coterie/kv/commands';
+import { batchIsRefused } from '../claims/batch-refusal.js';
 import type { Settlements } from '../claims/settlements.js';
 import { Backoff } from '../kernel/backoff.js';
-import { storeIsClosed, storeIsFull } from '../kernel/lasting-faults.js';
+import { storeIsClosed } from '../kernel/lasting-faults.js';
 import { LazySignal } from '../kernel/lazy-signal.js';
 import { lockLost } from '../kernel/lock-lost.js';
 import { escaped, unescaped } from '../kernel/names.js';
@@ -28,6 +29,9 @@ export interface ClaimContext {
 export type Failure = Pick<JobHead, 'used' | 'stack'> & { readonly error: string };
 
 export type AnyTxnResult = TxnResult<AnyOp[], AnyOp[], unknown, unknown>;
+
+/** How long a failed job that has no room among the failed ones waits, so that it does not occupy its slot. */
+const failAgainMs = 60_000;
 
 /** A worker's hold on one job, and the writes that end it. Each is refused once the job has left this holder. */
 export class Claim {
@@ -76,11 +80,6 @@ export class Claim {
     return this.abort.signal;
   }
 
-  /** Whether the job was lost or released under its handler, which may then throw because of that. */
-  get isAbandoned(): boolean {
-    return this.abort.aborted && (this.#settling || this.#end === undefined);
-  }
-
   /** Commits the handler's transaction. The job completes with its `success` branch. */
   async completeWith(spec: TxnSpec<readonly AnyOp[], readonly AnyOp[]>): Promise<AnyTxnResult> {
     if (!isPlainObject(spec)) throw invalidWrite('spec', `must be { compare, success, failure }, not ${kindOf(spec)}`);
@@ -114,23 +113,27 @@ export class Claim {
 
   /** The job has shown that it does not kill its worker. */
   retry(used: number, delayMs: number): void {
-    this.#putBack(this.#with({ used, strikes: undefined }), 0, delayMs);
+    void this.#settle(() => this.#putBack(this.#with({ used, strikes: undefined }), 0, delayMs));
   }
 
   fail(failure: Failure): void {
     const { place, failedRetentionMs: ttlMs } = this.#context;
     const key = failedKey(place, this.id, this.#parts.order);
     const head = { ...this.head, ...failure, strikes: undefined, failedAt: Math.round(place.wallNow()) };
-    const operations = (isFull: boolean): AnyOp[] => {
-      const value = isFull ? this.#shortened(head) : encodeJob({ head, text: this.text });
+    let isStored = false;
+    const operations = (refusals: number): AnyOp[] => {
+      const value = refusals > 0 ? this.#shortened(head) : encodeJob({ head, text: this.text });
+      isStored = refusals < 2;
+      // A job that has an error fails at its next claim, without running.
+      if (!isStored) return this.#putBack(value, 0, failAgainMs);
       return [...this.#removal(), place.kv.op.put(key, value, ttlMs === Infinity ? {} : { ttlMs })];
     };
-    void this.#settle(operations).then((stored) => (place.meter.failed += Number(stored)));
+    void this.#settle(operations).then((written) => (place.meter.failed += Number(written && isStored)));
   }
 
   /** Returns the job as it was before this claim. */
   release(delayMs = 0): Promise<void> {
-    this.#putBack(this.#value, this.losses, delayMs);
+    void this.#settle(() => this.#putBack(this.#value, this.losses, delayMs));
     return this.ended;
   }
 
@@ -141,15 +144,15 @@ export class Claim {
   }
 
   /** The job keeps its place in the queue. */
-  #putBack(value: string, losses: number, delayMs: number): void {
+  #putBack(value: string, losses: number, delayMs: number): AnyOp[] {
     const key = jobKey({ ...this.#parts, state: delayMs > 0 ? 'delayed' : 'waiting', losses });
     const ttl = delayMs > 0 ? { ttlMs: Math.max(delayMs, ttlMsMin) } : {};
     const { kv } = this.#context.place;
-    void this.#settle(() => [kv.op.delete(this.#key), kv.op.put(key, value, ttl)]);
+    return [kv.op.delete(this.#key), kv.op.put(key, value, ttl)];
   }
 
   /** Only the first settlement counts. */
-  async #settle(operations: (isFull: boolean) => AnyOp[]): Promise<boolean> {
+  async #settle(operations: (refusals: number) => AnyOp[]): Promise<boolean> {
     if (this.#settling) return false;
     this.#settling = true;
     const written = await this.#write(operations);
@@ -157,18 +160,21 @@ export class Claim {
     return written;
   }
 
-  /** Tries for as long as the job is held. Giving up earlier would leave it on a lease that is still renewed. */
-  async #write(operations: (isFull: boolean) => AnyOp[]): Promise<boolean> {
+  /**
+   * Tries for as long as the job is held. Giving up earlier would leave it on a lease that is still renewed.
+   *
+   * @param operations receives how often the write was refused for its size
+   */
+  async #write(operations: (refusals: number) => AnyOp[]): Promise<boolean> {
     const { place, settlements } = this.#context;
-    for (let [backoff, isFull] = [new Backoff(), false]; this.held;) {
+    for (let [backoff, refusals] = [new Backoff(), 0]; this.held;) {
       try {
-        const txn = op.txn({ compare: [this.#isHeld()], success: operations(isFull) });
+        const txn = op.txn({ compare: [this.#isHeld()], success: operations(refusals) });
         if ((await settlements.write(this.#key, txn)).succeeded) return true;
         this.#lose();
       } catch (error) {
         if (storeIsClosed(error)) this.#lose();
-        else if (storeIsFull(error) && !isFull) isFull = true;
-        else {
+        else if (!batchIsRefused(error) || ++refusals > 2) {
           warn(place.logger, { queue: place.name, id: this.id, error: String(error) }, 'a job was not updated yet');
           await sleep(backoff.next(), place.clock, this.#lease.signal);
         }

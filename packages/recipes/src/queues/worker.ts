@@ -116,11 +116,13 @@ export class Worker implements QueueWorker {
       for (let last = Promise.resolve(); ;) {
         const claim = await this.#claims.loop.next(signal);
         this.#running.add(claim);
-        await last;
-        settled.delete(last);
         await this.#run(claim);
         this.#running.delete(claim);
-        settled.add((last = claim.ended));
+        settled.add(claim.ended);
+        // Not before the run, which would let the jobs of other slots start first.
+        await last;
+        settled.delete(last);
+        last = claim.ended;
       }
     } catch (error) {
       if (signal.aborted) return;

@@ -81,6 +81,10 @@ describe('delays and retries', () => {
     ['text', 'text'],
     [undefined, 'undefined'],
     [{ status: 503 }, '{"status":503}'],
+    [
+      new Error('x', { cause: { status: 401, id: 1n, headers: { authorization: 's' } } }),
+      'Error: x; caused by {"status":401}',
+    ],
     [{ cause: unreadable, message: '' }, 'the handler threw a value that cannot be read'],
     [{ message: 'x'.repeat(1e6) }, `Error: ${'x'.repeat(1_993)}`],
     [new Error('a,"data":"\ud800'), 'Error: a,"data":"\ud800'],

@@ -1,6 +1,8 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
+import { setImmediate as turn } from 'node:timers/promises';
 import { markReloadable, op } from '@coterie/kv';
 import { describe, expect, it } from 'vitest';
+import type { QueueJob } from '../../src/index.js';
 import { failure, threeProcesses, World } from '../world.js';
 import { counted, held, queueIn, upTo } from './support.js';
 
@@ -60,6 +62,35 @@ it('aborts an attempt at its timeout, counts it, and frees the slot of a handler
   await world.pass(1_200);
   expect(runs.map(({ job }) => [job.attempt, job.signal.reason?.code])).toEqual([1, 2].map((n) => [n, 'ERR_TIMEOUT']));
   expect(await queueIn(a).failed()).toMatchObject([{ error: expect.stringContaining('500 ms') }]);
+});
+
+it('refuses a completion from the abort listener of an attempt that has timed out', async () => {
+  const { world, a } = threeProcesses();
+  const { runs, handler } = held();
+  await queueIn(a).add(0);
+  queueIn(a).process(handler, { timeoutMs: 100 });
+  await world.settle();
+  const { job } = runs[0]!;
+  const late = new Promise((resolve) => job.signal.addEventListener('abort', () => resolve(job.complete({}))));
+  const error = failure(late);
+  await world.pass(200);
+  expect((await error).code).toBe('ERR_LOCK_LOST');
+});
+
+it('starts jobs in order although some results are committed later than others', async () => {
+  const { world, a } = threeProcesses();
+  const seen: number[] = [];
+  await queueIn(a).addBulk(jobs(6));
+  const handler = (job: QueueJob<number>) => {
+    seen.push(job.data);
+    // The answer to this job's completion comes after that to the next claim.
+    if (job.data === 0) a.nextAnswerTurns = 8;
+    else if (job.data === 1) return turn().then(() => job.complete({}));
+    return undefined;
+  };
+  queueIn<number>(a).process(handler, { concurrency: 2 });
+  await world.pass(500);
+  expect(seen).toEqual(upTo(6));
 });
 
 it('replaces the older worker of a queue under hot reload, which finishes its job', async () => {
@@ -250,7 +281,7 @@ describe('complete', () => {
     const kv = a.kv.namespace('app/').withEncoding({ value: 'json' });
     const queue = queueIn<number>({ clock: a.clock, kv } as never, { attempts: 3, backoff: 0 });
     await queue.addBulk(jobs(10));
-    const handler = async (job: Parameters<Parameters<typeof queue.process>[0]>[0]) => {
+    const handler = async (job: QueueJob<number>) => {
       await job.complete({ success: [op.add('total', 1), op.put(`done/${job.data}`, { at: job.attempt })] });
       throw new Error('after the commit');
     };

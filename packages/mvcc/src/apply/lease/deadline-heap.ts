@@ -2,7 +2,12 @@
 export interface HeapItem {
   heapMs: number;
   heapAt: number;
+  /** Breaks ties, so that jobs with the same delay keep their order. */
+  readonly generation: number;
 }
+
+const isBefore = (a: HeapItem, b: HeapItem): boolean =>
+  a.heapMs < b.heapMs || (a.heapMs === b.heapMs && a.generation < b.generation);
 
 /** The earliest first. Every item knows its place, so that any of them is taken out without a search. */
 export class DeadlineHeap<T extends HeapItem> {
@@ -43,7 +48,7 @@ export class DeadlineHeap<T extends HeapItem> {
     while (at > 0) {
       const above = (at - 1) >> 1;
       const other = items[above] as T;
-      if (other.heapMs <= item.heapMs) break;
+      if (!isBefore(item, other)) break;
       items[at] = other;
       other.heapAt = at;
       at = above;
@@ -58,9 +63,9 @@ export class DeadlineHeap<T extends HeapItem> {
     for (;;) {
       let below = 2 * at + 1;
       if (below >= items.length) break;
-      if (below + 1 < items.length && (items[below + 1] as T).heapMs < (items[below] as T).heapMs) below++;
+      if (below + 1 < items.length && isBefore(items[below + 1] as T, items[below] as T)) below++;
       const other = items[below] as T;
-      if (other.heapMs >= item.heapMs) break;
+      if (!isBefore(other, item)) break;
       items[at] = other;
       other.heapAt = at;
       at = below;
