@@ -1,7 +1,7 @@
 import { invalidWrite } from '@coterie/errors';
-import { isPlainObject, kindOf, onceAborted, op } from '@coterie/kv';
-import type { AnyKv, AnyOp, Compare, Entry, Lease, TxnResult, TxnSpec } from '@coterie/kv';
-import { jobKey, jobOrder, parseJobKey, type JobKey } from '@coterie/kv/commands';
+import { enqueueOp, isPlainObject, kindOf, onceAborted, op } from '@coterie/kv';
+import type { AnyKv, AnyOp, Compare, Entry, Lease, PutOp, TxnResult, TxnSpec } from '@coterie/kv';
+import { jobKey, jobOrder, jobPriority, parseJobKey, type JobKey } from '@coterie/kv/commands';
 import { batchIsRefused } from '../claims/batch-refusal.js';
 import type { Settlements } from '../claims/settlements.js';
 import { Backoff } from '../kernel/backoff.js';
@@ -11,7 +11,7 @@ import { lockLost } from '../kernel/lock-lost.js';
 import { escaped, unescaped } from '../kernel/names.js';
 import { warn } from '../kernel/report.js';
 import { sleep } from '../kernel/waiting.js';
-import { decodeJob, encodeJob, failedKey, idKey, paddedLike } from './job-record.js';
+import { decodeJob, encodeJob, failedKey, idKey, paddedLike, putId } from './job-record.js';
 import type { JobHead, QueuePlace } from './job-record.js';
 import { asSuccessor } from './producer.js';
 import { ttlMsMin } from './queue-options.js';
@@ -111,9 +111,12 @@ export class Claim {
     void this.#settle(() => this.#removal());
   }
 
-  /** The job has shown that it does not kill its worker. */
+  /** Goes to the end of the queue, or a few failing jobs would starve the others. It does not kill workers. */
   retry(used: number, delayMs: number): void {
-    void this.#settle(() => this.#putBack(this.#with({ used, strikes: undefined }), 0, delayMs));
+    const { place } = this.#context;
+    const [remove, put] = this.#putBack(this.#with({ used, strikes: undefined }), 0, delayMs);
+    const renewId = this.head.unique ? [putId(place, this.id, jobPriority(this.#parts.order))] : [];
+    void this.#settle(() => [remove, enqueueOp(put), ...renewId]);
   }
 
   fail(failure: Failure): void {
@@ -143,8 +146,7 @@ export class Claim {
     await this.#write(() => [this.#context.place.kv.op.put(this.#key, value, { lease: 'keep' })]);
   }
 
-  /** The job keeps its place in the queue. */
-  #putBack(value: string, losses: number, delayMs: number): AnyOp[] {
+  #putBack(value: string, losses: number, delayMs: number): [AnyOp, PutOp<string, string>] {
     const key = jobKey({ ...this.#parts, state: delayMs > 0 ? 'delayed' : 'waiting', losses });
     const ttl = delayMs > 0 ? { ttlMs: Math.max(delayMs, ttlMsMin) } : {};
     const { kv } = this.#context.place;

@@ -54,7 +54,7 @@ export interface Queue<T> {
    * @throws CoterieError ERR_INVALID_ARGUMENT, ERR_CLOSED
    */
   process(handler: (job: QueueJob<T>) => unknown, opts?: QueueWorkerOptions): QueueWorker;
-  /** Deletes the waiting or delayed job that was added with this `id`. @returns false if it is running or finished */
+  /** Deletes the waiting or delayed job with this id. @returns false if it is running or finished */
   cancel(id: string, opts?: CallOptions): Promise<boolean>;
   /** Its cost grows with the number of jobs. */
   counts(opts?: CallOptions): Promise<QueueCounts>;

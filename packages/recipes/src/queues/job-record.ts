@@ -1,4 +1,4 @@
-import type { Kv, QueueMeter, TraceContext } from '@coterie/kv';
+import type { AnyOp, Kv, QueueMeter, TraceContext } from '@coterie/kv';
 import { jobPriority } from '@coterie/kv/commands';
 import type { Background } from '../kernel/background.js';
 import { escaped } from '../kernel/names.js';
@@ -28,6 +28,8 @@ const priorityDigits = 6;
 /** Sorts right before the waiting jobs, so that one read or watch covers both. */
 export const pausedKey = ({ prefix }: QueuePlace): string => `${prefix}waiting-paused`;
 export const idKey = ({ prefix }: QueuePlace, id: string): string => `${prefix}ids/${escaped(id)}`;
+export const putId = (place: QueuePlace, id: string, priority: number): AnyOp =>
+  place.kv.op.put(idKey(place, id), String(priority));
 export const failedPrefix = ({ prefix }: QueuePlace, id: string): string => `${prefix}failed/${escaped(id)}/`;
 /** Failed jobs of one id sort by age, so the priority comes last. */
 export const failedKey = (place: QueuePlace, id: string, order: string): string =>

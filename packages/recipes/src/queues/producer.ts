@@ -5,7 +5,7 @@ import { jobKey, jobOrder } from '@coterie/kv/commands';
 import { callOptions, optionsOf } from '../kernel/arguments.js';
 import { escaped } from '../kernel/names.js';
 import { nextTurn } from '../kernel/pacing.js';
-import { encodeNewJob, idKey, type JobRecord, type QueuePlace } from './job-record.js';
+import { encodeNewJob, idKey, putId, type JobRecord, type QueuePlace } from './job-record.js';
 import { jobOptionNames, jobSettings, ttlMsMin } from './queue-options.js';
 import type { JobSettings, QueueJobOptions, Retries } from './queue-options.js';
 
@@ -41,7 +41,7 @@ export function addOperation(place: QueuePlace, job: NewJob): AnyOp {
   const put = enqueueOp(kv.op.put(key, encodeNewJob(job), delayMs > 0 ? { ttlMs: Math.max(delayMs, ttlMsMin) } : {}));
   if (job.head.unique === undefined) return put;
   const taken = idKey(place, id);
-  const success = [kv.op.put(taken, String(job.priority)), put];
+  const success = [putId(place, id, job.priority), put];
   const operation = op.txn({ compare: [kv.cmp.version(taken, '==', 0)], success });
   return Object.assign(operation, { [unique]: { key: place.namespace + taken, success } });
 }
@@ -51,6 +51,9 @@ export function asSuccessor(operation: AnyOp | undefined, place: QueuePlace, id:
   const added = (operation as { [unique]?: { key: string; success: AnyOp[] } } | undefined)?.[unique];
   return added?.key === place.namespace + idKey(place, id) ? op.txn({ success: added.success }) : undefined;
 }
+
+/** Whether an id has the form of generated ones. */
+export const isGenerated = (id: string): boolean => /^[0-9a-z]{9}-[\w-]{12}-[0-9a-z]{4,}$/.test(id);
 
 const wasAdded = (result: unknown): boolean => (result as { succeeded?: boolean }).succeeded !== false;
 

@@ -114,15 +114,12 @@ export class Worker implements QueueWorker {
     const { signal } = this.#stop;
     try {
       for (let last = Promise.resolve(); ;) {
-        const claim = await this.#claims.loop.next(signal);
-        this.#running.add(claim);
-        await this.#run(claim);
-        this.#running.delete(claim);
-        settled.add(claim.ended);
+        const { ended } = await this.#runNext();
+        settled.add(ended);
         // Not before the run, which would let the jobs of other slots start first.
         await last;
         settled.delete(last);
-        last = claim.ended;
+        last = ended;
       }
     } catch (error) {
       if (signal.aborted) return;
@@ -132,6 +129,15 @@ export class Worker implements QueueWorker {
       }
       void this.close();
     }
+  }
+
+  /** A function of its own, so that a waiting slot does not keep its last job in memory. */
+  async #runNext(): Promise<Pick<Claim, 'ended'>> {
+    const claim = await this.#claims.loop.next(this.#stop.signal);
+    this.#running.add(claim);
+    await this.#run(claim);
+    this.#running.delete(claim);
+    return { ended: claim.ended };
   }
 
   async #run(claim: Claim): Promise<void> {

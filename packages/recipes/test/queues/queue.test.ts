@@ -75,6 +75,24 @@ describe('delays and retries', () => {
     expect(await queue.failed()).toMatchObject([failed]);
   });
 
+  it('retries behind the jobs that are waiting, where the job can still be cancelled', async () => {
+    const { world, a } = threeProcesses();
+    const [queue, { runs, handler }] = [queueIn(a, { attempts: 9, backoff: 0 }), held()];
+    await queue.addBulk([{ data: 'dead', id: 'dead' }, { data: 'healthy' }]);
+    queue.process(handler);
+    await world.settle();
+    runs[0]!.fail(new Error('no'));
+    await world.settle();
+    expect([runs.map(({ job }) => job.data), await queue.cancel('dead')]).toEqual([['dead', 'healthy'], true]);
+  });
+
+  it('cancels by a generated id', async () => {
+    const { a } = threeProcesses();
+    const added = await queueIn(a).addBulk([{ data: 0 }, { data: 1 }, { data: 2, delayMs: 500 }]);
+    for (const { id } of added.slice(1)) expect(await queueIn(a).cancel(id)).toBe(true);
+    expect(await queueIn(a).counts()).toEqual(counted({ waiting: 1 }));
+  });
+
   const unreadable = new Proxy({}, { get: (_, key) => (key === 'then' ? undefined : JSON.parse('')) });
   const refused = Object.assign(new Error('no route'), { code: 'EHOSTUNREACH' });
   it.each<[unknown, string]>([

@@ -20,8 +20,9 @@ export interface SimJob {
   removable?: boolean;
   state?: string | undefined;
   id?: string;
-  /** Rises in the order of adding. */
+  /** Rises in the order of adding and of failed attempts. */
   rank?: number;
+  used?: number;
   claimedAt?: number;
   completedAt?: number;
 }
@@ -73,8 +74,9 @@ export class JobLedger {
       }
     }
     const isLeaseEnd = events.some((event) => event.type === 'delete' && event.reason !== 'deleted');
-    // The jobs of one transaction were added in the order of their data.
-    for (const [data, event] of [...changes].sort(([a], [b]) => a - b)) this.#move(data, event, revision, isLeaseEnd);
+    // The jobs of one transaction were added in the order of their data. Retries are in that of their events.
+    const ordered = [...changes].sort(([a], [b]) => (this.jobs[a]!.state === 'running' ? 0 : a - b));
+    for (const [data, event] of ordered) this.#move(data, event, revision, isLeaseEnd);
     for (const data of new Set([...changes.keys(), ...effects])) {
       const job = this.jobs[data]!;
       if (effects.has(data) !== (job.hasEffects && job.completedAt === revision))
@@ -94,6 +96,10 @@ export class JobLedger {
     const [state, , id] = (event.type === 'put' ? event.entry.key.slice(queuePrefix.length) : 'gone').split('/');
     const move = `${job.state ?? 'new'} to ${state}`;
     const wrong = (why: string): void => this.report(data, `moves from ${move} at ${revision}${why}`);
+    const { used = 0, error = '' } = JSON.parse(event.type === 'put' ? textOf(event.entry) : '{}') as {
+      used?: number;
+      error?: string;
+    };
     if (!moves.has(move)) wrong('');
     this.#context.count(`job ${move}`);
     if (move === 'running to waiting' && isLeaseEnd) this.#context.count('job lost');
@@ -103,12 +109,12 @@ export class JobLedger {
     } else if (move === 'running to gone') {
       job.completedAt = revision;
       if (isLeaseEnd || (job.succeededFrom ?? 0) < job.claimedAt!) wrong(', but its holder did not complete it');
-    } else if (event.type === 'put' && state === 'failed') {
-      const { used = 0, error } = JSON.parse(textOf(event.entry)) as { used?: number; error: string };
+    } else if (state === 'failed') {
       if (error.startsWith('the job lost')) this.#context.count('job failed by strikes');
       else if (used !== job.attempts) wrong(`, after ${used} of ${job.attempts} attempts`);
     } else if (move === 'failed to gone' && !isLeaseEnd && job.removable !== true) wrong(', but was not removed');
-    if (id !== undefined && !isUnfinished(job)) Object.assign(job, { id, rank: this.#ranks++ });
+    if (id !== undefined && (!isUnfinished(job) || used !== job.used))
+      Object.assign(job, { id, used, rank: this.#ranks++ });
     job.state = state;
     if (isUnfinished(job)) this.unfinished.add(job);
     else this.unfinished.delete(job);
