@@ -67,6 +67,15 @@ describe('the downtime of a shared peer', () => {
     expect(await hoursLeft(options)).toBe(8);
   });
 
+  it.runIf(process.platform === 'linux')('counts from the boot if the new uptime exceeds the old one', async () => {
+    const options = await prepared();
+    const file = `${String(options.dataDir)}/ANCHOR`;
+    const anchor = JSON.parse(fs.readFileSync(file, 'utf8')) as object;
+    fs.writeFileSync(file, JSON.stringify({ ...anchor, bootId: 'an earlier boot' }));
+    setClocks(8 * hourMs, 6 * hourMs);
+    expect(await hoursLeft(options)).toBe(4);
+  });
+
   it('may last a year', async () => {
     const options = await prepared();
     setClocks(8_760 * hourMs);

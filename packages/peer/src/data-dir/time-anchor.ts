@@ -12,6 +12,16 @@ interface Anchor {
   readonly logTimeMs: number;
   readonly wallMs: number;
   readonly uptimeMs: number;
+  readonly bootId?: string | undefined;
+}
+
+/** Only Linux has one. Without it, a reboot shows only in a smaller uptime. */
+function readBootId(): string | undefined {
+  try {
+    return fs.readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim();
+  } catch {
+    return undefined;
+  }
 }
 
 /**
@@ -22,6 +32,7 @@ interface Anchor {
  */
 export class TimeAnchor {
   readonly #path: string;
+  readonly #bootId = readBootId();
   #written: Anchor | undefined;
 
   constructor(dir: string) {
@@ -35,7 +46,8 @@ export class TimeAnchor {
       const [wallMs, uptimeMs] = [wallNow(), os.uptime() * 1_000];
       const last = JSON.parse(fs.readFileSync(this.#path, 'utf8')) as Anchor;
       const ranMs = Math.max(0, logTimeMs - last.logTimeMs);
-      const upMs = uptimeMs >= last.uptimeMs ? uptimeMs - last.uptimeMs : ranMs + uptimeMs;
+      const newBoot = last.bootId !== undefined && this.#bootId !== undefined && last.bootId !== this.#bootId;
+      const upMs = newBoot || uptimeMs < last.uptimeMs ? ranMs + uptimeMs : uptimeMs - last.uptimeMs;
       const leastMs = Math.floor(last.logTimeMs + Math.min(wallMs - last.wallMs, upMs) - driftMsMax);
       if (last.owner === `${member} ${term - 1}` && Number.isSafeInteger(leastMs))
         resumedMs = Math.max(logTimeMs, leastMs);
@@ -56,7 +68,7 @@ export class TimeAnchor {
 
   #write(owner: string, logTimeMs: number): void {
     try {
-      this.#written = { owner, logTimeMs, wallMs: wallNow(), uptimeMs: os.uptime() * 1_000 };
+      this.#written = { owner, logTimeMs, wallMs: wallNow(), uptimeMs: os.uptime() * 1_000, bootId: this.#bootId };
       fs.writeFileSync(this.#path, JSON.stringify(this.#written), { mode: 0o600 });
     } catch {
       // A full disk leaves the file empty.
