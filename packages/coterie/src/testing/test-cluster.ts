@@ -73,6 +73,13 @@ function clusterOf(members: TestMembers, names: readonly string[]) {
     if (!names.includes(name)) throw invalid('name', `must be one of ${names.join(', ')}, not ${shown(name)}`);
     return names.indexOf(name);
   };
+  /** The restarts that wait for their peer. Each ends if it has no quorum. */
+  const restarts = new Set<() => void>();
+  const inject = (fault: () => void): Promise<void> =>
+    time.fault(() => {
+      fault();
+      for (const check of restarts) check();
+    });
   const heal = (): void => void time.fault(() => members.heal());
   const closeAll = async (): Promise<void> => {
     heal();
@@ -89,18 +96,26 @@ function clusterOf(members: TestMembers, names: readonly string[]) {
     },
     isolate(name: string): void {
       const at = indexOf(name);
-      void time.fault(() => members.isolate(at));
+      void inject(() => members.isolate(at));
     },
     async crash(name: string): Promise<void> {
       const at = indexOf(name);
-      await time.fault(() => processes[at]!.crash());
+      await inject(() => processes[at]!.crash());
     },
     async restart(name: string): Promise<Peer> {
       const at = indexOf(name);
       const old = processes[at]!;
       await old.close();
       if (processes[at] === old) await members.start(at);
-      if (members.quorum.includes(processes[at]!)) await peers[at]!.ready();
+      if (!members.quorum.includes(processes[at]!)) return peers[at]!;
+      let check = (): void => undefined;
+      const lost = new Promise<void>((resolve) => {
+        check = () => {
+          if (!members.quorum.includes(processes[at]!)) resolve();
+        };
+      });
+      restarts.add(check);
+      await Promise.race([peers[at]!.ready(), lost]).finally(() => restarts.delete(check));
       return peers[at]!;
     },
   };

@@ -266,6 +266,18 @@ describe('faults', () => {
     expect((await peers[2].get('k', { consistency: 'serializable' }))?.value).toBe('v');
   });
 
+  test.each(['isolate', 'crash'] as const)('a restart ends when %s takes its quorum away', async (fault) => {
+    const cluster = await started();
+    await Promise.all([cluster.crash('a'), cluster.crash('b')]);
+    const [old] = cluster.peers;
+    const restarted = cluster.restart('a');
+    for (let turn = 0; turn < 20 || cluster.peers[0] === old; turn++)
+      await new Promise((resolve) => setImmediate(resolve));
+    if (fault === 'crash') await cluster.crash('c');
+    else cluster.isolate('c');
+    expect((await restarted).status().state).toBe('starting');
+  });
+
   test('restarting a running peer releases its locks', async () => {
     const { peers, restart } = await started();
     await createLocks(peers[0]).mutex('m').acquire();
