@@ -87,6 +87,8 @@ export class Hosting {
     if (onHost === undefined && this.#locked()) this.#runHook();
     for (const untilMs = monotonicNow() + lockCheckMs.wait; !this.#locked() && monotonicNow() < untilMs;)
       await new Promise((resolve) => setTimeout(resolve, pollMs));
+    // No new host came, so the lock may only have been absent for a moment. Later opens must not wait again.
+    if (this.peer === undefined && !this.#locked()) this.#locked = lockCheck(this.#options.dataDir);
   }
 
   /** Stops standing by, and closes the peer if this process hosts it. Resolves within `closeTimeoutMs`. */

@@ -3,7 +3,7 @@ import { connectLocal, type ClusterClient } from '@coterie/client';
 import { CoterieError, invalid } from '@coterie/errors';
 import { markReloadable, placeOf, recipeMeterOf, type CoterieKv } from '@coterie/kv';
 import { prepareSharedPeer, type PeerOptions } from '@coterie/peer';
-import { inRootContext } from '@coterie/system';
+import { inRootContext, monotonicNow } from '@coterie/system';
 import { readEndpoint } from '@coterie/transport-ws/local';
 import { Hosting, type HostingOptions } from './hosting.js';
 import type { SharedPeer, SharedPeerOptions } from './shared-peer.js';
@@ -45,11 +45,15 @@ function attachments(): Map<string, Attachment> {
  *   errors of `openPeer`
  */
 export function openSharedPeer(options: SharedPeerOptions): Promise<SharedPeer> {
-  return inRootContext(() => open(withAbsoluteTlsFiles({ ...options })));
+  return inRootContext(() => open(withAbsoluteFiles({ ...options })));
 }
 
 /** A takeover reads the files later, possibly after `process.chdir`. The options are not validated yet. */
-function withAbsoluteTlsFiles(options: SharedPeerOptions): SharedPeerOptions {
+function withAbsoluteFiles(options: SharedPeerOptions): SharedPeerOptions {
+  const thread: Record<string, unknown> = { ...(options.thread as object | undefined) };
+  const file = thread['workerFile'];
+  if (typeof file === 'string' && file !== '' && !file.startsWith('file:'))
+    options = Object.assign({}, options, { thread: { ...thread, workerFile: path.resolve(file) } });
   const tls: Record<string, unknown> = { ...(options.listen?.tls as object | undefined) };
   const names = ['certFile', 'keyFile', 'caFile'].filter((name) => typeof tls[name] === 'string' && tls[name] !== '');
   for (const name of names) tls[name] = path.resolve(tls[name] as string);
@@ -106,13 +110,22 @@ function attach(options: HostingOptions, prepared: Prepared, openTimeoutMs: numb
   const { name, cluster } = prepared.options;
   const expected = { clusterId: cluster.id, name: options.name };
   const hosting = new Hosting(options, expected);
+  const untilMs = monotonicNow() + openTimeoutMs;
+  const link = (): Promise<ClusterClient> =>
+    connectLocal({
+      ...{ dataDir, logger, requestTimeoutMs, closeTimeoutMs, expected, member: name, limits: prepared.limits.kv },
+      others: otherMembers(prepared.options, prepared.discovery?.dialling.serviceName),
+      whyUnhosted: () => hosting.fault,
+    });
   const connect = async (): Promise<ClusterClient> => {
     try {
       await hosting.start(openTimeoutMs);
-      const client = await connectLocal({
-        ...{ dataDir, logger, requestTimeoutMs, closeTimeoutMs, expected, member: name, limits: prepared.limits.kv },
-        others: otherMembers(prepared.options, prepared.discovery?.dialling.serviceName),
-        whyUnhosted: () => hosting.fault,
+      const client = await link().catch((error: unknown) => {
+        // This process may have blocked its own event loop past the deadline, as a compiler does at startup.
+        if ((error as CoterieError).code !== 'ERR_NO_LEADER' || monotonicNow() >= untilMs) throw error;
+        return link().catch(() => {
+          throw error;
+        });
       });
       markReloadable(client);
       recipeMeterOf(placeOf(client).store, hosting);

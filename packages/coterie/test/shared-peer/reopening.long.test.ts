@@ -4,11 +4,19 @@ import fs from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import net from 'node:net';
 import path from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { freePort } from '@coterie/examples/free-ports';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { createLocks, openSharedPeer, type SharedPeer, type SharedPeerOptions } from '../../src/index.js';
+import {
+  createLocks,
+  createSingletons,
+  openSharedPeer,
+  type SharedPeer,
+  type SharedPeerOptions,
+} from '../../src/index.js';
+import type { Hosting } from '../../src/shared-peer/hosting.js';
 import { failure, solo, temporaryFolder } from '../thread/threaded.js';
-import { hostOptions } from './hosts.js';
+import { hostOptions, secret } from './hosts.js';
 
 const unix = process.platform !== 'win32';
 const patient = { timeout: 20_000, interval: 10 };
@@ -130,4 +138,56 @@ it('a member of a larger cluster does not wait for overdue leases', { timeout: 6
     if (fastestMs < 2_000) break;
   }
   expect(fastestMs).toBeLessThan(2_000);
+});
+
+it('a takeover finds relative TLS files and a relative worker file after process.chdir', async () => {
+  const dataDir = temporaryFolder();
+  const packages = fileURLToPath(new URL('../../..', import.meta.url));
+  const fixtures = 'transport-ws/test/fixtures';
+  const tls = { certFile: `${fixtures}/n1.crt`, keyFile: `${fixtures}/n1.key`, caFile: `${fixtures}/ca.crt` };
+  const port = await freePort();
+  const options = {
+    ...{ name: 'n1', dataDir, cluster: { id: 'x', secret, peers: { n1: `wss://127.0.0.1:${port}` } } },
+    ...{ listen: { host: '127.0.0.1', port, tls }, thread: { workerFile: 'coterie/dist/engine-worker.js' } },
+  };
+  const program = `
+    const { openSharedPeer } = await import('${new URL('../../dist/index.js', import.meta.url).href}');
+    const options = ${JSON.stringify(options)};
+    const host = await openSharedPeer(options);
+    delete globalThis[Symbol.for('coterie.shared-peers')];
+    const survivor = await openSharedPeer(options);
+    process.chdir('..');
+    await host.close();
+    await survivor.put('k', 'v');
+    await survivor.close();`;
+  const child = spawn(process.execPath, ['--input-type=module', '-e', program], { cwd: packages, stdio: 'inherit' });
+  expect(await once(child, 'exit')).toEqual([0, null]);
+}, 60_000);
+
+it.runIf(unix)('only one open waits after the lock file was briefly absent', { timeout: 30_000 }, async () => {
+  const dataDir = temporaryFolder();
+  await open({ dataDir });
+  Reflect.deleteProperty(globalThis, Symbol.for('coterie.shared-peers'));
+  await open({ dataDir });
+  // Without an await in between, only the attached process sees the file missing.
+  const all = Reflect.get(globalThis, Symbol.for('coterie.shared-peers')) as Map<string, { hosting: Hosting }>;
+  const real = fs.realpathSync(dataDir);
+  fs.renameSync(path.join(real, 'lock'), path.join(real, 'moved'));
+  const waited = all.get(real)!.hosting.reopen({ ...solo, dataDir: real });
+  fs.renameSync(path.join(real, 'moved'), path.join(real, 'lock'));
+  await waited;
+  const sinceMs = performance.now();
+  await open({ dataDir });
+  expect(performance.now() - sinceMs).toBeLessThan(5_000);
+});
+
+it('a singleton replaces its older candidate, whose handle can still call', async () => {
+  const dataDir = temporaryFolder();
+  const load = async (version: number, name = 'seats') =>
+    createSingletons(await open({ dataDir })).singleton(name, { version: () => version });
+  const [other, older] = [await load(0, 'other'), await load(1)];
+  expect(await older.call('version')).toBe(1);
+  const newer = await load(2);
+  await vi.waitFor(async () => expect(await newer.call('version')).toBe(2), { timeout: 4_000 });
+  expect([await older.call('version'), await other.call('version')]).toEqual([2, 0]);
 });

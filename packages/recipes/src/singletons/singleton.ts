@@ -5,6 +5,7 @@ import {
   type CallOptions,
   type Closable,
   type EndlessOptions,
+  isReloadable,
   onceAborted,
   traceCall,
   type TraceContext,
@@ -15,6 +16,7 @@ import type { Lead } from '../elections/lead.js';
 import type { Leader } from '../elections/observe.js';
 import { callOptions } from '../kernel/arguments.js';
 import { Call } from '../kernel/call.js';
+import { placeIn } from '../kernel/unfenced.js';
 import { checkMethod, resultOf, sentArgs } from './answer.js';
 import { callLeader } from './caller.js';
 import { checkMethods, type MethodName } from './methods.js';
@@ -55,7 +57,8 @@ export class StoredSingleton<T extends AnyKv, M extends object> implements Singl
   readonly #service: Service;
   readonly #election: Election<T, unknown>;
   readonly #report: (error: unknown) => void;
-  readonly #closing = new AbortController();
+  readonly #candidacy = new AbortController();
+  #closed = false;
   readonly #serving: Promise<unknown> | undefined;
   #server: Server<T> | undefined;
   #waiting = 0;
@@ -71,7 +74,8 @@ export class StoredSingleton<T extends AnyKv, M extends object> implements Singl
     this.#election = election;
     this.#report = report;
     if (make === undefined) return;
-    const { signal } = this.#closing;
+    replaceCandidate(service, this.#candidacy);
+    const { signal } = this.#candidacy;
     this.#serving = inRootContext(() =>
       election.runWhileLeader((lead) => this.#lead(lead, make), { signal, onError: 'retry' }).catch(report),
     );
@@ -108,7 +112,7 @@ export class StoredSingleton<T extends AnyKv, M extends object> implements Singl
     const call = new Call(callOptions(opts), sessions.clock);
     checkMethod(method);
     const sent = sentArgs(args);
-    if (this.#closing.signal.aborted)
+    if (this.#closed)
       throw new CoterieError('ERR_CLOSED', { message: `${name} is closed here`, outcome: 'not-applied' });
     if (this.#waiting >= callsMax) {
       const message = `${name}: ${callsMax} calls are already waiting for a response`;
@@ -145,11 +149,28 @@ export class StoredSingleton<T extends AnyKv, M extends object> implements Singl
 
   /** Withdraws: calls that run here are waited for, then another process leads. */
   async close(): Promise<void> {
-    this.#closing.abort();
+    this.#closed = true;
+    this.#candidacy.abort();
     await this.#serving;
   }
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }
+}
+
+/** On a shared peer, a second candidate comes from a hot reload, which may load this module again too. */
+function replaceCandidate({ kv, id }: Service, candidacy: AbortController): void {
+  const place = placeIn(kv);
+  if (!isReloadable(place)) return;
+  const global = globalThis as Record<symbol, WeakMap<object, Map<string, AbortController>> | undefined>;
+  const stores = (global[Symbol.for('coterie.singleton-candidates')] ??= new WeakMap<
+    object,
+    Map<string, AbortController>
+  >());
+  const candidates = stores.get(place.store) ?? new Map<string, AbortController>();
+  const key = JSON.stringify([place.namespace, id]);
+  candidates.get(key)?.abort();
+  stores.set(place.store, candidates.set(key, candidacy));
+  onceAborted(candidacy.signal, () => candidates.delete(key));
 }
