@@ -8,6 +8,12 @@ const conditions = ['@coterie/source', 'node', 'development|production'];
 const shared = ['errors', 'kv', 'raft', 'store', 'mvcc', 'wal', 'recipes', 'etcd-gateway', 'console'].map(
   (name) => `packages/${name}/test/**/*.test.ts`,
 );
+const members = [
+  'packages/peer/test/{autopilot,backup,data-dir,integrity,membership,metrics,network,quota,recovery,replica}/**/*.test.ts',
+  'packages/peer/test/calls/!(faked-timers).test.ts',
+  'packages/{client,session}/test/**/*.test.ts',
+  'packages/simulator/test/**/!(sim-cli|sim-jobs).test.ts',
+];
 const all = ['{packages,examples,benchmarks}/**/test/**/*.test.ts', 'scripts/test/**/*.test.ts'];
 const long = '**/*.long.test.ts';
 const installed = ['**/node_modules/**', '**/dist/**'];
@@ -19,8 +25,10 @@ export default defineConfig({
     projects: [
       // Nothing of these outlives its test, so the next file goes on in the process that has their modules.
       { extends: true, test: { name: 'shared', include: shared, exclude: [...installed, long], isolate: false } },
-      // These kill processes, open data directories and use worker threads: one process a file.
-      { extends: true, test: { name: 'alone', include: all, exclude: [...installed, long, ...shared] } },
+      // So do these, which would otherwise spend more time loading a peer than testing it.
+      { extends: true, test: { name: 'members', include: members, exclude: [...installed, long], isolate: false } },
+      // These kill processes, mock modules and use worker threads: one process a file.
+      { extends: true, test: { name: 'alone', include: all, exclude: [...installed, long, ...shared, ...members] } },
       // Minutes, and not for every change.
       { extends: true, test: { name: 'long', include: [long], exclude: installed } },
     ],

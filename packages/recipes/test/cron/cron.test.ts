@@ -10,6 +10,9 @@ const cronOf = ({ kv, clock }: Process) => createCron(kv, { clock, ttlMs });
 async function setUp(options: JobOptions = {}, expression = '*/5 * * * *', names = ['a', 'b', 'c']) {
   const world = new World();
   world.setCalendar(Date.UTC(2026, 4, 1, 12));
+  // Whole minutes pass in larger steps, which are still short beside the TTL.
+  const pass = world.pass.bind(world);
+  world.pass = (ms, stepMs = ms % minuteMs === 0 ? 500 : 50) => pass(ms, stepMs);
   const processes = names.map((name) => world.process(name));
   const began: string[] = [];
   const work = { run: (_run: CronRun): unknown => undefined };
