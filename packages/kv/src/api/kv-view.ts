@@ -78,6 +78,7 @@ export class KvView implements Placed {
       sharedName: this.#core.sharedName,
       clock: this.#core.recipeClock,
       scheduler: this.#core.pacer.scheduler,
+      closing: this.#core.lifecycle.closing,
       answeredWrites: this.#core.answeredWrites,
     };
   }

@@ -18,6 +18,8 @@ export interface Place {
   readonly clock?: KvClock | undefined;
   /** Yields to the store's event loop, which may be a simulated one. */
   readonly scheduler?: KvScheduler | undefined;
+  /** Aborts when the store begins to close, before any of its hooks. */
+  readonly closing?: AbortSignal | undefined;
   /** Counts the writes, lease renewals included, that the store has answered through any of its views. */
   readonly answeredWrites?: (() => number) | undefined;
 }

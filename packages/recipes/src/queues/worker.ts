@@ -1,11 +1,11 @@
 import { AsyncResource } from 'node:async_hooks';
-import { isReloadable, placeOf, type CallOptions, type Closable } from '@coterie/kv';
+import { isReloadable, onceAborted, placeOf, type CallOptions, type Closable } from '@coterie/kv';
 import { inRootContext } from '@coterie/system';
 import { callOptions } from '../kernel/arguments.js';
 import { closedError } from '../kernel/background.js';
 import { storeIsClosed } from '../kernel/lasting-faults.js';
 import { pauseIfBusy } from '../kernel/pacing.js';
-import { report } from '../kernel/report.js';
+import { report, warn } from '../kernel/report.js';
 import { within } from '../kernel/waiting.js';
 import { attempt, type Handler } from './attempt.js';
 import type { Claim, ClaimContext } from './claim.js';
@@ -29,9 +29,11 @@ const storeCloseMs = 1_000;
 /** The longest wait without progress while jobs are released. They return when the lease expires anyway. */
 const releaseTimeoutMs = 1_000;
 
-/** The open workers of a store, with the prefixes of their queues. Hot reload may load this module again. */
-function workersOf(store: object): Map<QueueWorker, string> {
-  const global = globalThis as Record<symbol, WeakMap<object, Map<QueueWorker, string>> | undefined>;
+type Workers = Map<QueueWorker, { readonly queue: string; readonly handler: Handler }>;
+
+/** The open workers of a store. Hot reload may load this module again. */
+function workersOf(store: object): Workers {
+  const global = globalThis as Record<symbol, WeakMap<object, Workers> | undefined>;
   const byStore = (global[Symbol.for('coterie.queue-workers')] ??= new WeakMap());
   if (!byStore.has(store)) byStore.set(store, new Map());
   return byStore.get(store)!;
@@ -51,23 +53,28 @@ export class Worker implements QueueWorker {
   #failure: Error | undefined;
 
   constructor(context: ClaimContext, handler: Handler, settings: WorkerSettings, random: () => number) {
-    const { kv, namespace, prefix } = context.place;
+    const { kv, namespace, prefix, logger, name } = context.place;
+    const [place, queue] = [placeOf(kv), namespace + prefix];
     this.#context = context;
     this.#handler = handler;
     this.#settings = settings;
-    this.#store = placeOf(kv).store;
+    this.#store = place.store;
+    const closeWithStore = (): Promise<void> => this.close({ timeoutMs: storeCloseMs });
+    const hook = kv.onClose(closeWithStore);
+    // Hooks that run before this one may close what the handlers use.
+    const unlisten = place.closing && onceAborted(place.closing, () => void closeWithStore());
     const workers = workersOf(this.#store);
-    // Hooks run one after the other, so the first one closes all workers together.
-    const hook = kv.onClose(() =>
-      Promise.all([...workers.keys()].map((each) => each.close({ timeoutMs: storeCloseMs }))),
-    );
-    // On a shared peer, a second worker of one queue comes from a reloaded module.
-    if (isReloadable(placeOf(kv)))
-      for (const [older, queue] of workers) if (queue === namespace + prefix) void older.close();
-    workers.set(this, namespace + prefix);
+    for (const [older, its] of isReloadable(place) ? workers : []) {
+      // On a shared peer, another handler for one queue comes from a reloaded module.
+      if (its.queue !== queue || its.handler === handler) continue;
+      warn(logger, { queue: name }, 'a new worker replaces the older one of this process');
+      void older.close();
+    }
+    workers.set(this, { queue, handler });
     this.#claims = new JobClaims(context, settings.ttlMs, random, this.#stop.signal);
     this.closed = inRootContext(() => this.#live()).finally(() => {
       workers.delete(this);
+      unlisten?.();
       hook[Symbol.dispose]();
     });
     // Awaiting it is optional.

@@ -1,5 +1,5 @@
 import { CoterieError, type ErrorCode } from '@coterie/errors';
-import { placeOf, type CallOptions } from '@coterie/kv';
+import { onceAborted, placeOf, type CallOptions } from '@coterie/kv';
 import { callOptions } from '../kernel/arguments.js';
 import { Backoff } from '../kernel/backoff.js';
 import { integerIn } from '../kernel/numbers.js';
@@ -58,6 +58,9 @@ export class GroupSource implements MessageSource {
   async next(): Promise<TopicMessage<unknown>> {
     const group = this.#group!;
     for (const claim of this.#claims.values()) if (group.hasEnded(claim)) this.#claims.delete(claim.position);
+    // Earlier close hooks may have closed what the handler uses, and its failures would count as attempts.
+    if (placeOf(this.#place.kv).closing?.aborted === true && !this.#signal.aborted)
+      await new Promise<void>((resolve) => void onceAborted(this.#signal, resolve));
     const claim = await group.loop.next(this.#signal);
     const { position, text, attempts } = claim;
     this.#claims.set(position, claim);

@@ -86,6 +86,13 @@ describe('delays and retries', () => {
     expect([runs.map(({ job }) => job.data), await queue.cancel('dead')]).toEqual([['dead', 'healthy'], true]);
   });
 
+  it('frees the id of a job that was deleted by hand', async () => {
+    const { a } = threeProcesses();
+    await queueIn(a).add(0, { id: 'x' });
+    await a.kv.delete({ prefix: '~recipes/queue/q/waiting/' });
+    expect([await queueIn(a).cancel('x'), (await queueIn(a).add(1, { id: 'x' })).added]).toEqual([false, true]);
+  });
+
   it('cancels by a generated id', async () => {
     const { a } = threeProcesses();
     const added = await queueIn(a).addBulk([{ data: 0 }, { data: 1 }, { data: 2, delayMs: 500 }]);

@@ -2,7 +2,7 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { setImmediate as turn } from 'node:timers/promises';
 import { markReloadable, op } from '@coterie/kv';
 import { describe, expect, it } from 'vitest';
-import type { QueueJob } from '../../src/index.js';
+import { createLocks, type QueueJob } from '../../src/index.js';
 import { failure, threeProcesses, World } from '../world.js';
 import { counted, held, queueIn, upTo } from './support.js';
 
@@ -106,6 +106,12 @@ it('replaces the older worker of a queue under hot reload, which finishes its jo
   await older.closed;
   await world.settle();
   expect([before.runs.length, after.runs.length]).toEqual([1, 1]);
+  queueIn(a).process(after.handler);
+  after.runs[0]!.finish();
+  await queueIn(a).add(3);
+  await world.settle();
+  // The same handler is a second worker, not a reload.
+  expect(after.runs).toHaveLength(3);
 });
 
 it('has few claims in flight however many queues are busy, so that renewals are not stuck behind them', async () => {
@@ -367,6 +373,21 @@ describe('close', () => {
       expect(await stored()).toEqual(before);
     },
   );
+
+  it('of the store fails no job because an earlier hook has closed what the handlers use (kue#469)', async () => {
+    const { world, a, b } = threeProcesses();
+    await queueIn(a).addBulk(jobs(50));
+    const { runs, handler } = held();
+    const mutex = createLocks(b.kv, { clock: b.clock });
+    queueIn(b).process((job) => mutex.mutex(job.id).run(() => handler(job)), { concurrency: 2 });
+    await world.settle();
+    const closing = b.close();
+    runs[0]!.fail(new Error('aborted'));
+    await world.pass(1_200);
+    runs[1]!.finish();
+    await closing;
+    expect(await queueIn(a).counts()).toEqual(counted({ waiting: 50 }));
+  });
 
   it('waits for slow releases as long as they make progress', async () => {
     const { world, a, b } = threeProcesses();

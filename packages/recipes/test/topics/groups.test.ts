@@ -330,3 +330,16 @@ it('does not renew a group that was deleted', async () => {
   await world.pass(2 * dayMs, dayMs);
   expect(await world.keys()).toEqual([]);
 });
+
+it('delivers nothing more once the store has begun to close, when handlers would only use up attempts', async () => {
+  const { world, a, b } = threeProcesses();
+  const received = work(b, 1);
+  await world.settle();
+  b.kv.onClose(() => world.pass(200));
+  await world.settle();
+  const closing = b.close();
+  await publish(a, upTo(5));
+  await closing;
+  // One delivery was already requested.
+  expect(received).toEqual([0]);
+});

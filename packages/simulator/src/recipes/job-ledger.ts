@@ -113,7 +113,7 @@ export class JobLedger {
       if (error.startsWith('the job lost')) this.#context.count('job failed by strikes');
       else if (used !== job.attempts) wrong(`, after ${used} of ${job.attempts} attempts`);
     } else if (move === 'failed to gone' && !isLeaseEnd && job.removable !== true) wrong(', but was not removed');
-    if (id !== undefined && (!isUnfinished(job) || used !== job.used))
+    if (id !== undefined && state !== 'failed' && (!isUnfinished(job) || used !== job.used))
       Object.assign(job, { id, used, rank: this.#ranks++ });
     job.state = state;
     if (isUnfinished(job)) this.unfinished.add(job);

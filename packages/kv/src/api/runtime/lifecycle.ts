@@ -17,7 +17,13 @@ export class KvLifecycle {
   readonly #handlers: { fn: () => unknown }[] = [];
   readonly #lastly = new Set<(signal: AbortSignal | undefined) => Promise<void>>();
   readonly #running = new Set<CloseListener>();
+  readonly #closing = new AbortController();
   #closed = false;
+
+  /** Aborts before the first handler runs. */
+  get closing(): AbortSignal {
+    return this.#closing.signal;
+  }
 
   get closed(): boolean {
     return this.#closed;
@@ -49,6 +55,7 @@ export class KvLifecycle {
    * @param signal stops waiting for the current handler, and calls the remaining ones without waiting
    */
   async runHandlers(onError: (error: unknown) => void, signal?: AbortSignal): Promise<void> {
+    this.#closing.abort();
     while (signal?.aborted !== true && this.#handlers.length > 0)
       await runHandler(this.#handlers.pop()!.fn, onError, signal);
     if (signal?.aborted === true) {
