@@ -16,6 +16,7 @@ export function isHistoryBound(request: WriteRequest | Operation): boolean {
       return true;
     default:
       return (
+        'claim' in request ||
         ('lease' in request && typeof request.lease === 'number') ||
         ('ifRevision' in request && (request.ifRevision ?? 0) > 0)
       );

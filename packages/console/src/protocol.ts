@@ -174,6 +174,7 @@ export interface JobQueue extends Readonly<Record<'waiting' | 'delayed' | 'activ
 
 /** `error`, `stack` and `data`, which is JSON, may be cut. Several failed jobs can have one `id`. */
 export interface FailedJob extends Readonly<Record<'id' | 'attempts' | 'error' | 'stack' | 'data', string>> {
+  readonly cursor: string;
   readonly key: KeyText;
   readonly failedAt: number;
 }
@@ -353,8 +354,8 @@ export interface Actions {
   release: Scoped & { readonly name: string; readonly token: number };
   'pause-queue': OfQueue;
   'resume-queue': OfQueue;
-  'retry-job': OfQueue & { readonly name: string };
-  'remove-job': OfQueue & { readonly name: string };
+  'retry-job': OfQueue & { readonly name: string; readonly cursor?: string };
+  'remove-job': OfQueue & { readonly name: string; readonly cursor?: string };
   maintenance: OfInstance;
   resume: OfInstance;
   deregister: OfInstance;

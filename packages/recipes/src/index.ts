@@ -100,6 +100,7 @@ export { createQueue, type Queue, type QueueCounts } from './queues/create-queue
 export type { FailedJob } from './queues/failed-jobs.js';
 export type { AddedJob } from './queues/producer.js';
 export type {
+  FailedJobOptions,
   FailedJobsOptions,
   QueueBackoff,
   QueueJobOptions,

@@ -1,5 +1,5 @@
 import { prefixRange } from '@coterie/kv/commands';
-import { createQueue, type Queue } from '@coterie/recipes';
+import { createQueue, type FailedJobOptions, type Queue } from '@coterie/recipes';
 import { areaOf, keyOf, unescaped, type JobHead } from '@coterie/recipes/layout';
 import { HttpError } from '../http/http-error.js';
 import type { Actions, FailedJob } from '../protocol.js';
@@ -23,6 +23,7 @@ export const queueReads: Pick<ReadRoutes, 'queues' | 'failed-jobs'> = {
     const page = await new Scanner(user).page<JobHead & { data: unknown }, FailedJob>(
       rangeFrom(prefix, parseKey('from', input.text('from'))),
       ({ used = 0, failedAt = 0, error, stack, data }, key) => ({
+        cursor: utf8Of(key.slice(prefix.length)),
         ...{ key: keyTextOf(key), id: unescaped(utf8Of(key.slice(prefix.length)).split('/')[0]!) },
         ...{ attempts: fieldText(used), failedAt: typeof failedAt === 'number' ? failedAt : 0 },
         ...{ error: fieldText(error), stack: fieldText(stack) },
@@ -36,14 +37,18 @@ export const queueReads: Pick<ReadRoutes, 'queues' | 'failed-jobs'> = {
 const queueOf = (input: Input<Actions['pause-queue']>, { user }: Call): Queue<unknown> =>
   createQueue(user.kv(input.text('scope')), { name: input.text('queue') });
 
+/** Several failed jobs can have one id. */
+const rowOf = (input: Input<Actions['retry-job']>): FailedJobOptions => ({ cursor: input.text('cursor') || undefined });
+
 export const queueActions: Pick<ActionRoutes, 'pause-queue' | 'resume-queue' | 'retry-job' | 'remove-job'> = {
   'pause-queue': async (input, call) => queueOf(input, call).pause(),
   'resume-queue': async (input, call) => queueOf(input, call).resume(),
   async 'retry-job'(input, call) {
-    if (!(await queueOf(input, call).retry(input.text('name'))))
+    if (!(await queueOf(input, call).retry(input.text('name'), rowOf(input))))
       throw new HttpError(409, 'no failed job has this id, or an unfinished job has it');
   },
   async 'remove-job'(input, call) {
-    if (!(await queueOf(input, call).remove(input.text('name')))) throw new HttpError(409, 'no failed job has this id');
+    if (!(await queueOf(input, call).remove(input.text('name'), rowOf(input))))
+      throw new HttpError(409, 'no failed job has this id');
   },
 };

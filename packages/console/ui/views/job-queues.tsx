@@ -14,15 +14,15 @@ const countEveryMs = 10_000;
 const actions = {
   'pause-queue': ['Pause', 'Workers start no more jobs. Jobs can still be added.', 'The queue is paused.'],
   'resume-queue': ['Resume', 'Workers start its jobs again.', 'The queue was resumed.'],
-  'retry-job': ['Retry', 'The latest failed job with this id gets all its attempts again.', 'The job was added again.'],
-  'remove-job': ['Remove', 'Every failed job with this id is deleted permanently.', 'The job was removed.'],
+  'retry-job': ['Retry', 'This job gets all its attempts again.', 'The job was added again.'],
+  'remove-job': ['Remove', 'This failed job is deleted permanently.', 'The job was removed.'],
 } as const;
 
 /** @param name of the job, or else of the queue */
-function button(action: keyof typeof actions, scope: string, queue: string, name = queue): VNode {
+function button(action: keyof typeof actions, scope: string, queue: string, name = queue, cursor = ''): VNode {
   const [label, body, done] = actions[action];
   const danger = action === 'remove-job';
-  const run = () => act(action, { scope, queue, name });
+  const run = () => act(action, { scope, queue, name, cursor });
   const onClick = (): void =>
     ask({ title: `${label} ${name}?`, body: <p>{body}</p>, confirm: label, danger, done, run });
   return (
@@ -70,11 +70,11 @@ export function FailedJobs({ scope, queue }: { scope: string; queue: string }): 
         {data}
       </pre>
     ),
-    Actions: ({ id }) =>
+    Actions: ({ id, cursor }) =>
       paging.live.data?.writable === true && (
         <div class="actions">
-          {button('retry-job', scope, queue, id)}
-          {button('remove-job', scope, queue, id)}
+          {button('retry-job', scope, queue, id, cursor)}
+          {button('remove-job', scope, queue, id, cursor)}
         </div>
       ),
   };

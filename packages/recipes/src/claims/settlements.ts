@@ -38,6 +38,11 @@ export class Settlements {
     });
   }
 
+  /** Sends all that waits now, so that it precedes the caller's next write. */
+  flush(): void {
+    while (this.#queue.length > 0) void this.#send(this.#nextBatch());
+  }
+
   async #sendAll(): Promise<void> {
     this.#sending = true;
     const onClose = this.#flushOnClose();
@@ -51,9 +56,7 @@ export class Settlements {
   /** A closing store completes the writes that it has been given, in order, and refuses later ones. */
   #flushOnClose(): Disposable | undefined {
     try {
-      return this.#kv.onClose(() => {
-        while (this.#queue.length > 0) void this.#send(this.#nextBatch());
-      });
+      return this.#kv.onClose(() => this.flush());
     } catch {
       // The store is closed, which the write will report.
       return undefined;

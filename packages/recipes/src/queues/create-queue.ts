@@ -14,7 +14,8 @@ import { listFailed, removeFailed, retryFailed, type FailedJob } from './failed-
 import { pausedKey, type QueuePlace } from './job-record.js';
 import { Producer, type AddedJob } from './producer.js';
 import { defaultRetries, delayMsMax, retriesOf, ttlMsMin, workerSettings } from './queue-options.js';
-import type { FailedJobsOptions, QueueJobOptions, QueueOptions, QueueWorkerOptions } from './queue-options.js';
+import type { FailedJobOptions, FailedJobsOptions, QueueJobOptions } from './queue-options.js';
+import type { QueueOptions, QueueWorkerOptions } from './queue-options.js';
 import { Worker, type QueueWorker } from './worker.js';
 
 /** The number of jobs in each state, at one revision. */
@@ -69,9 +70,9 @@ export interface Queue<T> {
    *
    * @returns false if no failed job has this id, or if an unfinished one has it
    */
-  retry(id: string, opts?: CallOptions): Promise<boolean>;
+  retry(id: string, opts?: FailedJobOptions): Promise<boolean>;
   /** Deletes the failed jobs with this id. @returns whether there was one */
-  remove(id: string, opts?: CallOptions): Promise<boolean>;
+  remove(id: string, opts?: FailedJobOptions): Promise<boolean>;
 }
 
 const weekMs = 7 * 86_400_000;

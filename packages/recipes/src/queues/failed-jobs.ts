@@ -5,7 +5,7 @@ import { unescaped } from '../kernel/names.js';
 import { integerIn } from '../kernel/numbers.js';
 import { decodeJob, failedPrefix, idKey, priorityOfFailed, type QueuePlace } from './job-record.js';
 import { addOperation } from './producer.js';
-import { checkJobId, type FailedJobsOptions } from './queue-options.js';
+import { checkJobId, type FailedJobOptions, type FailedJobsOptions } from './queue-options.js';
 
 /** A job that has used up its attempts, or has kept killing its workers. */
 export interface FailedJob<T> {
@@ -17,7 +17,7 @@ export interface FailedJob<T> {
   /** The last error, as `name: message`, with its code and causes. */
   readonly error: string;
   readonly stack: string | undefined;
-  /** The `after` of the next page. */
+  /** The `after` of the next page. It also selects this job for `retry` and `remove`. */
   readonly cursor: string;
 }
 
@@ -49,9 +49,19 @@ export async function listFailed<T>(place: QueuePlace, opts: FailedJobsOptions |
   });
 }
 
-export async function retryFailed(place: QueuePlace, id: string, opts: CallOptions | undefined): Promise<boolean> {
+/** The prefix of the failed jobs that a call selects, and its limits. */
+function selected(place: QueuePlace, id: string, opts: FailedJobOptions | undefined): [string, CallOptions] {
   checkJobId(id);
-  const [{ kv }, prefix, limits] = [place, failedPrefix(place, id), callOptions(opts)];
+  const { cursor, ...limits } = callOptions(opts, ['cursor']);
+  const all = failedPrefix(place, id);
+  const prefix = typeof cursor === 'string' ? `${place.prefix}failed/${cursor}` : '';
+  if (cursor !== undefined && !prefix.startsWith(all))
+    throw invalidWrite('cursor', 'is not that of a job with this id');
+  return [cursor === undefined ? all : prefix, limits];
+}
+
+export async function retryFailed(place: QueuePlace, id: string, opts: FailedJobOptions | undefined): Promise<boolean> {
+  const [{ kv }, [prefix, limits]] = [place, selected(place, id, opts)];
   const [entry] = (await kv.range({ prefix }, { ...limits, limit: 1 })).entries;
   if (entry === undefined) return false;
   const { head, text } = decodeJob(entry.value);
@@ -62,7 +72,11 @@ export async function retryFailed(place: QueuePlace, id: string, opts: CallOptio
   return (await kv.txn({ compare, success: [kv.op.delete(entry.key), addOperation(place, job)] }, limits)).succeeded;
 }
 
-export async function removeFailed(place: QueuePlace, id: string, opts: CallOptions | undefined): Promise<boolean> {
-  checkJobId(id);
-  return (await clear(place.kv, { prefix: failedPrefix(place, id) }, callOptions(opts))).deleted > 0;
+export async function removeFailed(
+  place: QueuePlace,
+  id: string,
+  opts: FailedJobOptions | undefined,
+): Promise<boolean> {
+  const [prefix, limits] = selected(place, id, opts);
+  return (await clear(place.kv, { prefix }, limits)).deleted > 0;
 }

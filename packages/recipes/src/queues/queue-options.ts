@@ -63,6 +63,12 @@ export interface FailedJobsOptions extends CallOptions {
   after?: string | undefined;
 }
 
+/** Options of `retry` and `remove`. */
+export interface FailedJobOptions extends CallOptions {
+  /** Selects one of several failed jobs with the same id. */
+  cursor?: string | undefined;
+}
+
 /** Checked {@link QueueRetryOptions}. */
 export interface Retries {
   readonly attempts: number;

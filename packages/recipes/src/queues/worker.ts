@@ -112,6 +112,7 @@ export class Worker implements QueueWorker {
       before = this.#claims.uses;
       await within(released, limits, clock).catch(() => undefined);
     }
+    this.#context.settlements.flush();
     void this.#claims.revoke();
     if (this.#failure !== undefined) throw this.#failure;
   }

@@ -179,13 +179,18 @@ describe('failed jobs', () => {
     expect(seen).toEqual(['first', 1, 'again', 1]);
   });
 
-  it('of one id are retried oldest first', async () => {
+  it('of one id are retried oldest first, or selected by their cursor', async () => {
     const { queue, fail } = await failing();
     await fail({ data: 1, id: 'x', priority: 1 });
     await fail({ data: 2, id: 'x', priority: 2 });
     await fail({ data: 3, id: 'x', priority: 0 });
     await queue.retry('x');
-    expect((await queue.failed()).map(({ data }) => data)).toEqual([2, 3]);
+    const failed = await queue.failed();
+    expect(failed.map(({ data }) => data)).toEqual([2, 3]);
+    const { cursor } = failed[1]!;
+    expect([await queue.remove('x', { cursor }), await queue.cancel('x')]).toEqual([true, true]);
+    expect([await queue.retry('x', { cursor }), await queue.failed()]).toEqual([false, [failed[0]]]);
+    expect(await failure(queue.retry('y', { cursor }))).toMatchObject({ argument: 'cursor' });
   });
 
   it('do not free or take the id of a newer job (bullmq#3232)', async () => {

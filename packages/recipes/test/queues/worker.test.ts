@@ -405,6 +405,21 @@ describe('close', () => {
     expect(await world.keys()).toEqual(before);
   });
 
+  it('sends all releases before it revokes the lease, although commits stall', async () => {
+    const { world, a, b } = threeProcesses();
+    await queueIn(a).addBulk(jobs(150));
+    const before = await world.keys();
+    const worker = queueIn(b).process(held().handler, { concurrency: 150 });
+    await world.settle();
+    b.fates.push('answer-late');
+    const closing = worker.close({ timeoutMs: 0 });
+    await world.pass(1_300);
+    await closing;
+    b.cut = false;
+    await world.settle();
+    expect(await world.keys()).toEqual(before);
+  });
+
   it('undoes a claim that is in flight', async () => {
     const { world, a, b } = threeProcesses();
     const { runs, handler } = held();
