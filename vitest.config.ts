@@ -30,10 +30,14 @@ export default defineConfig({
       // These kill processes, mock modules and use worker threads: one process a file.
       { extends: true, test: { name: 'alone', include: all, exclude: [...installed, long, ...shared, ...members] } },
       // Minutes, and not for every change.
-      { extends: true, test: { name: 'long', include: [long], exclude: installed } },
+      {
+        extends: true,
+        test: { name: 'long', include: [long], exclude: installed, maxWorkers: 2, sequence: { groupOrder: 1 } },
+      },
     ],
     pool: 'forks',
-    maxWorkers: 2,
+    // For two cores. The third worker uses the time in which the others wait for timers and disks.
+    maxWorkers: 3,
     // Hang margins, not performance claims.
     testTimeout: 60_000,
     hookTimeout: 60_000,

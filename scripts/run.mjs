@@ -25,15 +25,13 @@ const program =
     return code;
   };
 
-/** Leaves out the tests that take minutes. A third worker uses the time in which the others wait for timers and disks. */
-const afterEachChange = ['--project=!long', '--maxWorkers=3'];
-
 const vitest = program('node_modules/vitest/vitest.mjs', 'run');
 
 /** @type {Record<string, (args: string[]) => Promise<number>>} */
 const tasks = {
   build: async () => 0,
-  test: (args) => vitest(args.every((arg) => arg.startsWith('-')) ? [...afterEachChange, ...args] : args),
+  // What takes minutes is left out, unless it is asked for: so all the rest can be run after each change.
+  test: (args) => vitest(args.every((arg) => arg.startsWith('-')) ? ['--project=!long', ...args] : args),
   'test:long': (args) => vitest(['--project=long', ...args]),
   check: () => check(root),
   format: async () => {
