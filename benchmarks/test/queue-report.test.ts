@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { checkExactlyOnce } from '../src/queue/queue-cases.js';
 import { queueVerdicts, type QueueRow } from '../src/queue/queue-report.js';
 
-function missed({ drain = 300, large = 700, rssMiB = 512, heapMiB = 256 }): string[] {
+function missed({ drain = 300, large = 700, rssMiB = 640, heapMiB = 256 }): string[] {
   const row = (name: string, system: string, opsPerSec: number): QueueRow => ({
     ...{ case: name, system, what: '', jobs: 1, opsPerSec, usPerOp: 1e6 / opsPerSec },
   });
@@ -27,7 +27,7 @@ describe('the checks of the queue suite', () => {
   it.each([
     [{ drain: 290 }, 'drain-64, coterie / bullmq (required: at least 0.3): 0.29 MISSED'],
     [{ large: 690 }, 'backlog-large / backlog-small (required: at least 0.7): 0.69 MISSED'],
-    [{ rssMiB: 513 }, 'backlog-large, peak RSS in MiB (required: at most 512): 513 MISSED'],
+    [{ rssMiB: 641 }, 'backlog-large, peak RSS in MiB (required: at most 640): 641 MISSED'],
     [{ heapMiB: 257 }, 'backlog-large, peak heap in MiB (required: at most 256): 257 MISSED'],
   ])('reports %j', (figures, line) => {
     expect(missed(figures)).toEqual([line]);

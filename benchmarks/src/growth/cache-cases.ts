@@ -19,7 +19,7 @@ export const cacheCases: readonly GrowthCase[] = [
   ...keyCases,
   ...(['waiters', 'loads'] as const).map((dimension): GrowthCase => ({
     ...{ name: `cache-${dimension}`, operation: 'miss, all in one tick', size: 500 },
-    ...(dimension === 'loads' ? { documented } : {}),
+    documented,
     prepare({ peer, size, own, untimed }) {
       const cache = own(createCache(peer, options));
       return async () => {

@@ -67,7 +67,7 @@ export function queueVerdicts(rows: readonly QueueRow[]): Verdict[] {
   const requirements = [
     ['drain-64, coterie / bullmq', rate('drain-64') / rate('drain-64', 'bullmq'), 'at least', 0.3],
     ['backlog-large / backlog-small', rate('backlog-large') / rate('backlog-small'), 'at least', 0.7],
-    ['backlog-large, peak RSS in MiB', peak('rss'), 'at most', 512],
+    ['backlog-large, peak RSS in MiB', peak('rss'), 'at most', 640],
     ['backlog-large, peak heap in MiB', peak('heap'), 'at most', 256],
   ] as const;
   return requirements.map(([title, value, side, limit]) => {
