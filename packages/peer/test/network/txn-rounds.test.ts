@@ -49,15 +49,24 @@ test('waiting batches are limited, and a resend replaces them', async () => {
 
 test("a gateway's account has four writes with ranges open at a time, and any number of small ones", async () => {
   const open: string[] = [];
-  const write = ({ kind }: { kind: string }) => new Promise(() => open.push(kind));
+  let finish!: () => void;
+  const finished = new Promise<void>((resolve) => (finish = resolve));
+  const write = ({ kind }: { kind: string }) => {
+    open.push(kind);
+    return finished;
+  };
   const rights = new Rights('one', { roles: { '': 'write' } });
   const user = new GatewayUser({ write } as unknown as GatewayEngine, {} as never, rights);
-  for (let at = 0; at < 10; at++) {
-    void user.write({ kind: 'delete', range: { start: 'a', end: 'b' }, prev: false });
-    void user.write({ kind: 'put', key: 'k', value: new Uint8Array(0), prev: false });
-  }
+  const writes = Array.from({ length: 10 }, () => [
+    user.write({ kind: 'delete', range: { start: 'a', end: 'b' }, prev: false }),
+    user.write({ kind: 'put', key: 'k', value: new Uint8Array(0), prev: false }),
+  ]);
+  const counts = () => ['delete', 'put'].map((kind) => open.filter((each) => each === kind).length);
   await nextTurn();
-  expect(['delete', 'put'].map((kind) => open.filter((each) => each === kind).length)).toEqual([4, 10]);
+  expect(counts()).toEqual([4, 10]);
+  finish();
+  await Promise.all(writes.flat());
+  expect(counts()).toEqual([10, 10]);
 });
 
 test('a round is large only after a cheap one', async () => {
