@@ -126,7 +126,11 @@ describe('what recipes refuse, by the name of the argument, and without a trace 
   });
 
   it('options of a factory', async () => {
-    const required: Record<string, object> = { createCache: { name: 'a' }, createRateLimiter: { name: 'a', rate: 1 } };
+    const required: Record<string, object> = {
+      createCache: { name: 'a' },
+      createQueue: { name: 'a' },
+      createRateLimiter: { name: 'a', rate: 1 },
+    };
     const complete = (what: string, value: unknown) => (isPlainObject(value) ? { ...required[what], ...value } : value);
     const calls = factories
       .filter(([what]) => !['createCounters', 'createIds', 'createRunCoordinator'].includes(what))
@@ -135,8 +139,9 @@ describe('what recipes refuse, by the name of the argument, and without a trace 
     const ids: Call = ['createIds', (value) => createIds(kv, value)];
     expect(await allAccepted([...calls, ids], [{ clock: {} }], 'clock')).toEqual([]);
     const badTtls = [...integers.slice(1), 99, 2 ** 31].map((value) => ({ ttlMs: value }));
-    // These have no session.
-    const others = calls.filter(([what]) => !['createCache', 'createRateLimiter', 'createTopics'].includes(what));
+    // These have no session, or one per worker.
+    const sessionless = ['createCache', 'createQueue', 'createRateLimiter', 'createTopics'];
+    const others = calls.filter(([what]) => !sessionless.includes(what));
     expect(await allAccepted(others, badTtls, 'ttlMs')).toEqual([]);
     expect(await allAccepted(calls, [{ logger: { info: fail } }], 'logger')).toEqual([]);
   });
