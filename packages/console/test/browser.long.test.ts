@@ -1,17 +1,13 @@
 import fs from 'node:fs';
-import path from 'node:path';
-import { freePorts } from '@coterie/examples/free-ports';
-import { connect, createConfig, createCron, createElections, createLocks, createQueue, createRegistry } from 'coterie';
-import type { Browser } from 'playwright-core';
+import { createConfig, createCron, createElections, createLocks, createQueue, createRegistry } from 'coterie';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { run, start, type Running } from '../../coterie/test/cli/command.js';
-import { temporaryDirectory } from '../../wal/test/files/temporary-paths.js';
+import { run } from '../../coterie/test/cli/command.js';
 import { lacks } from '../../system/test/requirements.js';
-import { chromiumPath, launch, Tab } from './browser.js';
-import { clients, secrets } from './served-console.js';
+import { browsedCluster } from './browsed-cluster.js';
+import { chromiumPath } from './browser.js';
+import { secrets } from './served-console.js';
 
 const html = '<img src=x onerror="document.title=1">';
-const names = ['a', 'b', 'c'];
 const patiently = { timeout: 30_000 };
 
 // The tests share three `coterie serve` processes, and each continues from the state that the previous one left.
@@ -19,49 +15,16 @@ describe.skipIf(lacks({ chromium: chromiumPath !== undefined }))(
   'the console in a browser',
   { timeout: 180_000 },
   () => {
-    const folder = temporaryDirectory();
-    const members = new Map<string, Running>();
-    let ports: number[];
-    let browser: Browser;
-    let client: Awaited<ReturnType<typeof connect>>;
-
-    async function serve(name: string): Promise<void> {
-      const own = ['--name', name, '--zone', `zone-${name}`, '--data-dir', path.join(folder, name)];
-      const http = ['--console', '--http', `127.0.0.1:${ports[3 + names.indexOf(name)]!}`];
-      members.set(name, start({}, ['serve', '--config', path.join(folder, 'config.json'), ...own, ...http]));
-      expect(await members.get(name)!.saw('/console/')).toContain('is ready');
-    }
-
-    async function kill(name: string): Promise<void> {
-      members.get(name)!.child.kill('SIGKILL');
-      await members.get(name)!.ended;
-    }
-
-    const open = (member = 'a'): Promise<Tab> =>
-      Tab.open(browser, `http://127.0.0.1:${ports[3 + names.indexOf(member)]!}/console/`);
-
-    async function signedIn(account: keyof typeof secrets, route: string): Promise<Tab> {
-      const tab = await open();
-      await tab.signIn(account === 'cluster' ? '' : account, secrets[account]);
-      await tab.button('Sign out').waitFor();
-      await tab.go(route);
-      return tab;
-    }
+    const { startAll, stopAll, serve, kill, open, signedIn } = browsedCluster();
+    let client: Awaited<ReturnType<typeof startAll>>;
 
     beforeAll(async () => {
-      ports = await freePorts(6);
-      const peers = Object.fromEntries(names.map((name, at) => [name, `ws://127.0.0.1:${ports[at]!}`]));
-      fs.writeFileSync(
-        path.join(folder, 'config.json'),
-        JSON.stringify({ cluster: 'test', secret: secrets.cluster, peers, clients }),
-      );
-      [browser] = await Promise.all([launch(), ...names.map(serve)]);
-      client = await connect({ urls: Object.values(peers), cluster: { id: 'test', secret: secrets.cluster } });
+      client = await startAll();
     }, 120_000);
 
     afterAll(async () => {
-      await Promise.all([browser?.close(), client?.close()]);
-      await Promise.all([...members.keys()].map(kill));
+      await client?.close();
+      await stopAll();
     });
 
     test('signs in and out, and explains empty views', async () => {

@@ -58,26 +58,34 @@ export function replay(golden: Pick<GoldenLog, 'entries'>): { chains: readonly n
   return { chains, end: { revision, compactRevision, liveBytes, featureLevel, ...hashes } };
 }
 
+/** Draws the commands that the sessions send. */
+function commandsOf(
+  level: number,
+  sessions: readonly number[],
+  requests: fc.Arbitrary<Parameters<typeof encodeWrite>[3]>,
+) {
+  const sequences = new Map(sessions.map((session) => [session, 0]));
+  const next = (session: number): number => {
+    sequences.set(session, sequences.get(session)! + 1);
+    return sequences.get(session)!;
+  };
+  const place = fc.record({ session: fc.constantFrom(...sessions), again: fc.integer({ min: 0, max: 9 }) });
+  const draws = fc.sample(fc.tuple(place, requests), { numRuns: 800, seed: 20_000 + level });
+  return draws.map(([{ session, again }, request]) => {
+    if (again === 0) return encodeTouch(session, sequences.get(session)!);
+    if (again === 1) return encodeSkip(session, next(session), Math.max(1, sequences.get(session)! - 5));
+    // Now and then one that was applied before, or one that leaves a gap.
+    const sequence = again === 2 ? Math.max(1, sequences.get(session)! - 2) : again === 3 ? 9_999 : next(session);
+    return encodeWrite(session, sequence, Math.max(1, sequence - 5), request);
+  });
+}
+
 /** Draws a log in which everything of a level occurs, and what the present build makes of it. */
 export function drawGoldenLog(level: number): GoldenLog {
   const sessions = [clusterIndex + 1, clusterIndex + 2];
-  const commandsOf = (requests: fc.Arbitrary<Parameters<typeof encodeWrite>[3]>) => {
-    const sequences = new Map(sessions.map((session) => [session, 0]));
-    const next = (session: number): number => {
-      sequences.set(session, sequences.get(session)! + 1);
-      return sequences.get(session)!;
-    };
-    const place = fc.record({ session: fc.constantFrom(...sessions), again: fc.integer({ min: 0, max: 9 }) });
-    const draws = fc.sample(fc.tuple(place, requests), { numRuns: 800, seed: 20_000 + level });
-    return draws.map(([{ session, again }, request]) => {
-      if (again === 0) return encodeTouch(session, sequences.get(session)!);
-      if (again === 1) return encodeSkip(session, next(session), Math.max(1, sequences.get(session)! - 5));
-      // Now and then one that was applied before, or one that leaves a gap.
-      const sequence = again === 2 ? Math.max(1, sequences.get(session)! - 2) : again === 3 ? 9_999 : next(session);
-      return encodeWrite(session, sequence, Math.max(1, sequence - 5), request);
-    });
-  };
   const commands = commandsOf(
+    level,
+    sessions,
     fc.oneof(
       { weight: 5, arbitrary: aRequest },
       aLeaseRequest,

@@ -2,7 +2,9 @@ import fs from 'node:fs';
 import os from 'node:os';
 import { wallNow } from '@coterie/system';
 
-/** How far log time may drift from the wall clock before the anchor is written again. Downtime counts this much less. */
+/**
+ * How far log time may drift from the wall clock before the anchor is written again. Downtime counts this much less.
+ */
 const driftMsMax = 50;
 
 /** Three clocks at one moment. */
@@ -58,7 +60,9 @@ export class TimeAnchor {
     return resumedMs;
   }
 
-  /** Call it before a write. Log time can pause while the system sleeps, and later leases must not be charged for that. */
+  /**
+   * Call it before a write. Log time can pause while the system sleeps, and later leases must not be charged for that.
+   */
   keep(logTimeMs: number | undefined): void {
     const last = this.#written;
     if (last === undefined || logTimeMs === undefined) return;

@@ -21,7 +21,9 @@ export interface NodeParts {
   readonly loaded: LoadedLog;
   /** What {@link RaftNode.logTimeNote} said last in the process before, if somebody kept it. */
   readonly logTime?: LogTimeNote | undefined;
-  /** Called before a leader's first stamp. It may return a later log time, to count time that passed without a leader. */
+  /**
+   * Called before a leader's first stamp. It may return a later log time, to count time that passed without a leader.
+   */
   readonly resumeLogTime?: ((term: number, logTimeMs: number) => number) | undefined;
   readonly storage: LogStorage;
   readonly machine: StateMachine;

@@ -1,7 +1,7 @@
 /*
  * A crash costs every running job its lease, and only one of them may be the cause. So lost leases alone fail no job.
- * After the second one, a job is a suspect. A process records a strike before it starts a suspect, and only strikes fail
- * a job. Suspects run in turns. Those without a strike share a turn, which doubles in size each time, so that many
+ * After the second one, a job is a suspect. A process records a strike before it starts a suspect, and only strikes
+ * fail a job. Suspects run in turns. Those without a strike share a turn, which doubles in size each time, so that many
  * healthy ones finish soon. One with a strike has its turn alone.
  */
 import type { RecipeClock } from '../kernel/system-clock.js';

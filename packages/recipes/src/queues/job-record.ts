@@ -9,7 +9,8 @@ import type { Retries } from './queue-options.js';
  *
  * - `waiting/`, `delayed/`, `running/`: jobs, under the keys that `jobKey` describes
  * - `failed/<id>/<revision><index><priority>`: failed jobs, with their retention as the TTL
- * - `ids/<id>`: the ids that the application gave to unfinished jobs. Its revision and value, the priority, locate the job
+ * - `ids/<id>`: the ids that the application gave to unfinished jobs. Its revision and value, the priority, locate the
+ *   job
  * - `waiting-paused`: exists while the queue is paused
  */
 export interface QueuePlace extends Background {

@@ -89,8 +89,8 @@ function notFound(): Execution {
 }
 
 /**
- * The one revision that deletes all keys of a lease, in key order (as etcd); undefined when it has none. Jobs among them
- * then wait in their queue again.
+ * The one revision that deletes all keys of a lease, in key order (as etcd); undefined when it has none. Jobs among
+ * them then wait in their queue again.
  */
 export function endOfLease(state: TxnState, id: number, reason: DeleteReason): RevisionEvents | undefined {
   const events: KeyEvent[] = state.leases.keysOf(id).map((key) => {
