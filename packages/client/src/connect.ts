@@ -3,6 +3,7 @@ import {
   connectEngine,
   guardedLogger,
   KvHandle,
+  placeOf,
   systemScheduler,
   type CallOptions,
   type Closable,
@@ -171,7 +172,15 @@ export async function openClient(parts: ClientParts): Promise<ClusterClient> {
     const { url } = await engine.pool.link('a backup', { signal: backup.signal });
     yield* remoteBackup(ports, [url, ...urls], backup);
   });
+  engines.set(placeOf(client).store, engine);
   return client;
+}
+
+const engines = new WeakMap<object, RemoteEngine>();
+
+/** The metrics of the member that a client, a shared peer or a view of them is connected to. Otherwise undefined. */
+export async function memberMetrics(kv: Kv): Promise<object | undefined> {
+  return (await engines.get(placeOf(kv).store)?.management.metrics({})) ?? undefined;
 }
 
 const backupSources = new WeakMap<Client, (options: RemoteBackupOptions) => AsyncIterable<Uint8Array>>();

@@ -44,6 +44,18 @@ export class RemoteManagement implements ManagementEngine {
     });
   }
 
+  /** @returns null from a member of release 0.3.0 or older */
+  metrics(control: CallControl): Promise<object | null> {
+    return this.#failover('the metrics', control, async (engine, left) => {
+      try {
+        return (await engine.metrics?.(null, left)) ?? null;
+      } catch (error) {
+        if (isUnknownCall(error)) return null;
+        throw error;
+      }
+    });
+  }
+
   /** Changes are idempotent. Removing the connected member, for one, may complete through another member. */
   changeMembers(change: MemberChange, control: CallControl): Promise<null> {
     return this.#send('a membership change', true, control, (engine, left) => engine.changeMembers(change, left));

@@ -27,6 +27,12 @@ export class ClientManagement implements ManagementEngine {
     return this.#engine.members(null, control);
   }
 
+  /** Metrics reveal the prefixes of quotas. */
+  async metrics(_: null, control: CallControl): Promise<object> {
+    this.#rights?.checkManage('read metrics');
+    return this.#engine.metrics(null, control);
+  }
+
   async changeMembers(change: MemberChange, control: CallControl): Promise<null> {
     if (this.#rights !== undefined) {
       this.#rights.checkManage('change the membership');
