@@ -95,7 +95,7 @@ const borders = {
       '@coterie/client',
     ],
     types: [],
-    external: ['express-session', 'unstorage'],
+    external: ['@nestjs/common', '@nestjs/core', 'express-session', 'fastify', 'socket.io-adapter', 'unstorage'],
   },
 };
 

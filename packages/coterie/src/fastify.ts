@@ -1,0 +1,8 @@
+/**
+ * A Fastify plugin.
+ *
+ * @packageDocumentation
+ * @module coterie/fastify
+ */
+export { fastifyCoterie, fastifyCoterie as default, type FastifyCoterieOptions } from './frameworks/fastify-plugin.js';
+export type { KvSource } from './frameworks/kv-source.js';

@@ -1,0 +1,104 @@
+import { memberMetrics } from '@coterie/client';
+import { CoterieError, invalid } from '@coterie/errors';
+import type { CoterieKv } from '@coterie/kv';
+import { SocketTracker, toPrometheusText, type Peer, type PeerMetrics } from '@coterie/peer';
+import { clearInterval, monotonicNow, setInterval } from '@coterie/system';
+import type { FastifyInstance, FastifyPluginAsync } from 'fastify';
+import { openKv, whyUnavailable, type KvSource, type OpenedKv } from './kv-source.js';
+
+declare module 'fastify' {
+  interface FastifyInstance {
+    /** The store of the plugin `coterie/fastify`. */
+    coterie: CoterieKv;
+  }
+}
+
+/** Options of {@link fastifyCoterie}. */
+export interface FastifyCoterieOptions extends KvSource {
+  /** Adds `/livez`, `/readyz` and `/metrics`, at the root or below this path, such as `'/ops'`. Default: false. */
+  routes?: boolean | string | undefined;
+  /** How long `app.close()` waits for requests before it ends their connections, in ms. Default 10,000. */
+  drainTimeoutMs?: number | undefined;
+}
+
+const pollMs = 50;
+/** After the last request, WebSockets have this long to finish their closing handshake. */
+const graceMs = 500;
+
+async function plugin(app: FastifyInstance, options: FastifyCoterieOptions): Promise<void> {
+  const { routes = false, drainTimeoutMs = 10_000 } = options;
+  if (typeof routes !== 'boolean' && !(typeof routes === 'string' && /^(\/[\w.~-]*)+$/.test(routes)))
+    throw invalid('routes', "must be a boolean, or a path such as '/ops'");
+  if (typeof drainTimeoutMs !== 'number' || !(drainTimeoutMs >= 0))
+    throw invalid('drainTimeoutMs', 'must be a non-negative number of ms, or Infinity');
+  if (app.hasDecorator('coterie')) throw invalid('options', 'cannot be used: the plugin is already registered');
+  const opening = openKv(options, app.log.child({ module: 'coterie' }), { routes: true, drainTimeoutMs: true });
+  const stopDraining = drainOnClose(app, drainTimeoutMs);
+  // Fastify runs these hooks in reverse order, so later plugins can still use the store in theirs.
+  app.addHook('onClose', async () => {
+    stopDraining();
+    await (await opening.catch(() => undefined))?.close();
+  });
+  const opened = await opening;
+  app.decorate('coterie', opened.kv);
+  if (routes !== false) addRoutes(app, routes === true ? '' : routes.replace(/\/$/, ''), opened);
+}
+
+/** Fastify reaches `onClose` only when all connections have ended, including WebSockets and streams of events. */
+function drainOnClose(app: FastifyInstance, timeoutMs: number): () => void {
+  const tracker = new SocketTracker(app.server);
+  let timer: NodeJS.Timeout | undefined;
+  app.addHook('preClose', async () => {
+    const startedMs = monotonicNow();
+    let busyAtMs = startedMs;
+    timer = setInterval(() => {
+      const nowMs = monotonicNow();
+      tracker.endIdle();
+      if (!tracker.quiet) busyAtMs = nowMs;
+      if (nowMs - busyAtMs >= graceMs || nowMs - startedMs >= timeoutMs) tracker.endSockets();
+    }, pollMs).unref();
+  });
+  return () => {
+    clearInterval(timer);
+    tracker.stop();
+  };
+}
+
+function addRoutes(app: FastifyInstance, prefix: string, { kv }: OpenedKv): void {
+  let closed = false;
+  kv.onClose(() => (closed = true));
+  const probe = (reason: string | undefined): [number, string] => (reason ? [503, `${reason}\n`] : [200, 'ok\n']);
+  const routes: Record<string, () => Promise<[number, string]>> = {
+    livez: async () => probe(closed ? 'closed' : undefined),
+    readyz: async () => probe(await whyUnavailable(kv)),
+    metrics: async () => {
+      const peer = ((kv as { peer?: Peer }).peer ?? kv) as Partial<Peer>;
+      const metrics = (await (peer.metrics?.() ?? memberMetrics(kv))) as PeerMetrics | undefined;
+      return metrics === undefined ? [404, 'this store has no metrics\n'] : [200, toPrometheusText(metrics)];
+    },
+  };
+  for (const [name, route] of Object.entries(routes)) {
+    // Concurrent requests share one result, so that their number does not add work for the cluster.
+    let pending: Promise<[number, string]> | undefined;
+    const type = `text/plain; ${name === 'metrics' ? 'version=0.0.4; ' : ''}charset=utf-8`;
+    // A probe that a rate limit refuses, or that fails with the limit's store, would restart a healthy process.
+    app.get(`${prefix}/${name}`, { logLevel: 'warn', config: { rateLimit: false } }, async (_request, reply) => {
+      const [status, body] = await (pending ??= route()
+        .catch((error: unknown) => probe(error instanceof CoterieError ? error.code : 'internal error'))
+        .finally(() => (pending = undefined)));
+      return reply.code(status).type(type).header('cache-control', 'no-store').send(body);
+    });
+  }
+}
+
+/**
+ * A Fastify plugin that adds `app.coterie`, and closes it after the last request. See `docs/frameworks.md`.
+ *
+ * @throws CoterieError ERR_INVALID_ARGUMENT; the errors of `openSharedPeer` and `connect`
+ */
+export const fastifyCoterie: FastifyPluginAsync<FastifyCoterieOptions> = Object.assign(plugin, {
+  // What `fastify-plugin` sets. The first makes the decorator visible outside the plugin.
+  [Symbol.for('skip-override')]: true,
+  [Symbol.for('fastify.display-name')]: 'coterie',
+  [Symbol.for('plugin-meta')]: { name: 'coterie' },
+});

@@ -1,0 +1,102 @@
+import { CoterieError, invalid } from '@coterie/errors';
+import type { CoterieKv, Logger } from '@coterie/kv';
+import { createCron, type CronJob, type CronRun, type JobOptions } from '@coterie/recipes';
+import { SetMetadata } from '@nestjs/common';
+import { MetadataScanner, Reflector, type DiscoveryService } from '@nestjs/core';
+
+/** Options of {@link CoterieCron}: those of a cron job, and its name. */
+export interface CoterieCronOptions extends JobOptions {
+  /** The job's name in the cluster. Default: `Class.method`, so renaming either creates another job. */
+  name?: string | undefined;
+}
+
+interface Declared extends CoterieCronOptions {
+  readonly expression: string;
+}
+
+const metadataKey = 'coterie:cron';
+/** How long the application's start waits for a quorum. After that, jobs are scheduled in the background. */
+const startMs = 2_000;
+
+/** Runs a method of a provider or controller on a schedule, in one process for each run. It receives the `CronRun`. */
+export function CoterieCron(expression: string, options: CoterieCronOptions = {}): MethodDecorator {
+  return (target, method, descriptor) => {
+    const earlier = new Reflector().get<Declared[] | undefined>(metadataKey, descriptor.value as () => void) ?? [];
+    SetMetadata(metadataKey, [...earlier, { ...options, expression }])(target, method, descriptor);
+  };
+}
+
+/** Schedules the decorated methods of an application. */
+export class CronScheduler {
+  readonly #kv: CoterieKv;
+  readonly #discovery: DiscoveryService;
+  readonly #logger: Logger;
+  readonly #stopping = new AbortController();
+  readonly #jobs: Promise<CronJob | undefined>[] = [];
+
+  constructor(kv: CoterieKv, discovery: DiscoveryService, logger: Logger) {
+    this.#kv = kv;
+    this.#discovery = discovery;
+    this.#logger = logger;
+  }
+
+  async onApplicationBootstrap(): Promise<void> {
+    const cron = createCron(this.#kv, { logger: this.#logger });
+    const { signal } = this.#stopping;
+    const start = async ([name, { expression, run, options }]: [string, Found]): Promise<void> => {
+      const schedule = (timeoutMs?: number): Promise<CronJob | undefined> =>
+        cron.schedule(name, expression, run, { ...options, signal, timeoutMs }).catch((error: unknown) => {
+          if (error instanceof CoterieError && ['ERR_TIMEOUT', 'ERR_NO_LEADER'].includes(error.code)) return undefined;
+          throw error;
+        });
+      const first = schedule(startMs);
+      const retry = async (): Promise<CronJob | undefined> => {
+        let job = await first;
+        if (job === undefined) this.#logger.warn({ job: name }, 'no quorum yet: scheduling the job in the background');
+        while (job === undefined) job = await schedule(10_000);
+        return job;
+      };
+      const report = (error: unknown): undefined => {
+        if (!signal.aborted) this.#logger.error({ job: name, error: String(error) }, 'cannot schedule the job');
+      };
+      this.#jobs.push(retry().catch(report));
+      await first;
+    };
+    await Promise.all([...this.#find()].map(start));
+  }
+
+  async onModuleDestroy(): Promise<void> {
+    this.#stopping.abort();
+    await Promise.all(this.#jobs.map(async (job) => (await job)?.close()));
+  }
+
+  #find(): Map<string, Found> {
+    const found = new Map<string, Found>();
+    const [scanner, reflector] = [new MetadataScanner(), new Reflector()];
+    for (const wrapper of [...this.#discovery.getProviders(), ...this.#discovery.getControllers()]) {
+      const instance = wrapper.instance as Record<string, (run: CronRun<CoterieKv>) => unknown> | undefined;
+      if (typeof instance !== 'object' || instance === null) continue;
+      const prototype = Object.getPrototypeOf(instance) as typeof instance;
+      for (const key of scanner.getAllMethodNames(prototype)) {
+        for (const declared of reflector.get<Declared[] | undefined>(metadataKey, prototype[key]!) ?? []) {
+          const label = `${instance.constructor.name}.${key}`;
+          const { name = label, expression, ...options } = declared;
+          if (!wrapper.isDependencyTreeStatic() || wrapper.isTransient)
+            throw invalid(`@CoterieCron on ${label}`, 'needs a singleton, not a request-scoped or transient provider');
+          // One class can be a provider of several modules.
+          if ((found.get(name)?.declared ?? declared) !== declared)
+            throw invalid(`@CoterieCron on ${label}`, `repeats the job name '${name}': set another name`);
+          found.set(name, { declared, expression, options, run: (run) => instance[key]!(run) });
+        }
+      }
+    }
+    return found;
+  }
+}
+
+interface Found {
+  readonly declared: Declared;
+  readonly expression: string;
+  readonly options: JobOptions;
+  readonly run: (run: CronRun<CoterieKv>) => unknown;
+}

@@ -1,0 +1,63 @@
+import { invalid } from '@coterie/errors';
+import type { AnyKv } from '@coterie/kv';
+import { wallNow } from '@coterie/system';
+import { keyPart, WindowCounters, type RateLimitStoreOptions, type Window } from './window-counters.js';
+
+const infoOf = ({ hits, remainingMs }: Window) => ({
+  totalHits: hits,
+  resetTime: new Date(Math.min(wallNow() + remainingMs, 8.64e15)),
+});
+
+/** A store for `express-rate-limit`. Create one for each limiter. */
+export class CoterieRateLimitStore {
+  /** The prefix of this limiter's keys, complete after `init`. */
+  prefix: string;
+  /** Tells the middleware that other processes share the counters. */
+  readonly localKeys = false;
+  readonly #counters: WindowCounters;
+  readonly #base: string;
+  #limiter: { readonly windowMs: number; readonly scope: string } | undefined;
+
+  /** @throws CoterieError ERR_INVALID_ARGUMENT */
+  constructor(kv: AnyKv, options: RateLimitStoreOptions = {}) {
+    this.#counters = new WindowCounters(kv, options);
+    this.prefix = this.#base = options.prefix ?? 'rate-limit/';
+  }
+
+  /** Called by the middleware. Limiters with another window or limit get counters of their own. */
+  init({ windowMs, limit }: { windowMs: number; limit?: unknown }): void {
+    this.#limiter = { windowMs, scope: `express/${windowMs}-${typeof limit === 'number' ? limit : ''}/` };
+    this.prefix = this.#base + this.#limiter.scope;
+  }
+
+  /** Counts a request. */
+  async increment(key: string): Promise<{ totalHits: number; resetTime: Date }> {
+    return infoOf(await this.#counters.hit(this.#scope + keyPart(key), this.#limiter!.windowMs));
+  }
+
+  /** Takes a request back. */
+  async decrement(key: string): Promise<void> {
+    await this.#counters.refund(this.#scope + keyPart(key));
+  }
+
+  /** Reads a client's counter. */
+  async get(key: string): Promise<{ totalHits: number; resetTime: Date } | undefined> {
+    const window = await this.#counters.read(this.#scope + keyPart(key));
+    return window.remainingMs === 0 ? undefined : infoOf(window);
+  }
+
+  /** Deletes a client's counter. */
+  async resetKey(key: string): Promise<void> {
+    await this.#counters.reset(this.#scope + keyPart(key));
+  }
+
+  /** Deletes all counters of this limiter. */
+  async resetAll(): Promise<void> {
+    await this.#counters.clear(this.#scope);
+  }
+
+  get #scope(): string {
+    if (this.#limiter === undefined) throw invalid('store', 'is not initialized: pass it to rateLimit({ store })');
+    return this.#limiter.scope;
+  }
+}

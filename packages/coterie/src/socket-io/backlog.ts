@@ -1,0 +1,104 @@
+import { monotonicNow } from '@coterie/system';
+
+/** A broadcast that a client may have missed. */
+export interface Kept {
+  readonly sender: string;
+  readonly sequence: number;
+  readonly namespace: string;
+  readonly rooms: readonly string[];
+  readonly except: readonly string[];
+  /** The whole message, which is parsed again only for a replay. */
+  readonly text: string;
+}
+
+/**
+ * What a client has received. A server delivers its own broadcasts before they are committed, so that is the log up to
+ * `position`, and the broadcasts of `sender` up to `sequence`.
+ */
+export interface Offset {
+  readonly position: number;
+  readonly sender: string;
+  readonly sequence: number;
+}
+
+/** The form in which a client stores an offset. */
+export const offsetText = ({ position, sender, sequence }: Offset): string => `${position}-${sender}-${sequence}`;
+
+/** @param text comes from a client */
+export function parseOffset(text: string): Offset | undefined {
+  const [, position, sender, sequence] = /^(\d{1,16})-(\w{1,32})-(\d{1,16})$/.exec(text) ?? [];
+  return sender === undefined ? undefined : { position: Number(position), sender, sequence: Number(sequence) };
+}
+
+/** The most memory of a backlog, in characters of messages. */
+export const backlogMax = 64 * 2 ** 20;
+const sizeOf = (kept: Kept): number => kept.text.length + 256;
+
+/** The recent broadcasts of all servers, for connection state recovery. */
+export class Backlog {
+  /** This server's broadcasts that it has not yet seen in the log, by sequence. */
+  readonly uncommitted = new Map<number, Kept>();
+  readonly keepMs: number;
+  #entries: ({ readonly kept: Kept; readonly position: number; readonly atMs: number } | undefined)[] = [];
+  #first = 0;
+  #size = 0;
+  /** No broadcast after this position is missing. */
+  #completeAfter = Infinity;
+
+  constructor(keepMs: number) {
+    this.keepMs = keepMs;
+  }
+
+  /** Starts again, with the broadcasts after this position. */
+  reset(position: number): void {
+    [this.#entries, this.#first, this.#size, this.#completeAfter] = [[], 0, 0, position];
+  }
+
+  /** Called when a broadcast of this server is seen in the log. Earlier ones can no longer follow. */
+  committed(sequence: number): void {
+    for (const each of this.uncommitted.keys()) {
+      if (each > sequence) break;
+      this.uncommitted.delete(each);
+    }
+  }
+
+  add(kept: Kept, position: number): void {
+    const atMs = monotonicNow();
+    this.#entries.push({ kept, position, atMs });
+    this.#size += sizeOf(kept);
+    for (let oldest; (oldest = this.#entries[this.#first]) !== undefined; this.#entries[this.#first++] = undefined) {
+      if (this.#size <= backlogMax && oldest.atMs > atMs - this.keepMs) break;
+      this.#size -= sizeOf(oldest.kept);
+      this.#completeAfter = oldest.position;
+    }
+    if (this.#first > this.#entries.length / 2) [this.#entries, this.#first] = [this.#entries.slice(this.#first), 0];
+  }
+
+  /**
+   * The broadcasts that a client has missed, each with its offset, or undefined if some are no longer known.
+   *
+   * @param position how far this server has read the log
+   */
+  missed(
+    offset: Offset,
+    position: number,
+    namespace: string,
+    rooms: ReadonlySet<string>,
+  ): [Kept, Offset][] | undefined {
+    if (offset.position < this.#completeAfter || offset.position > position) return undefined;
+    const isMissed = (kept: Kept): boolean =>
+      kept.namespace === namespace &&
+      (kept.sender !== offset.sender || kept.sequence > offset.sequence) &&
+      (kept.rooms.length === 0 || kept.rooms.some((room) => rooms.has(room))) &&
+      !kept.except.some((room) => rooms.has(room));
+    const missed: [Kept, Offset][] = [];
+    for (let at = this.#entries.length - 1; (this.#entries[at]?.position ?? -1) > offset.position; at--) {
+      const entry = this.#entries[at]!;
+      if (isMissed(entry.kept)) missed.push([entry.kept, { ...offset, position: entry.position }]);
+    }
+    missed.reverse();
+    for (const kept of this.uncommitted.values())
+      if (isMissed(kept)) missed.push([kept, { position, sender: kept.sender, sequence: kept.sequence }]);
+    return missed;
+  }
+}

@@ -1,0 +1,207 @@
+import { CoterieError } from '@coterie/errors';
+import type { Kv } from '@coterie/kv';
+import { clearTimeout, setTimeout, systemRandom } from '@coterie/system';
+import type { Backlog, Kept, Offset } from './backlog.js';
+import { MessageLog } from './message-log.js';
+import { fromText, toText } from './message-text.js';
+
+/** What servers send each other. Servers of other releases ignore the types that they do not know. */
+export interface Message {
+  readonly type: 'broadcast' | 'join' | 'leave' | 'disconnect' | 'fetch' | 'emit' | 'sync' | 'saved' | 'reply' | 'ack';
+  readonly namespace?: string;
+  readonly rooms?: readonly string[];
+  readonly except?: readonly string[];
+  readonly flags?: object | undefined;
+  readonly data?: unknown;
+  /** Of a request, and of its replies and acknowledgements. */
+  readonly request?: number;
+  /** Of a broadcast that is kept for connection state recovery. */
+  readonly sequence?: number;
+  readonly error?: string;
+}
+
+/** A namespace's handler. What it returns for a request is the reply. */
+export type Receiver = (message: Message, sender: string) => readonly unknown[] | Promise<readonly unknown[]>;
+
+/** What a {@link Channel} needs. */
+export interface ChannelParts {
+  readonly kv: Kv;
+  readonly ttlMs: number;
+  readonly report: (what: string, error: unknown) => void;
+  readonly backlog: Backlog | undefined;
+}
+
+interface Request {
+  /** The servers that have not replied. Known once the request is seen in the log. */
+  missing?: Set<string>;
+  readonly values: unknown[];
+  readonly end: (error?: Error) => void;
+}
+
+/** A request's default timeout exceeds a lease's TTL by this, so that it outlasts a server that has just crashed. */
+const replyMs = 5_000;
+
+/** The messages and requests of one Socket.IO server, for all its namespaces. */
+export class Channel {
+  readonly id = [0, 1, 2].map(() => systemRandom.nextInt(2 ** 30).toString(36)).join('');
+  readonly receivers = new Map<string, Receiver>();
+  /** The callbacks of broadcasts that wait for acknowledgements, by request. */
+  readonly acks = new Map<number, (value: unknown) => void>();
+  readonly log: MessageLog;
+  readonly parts: ChannelParts;
+  closing: Promise<void> | undefined;
+  readonly #requests = new Map<number, Request>();
+  readonly #writes = new Set<Promise<unknown>>();
+  readonly #hook: Disposable;
+  #counter = 0;
+
+  constructor(parts: ChannelParts) {
+    this.parts = parts;
+    this.#hook = parts.kv.onClose(() => this.close());
+    this.log = new MessageLog({
+      ...parts,
+      kv: parts.kv.withEncoding({ value: 'bytes' }),
+      id: this.id,
+      onMessage: (line, sender, position, live) => {
+        this.#receive(line, sender, position, live).catch((error: unknown) => parts.report('a handler failed', error));
+      },
+      onDeparture: (id) => this.#requests.forEach((request) => settle(request, id)),
+    });
+  }
+
+  /** What a client has received if it is connected to this server now. */
+  get offset(): Offset {
+    return { position: this.log.position, sender: this.id, sequence: this.#counter };
+  }
+
+  /** A number for a request or a broadcast. */
+  next(): number {
+    return ++this.#counter;
+  }
+
+  /** Sends a message to one server or to all. Throws if it has no JSON form. Other failures are reported. */
+  send(message: Message, to = ''): Promise<void> {
+    const text = toText(message);
+    const sent = this.log.outbox.send(`${to}\t${text}`);
+    const { sequence } = message;
+    const uncommitted = this.parts.backlog?.uncommitted;
+    if (sequence !== undefined && this.closing === undefined) {
+      uncommitted?.set(sequence, keptOf(message, this.id, text));
+      sent.catch(() => uncommitted?.delete(sequence));
+    }
+    this.track(sent, 'messages may have reached only the clients of this server');
+    return sent;
+  }
+
+  /** Makes `flush` and `close` wait for a write, and reports its failure. */
+  track(write: Promise<unknown>, what: string): void {
+    if (this.#writes.has(write)) return;
+    this.#writes.add(write);
+    void write.catch((error: unknown) => this.parts.report(what, error)).then(() => this.#writes.delete(write));
+  }
+
+  /** Resolves when the pending writes have ended, and never rejects. */
+  settled(): Promise<unknown> {
+    return Promise.allSettled(this.#writes);
+  }
+
+  /** Resolves when the pending writes are committed and this server is listed. */
+  async flush(): Promise<void> {
+    await Promise.all([...this.#writes, this.log.starting && this.request({ type: 'sync' })]);
+  }
+
+  /**
+   * Collects the replies of the other servers in `values`. Servers that depart are not waited for. `'sync'` needs no
+   * reply, and so resolves once this server has read the log up to now.
+   */
+  request(message: Message, timeoutMs = this.parts.ttlMs + replyMs, values: unknown[] = []): Promise<unknown[]> {
+    const id = message.request ?? this.next();
+    return new Promise((resolve, reject) => {
+      if (this.closing !== undefined) throw closed();
+      const end = (error?: Error): void => {
+        clearTimeout(timer);
+        this.#requests.delete(id);
+        if (error === undefined) resolve(values);
+        else reject(error);
+      };
+      const request: Request = { values, end };
+      const timer = setTimeout(() => {
+        const cause = request.missing ? `${request.missing.size} servers did not reply` : 'the cluster did not respond';
+        end(new CoterieError('ERR_TIMEOUT', { message: `${cause} within ${timeoutMs} ms` }));
+      }, timeoutMs);
+      this.#requests.set(id, request);
+      const send = async (): Promise<void> => {
+        if (this.#requests.has(id)) await this.send({ ...message, request: id });
+      };
+      // The request must be seen in the log.
+      (this.log.starting?.then(send) ?? send()).catch(end);
+    });
+  }
+
+  /** Waits up to a lease's TTL for pending writes, and leaves the list of servers. Idempotent. */
+  close(): Promise<void> {
+    return (this.closing ??= new Promise((resolve) => {
+      const timer = setTimeout(resolve, this.parts.ttlMs);
+      for (const { end } of this.#requests.values()) end(closed());
+      void Promise.allSettled([this.log.close(), ...this.#writes]).then(() => {
+        this.#hook[Symbol.dispose]();
+        clearTimeout(timer);
+        resolve();
+      });
+    }));
+  }
+
+  async #receive(line: string, sender: string, position: number, live: boolean): Promise<void> {
+    const tab = line.indexOf('\t');
+    if (tab > 0 && line.slice(0, tab) !== this.id) return;
+    const text = line.slice(tab + 1);
+    const message = fromText(text) as Message;
+    const { type, request: id, sequence, data, error } = message;
+    const { backlog } = this.parts;
+    if (sequence !== undefined && backlog !== undefined) {
+      backlog.add(keptOf(message, sender, text), position);
+      if (sender === this.id) backlog.committed(sequence);
+    }
+    if (!live) return;
+    const request = this.#requests.get(id ?? 0);
+    if (sender === this.id) {
+      if (request === undefined) return;
+      request.missing = new Set(type === 'sync' ? [] : this.log.servers);
+      settle(request, sender);
+    } else if (type === 'ack') this.acks.get(id!)?.(data);
+    else if (type === 'reply') {
+      if (request?.missing === undefined) return;
+      for (const value of (data ?? []) as unknown[]) request.values.push(value);
+      if (error === undefined) settle(request, sender);
+      else request.end(new CoterieError('ERR_PROTOCOL', { message: `another server could not reply: ${error}` }));
+    } else if (type !== 'sync') await this.#handle(message, sender);
+  }
+
+  async #handle(message: Message, sender: string): Promise<void> {
+    const { request } = message;
+    try {
+      if (message.type === 'saved') await this.settled();
+      // A server that lacks a dynamic namespace replies too, with nothing.
+      const data = await this.receivers.get(message.namespace ?? '')?.(message, sender);
+      if (request !== undefined) void this.send({ type: 'reply', request, data }, sender);
+    } catch (error) {
+      if (request !== undefined) void this.send({ type: 'reply', request, error: String(error) }, sender);
+      throw error;
+    }
+  }
+}
+
+const closed = (): CoterieError => new CoterieError('ERR_CLOSED', { message: 'the Socket.IO adapter is closed' });
+
+function settle({ missing, end }: Request, server: string): void {
+  missing?.delete(server);
+  if (missing?.size === 0) end();
+}
+
+function keptOf(
+  { namespace = '', rooms = [], except = [], sequence = 0 }: Message,
+  sender: string,
+  text: string,
+): Kept {
+  return { sender, sequence, namespace, rooms, except, text };
+}

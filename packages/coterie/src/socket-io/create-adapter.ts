@@ -1,0 +1,72 @@
+import { invalid } from '@coterie/errors';
+import { checkMethods, guardedLogger, type AnyKv, type Logger } from '@coterie/kv';
+import { inRootContext, monotonicNow } from '@coterie/system';
+import type { Adapter } from 'socket.io-adapter';
+import { adapterView } from '../adapters/text-store.js';
+import { CoterieAdapter, type Namespace } from './adapter.js';
+import { Backlog } from './backlog.js';
+import { Channel } from './channel.js';
+
+/** Options of {@link createAdapter}. */
+export interface CoterieAdapterOptions {
+  /** The prefix of all keys. Servers with the same prefix form one application. Default `'socket.io/'`. */
+  prefix?: string | undefined;
+  /** How long a crashed server stays in the list of servers, in ms. From 1,000 to 600,000. Default 5,000. */
+  ttlMs?: number | undefined;
+  /** Receives failed broadcasts and other background errors. Default: process warnings. */
+  logger?: Logger | undefined;
+}
+
+/** What `io.adapter()` takes. */
+export interface CoterieAdapterFactory {
+  (namespace: unknown): Adapter;
+  /**
+   * Resolves when the pending broadcasts are committed, and this server receives those of the others. Call it directly
+   * after `emit`: it does not report a broadcast that has already failed.
+   *
+   * @throws CoterieError the errors of any write
+   */
+  flush(): Promise<void>;
+}
+
+/** A server may notice a disconnection only at its ping timeout, so broadcasts are kept longer than sessions. */
+const noticeMs = 60_000;
+/** An error of one kind is reported at most this often. */
+const reportMs = 5_000;
+
+/**
+ * Creates a Socket.IO adapter that connects all servers on a store. See `docs/socket-io.md`. It never closes the `Kv`.
+ *
+ * @throws CoterieError ERR_INVALID_ARGUMENT
+ */
+export function createAdapter(kv: AnyKv, options: CoterieAdapterOptions = {}): CoterieAdapterFactory {
+  const view = adapterView(kv, options, { prefix: true, ttlMs: true, logger: true }, 'socket.io/');
+  const { ttlMs = 5_000, logger } = options;
+  if (!Number.isInteger(ttlMs) || ttlMs < 1_000 || ttlMs > 600_000)
+    throw invalid('ttlMs', 'must be an integer from 1,000 to 600,000');
+  checkMethods('logger', logger, ['error']);
+  const reportedAtMs = new Map<string, number>();
+  const report = (what: string, error: unknown): void => {
+    if (monotonicNow() - (reportedAtMs.get(what) ?? -Infinity) < reportMs) return;
+    reportedAtMs.set(what, monotonicNow());
+    if (logger === undefined) process.emitWarning(`Socket.IO adapter: ${what}: ${String(error)}`, 'CoterieWarning');
+    else guardedLogger(logger).error({ error: String(error) }, `Socket.IO adapter: ${what}`);
+  };
+  const channels = new Map<object, Channel>();
+  // Socket.IO calls it with `new`, which an arrow function refuses.
+  function adapterOf(given: unknown): Adapter {
+    const { server } = given as Namespace;
+    for (const [each, { receivers }] of channels) if (receivers.size === 0) channels.delete(each);
+    if (!channels.has(server)) {
+      const recovery = server._opts.connectionStateRecovery;
+      const backlog = recovery ? new Backlog(recovery.maxDisconnectionDuration + noticeMs) : undefined;
+      const channel = inRootContext(() => new Channel({ kv: view, ttlMs, report, backlog }));
+      channels.set(server, channel);
+    }
+    return new CoterieAdapter(given as Namespace, channels.get(server)!);
+  }
+  const flush = async (): Promise<void> => {
+    await Promise.all([...channels.values()].map((channel) => channel.flush()));
+  };
+  return Object.assign(adapterOf, { flush });
+}

@@ -1,0 +1,154 @@
+import { CoterieError } from '@coterie/errors';
+import { onceAborted, type CoterieKv, type Kv, type Lease } from '@coterie/kv';
+import { clearTimeout, setTimeout, wallNow } from '@coterie/system';
+import { backlogMax, type Backlog } from './backlog.js';
+import { batchMessages, Outbox, parseFrame, Reassembler } from './frames.js';
+
+const logPrefix = 'log/';
+const messagesKey = `${logPrefix}messages`;
+const serversPrefix = `${logPrefix}servers/`;
+const retryMs = 500;
+
+/** The position after all messages of a revision. */
+const endOf = (revision: number): number => (revision + 1) * batchMessages - 1;
+
+/** What a {@link MessageLog} needs. */
+export interface MessageLogParts {
+  readonly kv: Kv<string, Uint8Array>;
+  readonly id: string;
+  readonly ttlMs: number;
+  readonly backlog: Backlog | undefined;
+  /** @param live false for a message from before this server followed the log */
+  readonly onMessage: (line: string, sender: string, position: number, live: boolean) => void;
+  readonly onDeparture: (id: string) => void;
+  readonly report: (what: string, error: unknown) => void;
+}
+
+/** One server's end of the log that all servers share, and its entry in their list. */
+export class MessageLog {
+  /** The other servers. Each receives every message after the current position, or departs. */
+  readonly servers = new Set<string>();
+  /** The position of the last message that was read, or -1. */
+  position = -1;
+  readonly outbox: Outbox;
+  /** Until this server follows the log and is listed for the first time: resolves then. */
+  starting: Promise<void> | undefined;
+  readonly #parts: MessageLogParts;
+  readonly #closing = new AbortController();
+  readonly #following: Promise<void>;
+  #listing: Promise<void> | undefined;
+  #lease: Lease | undefined;
+  #listAgain: (() => void) | undefined;
+  #started!: () => void;
+
+  constructor(parts: MessageLogParts) {
+    this.#parts = parts;
+    this.starting = new Promise((resolve) => (this.#started = resolve));
+    this.outbox = new Outbox(parts.id, async (frame) => parts.kv.put(messagesKey, frame));
+    this.#following = this.#repeat('cannot receive the messages of other servers', () => this.#follow());
+  }
+
+  /** Stops reading, and removes this server from the list. */
+  async close(): Promise<void> {
+    this.#closing.abort();
+    this.#listAgain?.();
+    await Promise.all([this.#following, this.#listing]);
+    await this.#lease?.close();
+  }
+
+  async #repeat(what: string, work: () => Promise<void>): Promise<void> {
+    const { signal } = this.#closing;
+    while (!signal.aborted) {
+      try {
+        await work();
+      } catch (error) {
+        if (signal.aborted || (error as CoterieError).code === 'ERR_CLOSED') return;
+        this.#parts.report(what, error);
+        await new Promise<void>((resolve) => {
+          const end = (): void => (clearTimeout(timer), stop(), resolve());
+          const [timer, stop] = [setTimeout(end, retryMs), onceAborted(signal, end)];
+        });
+      }
+    }
+  }
+
+  async #follow(): Promise<void> {
+    const { kv } = this.#parts;
+    const { signal } = this.#closing;
+    // Linearizable, so that a member that is catching up does not deliver old messages to new clients.
+    const { revision, entries } = await kv.range({ prefix: logPrefix }, { keysOnly: true, signal });
+    const listed = new Set(entries.map(({ key }) => key));
+    for (const key of [...this.servers].map((id) => serversPrefix + id)) this.#update(key, listed.has(key));
+    for (const key of listed) this.#update(key, true);
+    const frames = new Reassembler();
+    await this.#loadBacklog(frames, revision);
+    this.position = endOf(revision);
+    await using watch = kv.watch({ prefix: logPrefix }, { fromRevision: revision + 1, signal });
+    this.#listAgain?.();
+    this.#listing ??= this.#repeat('cannot announce this server', () => this.#list());
+    for await (const { events } of watch) {
+      for (const { type, entry } of events) {
+        if (entry.key !== messagesKey) this.#update(entry.key, type === 'put');
+        if (type === 'delete') frames.partial.delete(entry.key.slice(serversPrefix.length));
+        else if (entry.key === messagesKey) this.#read(frames, entry, true);
+      }
+    }
+    throw new CoterieError('ERR_CLOSED', { message: 'the store is closed' });
+  }
+
+  #update(key: string, present: boolean): void {
+    if (!key.startsWith(serversPrefix)) return;
+    const id = key.slice(serversPrefix.length);
+    if (id === this.#parts.id) {
+      if (!present) this.#listAgain?.();
+    } else if (present) this.servers.add(id);
+    else if (this.servers.delete(id)) this.#parts.onDeparture(id);
+  }
+
+  #read(frames: Reassembler, entry: { value: Uint8Array; modRevision: number }, live: boolean): void {
+    const frame = parseFrame(entry.value);
+    if (frame === undefined) return;
+    for (const [index, line] of frames.add(frame).entries()) {
+      const position = entry.modRevision * batchMessages + index;
+      if (live) this.position = position;
+      this.#parts.onMessage(line, frame.sender, position, live);
+    }
+  }
+
+  /** A server that has just started must be able to recover the clients of the one that it replaces. */
+  async #loadBacklog(frames: Reassembler, revision: number): Promise<void> {
+    const { backlog } = this.#parts;
+    const kv = this.#parts.kv as Partial<CoterieKv<string, Uint8Array>>;
+    if (backlog === undefined) return;
+    const loaded: { value: Uint8Array; modRevision: number }[] = [];
+    let [bytes, completeAfter] = [0, endOf(kv.history === undefined ? revision : 0)];
+    const sinceMs = wallNow() - backlog.keepMs;
+    for await (const event of kv.history?.(messagesKey, { revision, signal: this.#closing.signal }) ?? []) {
+      if (event.type === 'delete') continue;
+      const { value, modRevision, version } = event.entry;
+      const sentAtMs = parseFrame(value)?.sentAtMs ?? 0;
+      const isLast = (bytes += value.length) > backlogMax || sentAtMs < sinceMs;
+      // Older frames may be compacted, and a batch may begin in them.
+      completeAfter = version === 1 && !isLast ? 0 : endOf(modRevision);
+      if (isLast) break;
+      loaded.push(event.entry);
+    }
+    backlog.reset(completeAfter);
+    for (const entry of loaded.reverse()) this.#read(frames, entry, false);
+  }
+
+  /** A lost lease is not revoked. The key moves to a new one, so the server stays listed if it was only in doubt. */
+  async #list(): Promise<void> {
+    const { kv, id, ttlMs } = this.#parts;
+    const { signal } = this.#closing;
+    const again = new Promise<void>((resolve) => (this.#listAgain = resolve));
+    if (this.#lease?.held !== true) {
+      this.#lease = await kv.lease({ ttlMs, signal });
+      onceAborted(this.#lease.signal, () => this.#listAgain?.());
+    }
+    await kv.put(serversPrefix + id, new Uint8Array(), { lease: this.#lease, signal });
+    this.starting = undefined;
+    this.#started();
+    await again;
+  }
+}
