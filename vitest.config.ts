@@ -10,7 +10,13 @@ const shared = ['errors', 'kv', 'raft', 'store', 'mvcc', 'wal', 'recipes', 'etcd
 );
 const members = [
   'packages/peer/test/{autopilot,backup,data-dir,integrity,membership,metrics,network,quota,recovery,replica}/**/*.test.ts',
-  'packages/peer/test/calls/!(faked-timers).test.ts',
+  'packages/peer/test/{calls,discovery,thread}/!(faked-timers|system-dns).test.ts',
+  'packages/peer/test/!(options).test.ts',
+  'packages/transport-ws/test/**/!(credentials|slow-link).test.ts',
+  'packages/coterie/test/{adapters,cli,shared-state,surface}/*.test.ts',
+  'packages/coterie/test/monitoring/!(exporters).test.ts',
+  'benchmarks/test/*.test.ts',
+  'examples/test/{,chaos/}!(certificates).test.ts',
   'packages/{client,session}/test/**/*.test.ts',
   'packages/simulator/test/**/!(sim-cli|sim-jobs).test.ts',
 ];
@@ -25,7 +31,8 @@ export default defineConfig({
     projects: [
       // Nothing of these outlives its test, so the next file goes on in the process that has their modules.
       { extends: true, test: { name: 'shared', include: shared, exclude: [...installed, long], isolate: false } },
-      // So do these, which would otherwise spend more time loading a peer than testing it.
+      // So do these, which would otherwise spend more time loading a peer than testing it. In both projects a helper
+      // module is evaluated once per process, so a hook at its top level would apply to the first file only.
       { extends: true, test: { name: 'members', include: members, exclude: [...installed, long], isolate: false } },
       // These kill processes, mock modules and use worker threads: one process a file.
       { extends: true, test: { name: 'alone', include: all, exclude: [...installed, long, ...shared, ...members] } },

@@ -130,9 +130,10 @@ test('what was taken or handed out does not change while more comes', () => {
   const frames = handed.map(
     ({ run, from, to }) => run.frames({ at: from, sub: 0 }, to, Number.POSITIVE_INFINITY).bytes,
   );
-  const copies = frames.map((one) => Buffer.from(one));
+  const contents = () => frames.map((one) => Buffer.from(one).toString('hex'));
+  const before = contents();
   for (let at = 0; at < 2_000; at++) recent.push(change(first + many + at));
-  expect(frames.map((one) => Buffer.from(one))).toEqual(copies);
+  expect(contents()).toEqual(before);
   recent.trim(first + many - 1, 0);
   for (let at = 2_000; at < 6_000; at++) recent.push(change(first + many + at));
   expect(shown(taken)).toEqual(shown(all));

@@ -9,7 +9,7 @@ import type {
   TransportPeer,
   UnreachableReason,
 } from '@coterie/raft';
-import { afterEach } from 'vitest';
+import { onTestFinished } from 'vitest';
 import { WebSocket } from 'ws';
 import { encodeHello, protocolVersion, type Hello } from '../src/wire/hello.js';
 import type { Logger } from '../src/logger.js';
@@ -18,15 +18,10 @@ import { WsTransport } from '../src/ws-transport.js';
 import { TcpProxy } from './tcp-proxy.js';
 
 type Closable = { close(): Promise<unknown> };
-const opened: Closable[] = [];
 
-/** Closes everything that the test opened, newest first. */
-afterEach(async () => {
-  for (const thing of opened.splice(0).reverse()) await thing.close();
-});
-
+/** Closes it when the current test ends, newest first. */
 export function closeAfterwards<T extends Closable>(thing: T): T {
-  opened.push(thing);
+  onTestFinished(async () => void (await thing.close()));
   return thing;
 }
 

@@ -96,7 +96,7 @@ describe('the ring', () => {
       expect(put(batch)).toBe(true);
       const group = consumer.take() as NonNullable<ReturnType<typeof consumer.take>>;
       const [region] = group.regions as [Uint8Array];
-      expect(unsealed(region)).toEqual(unsealed(encoded(batch)));
+      expect(Buffer.compare(unsealed(region), unsealed(encoded(batch)))).toBe(0);
       end = Math.max(end, region.byteOffset + region.length);
       consumer.written(group);
     }
