@@ -12,7 +12,7 @@ async function setUp(options: JobOptions = {}, expression = '*/5 * * * *', names
   world.setCalendar(Date.UTC(2026, 4, 1, 12));
   // Whole minutes pass in larger steps, which are still short beside the TTL.
   const pass = world.pass.bind(world);
-  world.pass = (ms, stepMs = ms % minuteMs === 0 ? 500 : 50) => pass(ms, stepMs);
+  world.pass = (ms, stepMs) => pass(ms, stepMs ?? (ms % minuteMs === 0 ? 500 : 50));
   const processes = names.map((name) => world.process(name));
   const began: string[] = [];
   const work = { run: (_run: CronRun): unknown => undefined };

@@ -119,7 +119,7 @@ describe('delays and retries', () => {
     ],
   ])('stores whatever was thrown: %#', async (thrown, error) => {
     const { world, a } = threeProcesses();
-    queueIn(a).process(() => Promise.reject(thrown as Error));
+    queueIn(a).process(() => Promise.reject(thrown));
     await queueIn(a).add(1);
     await world.settle();
     expect(await queueIn(a).failed()).toMatchObject([{ error, data: 1 }]);
