@@ -10,7 +10,7 @@ const steps = [
   {
     name: 'tidy and examples',
     bin: 'vitest/vitest.mjs',
-    args: ['run', 'scripts/test/tidy.test.ts', 'scripts/test/readme-examples.test.ts', '--reporter=dot'],
+    args: ['run', 'scripts/test/tidy.test.ts', 'scripts/test/readme-examples.long.test.ts', '--reporter=dot'],
   },
 ];
 

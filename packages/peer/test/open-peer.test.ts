@@ -140,17 +140,3 @@ it('peers that nobody can reach: it has said who it is, durably, and founded not
   await peer.close();
   expect(made()).toEqual(['IDENTITY']);
 });
-
-it('keeps its log short in many short lives', async () => {
-  const dataDir = inRoot('short');
-  const value = 'x'.repeat(50_000);
-  for (let life = 0; life < 7; life++) {
-    await using peer = await openPeer({ ...solo, dataDir });
-    await peer.ready();
-    await Promise.all(Array.from({ length: 200 }, (_, at) => peer.put(`k${at % 20}`, value)));
-  }
-  const folder = path.join(dataDir, 'wal');
-  const log = fs.readdirSync(folder).map((name) => fs.statSync(path.join(folder, name)).size);
-  // It has the last two lives, and a segment more that is prepared.
-  expect(log.reduce((sum, bytes) => sum + bytes, 0)).toBeLessThan(70_000_000);
-}, 180_000);

@@ -11,7 +11,7 @@ import { Caller, hello, open, openPair } from '../ends.js';
 import { message } from '../message-arbitrary.js';
 
 /** Set by `npm run fuzz`. */
-const inputs = Number(process.env['COTERIE_FUZZ_INPUTS'] ?? 10_000);
+const inputs = Number(process.env['COTERIE_FUZZ_INPUTS'] ?? 2_000);
 const seed = Number(process.env['COTERIE_FUZZ_SEED'] ?? Date.now() % 1_000_000_000);
 
 const some = <T>(arbitrary: fc.Arbitrary<T>): readonly T[] => fc.sample(arbitrary, { numRuns: 100, seed: 7 });

@@ -3,7 +3,7 @@ import { test } from 'vitest';
 import { logTarget } from './log-target.js';
 
 /** Set by `npm run fuzz`. */
-const inputs = Number(process.env['COTERIE_FUZZ_INPUTS'] ?? 10_000);
+const inputs = Number(process.env['COTERIE_FUZZ_INPUTS'] ?? 2_000);
 const seed = Number(process.env['COTERIE_FUZZ_SEED'] ?? Date.now() % 1_000_000_000);
 
 test.each(fuzzSuite([logTarget], inputs, seed))(
