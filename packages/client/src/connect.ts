@@ -180,7 +180,7 @@ const engines = new WeakMap<object, RemoteEngine>();
 
 /** The metrics of the member that a client, a shared peer or a view of them is connected to. Otherwise undefined. */
 export async function memberMetrics(kv: Kv): Promise<object | undefined> {
-  return (await engines.get(placeOf(kv).store)?.management.metrics({})) ?? undefined;
+  return engines.get(placeOf(kv).store)?.management.metrics({});
 }
 
 const backupSources = new WeakMap<Client, (options: RemoteBackupOptions) => AsyncIterable<Uint8Array>>();

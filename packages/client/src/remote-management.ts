@@ -7,6 +7,7 @@ import {
   type MemberEngine,
   type MemberInfo,
 } from '@coterie/session';
+import { requireCapability } from './capabilities.js';
 import { replacedText, type ClusterHistory } from './cluster-history.js';
 
 /** The most time that is reserved for a member's response to reach the client. */
@@ -44,15 +45,10 @@ export class RemoteManagement implements ManagementEngine {
     });
   }
 
-  /** @returns null from a member of release 0.3.0 or older */
-  metrics(control: CallControl): Promise<object | null> {
+  metrics(control: CallControl): Promise<object> {
     return this.#failover('the metrics', control, async (engine, left) => {
-      try {
-        return (await engine.metrics?.(null, left)) ?? null;
-      } catch (error) {
-        if (isUnknownCall(error)) return null;
-        throw error;
-      }
+      await requireCapability(engine, 'metrics');
+      return engine.metrics!(null, left);
     });
   }
 

@@ -54,7 +54,7 @@ export interface MemberNews {
 }
 
 /** The optional calls that members announce to clients, each with the release that introduced it. */
-export const memberCapabilities = { history: '0.4.0' } as const;
+export const memberCapabilities = { history: '0.4.0', metrics: '0.4.0' } as const;
 
 /** The events of a session, in log order. */
 export type SessionNews =
