@@ -72,6 +72,8 @@ const options: ts.CompilerOptions = {
   ).options,
   allowJs: true,
   checkJs: true,
+  // For the examples of NestJS.
+  experimentalDecorators: true,
   composite: false,
   declaration: false,
   declarationMap: false,

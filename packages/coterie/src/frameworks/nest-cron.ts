@@ -1,6 +1,7 @@
 import { CoterieError, invalid } from '@coterie/errors';
 import type { CoterieKv, Logger } from '@coterie/kv';
 import { createCron, type CronJob, type CronRun, type JobOptions } from '@coterie/recipes';
+import { clearTimeout, setTimeout } from '@coterie/system';
 import { SetMetadata } from '@nestjs/common';
 import { MetadataScanner, Reflector, type DiscoveryService } from '@nestjs/core';
 
@@ -17,6 +18,8 @@ interface Declared extends CoterieCronOptions {
 const metadataKey = 'coterie:cron';
 /** How long the application's start waits for a quorum. After that, jobs are scheduled in the background. */
 const startMs = 2_000;
+/** How long a shutdown waits for runs in progress, whose signals it has aborted. */
+const stopMs = 10_000;
 
 /** Runs a method of a provider or controller on a schedule, in one process for each run. It receives the `CronRun`. */
 export function CoterieCron(expression: string, options: CoterieCronOptions = {}): MethodDecorator {
@@ -67,7 +70,10 @@ export class CronScheduler {
 
   async onModuleDestroy(): Promise<void> {
     this.#stopping.abort();
-    await Promise.all(this.#jobs.map(async (job) => (await job)?.close()));
+    const closed = Promise.all(this.#jobs.map(async (job) => (await job)?.close()));
+    let timer: NodeJS.Timeout | undefined;
+    await Promise.race([closed, new Promise((resolve) => (timer = setTimeout(resolve, stopMs)))]);
+    clearTimeout(timer);
   }
 
   #find(): Map<string, Found> {

@@ -41,11 +41,14 @@ export class Recovery {
     const channel = this.#channel;
     const [offset, key] = [parseOffset(text), this.#keyOf(pid)];
     if (offset === undefined) return undefined;
-    let entry = await channel.parts.kv.get(key);
+    const { kv } = channel.parts;
+    // Unlike a read, a transaction cannot overtake this server's deletion of a used session.
+    const read = async () => (await kv.txn({ success: [kv.op.get(key)] })).results[0];
+    let entry = await read();
     if (entry === undefined) {
       // A client can reconnect faster than its old server saves.
       await Promise.allSettled([channel.settled(), channel.request({ type: 'saved' }, savingMs)]);
-      if ((entry = await channel.parts.kv.get(key)) === undefined) return undefined;
+      if ((entry = await read()) === undefined) return undefined;
     }
     await channel.request({ type: 'sync' });
     const session = fromText(entry.value) as SavedSession;
