@@ -21,7 +21,9 @@ type Closable = { close(): Promise<unknown> };
 
 /** Closes it when the current test ends, newest first. */
 export function closeAfterwards<T extends Closable>(thing: T): T {
-  onTestFinished(async () => void (await thing.close()));
+  onTestFinished(async () => {
+    await thing.close();
+  });
   return thing;
 }
 

@@ -154,7 +154,10 @@ export class Worker implements QueueWorker {
     const error = hasAllStrikes(claim)
       ? 'the job lost its lease too often: its workers died or blocked'
       : claim.head.error;
-    if (error !== undefined) return claim.fail({ error });
+    if (error !== undefined) {
+      claim.fail({ error });
+      return;
+    }
     if (isSuspect(claim) && !signal.aborted) {
       if (!(await takeTurn(this.#store, claim, place.clock, ttlMs))) return claim.release(ttlMs);
       await claim.strike();

@@ -119,6 +119,7 @@ describe('delays and retries', () => {
     ],
   ])('stores whatever was thrown: %#', async (thrown, error) => {
     const { world, a } = threeProcesses();
+    // eslint-disable-next-line @typescript-eslint/prefer-promise-reject-errors -- a handler may reject with anything
     queueIn(a).process(() => Promise.reject(thrown));
     await queueIn(a).add(1);
     await world.settle();
