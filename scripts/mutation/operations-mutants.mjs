@@ -87,7 +87,7 @@ export const operationsMutants = [
         return changes;
       },
     why: 'a checkpoint that a crash interrupted during a forced recovery cannot be completed (release 0.3.0)',
-    seed: 11,
+    seed: 1,
     world: operating({ runbooks: ['recover'], crashChance: 0.2 }, { simulatedMs: 20_000, checkpointBatchBytes: 500 }),
   },
   {
