@@ -31,6 +31,7 @@ const suites: Readonly<Record<string, () => Promise<Suite>>> = {
   topic: async () => (await import('./shared-state/shared-state-suites.js')).topicSuite,
   groups: async () => (await import('./groups/groups-suite.js')).groupsSuite,
   queue: async () => (await import('./queue/queue-suite.js')).queueSuite,
+  adapters: async () => (await import('./adapters/adapters-suite.js')).adaptersSuite,
   growth: async () => (await import('./growth/growth-suite.js')).growthSuite,
   expiry: async () => (await import('./expiry/expiry-suite.js')).expirySuite,
   eventloop: async () => (await import('./eventloop/eventloop-suite.js')).eventloopSuite,
