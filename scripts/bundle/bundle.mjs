@@ -1,5 +1,6 @@
 // One file an entry instead of one a module, with source maps and types: what applications load and what is published.
 // Code that several entries of a package need stands once, in a file of its own, so that they share its state.
+// Node.js and bundlers load the ES modules, also for `require`. The `.cjs` files are for jest, which by default cannot.
 import fs from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -16,6 +17,7 @@ const root = fileURLToPath(new URL('../..', import.meta.url));
  * @property {string} to the folder that is written, and emptied before
  * @property {readonly string[]} entries as `testing/index`, each looked for in the folders by their order
  * @property {readonly string[]} typed those of them that have types
+ * @property {readonly string[]} commonJs those of them that are also written as CommonJS
  * @property {boolean} whole the other packages of this workspace are part of it
  */
 
@@ -153,22 +155,24 @@ const start = ({ from, entries, whole }) =>
     platform: 'node',
     plugins: [packages(whole, '.js'), threadProgram(), consolePage(), engineText(), compiledMaps()],
     // The plugins bundle whole programs, so their share of the time is no fault.
-    checks: { pluginTimings: false },
+    // Modules that read `import.meta` fall back to `__filename` in CommonJS.
+    checks: { pluginTimings: false, emptyImportMeta: false },
     preserveEntrySignatures: 'allow-extension',
     // As `sideEffects` of each package.json says. Else a file imports others of which it uses nothing.
     treeshake: { moduleSideEffects: false },
   });
 
 /**
- * The modules of which an entry runs anything; none if the package has no such entry.
+ * The modules of which these entries run anything. Entries that the package lacks are ignored.
  *
  * @param {Order} order
- * @param {string} entry
+ * @param {string[]} names
  * @returns {Promise<ReadonlySet<string>>}
  */
-async function modulesOf(order, entry) {
-  if (!order.entries.includes(entry)) return new Set();
-  const bundle = await start({ ...order, entries: [entry] });
+async function modulesOf(order, ...names) {
+  const entries = names.filter((name) => order.entries.includes(name));
+  if (entries.length === 0) return new Set();
+  const bundle = await start({ ...order, entries });
   const { output } = await bundle.generate({ format: 'esm' });
   await bundle.close();
   const modules = output.flatMap((file) => (file.type === 'chunk' ? Object.entries(file.modules) : []));
@@ -177,38 +181,46 @@ async function modulesOf(order, entry) {
 
 /** @param {Order} order */
 async function bundleCode(order) {
-  const { to } = order;
-  const [ofClient, ofRecipes] = await Promise.all([modulesOf(order, 'client'), modulesOf(order, 'recipes')]);
-  const bundle = await start(order);
-  await bundle.write({
-    dir: to,
-    format: 'esm',
-    sourcemap: true,
+  const [withoutStore, ofRecipes] = await Promise.all([
+    modulesOf(order, 'client', 'socket.io', 'rate-limit'),
+    modulesOf(order, 'recipes'),
+  ]);
+  /** @type {import('rolldown').OutputOptions['codeSplitting']} */
+  const codeSplitting = {
+    // Else a module brings along all that its package exports.
+    includeDependenciesRecursively: false,
+    groups: [
+      // What integrations share. `import 'coterie'` must not load it.
+      { name: 'adapter-code', test: /[\\/]coterie[\\/]build[\\/]adapters[\\/]/, minShareCount: 2, priority: 3 },
+      { name: 'framework-code', test: /[\\/]coterie[\\/]build[\\/]frameworks[\\/]/, minShareCount: 2, priority: 3 },
+      // What the command line and a client without a replica need: they start often, and must not load a store.
+      { name: 'command-line', test: /[\\/]coterie[\\/]build[\\/]cli[\\/]/, minShareCount: 2, priority: 3 },
+      { name: 'common', test: (id) => withoutStore.has(id), minShareCount: 2, priority: 2 },
+      { name: 'recipe-code', test: (id) => ofRecipes.has(id), minShareCount: 2, priority: 1 },
+      // `coterie serve` shares these with `coterie/etcd` and `coterie/console`. `import 'coterie'` must not load
+      // them.
+      { name: 'etcd-gateway', test: /[\\/]etcd-gateway[\\/]build[\\/]/, minShareCount: 2, priority: 1 },
+      { name: 'web-console', test: /[\\/]packages[\\/]console[\\/]build[\\/]/, minShareCount: 2, priority: 1 },
+      { name: 'shared', minShareCount: 2 },
+    ],
+  };
+  /** @param {readonly string[]} entries @param {string} names @param {import('rolldown').OutputOptions} options */
+  const write = async (entries, names, options) => {
+    const bundle = await start({ ...order, entries });
     // The declarations have the docs, the source maps the sources.
-    comments: false,
-    entryFileNames: '[name].js',
-    chunkFileNames: '[name].js',
-    codeSplitting: {
-      // Else a module brings along all that its package exports.
-      includeDependenciesRecursively: false,
-      groups: [
-        // What the command line and a client without a replica need: they start often, and must not load a store.
-        { name: 'command-line', test: /[\\/]coterie[\\/]build[\\/]cli[\\/]/, minShareCount: 2, priority: 3 },
-        { name: 'common', test: (id) => ofClient.has(id), minShareCount: 2, priority: 2 },
-        { name: 'recipe-code', test: (id) => ofRecipes.has(id), minShareCount: 2, priority: 1 },
-        // `coterie serve` shares these with `coterie/etcd` and `coterie/console`. `import 'coterie'` must not load
-        // them.
-        { name: 'etcd-gateway', test: /[\\/]etcd-gateway[\\/]build[\\/]/, minShareCount: 2, priority: 1 },
-        { name: 'web-console', test: /[\\/]packages[\\/]console[\\/]build[\\/]/, minShareCount: 2, priority: 1 },
-        { name: 'shared', minShareCount: 2 },
-      ],
-    },
-  });
-  await bundle.close();
+    const files = { dir: order.to, comments: false, entryFileNames: names, chunkFileNames: names };
+    await bundle.write({ ...files, codeSplitting, ...options });
+    await bundle.close();
+  };
+  await Promise.all([
+    write(order.entries, '[name].js', { format: 'esm', sourcemap: true }),
+    // jest's default mode has no `import()` either.
+    write(order.commonJs, '[name].cjs', { format: 'cjs', strict: true, exports: 'named', dynamicImportInCjs: false }),
+  ]);
 }
 
 /** @param {Order} order */
-async function bundleTypes({ from, to, typed, whole }) {
+async function bundleTypes({ from, to, typed, commonJs, whole }) {
   const bundle = await rollup({
     input: inputs(from, typed, '.d.ts'),
     plugins: [packages(whole, '.d.ts'), dts()],
@@ -216,13 +228,21 @@ async function bundleTypes({ from, to, typed, whole }) {
     onLog: (level, log, handle) =>
       /private shared type exports|empty chunk/.test(log.message) ? undefined : handle(level, log),
   });
-  await bundle.write({
+  const { output } = await bundle.write({
     dir: to,
     format: 'esm',
     entryFileNames: '[name].d.ts',
     chunkFileNames: 'shared.d.ts',
   });
   await bundle.close();
+  // With `module: node16`, a CommonJS file may import only CommonJS declarations. These re-export the others, so that a
+  // project with both kinds of files sees each class once.
+  for (const file of output) {
+    if (file.type !== 'chunk' || !file.isEntry || !commonJs.includes(file.name)) continue;
+    const exported = file.exports.includes('default') ? ['*', '{ default }'] : ['*'];
+    const lines = exported.map((names) => `export ${names} from './${path.basename(file.name)}.js';\n`);
+    fs.writeFileSync(path.join(to, `${file.name}.d.cts`), lines.join(''));
+  }
 }
 
 /** @param {Order} order */
@@ -240,16 +260,19 @@ export async function bundle(order) {
  * What a package.json promises below `dist`: a name there is that of a module in `src`. Programs, and modules that only
  * the package itself imports, need no types.
  *
- * @typedef {Record<string, string | Record<string, string>>} Targets
- * @param {{ exports: Targets, imports?: Targets, bin?: Record<string, string> }} manifest
- * @returns {Pick<Order, 'entries' | 'typed'>}
+ * @param {{ exports: object, imports?: object, bin?: object }} manifest
+ * @returns {Pick<Order, 'entries' | 'typed' | 'commonJs'>}
  */
 export function entriesOf({ exports, imports = {}, bin = {} }) {
-  const names = (/** @type {Targets} */ targets) => {
-    const files = Object.values(targets).flatMap((target) =>
-      typeof target === 'string' ? [target] : Object.values(target),
-    );
-    return [...new Set(files.flatMap((file) => /^\.\/dist\/(.+)\.js$/.exec(file)?.[1] ?? []))];
+  /** @type {(target: string | object) => string[]} */
+  const files = (target) => (typeof target === 'string' ? [target] : Object.values(target).flatMap(files));
+  /** @param {string} ending @param {object[]} targets */
+  const names = (ending, ...targets) => [
+    ...new Set(files(targets).flatMap((file) => new RegExp(`^\\./dist/(.+)\\.${ending}$`).exec(file)?.[1] ?? [])),
+  ];
+  return {
+    entries: names('js', exports, imports, bin),
+    typed: names('js', exports),
+    commonJs: names('cjs', exports, imports),
   };
-  return { entries: [...names(exports), ...names(imports), ...names(bin)], typed: names(exports) };
 }

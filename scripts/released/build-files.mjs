@@ -38,7 +38,7 @@ export function buildFiles(folder) {
   const text = JSON.stringify(manifest, (key, value) => (key === '@coterie/source' ? undefined : value), 2);
   const found = new Map([['package.json', Buffer.from(text)]]);
   const internal = Object.values(manifest.imports ?? {}).flatMap((targets) => Object.values(targets));
-  const waiting = [...Object.values(manifest.bin ?? {}), ...internal.filter((file) => file.startsWith('./dist/'))];
+  const waiting = [...Object.values(manifest.bin ?? {}), ...internal.filter((file) => /^\.\/dist\/.*\.js$/.test(file))];
   for (const [entry, target] of Object.entries(manifest.exports ?? {})) {
     const types = typesOf(target);
     const code = typeof target === 'string' ? target : target['default'];
