@@ -6,32 +6,16 @@ import path from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { bundled } from './bundled.mjs';
 import { customTransport } from './custom-transport.mjs';
+import { entryPoints, loadedCode } from './entry-points.mjs';
 import { Folder, thisRuntime } from './folder.mjs';
+import { inJest, inNode, libraries } from './integrations.mjs';
+import { packTo } from './pack.mjs';
 import { gitFlags, readmeProgram, readmePrograms } from './readme.mjs';
 import { testRunners } from './test-runners.mjs';
 import { threeProcesses } from './three-processes.mjs';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const tsc = path.join(root, 'node_modules', 'typescript', 'bin', 'tsc');
-
-/** @param {Folder} folder @returns {string[]} the files of each package that was installed */
-function packTo(folder) {
-  const packages = fs.readdirSync(path.join(root, 'packages')).map((name) => path.join(root, 'packages', name));
-  const packed = JSON.parse(folder.npm('pack', '--json', '--silent', ...packages));
-  const all = /** @type {{ filename: string, files: { path: string }[] }[]} */ (Object.values(packed));
-  for (const { filename, files } of all) {
-    const names = files.map((file) => file.path);
-    const missing = ['LICENSE', 'README.md', 'dist/index.js', 'dist/index.d.ts'].filter(
-      (name) => !names.includes(name),
-    );
-    // A bundle that only hands on names has no map of its own.
-    if (!names.some((name) => name.endsWith('.js.map'))) missing.push('source maps');
-    const stray = names.filter((name) => /tsbuildinfo|^(src|build|test)\//.test(name));
-    if (missing.length + stray.length > 0)
-      throw new Error(`${filename} lacks ${missing.join(', ') || 'nothing'}, and has ${stray.join(', ') || 'no more'}`);
-  }
-  return all.map(({ filename }) => `./${filename}`);
-}
 
 /** Declarations stand on their own: strict, every declaration file checked, with nothing else installed. */
 async function compile(/** @type {Folder} */ folder) {
@@ -115,8 +99,7 @@ const folderFor = (/** @type {import('./folder.mjs').Runtime} */ runtime) => {
 };
 try {
   const newest = newestRuntime(folderFor(thisRuntime));
-  const packed = folderFor(thisRuntime);
-  const tarballs = packTo(packed).map((file) => path.join(packed.path, file));
+  const tarballs = packTo(folderFor(thisRuntime));
   for (const runtime of newest === undefined ? [thisRuntime] : [thisRuntime, newest]) {
     const fromGit = folderFor(runtime);
     await tryOut('git URL', fromGit, [...gitFlags(), `git+${pathToFileURL(root).href.replace(/\/$/, '')}`]);
@@ -127,6 +110,10 @@ try {
     if (runtime !== (newest ?? thisRuntime)) continue;
     fromTarballs.npm('install', '--no-audit', '--no-fund', '--save-dev', 'jest@30', 'vitest@4');
     console.log(`tarballs: ${testRunners(fromTarballs, runtime.node)}`);
+    // scripts/test/installed.long.test.ts does the same for the tarballs, which are built differently.
+    console.log(`git URL: ${entryPoints(fromGit)}`);
+    fromGit.npm('install', '--no-audit', '--no-fund', '--ignore-scripts', ...libraries);
+    for (const check of [loadedCode, inNode, inJest]) console.log(`git URL: ${check(fromGit)}`);
   }
 } finally {
   for (const folder of folders) folder.remove();
