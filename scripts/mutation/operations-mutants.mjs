@@ -122,7 +122,7 @@ export const operationsMutants = [
         return follow.call(this, proposer);
       },
     why: 'resends wait for a send window that their lost originals fill, so the client never writes again (release 0.3.0)',
-    seed: 4,
+    seed: 5,
     world: operating({ runbooks: ['backup'], burst: true }),
   },
 ];
