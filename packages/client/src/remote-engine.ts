@@ -42,8 +42,9 @@ import type { ClientPorts } from './ports.js';
 import { RemoteManagement } from './remote-management.js';
 import { RemoteSession, sentBytesMax } from './remote-session.js';
 import { ReopenQueue } from './reopen-queue.js';
-import { InitialWatch, readAhead, ResumingIterate, ResumingWatch, type StreamHost } from './resuming-streams.js';
+import { openWatch, ResumingIterate, type StreamHost } from './resuming-streams.js';
 import { RetryBudget } from './retry-budget.js';
+import { WatchFeeds } from './watch-feeds.js';
 
 /** The wait before a call is sent again: at random up to a bound that doubles from the first to the longest. */
 const firstPauseMs = 10;
@@ -64,6 +65,7 @@ export class RemoteEngine implements KvEngine {
   readonly #requestTimeoutMs: number;
   readonly #deadlines: Deadlines;
   readonly #budget = new RetryBudget();
+  readonly #feeds = new WatchFeeds();
   readonly #session: RemoteSession;
   readonly #proposer: Proposer;
   readonly #queue: WriteQueue;
@@ -175,14 +177,7 @@ export class RemoteEngine implements KvEngine {
 
   watch(request: WatchRequest): EngineStream<RawBatch> {
     // A watch outlives any outage.
-    const host = this.#hostOf(0);
-    const iterate = (range: IterateRequest['range'], revision: number): EngineStream<RawEntry> =>
-      new ResumingIterate(host, { range, reverse: false, revision }).ofWatch();
-    const open = (): EngineStream<RawBatch> => {
-      const watch = new ResumingWatch(host, request).begin();
-      return request.initial ? new InitialWatch(watch, request, iterate) : watch;
-    };
-    return readAhead(this.#used('watch', open));
+    return this.#used('watch', () => this.#feeds.add(request, openWatch(this.#hostOf(0), request)));
   }
 
   lease(request: { readonly id: number }, control: CallControl): ReturnType<KvEngine['lease']> {
@@ -399,6 +394,7 @@ export class RemoteEngine implements KvEngine {
         refusals = 0;
         if (epoch === history.epoch) this.#shown(revision);
       },
+      epoch: () => epoch,
       now: () => ({
         ...{ revision: Math.max(this.#revision, history.revision), knowsHistory: history.known },
         ...{ firstRevision: history.firstRevision, compactRevision: history.compactRevision },
@@ -422,15 +418,10 @@ export class RemoteEngine implements KvEngine {
       this.pool.leave(use);
     };
     return {
-      next: async () => {
-        try {
-          const items = await stream.next();
-          if (items === undefined) end();
-          return items;
-        } catch (error) {
-          end();
-          throw error;
-        }
+      next: () => {
+        const page = stream.next();
+        page.then((items) => items ?? end(), end);
+        return page;
       },
       close: () => {
         end();

@@ -3,11 +3,8 @@ import type { EngineStream, IterateRequest, RawBatch, RawEvent, WatchRequest } f
 import { disjointRanges, keyAlone, type KeyRange, type RawEntry } from '@coterie/kv/commands';
 import type { IteratePage, MemberEngine } from '@coterie/session';
 import { currentRevision } from './first-news.js';
+import type { WatchSource } from './watch-feeds.js';
 
-/** A watch stops reading ahead of its consumer when about this many bytes wait. */
-const readAheadBytes = 64 * 1024;
-/** The memory of a batch or an event, besides keys and values. */
-const overheadBytes = 384;
 /** A member that stops ends all its watches. A stack trace for each would stall the event loop. */
 let stopped: CoterieError | undefined;
 
@@ -45,6 +42,8 @@ export interface StreamHost {
   again(error: unknown, signal: AbortSignal, established: boolean): Promise<void>;
   /** Reports a revision that the consumer will see, so that no later read returns an older state. */
   shown(revision: number): void;
+  /** The history to which the stream is bound. */
+  epoch(): number;
   now(): Moment;
 }
 
@@ -66,6 +65,12 @@ abstract class Resuming<Item, Piece> implements EngineStream<Item> {
   protected abstract take(pieces: readonly Piece[]): readonly Item[];
   /** Whether an end that the member tells is the end of all. */
   protected abstract readonly ends: boolean;
+
+  /** Continues a watch that is open already, so a member without capacity must not end it. */
+  ofWatch(): this {
+    this.established = true;
+    return this;
+  }
 
   /** Asks for it before anybody reads. */
   begin(): this {
@@ -129,12 +134,6 @@ export class ResumingIterate extends Resuming<RawEntry, IteratePage> {
     this.#request = request;
   }
 
-  /** Continues the initial state of a watch that is open already, so a member without capacity must not end it. */
-  ofWatch(): this {
-    this.established = true;
-    return this;
-  }
-
   protected open(engine: MemberEngine): EngineStream<IteratePage> {
     this.host.rebase(this.#request.revision);
     const stream = engine.iterate(this.#request);
@@ -173,7 +172,7 @@ export class ResumingIterate extends Resuming<RawEntry, IteratePage> {
  * the client's later writes on the same connection. Otherwise it starts at the newest revision that was known when
  * `watch` was called. That may add changes from just before the call, as on a lagging peer, but it misses none.
  */
-export class ResumingWatch extends Resuming<RawBatch, RawBatch> {
+class ResumingWatch extends Resuming<RawBatch, RawBatch> {
   /** Set if `synced` came without the whole initial state before it. */
   stateIncomplete = false;
   protected readonly ends = false;
@@ -196,6 +195,12 @@ export class ResumingWatch extends Resuming<RawBatch, RawBatch> {
     this.#seen = this.#called.revision;
     this.#from = request.fromRevision;
     this.#synced = !request.initial;
+  }
+
+  /** Where the changes continue. A watch of the empty store has none, because it can move to another history. */
+  get position(): string | undefined {
+    const settled = this.#synced && !this.stateIncomplete && this.#from! > 2;
+    return settled ? `${this.host.epoch()} ${this.#from!}` : undefined;
   }
 
   protected open(engine: MemberEngine): EngineStream<RawBatch> {
@@ -263,7 +268,7 @@ export class ResumingWatch extends Resuming<RawBatch, RawBatch> {
 }
 
 /** Completes the initial state of a watch whose member did not deliver all of it, by iterating at the same revision. */
-export class InitialWatch implements EngineStream<RawBatch> {
+class InitialWatch implements EngineStream<RawBatch> {
   readonly #watch: ResumingWatch;
   readonly #iterate: (range: KeyRange, revision: number) => EngineStream<RawEntry>;
   /** What is still to be delivered of the state, in key order. */
@@ -328,38 +333,14 @@ export class InitialWatch implements EngineStream<RawBatch> {
   }
 }
 
-/** Pulls a watch while its consumer is busy. Its progress would otherwise wait at the member, and be lost with it. */
-export function readAhead(watch: EngineStream<RawBatch>): EngineStream<RawBatch> {
-  let pages: (readonly RawBatch[])[] = [];
-  let bytes = 0;
-  /** Stays set once the watch has ended or failed. */
-  let pull: Promise<void> | undefined;
-  const fill = (): void => {
-    if (pull !== undefined || bytes >= readAheadBytes) return;
-    pull = watch.next().then((batches) => {
-      if (batches === undefined) return;
-      pages.push(batches);
-      for (const { events } of batches) bytes += events.reduce((sum, event) => sum + bytesOf(event), overheadBytes);
-      pull = undefined;
-      fill();
-    });
-    // The consumer gets the error after the batches before it.
-    pull.catch(() => undefined);
-  };
-  fill();
+/** Sends a watch's request at once, or, if it `continues` an earlier stream, at its first pull. */
+export function openWatch(host: StreamHost, request: WatchRequest, continues = false): WatchSource {
+  const watch = continues ? new ResumingWatch(host, request).ofWatch() : new ResumingWatch(host, request).begin();
+  const iterate = (range: KeyRange, revision: number): EngineStream<RawEntry> =>
+    new ResumingIterate(host, { range, reverse: false, revision }).ofWatch();
   return {
-    next: async () => {
-      if (pages.length === 0) await pull;
-      const batches = pages.flat();
-      [pages, bytes] = [[], 0];
-      fill();
-      return batches.length === 0 ? undefined : batches;
-    },
-    close: () => watch.close(),
+    stream: request.initial ? new InitialWatch(watch, request, iterate) : watch,
+    position: () => watch.position,
+    resume: (fromRevision) => openWatch(host, { ...request, initial: false, fromRevision }, true),
   };
-}
-
-function bytesOf(event: RawEvent): number {
-  const own = event.type === 'put' ? event.entry.key.length + event.entry.value.length : event.key.length;
-  return overheadBytes + own + (event.prev?.value.length ?? 0);
 }
