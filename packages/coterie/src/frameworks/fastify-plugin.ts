@@ -2,8 +2,8 @@ import { memberMetrics } from '@coterie/client';
 import { CoterieError, invalid } from '@coterie/errors';
 import type { CoterieKv } from '@coterie/kv';
 import { SocketTracker, toPrometheusText, type Peer, type PeerMetrics } from '@coterie/peer';
-import { clearInterval, monotonicNow, setInterval } from '@coterie/system';
-import type { FastifyInstance, FastifyPluginAsync } from 'fastify';
+import { clearInterval, monotonicNow, setInterval, setTimeout } from '@coterie/system';
+import type { FastifyInstance, FastifyPluginAsync, FastifyReply } from 'fastify';
 import { openKv, whyUnavailable, type KvSource, type OpenedKv } from './kv-source.js';
 
 declare module 'fastify' {
@@ -21,6 +21,8 @@ export interface FastifyCoterieOptions extends KvSource {
   drainTimeoutMs?: number | undefined;
 }
 
+/** Those of the plugin, and those that Fastify takes for any plugin. */
+const ownOptions = { routes: true, drainTimeoutMs: true, prefix: true, logLevel: true, logSerializers: true } as const;
 const pollMs = 50;
 /** After the last request, WebSockets have this long to finish their closing handshake. */
 const graceMs = 500;
@@ -32,21 +34,33 @@ async function plugin(app: FastifyInstance, options: FastifyCoterieOptions): Pro
   if (typeof drainTimeoutMs !== 'number' || !(drainTimeoutMs >= 0))
     throw invalid('drainTimeoutMs', 'must be a non-negative number of ms, or Infinity');
   if (app.hasDecorator('coterie')) throw invalid('options', 'cannot be used: the plugin is already registered');
-  const opening = openKv(options, app.log.child({ module: 'coterie' }), { routes: true, drainTimeoutMs: true });
-  const stopDraining = drainOnClose(app, drainTimeoutMs);
+  const opening = openKv(options, app.log.child({ module: 'coterie' }), ownOptions);
+  const drained = drainOnClose(app, drainTimeoutMs);
   // Fastify runs these hooks in reverse order, so later plugins can still use the store in theirs.
   app.addHook('onClose', async () => {
-    stopDraining();
+    await drained();
     await (await opening.catch(() => undefined))?.close();
   });
   const opened = await opening;
   app.decorate('coterie', opened.kv);
-  if (routes !== false) addRoutes(app, routes === true ? '' : routes.replace(/\/$/, ''), opened);
+  // Fastify ignores `prefix` for a plugin whose decorators are visible outside.
+  const { prefix = '' } = options as { prefix?: string };
+  if (routes !== false) addRoutes(app, `${prefix}/${routes === true ? '' : routes}/`.replace(/\/+/g, '/'), opened);
 }
 
-/** Fastify reaches `onClose` only when all connections have ended, including WebSockets and streams of events. */
-function drainOnClose(app: FastifyInstance, timeoutMs: number): () => void {
+/**
+ * Fastify reaches `onClose` only when all connections of its main server have ended, including WebSockets and streams.
+ * It does not wait for its second server, which `localhost` gets with IPv4 and IPv6.
+ *
+ * @returns a function that waits for the remaining requests
+ */
+function drainOnClose(app: FastifyInstance, timeoutMs: number): () => Promise<void> {
   const tracker = new SocketTracker(app.server);
+  const responses = new Set<FastifyReply['raw']>();
+  app.addHook('onRequest', (_request, { raw }, done) => {
+    if (!raw.destroyed) responses.add(raw.once('close', () => responses.delete(raw)));
+    done();
+  });
   let timer: NodeJS.Timeout | undefined;
   app.addHook('preClose', async () => {
     const startedMs = monotonicNow();
@@ -55,10 +69,15 @@ function drainOnClose(app: FastifyInstance, timeoutMs: number): () => void {
       const nowMs = monotonicNow();
       tracker.endIdle();
       if (!tracker.quiet) busyAtMs = nowMs;
-      if (nowMs - busyAtMs >= graceMs || nowMs - startedMs >= timeoutMs) tracker.endSockets();
+      const late = nowMs - startedMs >= timeoutMs;
+      if (late || nowMs - busyAtMs >= graceMs) tracker.destroySockets();
+      if (!late) return;
+      for (const response of responses) response.destroy();
+      responses.clear();
     }, pollMs).unref();
   });
-  return () => {
+  return async () => {
+    while (timer !== undefined && responses.size > 0) await new Promise((resolve) => setTimeout(resolve, pollMs));
     clearInterval(timer);
     tracker.stop();
   };
@@ -82,7 +101,7 @@ function addRoutes(app: FastifyInstance, prefix: string, { kv }: OpenedKv): void
     let pending: Promise<[number, string]> | undefined;
     const type = `text/plain; ${name === 'metrics' ? 'version=0.0.4; ' : ''}charset=utf-8`;
     // A probe that a rate limit refuses, or that fails with the limit's store, would restart a healthy process.
-    app.get(`${prefix}/${name}`, { logLevel: 'warn', config: { rateLimit: false } }, async (_request, reply) => {
+    app.get(prefix + name, { logLevel: 'warn', config: { rateLimit: false } }, async (_request, reply) => {
       const [status, body] = await (pending ??= route()
         .catch((error: unknown) => probe(error instanceof CoterieError ? error.code : 'internal error'))
         .finally(() => (pending = undefined)));

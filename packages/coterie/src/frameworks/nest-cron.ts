@@ -84,9 +84,10 @@ export class CronScheduler {
       if (typeof instance !== 'object' || instance === null) continue;
       const prototype = Object.getPrototypeOf(instance) as typeof instance;
       for (const key of scanner.getAllMethodNames(prototype)) {
-        for (const declared of reflector.get<Declared[] | undefined>(metadataKey, prototype[key]!) ?? []) {
+        const all = reflector.get<Declared[] | undefined>(metadataKey, prototype[key]!) ?? [];
+        for (const declared of all) {
           const label = `${instance.constructor.name}.${key}`;
-          const { name = label, expression, ...options } = declared;
+          const { expression, name = all.length > 1 ? `${label} ${expression}` : label, ...options } = declared;
           if (!wrapper.isDependencyTreeStatic() || wrapper.isTransient)
             throw invalid(`@CoterieCron on ${label}`, 'needs a singleton, not a request-scoped or transient provider');
           // One class can be a provider of several modules.

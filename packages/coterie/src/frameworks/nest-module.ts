@@ -1,7 +1,8 @@
+/* eslint-disable @typescript-eslint/no-extraneous-class -- Nest identifies a module by its class. */
 import { invalid } from '@coterie/errors';
 import type { CoterieKv, Logger } from '@coterie/kv';
 import { Inject, Logger as NestLogger, type DynamicModule, type FactoryProvider } from '@nestjs/common';
-import { DiscoveryModule, DiscoveryService } from '@nestjs/core';
+import { DiscoveryModule, DiscoveryService, ModulesContainer } from '@nestjs/core';
 import { openKv, whyUnavailable, type KvSource, type OpenedKv } from './kv-source.js';
 import { CronScheduler } from './nest-cron.js';
 
@@ -53,8 +54,27 @@ function nestLogger(): Logger {
   return { debug: level('debug'), info: level('log'), warn: level('warn'), error: level('error') };
 }
 
+/**
+ * Nest starts modules by descending distance from the root, and stops them in reverse. Global modules all have the same
+ * distance, so their order would otherwise depend on the order of imports.
+ */
+function setDistance(modules: ModulesContainer, module: object, distance: number): void {
+  for (const each of modules.values()) if (each.metatype === module) each.distance = distance;
+}
+
+/** Starts after all other modules and stops before them, because jobs use their providers. */
+class CoterieCronModule {
+  static create(logger: Logger): DynamicModule {
+    const useFactory = (kv: CoterieKv, discovery: DiscoveryService, modules: ModulesContainer): CronScheduler => {
+      setDistance(modules, CoterieCronModule, -Infinity);
+      return new CronScheduler(kv, discovery, logger);
+    };
+    const providers = [{ provide: CronScheduler, inject: [COTERIE, DiscoveryService, ModulesContainer], useFactory }];
+    return { module: CoterieCronModule, imports: [DiscoveryModule], providers };
+  }
+}
+
 /** A global module that provides the store, a health indicator and cron jobs. See `docs/frameworks.md`. */
-// eslint-disable-next-line @typescript-eslint/no-extraneous-class -- Nest identifies a module by its class.
 export class CoterieModule {
   /** Invalid options fail the application's start with ERR_INVALID_ARGUMENT. */
   static forRoot(options: CoterieModuleOptions): DynamicModule {
@@ -65,27 +85,23 @@ export class CoterieModule {
   static forRootAsync(options: CoterieModuleAsyncOptions): DynamicModule {
     if (typeof options?.useFactory !== 'function') throw invalid('useFactory', 'must be a function');
     const logger = nestLogger();
-    const open = async (...args: never[]): Promise<object> => {
+    const open = async (modules: ModulesContainer, ...args: never[]): Promise<object> => {
+      setDistance(modules, CoterieModule, Infinity);
       const { kv, close } = await openKv(await options.useFactory(...args), logger, {});
-      // Nest calls this after the server has closed, and for global modules last.
+      // Nest calls this after the server has closed.
       return { kv, onApplicationShutdown: close };
     };
     return {
       module: CoterieModule,
       global: true,
-      imports: [DiscoveryModule, ...(options.imports ?? [])],
+      imports: [CoterieCronModule.create(logger), ...(options.imports ?? [])],
       providers: [
-        { provide: openedToken, inject: options.inject ?? [], useFactory: open },
+        { provide: openedToken, inject: [ModulesContainer, ...(options.inject ?? [])], useFactory: open },
         { provide: COTERIE, inject: [openedToken], useFactory: ({ kv }: OpenedKv) => kv },
         {
           provide: CoterieHealthIndicator,
           inject: [COTERIE],
           useFactory: (kv: CoterieKv) => new CoterieHealthIndicator(kv),
-        },
-        {
-          provide: CronScheduler,
-          inject: [COTERIE, DiscoveryService],
-          useFactory: (kv: CoterieKv, discovery: DiscoveryService) => new CronScheduler(kv, discovery, logger),
         },
       ],
       exports: [COTERIE, CoterieHealthIndicator],

@@ -26,7 +26,10 @@ export class CoterieRateLimitStore {
 
   /** Called by the middleware. Limiters with another window or limit get counters of their own. */
   init({ windowMs, limit }: { windowMs: number; limit?: unknown }): void {
-    this.#limiter = { windowMs, scope: `express/${windowMs}-${typeof limit === 'number' ? limit : ''}/` };
+    const scope = `express/${windowMs}-${typeof limit === 'number' ? limit : ''}/`;
+    if ((this.#limiter?.scope ?? scope) !== scope)
+      throw invalid('store', 'is used by another limiter: create one for each');
+    this.#limiter = { windowMs, scope };
     this.prefix = this.#base + this.#limiter.scope;
   }
 

@@ -71,8 +71,8 @@ export class WindowCounters {
   /** Takes a hit back. An expired counter is not created again. */
   async refund(key: string): Promise<void> {
     await this.#merge(key, 'refund', async (calls) => {
-      const take = (hits: number) => this.#kv.add(key, -hits, { ...this.#call, min: 0 });
-      if (!(await take(calls)).ok && calls > 1) await Promise.all(Array.from({ length: calls }, () => take(1)));
+      // One by one, so that those above zero succeed. They still share a commit.
+      await Promise.all(Array.from({ length: calls }, () => this.#kv.add(key, -1, { ...this.#call, min: 0 })));
       return none;
     }).result;
   }

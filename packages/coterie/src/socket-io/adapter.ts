@@ -1,21 +1,21 @@
+import type { CoterieError } from '@coterie/errors';
 import { setTimeout } from '@coterie/system';
 import { Adapter, type BroadcastOptions, type Room, type Session } from 'socket.io-adapter';
 import { offsetText } from './backlog.js';
-import type { Channel, Message } from './channel.js';
-import { Recovery, type SavedSession } from './recovery.js';
+import type { Channel, Message, Receiver } from './channel.js';
+import { Recovery, type RecoverableSocket, type SavedSession } from './recovery.js';
 
 /** What an adapter uses of a namespace, which `socket.io-adapter` leaves untyped. */
 export interface Namespace {
   readonly name: string;
   readonly server: { readonly _opts: { connectionStateRecovery?: { maxDisconnectionDuration: number } } };
   readonly sockets: ReadonlyMap<string, Socket>;
+  listenerCount(event: unknown): number;
   _onServerSideEmit(args: unknown[]): void;
 }
 
-interface Socket {
-  readonly id: string;
+interface Socket extends RecoverableSocket {
   readonly handshake: object;
-  readonly rooms: Set<Room>;
   readonly data: unknown;
   readonly acks: Map<number | undefined, unknown>;
   packet(packet: Packet): void;
@@ -34,18 +34,24 @@ export class CoterieAdapter extends Adapter {
   declare readonly nsp: Namespace;
   readonly #channel: Channel;
   readonly #recovery: Recovery | undefined;
+  readonly #receiver: Receiver = (message, sender) => this.#receive(message, sender);
 
   constructor(namespace: Namespace, channel: Channel) {
     super(namespace);
     this.#channel = channel;
     const recovery = namespace.server._opts.connectionStateRecovery;
     if (recovery) this.#recovery = new Recovery(channel, namespace.name, recovery.maxDisconnectionDuration);
-    channel.receivers.set(namespace.name, (message, sender) => this.#receive(message, sender));
+    channel.receivers.set(namespace.name, this.#receiver);
+    channel.adapters.add(this);
   }
 
   override async close(): Promise<void> {
-    this.#channel.receivers.delete(this.nsp.name);
-    if (this.#channel.receivers.size === 0) await this.#channel.close();
+    const { adapters, receivers } = this.#channel;
+    adapters.delete(this);
+    if (adapters.size === 0) return this.#channel.close();
+    // `io.close()` closes all namespaces at once. They keep receiving, because clients can still connect.
+    await Promise.resolve();
+    if (adapters.size > 0 && receivers.get(this.nsp.name) === this.#receiver) receivers.delete(this.nsp.name);
   }
 
   override serverCount(): Promise<number> {
@@ -56,7 +62,8 @@ export class CoterieAdapter extends Adapter {
     // With recovery, `socket.emit` comes here too. Its callback exists only on this server.
     if (packet.id === undefined && !opts.flags?.local) {
       const message = this.#message('broadcast', opts, { type: packet.type, data: packet.data });
-      void this.#channel.send(this.#isKept(packet, opts) ? { ...message, sequence: this.#channel.next() } : message);
+      const kept = this.#isRecoverable(packet) && !opts.flags?.volatile;
+      void this.#channel.send(kept ? { ...message, sequence: this.#channel.next() } : message);
     }
     this.#deliver(packet, opts);
   }
@@ -108,9 +115,13 @@ export class CoterieAdapter extends Adapter {
 
   override async fetchSockets(opts: BroadcastOptions): Promise<unknown[]> {
     const local = super.fetchSockets(opts) as Promise<unknown[]>;
-    const remote = opts.flags?.local
-      ? []
-      : await this.#channel.request(this.#message('fetch', opts), opts.flags?.timeout);
+    const remote: unknown[] = [];
+    if (!opts.flags?.local) {
+      await this.#channel.request(this.#message('fetch', opts), opts.flags?.timeout, remote).catch((error: unknown) => {
+        // Disconnect handlers call this during a shutdown, where a rejection would crash the process.
+        if ((error as CoterieError).code !== 'ERR_CLOSED') throw error;
+      });
+    }
     return [...(await local), ...remote];
   }
 
@@ -134,12 +145,14 @@ export class CoterieAdapter extends Adapter {
 
   override async restoreSession(pid: string, offset: string): Promise<Session> {
     const channel = this.#channel;
-    const session = await this.#recovery?.restore(pid, offset).catch((error: unknown) => {
+    const restoring = channel.adapters.size > 0 ? this.#recovery?.restore(pid, offset) : undefined;
+    const session = await restoring?.catch((error: unknown) => {
       if (channel.closing === undefined) channel.parts.report('cannot recover a session', error);
     });
+    if (channel.adapters.size > 0) return (session ?? null) as Session;
     // The connection is about to close. A new session would replace the one that another server can still recover.
-    if (channel.closing !== undefined && channel.receivers.size === 0) return new Promise(() => undefined);
-    return (session ?? null) as Session;
+    if (session) this.#recovery?.forget(session.sid);
+    return new Promise(() => undefined);
   }
 
   /** A socket joins its own room at the moment it is connected. */
@@ -147,11 +160,13 @@ export class CoterieAdapter extends Adapter {
     void super.addAll(id, rooms);
     const socket = this.nsp.sockets.get(id);
     if (socket === undefined) return;
-    for (const data of this.#recovery?.connect(id, socket.rooms) ?? []) socket.packet({ type: eventPacket, data });
+    for (const data of this.#recovery?.connect(socket) ?? []) socket.packet({ type: eventPacket, data });
+    // Socket.IO has removed this dynamic namespace as empty while the socket was connecting. It must reconnect.
+    if (!this.#channel.adapters.has(this) && this.#channel.adapters.size > 0) queueMicrotask(() => socket.conn.close());
   }
 
   override delAll(id: string): void {
-    this.#recovery?.restored.delete(id);
+    this.#recovery?.forget(id);
     super.delAll(id);
   }
 
@@ -159,20 +174,21 @@ export class CoterieAdapter extends Adapter {
     return { type, namespace: this.nsp.name, rooms: [...rooms], except: [...except], flags, data };
   }
 
-  #isKept({ type, id }: Packet, opts: BroadcastOptions): boolean {
-    return this.#recovery !== undefined && type === eventPacket && id === undefined && !opts.flags?.volatile;
+  #isRecoverable({ type, id }: Packet): boolean {
+    return this.#recovery !== undefined && type === eventPacket && id === undefined;
   }
 
-  /** The client takes the last argument as its offset. A parent namespace passes one packet to all its children. */
+  /** A parent namespace passes one packet to all its children, so it is not changed. */
   #deliver(packet: Packet, opts: BroadcastOptions): void {
-    const kept = this.#isKept(packet, opts);
-    super.broadcast(kept ? { ...packet, data: [...packet.data, offsetText(this.#channel.offset)] } : packet, opts);
+    // The client takes a last argument that is a string as its offset, even that of a volatile event.
+    const add = this.#isRecoverable(packet) && (!opts.flags?.volatile || typeof packet.data.at(-1) === 'string');
+    super.broadcast(add ? { ...packet, data: [...packet.data, offsetText(this.#channel.offset)] } : packet, opts);
   }
 
   async #receive({ type, rooms, except, flags = {}, data, request }: Message, sender: string): Promise<unknown[]> {
     const opts: BroadcastOptions = { rooms: new Set(rooms), except: new Set(except), flags };
     if (type === 'broadcast' && request !== undefined) return this.#collectAcks(data as Packet, opts, request, sender);
-    if (type === 'emit' && request !== undefined)
+    if (type === 'emit' && request !== undefined && this.nsp.listenerCount((data as unknown[])[0]) > 0)
       return new Promise((resolve) => {
         this.nsp._onServerSideEmit([...(data as unknown[]), (reply: unknown) => resolve([reply])]);
       });
@@ -183,6 +199,7 @@ export class CoterieAdapter extends Adapter {
       });
     if (type === 'broadcast') this.#deliver(data as Packet, opts);
     else if (type === 'emit') this.nsp._onServerSideEmit(data as unknown[]);
+    else if (type === 'save') await this.#recovery?.release(data as string);
     else if (type === 'join') super.addSockets(opts, data as Room[]);
     else if (type === 'leave') super.delSockets(opts, data as Room[]);
     else if (type === 'disconnect') super.disconnectSockets(opts, data as boolean);

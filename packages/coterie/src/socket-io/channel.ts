@@ -1,13 +1,13 @@
 import { CoterieError } from '@coterie/errors';
 import type { Kv } from '@coterie/kv';
-import { clearTimeout, setTimeout, systemRandom } from '@coterie/system';
+import { clearTimeout, setImmediate, setTimeout, systemRandom } from '@coterie/system';
 import type { Backlog, Kept, Offset } from './backlog.js';
 import { MessageLog } from './message-log.js';
 import { fromText, toText } from './message-text.js';
 
 /** What servers send each other. Servers of other releases ignore the types that they do not know. */
 export interface Message {
-  readonly type: 'broadcast' | 'join' | 'leave' | 'disconnect' | 'fetch' | 'emit' | 'sync' | 'saved' | 'reply' | 'ack';
+  readonly type: 'broadcast' | 'join' | 'leave' | 'disconnect' | 'fetch' | 'emit' | 'sync' | 'save' | 'reply' | 'ack';
   readonly namespace?: string;
   readonly rooms?: readonly string[];
   readonly except?: readonly string[];
@@ -35,11 +35,13 @@ interface Request {
   /** The servers that have not replied. Known once the request is seen in the log. */
   missing?: Set<string>;
   readonly values: unknown[];
+  readonly result: Promise<unknown[]>;
   readonly end: (error?: Error) => void;
 }
 
 /** A request's default timeout exceeds a lease's TTL by this, so that it outlasts a server that has just crashed. */
 const replyMs = 5_000;
+const closeRounds = 3;
 
 /** The messages and requests of one Socket.IO server, for all its namespaces. */
 export class Channel {
@@ -49,9 +51,14 @@ export class Channel {
   readonly acks = new Map<number, (value: unknown) => void>();
   readonly log: MessageLog;
   readonly parts: ChannelParts;
+  /** The adapters that are not closed. */
+  readonly adapters = new Set<object>();
   closing: Promise<void> | undefined;
+  #closed = false;
   readonly #requests = new Map<number, Request>();
   readonly #writes = new Set<Promise<unknown>>();
+  /** The pending writes that carry messages. */
+  readonly #sends = new Set<Promise<unknown>>();
   readonly #hook: Disposable;
   #counter = 0;
 
@@ -85,19 +92,22 @@ export class Channel {
     const sent = this.log.outbox.send(`${to}\t${text}`);
     const { sequence } = message;
     const uncommitted = this.parts.backlog?.uncommitted;
-    if (sequence !== undefined && this.closing === undefined) {
+    if (sequence !== undefined && !this.#closed) {
       uncommitted?.set(sequence, keptOf(message, this.id, text));
       sent.catch(() => uncommitted?.delete(sequence));
     }
     this.track(sent, 'messages may have reached only the clients of this server');
+    this.#sends.add(sent);
     return sent;
   }
 
-  /** Makes `flush` and `close` wait for a write, and reports its failure. */
+  /** Makes `close` wait for a write, and reports its failure. */
   track(write: Promise<unknown>, what: string): void {
     if (this.#writes.has(write)) return;
     this.#writes.add(write);
-    void write.catch((error: unknown) => this.parts.report(what, error)).then(() => this.#writes.delete(write));
+    void write
+      .catch((error: unknown) => this.parts.report(what, error))
+      .then(() => this.#writes.delete(write) && this.#sends.delete(write));
   }
 
   /** Resolves when the pending writes have ended, and never rejects. */
@@ -105,9 +115,9 @@ export class Channel {
     return Promise.allSettled(this.#writes);
   }
 
-  /** Resolves when the pending writes are committed and this server is listed. */
+  /** Resolves when the pending messages are committed and this server is listed. */
   async flush(): Promise<void> {
-    await Promise.all([...this.#writes, this.log.starting && this.request({ type: 'sync' })]);
+    await Promise.all([...this.#sends, this.log.starting && this.request({ type: 'sync' })]);
   }
 
   /**
@@ -116,39 +126,45 @@ export class Channel {
    */
   request(message: Message, timeoutMs = this.parts.ttlMs + replyMs, values: unknown[] = []): Promise<unknown[]> {
     const id = message.request ?? this.next();
-    return new Promise((resolve, reject) => {
-      if (this.closing !== undefined) throw closed();
-      const end = (error?: Error): void => {
+    if (this.#closed) return Promise.reject(closed());
+    let end!: Request['end'];
+    const result = new Promise<unknown[]>((resolve, reject) => {
+      end = (error) => {
         clearTimeout(timer);
         this.#requests.delete(id);
         if (error === undefined) resolve(values);
         else reject(error);
       };
-      const request: Request = { values, end };
-      const timer = setTimeout(() => {
-        const cause = request.missing ? `${request.missing.size} servers did not reply` : 'the cluster did not respond';
-        end(new CoterieError('ERR_TIMEOUT', { message: `${cause} within ${timeoutMs} ms` }));
-      }, timeoutMs);
-      this.#requests.set(id, request);
-      const send = async (): Promise<void> => {
-        if (this.#requests.has(id)) await this.send({ ...message, request: id });
-      };
-      // The request must be seen in the log.
-      (this.log.starting?.then(send) ?? send()).catch(end);
     });
+    const request: Request = { values, result, end };
+    const timer = setTimeout(() => {
+      const cause = request.missing ? `no reply from ${request.missing.size} of the servers` : 'no commit';
+      end(new CoterieError('ERR_TIMEOUT', { message: `${cause} within ${timeoutMs} ms` }));
+    }, timeoutMs);
+    this.#requests.set(id, request);
+    (async () => this.send({ ...message, request: id }))().catch(end);
+    return result;
   }
 
-  /** Waits up to a lease's TTL for pending writes, and leaves the list of servers. Idempotent. */
+  /** Waits up to a lease's TTL for pending requests and writes, and leaves the list of servers. Idempotent. */
   close(): Promise<void> {
-    return (this.closing ??= new Promise((resolve) => {
-      const timer = setTimeout(resolve, this.parts.ttlMs);
-      for (const { end } of this.#requests.values()) end(closed());
-      void Promise.allSettled([this.log.close(), ...this.#writes]).then(() => {
-        this.#hook[Symbol.dispose]();
-        clearTimeout(timer);
-        resolve();
-      });
-    }));
+    return (this.closing ??= this.#close());
+  }
+
+  async #close(): Promise<void> {
+    let timer: NodeJS.Timeout | undefined;
+    const late = new Promise((resolve) => (timer = setTimeout(resolve, this.parts.ttlMs)));
+    // Disconnect handlers have just run. They often send a request, and then another with its result.
+    for (let round = 0; round < closeRounds; round++) {
+      const requests = [...this.#requests.values()].map(({ result }) => result);
+      await Promise.race([late, Promise.allSettled([...requests, ...this.#writes])]);
+      await new Promise((resolve) => setImmediate(resolve));
+    }
+    this.#closed = true;
+    for (const { end } of this.#requests.values()) end(closed());
+    await Promise.race([late, Promise.allSettled([this.log.close(), ...this.#writes])]);
+    this.#hook[Symbol.dispose]();
+    clearTimeout(timer);
   }
 
   async #receive(line: string, sender: string, position: number, live: boolean): Promise<void> {
@@ -180,7 +196,6 @@ export class Channel {
   async #handle(message: Message, sender: string): Promise<void> {
     const { request } = message;
     try {
-      if (message.type === 'saved') await this.settled();
       // A server that lacks a dynamic namespace replies too, with nothing.
       const data = await this.receivers.get(message.namespace ?? '')?.(message, sender);
       if (request !== undefined) void this.send({ type: 'reply', request, data }, sender);

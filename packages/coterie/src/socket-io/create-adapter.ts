@@ -29,8 +29,8 @@ export interface CoterieAdapterFactory {
   flush(): Promise<void>;
 }
 
-/** A server may notice a disconnection only at its ping timeout, so broadcasts are kept longer than sessions. */
-const noticeMs = 60_000;
+/** Broadcasts outlive sessions by this. By default, two pings and a timeout (70 s) can precede a disconnection. */
+const noticeMs = 90_000;
 /** An error of one kind is reported at most this often. */
 const reportMs = 5_000;
 
@@ -56,7 +56,7 @@ export function createAdapter(kv: AnyKv, options: CoterieAdapterOptions = {}): C
   // Socket.IO calls it with `new`, which an arrow function refuses.
   function adapterOf(given: unknown): Adapter {
     const { server } = given as Namespace;
-    for (const [each, { receivers }] of channels) if (receivers.size === 0) channels.delete(each);
+    for (const [each, { adapters }] of channels) if (adapters.size === 0) channels.delete(each);
     if (!channels.has(server)) {
       const recovery = server._opts.connectionStateRecovery;
       const backlog = recovery ? new Backlog(recovery.maxDisconnectionDuration + noticeMs) : undefined;

@@ -52,10 +52,12 @@ export class Outbox {
   readonly #sender: string;
   readonly #put: (frame: Uint8Array) => Promise<unknown>;
   #next: { readonly lines: string[]; readonly sent: Promise<void> } | undefined;
-  #inFlight: Promise<void> | undefined;
+  #inFlight: Promise<void>;
   #waiting = 0;
 
-  constructor(sender: string, put: (frame: Uint8Array) => Promise<unknown>) {
+  /** @param opened nothing is sent before it resolves */
+  constructor(sender: string, opened: Promise<void>, put: (frame: Uint8Array) => Promise<unknown>) {
+    this.#inFlight = opened;
     this.#sender = sender;
     this.#put = put;
   }

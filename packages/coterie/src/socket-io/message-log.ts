@@ -36,6 +36,9 @@ export class MessageLog {
   readonly #parts: MessageLogParts;
   readonly #closing = new AbortController();
   readonly #following: Promise<void>;
+  readonly #frames = new Reassembler();
+  /** Where the watch resumes after an error. */
+  #revision: number | undefined;
   #listing: Promise<void> | undefined;
   #lease: Lease | undefined;
   #listAgain: (() => void) | undefined;
@@ -44,7 +47,9 @@ export class MessageLog {
   constructor(parts: MessageLogParts) {
     this.#parts = parts;
     this.starting = new Promise((resolve) => (this.#started = resolve));
-    this.outbox = new Outbox(parts.id, async (frame) => parts.kv.put(messagesKey, frame));
+    // A request must be seen in the log, so messages wait for the watch. In an outage, they then fail by themselves.
+    const opened = Promise.race([this.starting, this.#sleep(parts.ttlMs)]);
+    this.outbox = new Outbox(parts.id, opened, async (frame) => parts.kv.put(messagesKey, frame));
     this.#following = this.#repeat('cannot receive the messages of other servers', () => this.#follow());
   }
 
@@ -64,36 +69,53 @@ export class MessageLog {
       } catch (error) {
         if (signal.aborted || (error as CoterieError).code === 'ERR_CLOSED') return;
         this.#parts.report(what, error);
-        await new Promise<void>((resolve) => {
-          const end = (): void => (clearTimeout(timer), stop(), resolve());
-          const [timer, stop] = [setTimeout(end, retryMs), onceAborted(signal, end)];
-        });
+        await this.#sleep(retryMs);
       }
     }
   }
 
+  /** Ends early when the log closes. */
+  #sleep(ms: number): Promise<void> {
+    return new Promise((resolve) => {
+      const end = (): void => (clearTimeout(timer), stop(), resolve());
+      const [timer, stop] = [setTimeout(end, ms), onceAborted(this.#closing.signal, end)];
+    });
+  }
+
   async #follow(): Promise<void> {
-    const { kv } = this.#parts;
     const { signal } = this.#closing;
+    this.#revision ??= await this.#load();
+    await using watch = this.#parts.kv.watch({ prefix: logPrefix }, { fromRevision: this.#revision + 1, signal });
+    this.#listAgain?.();
+    this.#listing ??= this.#repeat('cannot announce this server', () => this.#list());
+    try {
+      for await (const { revision, events } of watch) {
+        this.#revision = revision;
+        for (const { type, entry } of events) {
+          if (entry.key !== messagesKey) this.#update(entry.key, type === 'put');
+          if (type === 'delete') this.#frames.partial.delete(entry.key.slice(serversPrefix.length));
+          else if (entry.key === messagesKey) this.#read(entry, true);
+        }
+      }
+    } catch (error) {
+      if (['ERR_COMPACTED', 'ERR_FUTURE_REVISION'].includes((error as CoterieError).code)) this.#revision = undefined;
+      throw error;
+    }
+    throw new CoterieError('ERR_CLOSED', { message: 'the store is closed' });
+  }
+
+  /** Starts at the current revision, and returns it. */
+  async #load(): Promise<number> {
     // Linearizable, so that a member that is catching up does not deliver old messages to new clients.
-    const { revision, entries } = await kv.range({ prefix: logPrefix }, { keysOnly: true, signal });
+    const opts = { keysOnly: true, signal: this.#closing.signal } as const;
+    const { revision, entries } = await this.#parts.kv.range({ prefix: logPrefix }, opts);
     const listed = new Set(entries.map(({ key }) => key));
     for (const key of [...this.servers].map((id) => serversPrefix + id)) this.#update(key, listed.has(key));
     for (const key of listed) this.#update(key, true);
-    const frames = new Reassembler();
-    await this.#loadBacklog(frames, revision);
+    this.#frames.partial.clear();
+    await this.#loadBacklog(revision);
     this.position = endOf(revision);
-    await using watch = kv.watch({ prefix: logPrefix }, { fromRevision: revision + 1, signal });
-    this.#listAgain?.();
-    this.#listing ??= this.#repeat('cannot announce this server', () => this.#list());
-    for await (const { events } of watch) {
-      for (const { type, entry } of events) {
-        if (entry.key !== messagesKey) this.#update(entry.key, type === 'put');
-        if (type === 'delete') frames.partial.delete(entry.key.slice(serversPrefix.length));
-        else if (entry.key === messagesKey) this.#read(frames, entry, true);
-      }
-    }
-    throw new CoterieError('ERR_CLOSED', { message: 'the store is closed' });
+    return revision;
   }
 
   #update(key: string, present: boolean): void {
@@ -105,10 +127,13 @@ export class MessageLog {
     else if (this.servers.delete(id)) this.#parts.onDeparture(id);
   }
 
-  #read(frames: Reassembler, entry: { value: Uint8Array; modRevision: number }, live: boolean): void {
+  #read(entry: { value: Uint8Array; modRevision: number }, live: boolean): void {
     const frame = parseFrame(entry.value);
     if (frame === undefined) return;
-    for (const [index, line] of frames.add(frame).entries()) {
+    const lines = this.#frames.add(frame);
+    // The start of this batch is lost, so no recovery may pass it.
+    if (lines.length === 0 && frame.index === frame.count - 1) this.#parts.backlog?.reset(endOf(entry.modRevision));
+    for (const [index, line] of lines.entries()) {
       const position = entry.modRevision * batchMessages + index;
       if (live) this.position = position;
       this.#parts.onMessage(line, frame.sender, position, live);
@@ -116,7 +141,7 @@ export class MessageLog {
   }
 
   /** A server that has just started must be able to recover the clients of the one that it replaces. */
-  async #loadBacklog(frames: Reassembler, revision: number): Promise<void> {
+  async #loadBacklog(revision: number): Promise<void> {
     const { backlog } = this.#parts;
     const kv = this.#parts.kv as Partial<CoterieKv<string, Uint8Array>>;
     if (backlog === undefined) return;
@@ -126,15 +151,13 @@ export class MessageLog {
     for await (const event of kv.history?.(messagesKey, { revision, signal: this.#closing.signal }) ?? []) {
       if (event.type === 'delete') continue;
       const { value, modRevision, version } = event.entry;
-      const sentAtMs = parseFrame(value)?.sentAtMs ?? 0;
-      const isLast = (bytes += value.length) > backlogMax || sentAtMs < sinceMs;
-      // Older frames may be compacted, and a batch may begin in them.
-      completeAfter = version === 1 && !isLast ? 0 : endOf(modRevision);
-      if (isLast) break;
       loaded.push(event.entry);
+      // Older frames may be compacted.
+      completeAfter = endOf(version === 1 ? 0 : modRevision - 1);
+      if ((bytes += value.length) > backlogMax || (parseFrame(value)?.sentAtMs ?? 0) < sinceMs) break;
     }
     backlog.reset(completeAfter);
-    for (const entry of loaded.reverse()) this.#read(frames, entry, false);
+    for (const entry of loaded.reverse()) this.#read(entry, false);
   }
 
   /** A lost lease is not revoked. The key moves to a new one, so the server stays listed if it was only in doubt. */

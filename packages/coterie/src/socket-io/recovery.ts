@@ -1,4 +1,5 @@
 import { createHash } from 'node:crypto';
+import type { EventEmitter } from 'node:events';
 import type { Session } from 'socket.io-adapter';
 import { storedTtlMs } from '../adapters/text-store.js';
 import { offsetText, parseOffset, type Offset } from './backlog.js';
@@ -8,16 +9,38 @@ import { fromText, toText } from './message-text.js';
 /** What Socket.IO saves when a client disconnects. */
 export type SavedSession = Omit<Session, 'missedPackets'>;
 
-/** How long the other servers may take to finish saving a session that is not found. */
-const savingMs = 1_000;
+/** What recovery uses of a socket. */
+export interface RecoverableSocket {
+  readonly id: string;
+  readonly pid: string;
+  readonly rooms: Set<string>;
+  readonly conn: Pick<EventEmitter, 'on' | 'off'> & { close(discard?: boolean): void };
+}
 
-/** Connection state recovery for one namespace. */
+interface Stored extends SavedSession {
+  /** What the client is known to have received. Its own offset is older if no recent event was for it. */
+  readonly confirmed?: Offset | undefined;
+}
+
+interface Connected {
+  readonly socket: RecoverableSocket;
+  readonly key: string;
+  readonly onPong: () => void;
+  confirmed: Offset | undefined;
+}
+
+/** How long the other servers may take to save a session that is not found. */
+const savingMs = 2_000;
+
+/** Connection state recovery for one namespace. A session is either in the store, or on one server. */
 export class Recovery {
   readonly #channel: Channel;
   readonly #namespace: string;
   readonly #ttlMs: number | undefined;
   /** By socket id: sessions that are restored, but whose socket is not connected yet. */
-  readonly restored = new Map<string, { readonly key: string; readonly offset: Offset }>();
+  readonly #restored = new Map<string, { readonly stored: Stored; readonly offset: Offset }>();
+  /** By socket id, and by the key of the session. */
+  readonly #connected = new Map<string, Connected>();
 
   constructor(channel: Channel, namespace: string, maxDisconnectionMs: number) {
     this.#channel = channel;
@@ -25,10 +48,10 @@ export class Recovery {
     this.#ttlMs = storedTtlMs(maxDisconnectionMs);
   }
 
-  save(session: SavedSession): void {
+  save(session: Stored): void {
     const channel = this.#channel;
     const write = async (): Promise<void> => {
-      const text = toText(session);
+      const text = toText({ confirmed: this.#connected.get(session.sid)?.confirmed, ...session });
       // After the broadcasts that the client has received, so that a restore finds them in the log and skips them.
       await channel.log.outbox.idle();
       await channel.parts.kv.put(this.#keyOf(session.pid), text, { ttlMs: this.#ttlMs });
@@ -36,36 +59,69 @@ export class Recovery {
     channel.track(write(), 'cannot save a session for recovery');
   }
 
+  /** Saves the session with this key if it is here: its client has reconnected before the old connection has ended. */
+  async release(key: string): Promise<void> {
+    this.#connected.get(key)?.socket.conn.close(true);
+    await this.#channel.settled();
+  }
+
   /** @param pid and `text` come from a client that is not authenticated yet */
   async restore(pid: string, text: string): Promise<Session | undefined> {
     const channel = this.#channel;
-    const [offset, key] = [parseOffset(text), this.#keyOf(pid)];
-    if (offset === undefined) return undefined;
-    const { kv } = channel.parts;
-    // Unlike a read, a transaction cannot overtake this server's deletion of a used session.
-    const read = async () => (await kv.txn({ success: [kv.op.get(key)] })).results[0];
-    let entry = await read();
-    if (entry === undefined) {
-      // A client can reconnect faster than its old server saves.
-      await Promise.allSettled([channel.settled(), channel.request({ type: 'saved' }, savingMs)]);
-      if ((entry = await read()) === undefined) return undefined;
+    const [given, key] = [parseOffset(text), this.#keyOf(pid)];
+    if (given === undefined) return undefined;
+    let stored = await this.#take(key);
+    if (stored === undefined) {
+      const request = channel.request({ type: 'save', namespace: this.#namespace, data: key }, savingMs);
+      await Promise.allSettled([this.release(key), request]);
+      if ((stored = await this.#take(key)) === undefined) return undefined;
     }
-    await channel.request({ type: 'sync' });
-    const session = fromText(entry.value) as SavedSession;
-    const missedPackets = this.#missed(offset, new Set(session.rooms));
+    await channel.request({ type: 'sync' }).catch((error: unknown) => {
+      this.save(stored);
+      throw error;
+    });
+    const offset = (stored.confirmed?.position ?? 0) > given.position ? stored.confirmed! : given;
+    const missedPackets = this.#missed(offset, new Set(stored.rooms));
     if (missedPackets === undefined) return undefined;
-    this.restored.set(session.sid, { key, offset: channel.offset });
-    return { ...session, missedPackets };
+    this.#restored.set(stored.sid, { stored: { ...stored, confirmed: offset }, offset: channel.offset });
+    return { sid: stored.sid, pid, rooms: stored.rooms, data: stored.data as unknown, missedPackets };
   }
 
-  /** Uses up a restored session, and returns what its socket has missed since, for example during middlewares. */
-  connect(id: string, rooms: ReadonlySet<string>): unknown[][] {
-    const restored = this.restored.get(id);
-    if (restored === undefined) return [];
-    this.restored.delete(id);
-    // Otherwise a client that the server disconnects later could come back with its old rooms.
-    this.#channel.track(this.#channel.parts.kv.delete(restored.key), 'cannot delete a recovered session');
-    return this.#missed(restored.offset, rooms) ?? [];
+  /** Tracks a socket. Returns what it has missed since its session was restored, for example during middlewares. */
+  connect(socket: RecoverableSocket): unknown[][] {
+    if (this.#connected.has(socket.id)) return [];
+    const restored = this.#restored.get(socket.id);
+    this.#restored.delete(socket.id);
+    // A ping follows the previous pong, so its own pong confirms all that was sent before that one.
+    let sent: Offset | undefined;
+    const onPong = (): void => {
+      [connected.confirmed, sent] = [sent ?? connected.confirmed, this.#channel.offset];
+    };
+    const connected: Connected = {
+      socket,
+      key: this.#keyOf(socket.pid),
+      onPong,
+      confirmed: restored?.stored.confirmed,
+    };
+    this.#connected.set(socket.id, connected).set(connected.key, connected);
+    socket.conn.on('heartbeat', onPong);
+    return (restored && this.#missed(restored.offset, socket.rooms)) ?? [];
+  }
+
+  /** Called when a socket is gone. If it was never connected, its restored session goes back to the store. */
+  forget(id: string): void {
+    const [restored, connected] = [this.#restored.get(id), this.#connected.get(id)];
+    if (this.#restored.delete(id)) this.save(restored!.stored);
+    connected?.socket.conn.off('heartbeat', connected.onPong);
+    if (this.#connected.delete(id)) this.#connected.delete(connected!.key);
+  }
+
+  async #take(key: string): Promise<Stored | undefined> {
+    const { kv } = this.#channel.parts;
+    const taking = kv.txn({ success: [kv.op.get(key), kv.op.delete(key)] });
+    this.#channel.track(taking, 'cannot recover a session');
+    const [entry] = (await taking).results;
+    return entry && (fromText(entry.value) as Stored);
   }
 
   #missed(offset: Offset, rooms: ReadonlySet<string>): unknown[][] | undefined {

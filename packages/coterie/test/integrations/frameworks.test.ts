@@ -30,7 +30,7 @@ describe('Fastify', () => {
       });
   });
 
-  test('closes its peer after requests and later hooks, although a WebSocket and a stream are open', async () => {
+  test('closes its peer after requests and later hooks, although a WebSocket and an unread stream are open', async () => {
     const lines: string[] = [];
     const app = await start({ sharedPeer: sharedPeer(), drainTimeoutMs: 1_000 }, lines);
     const { promise: closing, resolve } = deferred();
@@ -38,7 +38,7 @@ describe('Fastify', () => {
     app.addHook('preClose', async () => resolve()).addHook('onClose', async () => void (await hooked()));
     let requests = 0;
     app.get('/slow', () => (requests++, closing.then(async () => (await app.coterie.put('k', 'v')).ok)));
-    app.get('/stream', (_request, reply) => void (reply.hijack(), reply.raw.write('data: 1\n\n')));
+    app.get('/stream', (_request, reply) => void (reply.hijack(), reply.raw.write('x'.repeat(32 << 20))));
     app.server.on('upgrade', (_request, socket: net.Socket) => socket.write('HTTP/1.1 101 Switching\r\n\r\n'));
     const url = await app.listen({ port: 0, host: '127.0.0.1' });
     const webSocket = net.connect((app.server.address() as AddressInfo).port, '127.0.0.1');
@@ -49,6 +49,18 @@ describe('Fastify', () => {
     expect([await (await slow).text(), hooked.mock.settledResults[0]?.type]).toEqual(['true', 'fulfilled']);
     await expect(app.coterie.get('k')).rejects.toMatchObject({ code: 'ERR_CLOSED' });
     expect(lines.join()).toContain('"module":"coterie"');
+  });
+
+  test('waits for a request that has not come through the main server', async () => {
+    const app = await start({ sharedPeer: sharedPeer(), routes: true, prefix: '/ops', logLevel: 'warn' } as never);
+    let closed: Promise<unknown> | undefined;
+    app.get('/', async () => {
+      closed = app.close();
+      await new Promise((resolve) => setTimeout(resolve, 100));
+      return (await app.coterie.put('k', 'v')).ok;
+    });
+    expect([(await app.inject('/ops/livez')).body, (await app.inject('/')).body]).toEqual(['ok\n', 'true']);
+    await closed;
   });
 
   test('serves metrics in a process that does not host the peer', async () => {
@@ -110,7 +122,11 @@ describe('NestJS', () => {
     const written = vi.fn((kv: CoterieKv) => kv.put('k', 'v'));
     const useFactory = (kv: CoterieKv) => ({ onApplicationShutdown: () => written(kv) });
     const module = CoterieModule.forRootAsync({ useFactory: async () => ({ sharedPeer: sharedPeer() }) });
-    const app = await start({ imports: [module], providers: [{ provide: 'p', inject: [COTERIE], useFactory }] }, logs);
+    const providers = [{ provide: 'p', inject: [COTERIE], useFactory }];
+    class Core {
+      readonly name = 'core';
+    }
+    const app = await start({ imports: [{ module: Core, global: true, imports: [module], providers }] }, logs);
     expect(await app.get(CoterieHealthIndicator).isHealthy('kv')).toEqual({ kv: { status: 'up' } });
     const kv = app.get<CoterieKv>(COTERIE);
     await app.close();
@@ -125,7 +141,10 @@ describe('NestJS', () => {
     const runs: string[] = [];
     const startOn = (at: number) => {
       const kv = cluster.peers[at]!;
-      return start({ imports: [CoterieModule.forRoot({ kv })], providers: [reports(() => runs.push(kv.name))] });
+      return start({
+        imports: [CoterieModule.forRoot({ kv })],
+        providers: [reports(() => runs.push(kv.name), ['0 * * * *', '0 0 1 7 *'])],
+      });
     };
     const apps = [await startOn(1), await startOn(2)];
     await cluster.advance(3_600_000);
@@ -140,9 +159,19 @@ describe('NestJS', () => {
     await late.close();
   });
 
+  test('stops its jobs before any provider is destroyed', async () => {
+    await using cluster = await createTestCluster({ size: 1 });
+    const run = vi.fn();
+    const slow = { provide: 'database', useValue: { onModuleDestroy: () => cluster.advance(3_600_000) } };
+    const imports = [CoterieModule.forRoot({ kv: cluster.peers[0]! })];
+    await (await start({ imports, providers: [reports(run), slow] })).close();
+    expect(run).not.toHaveBeenCalled();
+    slow.useValue.onModuleDestroy = () => Promise.resolve();
+  });
+
   test.each([
     ['expression', ['every hour'], Scope.DEFAULT],
-    ['repeats the job name', ['0 * * * *', '1 * * * *'], Scope.DEFAULT],
+    ['repeats the job name', ['0 * * * *', '0 * * * *'], Scope.DEFAULT],
     ['needs a singleton', ['0 * * * *'], Scope.REQUEST],
   ])('does not start with a bad job: %s', async (message, expressions, scope) => {
     await using kv = await openPeer(solo);

@@ -31,6 +31,7 @@ test('bad arguments are refused', async () => {
     expect(() => new CoterieThrottlerStorage(...args)).toThrow(invalid);
     expect(() => createFastifyRateLimitStore(...args)).toThrow(invalid);
   }
+  expect(() => storeOn(kv!).init({ windowMs: 1 })).toThrow(invalid);
   await expect(new CoterieRateLimitStore(kv!).increment('k')).rejects.toEqual(invalid);
 });
 
@@ -76,6 +77,8 @@ describe('express-rate-limit', () => {
     await store.decrement('missing');
     expect([first.totalHits, (await store.get('k'))?.totalHits, await store.get('missing')]).toEqual([1, 0, undefined]);
     void store.increment('k');
+    expect((await store.get('k'))?.totalHits).toBe(1);
+    await Promise.all([store.decrement('k'), store.decrement('k'), store.increment('k')]);
     expect((await store.get('k'))?.totalHits).toBe(1);
   });
 

@@ -1,4 +1,7 @@
 import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import { Server } from 'socket.io';
 import { afterAll, describe, expect, test, vi } from 'vitest';
 import { openStore } from '../../src/mvcc.js';
 import { createAdapter } from '../../src/socket.io.js';
@@ -58,6 +61,18 @@ describe('broadcasts', () => {
     expect(large.equals(bob.events[1]![1] as Buffer) && bob.events[1]![2] === ann.events[1]![2]).toBe(true);
   });
 
+  test('reach a dynamic namespace whose predecessor is closed twice', async () => {
+    const { a, b } = await twoServers();
+    const old = b.io.of('/child').adapter;
+    await old.close();
+    b.io._nsps.delete('/child');
+    b.io.of('/child');
+    await old.close();
+    const client = await startClient(b, '/child');
+    a.io.of('/child').emit('hello');
+    await until(() => expect(client.names()).toEqual(['hello']));
+  });
+
   test('share commits, and leave no keys behind', async () => {
     const { kv, a, b, bob } = await twoServers();
     const before = (await kv.range({ all: true }, { countOnly: true })).revision;
@@ -102,12 +117,33 @@ describe('requests', () => {
     b.io.on('ask', (n: number, ack: (value: number) => void) => ack(n + 1));
     c.io.on('ask', () => void c.io.close());
     expect(await a.io.serverSideEmitWithAck('ask', 1)).toEqual([2]);
+    expect(await a.io.serverSideEmitWithAck('without a listener')).toEqual([]);
     b.io.on('tell', () => {
       throw new Error('a bug in the application');
     });
     a.io.serverSideEmit('tell');
     expect(await a.io.serverSideEmitWithAck('ask', 2)).toEqual([3]);
     expect(b.errors).toEqual([expect.stringContaining('a bug in the application')]);
+  });
+
+  test('of disconnect handlers finish during a close, and later ones get the local sockets', async () => {
+    const { a, ann, bob } = await twoServers();
+    let fetched: Promise<{ id: string }[]> | undefined;
+    a.io.sockets.sockets.get(ann.id)!.on('disconnect', () => (fetched = a.io.fetchSockets()));
+    await a.io.close();
+    expect([(await fetched)?.map(({ id }) => id), await a.io.fetchSockets()]).toEqual([[bob.id], []]);
+  });
+
+  test('keep their place among broadcasts while a server starts', async () => {
+    const kv = view();
+    const b = await startServer(kv);
+    const seen: number[] = [];
+    b.io.on('n', (n: number, ack?: () => void) => (seen.push(n), ack?.()));
+    const io = new Server(createServer(), { adapter: createAdapter(kv) });
+    const first = io.serverSideEmitWithAck('n', 1);
+    io.serverSideEmit('n', 2);
+    await until(() => expect(seen).toEqual([1, 2]));
+    await Promise.all([first, io.close()]);
   });
 
   test('find a server whose key was deleted', async () => {
@@ -158,6 +194,65 @@ describe('connection state recovery', () => {
       expect(ann.events.flatMap(([event, n]) => (event === name ? [n] : []))).toEqual([...Array(sent).keys()]);
   });
 
+  test('gives a session to one of two attempts, and back if its socket never connects', async () => {
+    const { a, b, ann } = await twoServers(recovery);
+    a.io.emit('seen');
+    await until(() => expect(ann.events.length).toBeGreaterThan(0));
+    a.io.volatile.emit('typing', 'bob');
+    await until(() => expect(ann.names().at(-1)).toBe('typing'));
+    ann.drop();
+    await until(() => expect(a.io.sockets.sockets.size).toBe(0));
+    const { _pid, _lastOffset } = ann.socket as unknown as Record<string, string>;
+    const adapters = [a.io.sockets.adapter, b.io.sockets.adapter];
+    const sessions = await Promise.all(adapters.map((adapter) => adapter.restoreSession(_pid!, _lastOffset!)));
+    expect(sessions.filter((session) => session !== null)).toHaveLength(1);
+    for (const adapter of adapters) adapter.delAll(ann.id);
+    await ann.reconnect(b);
+    expect(ann.socket.recovered).toBe(true);
+  });
+
+  test('takes a session from a server that has not noticed the disconnection', async () => {
+    const { a, b, ann } = await twoServers(recovery);
+    a.io.emit('seen');
+    await until(() => expect(ann.names()).toEqual(['seen']));
+    const { _pid, _lastOffset } = ann.socket as unknown as Record<string, string>;
+    expect(await b.io.sockets.adapter.restoreSession(_pid!, _lastOffset!)).toMatchObject({ sid: ann.id });
+    expect(a.io.sockets.sockets.size).toBe(0);
+  });
+
+  test('restores a client whose last event is older than the backlog', async () => {
+    const { kv, a, ann } = await twoServers({ ...recovery, pingInterval: 10 });
+    for (const room of [ann.id, 'elsewhere', 'elsewhere']) {
+      a.io.to(room).emit('event');
+      await a.adapter.flush();
+    }
+    await a.io.fetchSockets();
+    const { conn } = a.io.sockets.sockets.get(ann.id)!;
+    for (let pongs = 0; pongs < 2; pongs++) await once(conn, 'heartbeat');
+    await a.io.close();
+    await root.compact((await kv.put('other', 1)).revision);
+    await ann.reconnect(await startServer(kv, recovery));
+    expect([ann.socket.recovered, ann.names()]).toEqual([true, ['event']]);
+  });
+
+  test('makes a client reconnect whose dynamic namespace was removed while it connected', async () => {
+    const server = await startServer(view(), { ...recovery, cleanupEmptyChildNamespaces: true });
+    let before = () => undefined as unknown;
+    server.io.of(/room/).use((_socket, next) => (before(), next()));
+    await startClient(server, '/room');
+    before = () => server.io.of('/room').local.disconnectSockets();
+    const { socket } = await startClient(server, '/room');
+    await until(() => expect(socket.connected).toBe(false));
+    expect(socket.active).toBe(true);
+  });
+
+  test('logs a session that is too large, without failing flush', async () => {
+    const { a, ann } = await twoServers(recovery);
+    a.io.sockets.adapter.persistSession({ sid: ann.id, pid: 'p', rooms: [], data: 'x'.repeat(2 ** 20) });
+    await a.adapter.flush();
+    await until(() => expect(a.errors).toEqual([expect.stringContaining('cannot save a session')]));
+  });
+
   test('keeps direct events and their callbacks in order', async () => {
     const { a, ann } = await twoServers(recovery);
     const socket = a.io.sockets.sockets.get(ann.id)!;
@@ -177,13 +272,12 @@ describe('connection state recovery', () => {
     await until(() => expect(a.io.sockets.sockets.size + b.io.sockets.sockets.size).toBe(0));
     await ann.reconnect(b);
     expect(ann.socket.recovered).toBe(true);
+    b.io.disconnectSockets();
     expect(await b.io.sockets.adapter.restoreSession(_pid!, _lastOffset!)).toBeNull();
     expect(await b.io.sockets.adapter.restoreSession('x'.repeat(100_000), 'not an offset')).toBeNull();
-    for (const name of ['compacted', 'kept']) {
-      a.io.emit(name);
-      await a.adapter.flush();
-    }
-    await root.compact((await kv.put('other', 1)).revision);
+    a.io.emit('of which the first frame is compacted', 'x'.repeat(1_200_000));
+    await a.adapter.flush();
+    await root.compact((await kv.put('other', 1)).revision - 2);
     await bob.reconnect(await startServer(kv, recovery));
     expect([bob.socket.recovered, bob.names()]).toEqual([false, ['seen']]);
   });

@@ -68,6 +68,11 @@ export class SocketTracker {
     }
   }
 
+  /** Destroys the remaining sockets, even if their clients have stopped reading. */
+  destroySockets(): void {
+    for (const socket of this.#sockets) socket.destroy();
+  }
+
   readonly #onSocket = (socket: Socket): void => {
     this.#sockets.add(socket);
     socket.once('close', () => this.#sockets.delete(socket));
