@@ -82,6 +82,13 @@ async function tryOut(how, folder, specs) {
   say(customTransport(folder, tsc));
 }
 
+/** scripts/test/installed.long.test.ts does the same for the tarballs. @param {Folder} folder */
+function tryIntegrations(folder) {
+  console.log(`git URL: ${entryPoints(folder)}`);
+  folder.npm('install', '--no-audit', '--no-fund', '--no-save', ...libraries);
+  for (const check of [loadedCode, inNode, inJest]) console.log(`git URL: ${check(folder)}`);
+}
+
 /** Whether `npm ci` takes what the lock file has from git, with a line in `.npmrc`. @param {Folder} folder */
 function installLocked(folder) {
   folder.write('.npmrc', `${gitFlags().join('\n').replaceAll('--', '')}\n`);
@@ -103,6 +110,7 @@ try {
   for (const runtime of newest === undefined ? [thisRuntime] : [thisRuntime, newest]) {
     const fromGit = folderFor(runtime);
     await tryOut('git URL', fromGit, [...gitFlags(), `git+${pathToFileURL(root).href.replace(/\/$/, '')}`]);
+    if (runtime === (newest ?? thisRuntime)) tryIntegrations(fromGit);
     installLocked(fromGit);
     const fromTarballs = folderFor(runtime);
     await tryOut('tarballs', fromTarballs, tarballs);
@@ -110,10 +118,6 @@ try {
     if (runtime !== (newest ?? thisRuntime)) continue;
     fromTarballs.npm('install', '--no-audit', '--no-fund', '--save-dev', 'jest@30', 'vitest@4');
     console.log(`tarballs: ${testRunners(fromTarballs, runtime.node)}`);
-    // scripts/test/installed.long.test.ts does the same for the tarballs, which are built differently.
-    console.log(`git URL: ${entryPoints(fromGit)}`);
-    fromGit.npm('install', '--no-audit', '--no-fund', '--ignore-scripts', ...libraries);
-    for (const check of [loadedCode, inNode, inJest]) console.log(`git URL: ${check(fromGit)}`);
   }
 } finally {
   for (const folder of folders) folder.remove();
