@@ -34,7 +34,7 @@ const repeatDefault = { quick: 1, full: 3 };
 const secondsMin = 0.1;
 const secondsMax = 600;
 /** The suites that accept `--urls` and `--seconds`. */
-const clusterSuites = ['overview', 'cluster'];
+const suitesOf = { urls: ['overview', 'cluster'], seconds: ['overview', 'cluster', 'compare'] };
 
 const list = (text: string | undefined): ReadonlySet<string> | undefined =>
   text === undefined ? undefined : new Set(text.split(','));
@@ -70,8 +70,8 @@ export function readCommandLine(args: readonly string[]): CommandLine {
   const suites = [...new Set(named.split(','))];
   if (against !== undefined && !suites.includes('compare')) throw new Error('--against is for the suite compare only');
   for (const option of ['urls', 'seconds'] as const) {
-    if (values[option] !== undefined && !suites.every((suite) => clusterSuites.includes(suite))) {
-      throw new Error(`--${option} applies only to the suites ${clusterSuites.join(' and ')}`);
+    if (values[option] !== undefined && !suites.every((suite) => suitesOf[option].includes(suite))) {
+      throw new Error(`--${option} applies only to the suites ${new Intl.ListFormat('en').format(suitesOf[option])}`);
     }
   }
   const repeat = Number(values.repeat ?? (quick || named === 'overview' ? repeatDefault.quick : repeatDefault.full));

@@ -21,7 +21,7 @@ export interface SuiteOptions {
   readonly jobs?: number | undefined;
   /** Another checkout, built, to compare this one with. */
   readonly against?: string | undefined;
-  /** The measured time per row, for `overview` and `cluster`. */
+  /** The measured time per row, for `overview`, `cluster` and `compare`. */
   readonly seconds?: number | undefined;
   /** A running cluster to measure instead of local ones, for `overview` and `cluster`. */
   readonly target?: Target | undefined;

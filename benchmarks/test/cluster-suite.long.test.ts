@@ -133,3 +133,13 @@ describe('the Go load program', { timeout }, () => {
     expect(errors).toEqual([]);
   });
 });
+
+it('compares two builds in a case of the cluster suite', { timeout }, async () => {
+  const against = fileURLToPath(new URL('../..', import.meta.url));
+  const args = ['compare', '--against', against, '--cases', 'values', '--clients', '2', '--systems', 'coterie-remote'];
+  const { code, output, rows, errors } = await bench(args);
+  expect([code, errors], output).toEqual([0, []]);
+  const expected = [16, 4 << 10, 256 << 10].flatMap((bytes) => [`coterie-remote ${bytes}`, `other-remote ${bytes}`]);
+  expect(rows.map(({ system, valueBytes }) => `${system} ${valueBytes}`)).toEqual(expected);
+  expect(output).toMatch(/^4 KiB, 2 clients +coterie-remote +\S+ \(/m);
+});

@@ -1,4 +1,5 @@
 import type { Cell } from '../commit/measure-row.js';
+import { labelOf } from '../report/tables.js';
 
 /** One row of the suites `cluster` and `overview`. */
 export interface ClusterCell extends Cell {
@@ -69,6 +70,14 @@ export function supports(system: string, cell: Cell): boolean {
   if (cell.later?.unrelated === older.later.unrelated) return system === 'coterie';
   // etcd's API has no such consistency level.
   return cell.case !== 'get-lease' || system === 'coterie' || system === 'coterie-remote';
+}
+
+/** Replaces the client counts of the closed loops. A watch has one writer. */
+export function withClients(chosen: readonly ClusterCell[], counts: readonly number[]): ClusterCell[] {
+  const all = chosen.flatMap((cell) =>
+    cell.case === 'watch' || cell.case === 'open' ? [cell] : counts.map((clients) => ({ ...cell, clients })),
+  );
+  return all.filter((cell, i) => all.findIndex((other) => labelOf(other) === labelOf(cell)) === i);
 }
 
 /** Splits cells into the groups that share a cluster. */

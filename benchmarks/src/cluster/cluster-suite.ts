@@ -9,7 +9,7 @@ import { etcdGo, etcdVersion } from '../systems/etcd.js';
 import { floor } from '../systems/floor.js';
 import { withRunningCluster } from '../systems/running-cluster.js';
 import type { RunningSystem, System } from '../systems/system.js';
-import { cells, groupsOf, supports, type ClusterCell } from './cases.js';
+import { cells, groupsOf, supports, withClients, type ClusterCell } from './cases.js';
 
 const seconds = { short: 1.5, overview: 3, quick: 0.5 };
 const warmUpMs = 500;
@@ -70,14 +70,6 @@ function suiteOf(
       return { ...about, ...(await run.measure(available, chosen)) };
     },
   };
-}
-
-/** Replaces the client counts of the closed loops. A watch has one writer. */
-function withClients(chosen: readonly ClusterCell[], counts: readonly number[]): ClusterCell[] {
-  const all = chosen.flatMap((cell) =>
-    cell.case === 'watch' || cell.case === 'open' ? [cell] : counts.map((clients) => ({ ...cell, clients })),
-  );
-  return all.filter((cell, i) => all.findIndex((other) => labelOf(other) === labelOf(cell)) === i);
 }
 
 /** A row that only shows that its case works gets a hundredth of the history. */

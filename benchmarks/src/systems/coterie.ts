@@ -26,9 +26,12 @@ export const coterie: System = {
   start: (options) => CoterieCluster.start(options),
 };
 
+const moduleOf = (checkout: string, name: string): URL =>
+  pathToFileURL(path.resolve(checkout, `benchmarks/dist/systems/${name}.js`));
+
 /** The same as another checkout has built it. */
 export function coterieOf(checkout: string): System {
-  const module = pathToFileURL(path.resolve(checkout, 'benchmarks/dist/systems/coterie-member.js'));
+  const module = moduleOf(checkout, 'coterie-member');
   return {
     ...coterie,
     unavailable: () =>
@@ -46,17 +49,23 @@ export const coterieTls: System = {
 };
 
 /** The same members, and clients without a replica in processes of their own, as those of etcd are. */
-export const coterieRemote: System = {
-  ...coterie,
-  name: 'coterie-remote',
-  async start(options) {
-    const cluster = await CoterieCluster.start(options);
-    return RemoteLoad.start(cluster, (name) => {
+export const coterieRemote: System = withRemoteClients(coterie, memberModule, clientModule);
+
+/** The same as another checkout has built its members and clients. */
+export const coterieRemoteOf = (checkout: string): System =>
+  withRemoteClients(coterieOf(checkout), moduleOf(checkout, 'coterie-member'), moduleOf(checkout, 'coterie-client'));
+
+function withRemoteClients(members: System, module: URL, client: URL): System {
+  return {
+    ...members,
+    name: 'coterie-remote',
+    async start(options) {
+      const cluster = await CoterieCluster.start(options, { module });
       const given: Target = { urls: cluster.urls, cluster: 'bench' };
-      return new Worker(name, clientModule, given, options.execArgv);
-    });
-  },
-};
+      return RemoteLoad.start(cluster, (name) => new Worker(name, client, given, options.execArgv));
+    },
+  };
+}
 
 /** The same members with etcd gateways, and the client processes of the system `etcd3`. */
 export const coterieEtcd: System = {
