@@ -92,6 +92,8 @@ export class WatchFeeds {
         const source = feed.source.resume(batches[0]!.revision + (batches[0]!.kind === 'change' ? 0 : 1));
         feed.consumers.delete(consumer);
         consumer.feed = { source, key: feed.key, consumers: new Set([consumer]), pulling: false };
+        // From its first pull on, the member buffers for it, which protects it from a compaction.
+        this.#pull(consumer.feed);
         continue;
       }
       for (const batch of batches) consumer.batches.push(batch);
@@ -101,8 +103,7 @@ export class WatchFeeds {
     }
     feed.pulling = false;
     feed.position = feed.source.position();
-    const merged = this.#merge(feed);
-    if (wanted) this.#pull(merged);
+    if (wanted) this.#pull(this.#merge(feed));
   }
 
   /** @returns the feed that now serves the consumers of this one */
@@ -111,16 +112,13 @@ export class WatchFeeds {
     if (key === undefined || position === undefined) return feed;
     const other = this.#latest.get(key) ?? feed;
     this.#latest.set(key, feed);
-    if (other === feed || other.position !== position) return feed;
     // A feed that is not pulling has only slow consumers, and may have fallen behind a compaction since.
-    const [kept, dropped] =
-      other.pulling && other.consumers.size >= feed.consumers.size ? [other, feed] : [feed, other];
+    if (other === feed || other.position !== position || !other.pulling) return feed;
+    const [kept, dropped] = other.consumers.size >= feed.consumers.size ? [other, feed] : [feed, other];
     for (const consumer of dropped.consumers) (consumer.feed = kept).consumers.add(consumer);
     dropped.consumers.clear();
     this.#latest.set(key, kept);
-    const wasPulling = dropped.pulling;
     this.#close(dropped);
-    if (wasPulling) this.#pull(kept);
     return kept;
   }
 

@@ -67,12 +67,15 @@ test('equal watches share a stream, others do not, and all get its error', async
 test('a stuck consumer neither delays the others nor buffers without bound', async () => {
   const world = new World();
   const [fast, stuck] = [world.watch(), world.watch()];
+  void stuck.read();
   for (let n = 0; n < 20; n++) {
     world.write();
     await fast.read();
+    await settle();
   }
+  // Its own stream is open and has been pulled once, so the member buffers for it again.
   await stuck.read();
-  expect([fast.seen.length, stuck.seen]).toEqual([20, [1, 2, 3]]);
+  expect([fast.seen.length, stuck.seen, world.open.size]).toEqual([20, [1, 2, 3, 4, 5], 2]);
 });
 
 test('every watch gets every revision once and in order, however they open, read and close', async () => {
