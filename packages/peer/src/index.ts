@@ -28,6 +28,7 @@ export {
   type ProblemReason,
   type QuotaInfo,
 } from './api/engine.js';
+export { OpenResponses } from './signals/open-responses.js';
 export { SocketTracker } from './signals/socket-tracker.js';
 export { prepareSharedPeer, tryHostPeer } from './host-peer.js';
 export { openPeer, openPeerEngine } from './open-peer.js';

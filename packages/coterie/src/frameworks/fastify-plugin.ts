@@ -1,9 +1,9 @@
 import { memberMetrics } from '@coterie/client';
 import { CoterieError, invalid } from '@coterie/errors';
 import type { CoterieKv } from '@coterie/kv';
-import { SocketTracker, toPrometheusText, type Peer, type PeerMetrics } from '@coterie/peer';
+import { OpenResponses, SocketTracker, toPrometheusText, type Peer, type PeerMetrics } from '@coterie/peer';
 import { clearInterval, monotonicNow, setInterval, setTimeout } from '@coterie/system';
-import type { FastifyInstance, FastifyPluginAsync, FastifyReply } from 'fastify';
+import type { FastifyInstance, FastifyPluginAsync } from 'fastify';
 import { openKv, whyUnavailable, type KvSource, type OpenedKv } from './kv-source.js';
 
 declare module 'fastify' {
@@ -56,28 +56,28 @@ async function plugin(app: FastifyInstance, options: FastifyCoterieOptions): Pro
  */
 function drainOnClose(app: FastifyInstance, timeoutMs: number): () => Promise<void> {
   const tracker = new SocketTracker(app.server);
-  const responses = new Set<FastifyReply['raw']>();
-  app.addHook('onRequest', (_request, { raw }, done) => {
-    if (!raw.destroyed) responses.add(raw.once('close', () => responses.delete(raw)));
+  const responses = new OpenResponses();
+  app.addHook('onRequest', (request, reply, done) => {
+    responses.add(request.raw.socket, reply.raw);
     done();
   });
   let timer: NodeJS.Timeout | undefined;
   app.addHook('preClose', async () => {
-    const startedMs = monotonicNow();
+    let startedMs = monotonicNow();
     let busyAtMs = startedMs;
     timer = setInterval(() => {
       const nowMs = monotonicNow();
+      // Later `preClose` hooks are still running.
+      if (app.server.listening) startedMs = nowMs;
       tracker.endIdle();
       if (!tracker.quiet) busyAtMs = nowMs;
-      const late = nowMs - startedMs >= timeoutMs;
+      const late = !app.server.listening && nowMs - startedMs >= timeoutMs;
       if (late || nowMs - busyAtMs >= graceMs) tracker.destroySockets();
-      if (!late) return;
-      for (const response of responses) response.destroy();
-      responses.clear();
+      if (late) responses.destroy();
     }, pollMs).unref();
   });
   return async () => {
-    while (timer !== undefined && responses.size > 0) await new Promise((resolve) => setTimeout(resolve, pollMs));
+    while (timer !== undefined && !responses.isEmpty) await new Promise((resolve) => setTimeout(resolve, pollMs));
     clearInterval(timer);
     tracker.stop();
   };

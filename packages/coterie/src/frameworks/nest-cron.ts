@@ -2,8 +2,7 @@ import { CoterieError, invalid } from '@coterie/errors';
 import type { CoterieKv, Logger } from '@coterie/kv';
 import { createCron, type CronJob, type CronRun, type JobOptions } from '@coterie/recipes';
 import { clearTimeout, setTimeout } from '@coterie/system';
-import { SetMetadata } from '@nestjs/common';
-import { MetadataScanner, Reflector, type DiscoveryService } from '@nestjs/core';
+import type { DiscoveryService } from '@nestjs/core';
 
 /** Options of {@link CoterieCron}: those of a cron job, and its name. */
 export interface CoterieCronOptions extends JobOptions {
@@ -15,7 +14,8 @@ interface Declared extends CoterieCronOptions {
   readonly expression: string;
 }
 
-const metadataKey = 'coterie:cron';
+/** By prototype and method name. Metadata on the function would be lost when another decorator wraps it. */
+const declarations = new WeakMap<object, Map<string | symbol, readonly Declared[]>>();
 /** How long the application's start waits for a quorum. After that, jobs are scheduled in the background. */
 const startMs = 2_000;
 /** How long a shutdown waits for runs in progress, whose signals it has aborted. */
@@ -23,10 +23,16 @@ const stopMs = 10_000;
 
 /** Runs a method of a provider or controller on a schedule, in one process for each run. It receives the `CronRun`. */
 export function CoterieCron(expression: string, options: CoterieCronOptions = {}): MethodDecorator {
-  return (target, method, descriptor) => {
-    const earlier = new Reflector().get<Declared[] | undefined>(metadataKey, descriptor.value as () => void) ?? [];
-    SetMetadata(metadataKey, [...earlier, { ...options, expression }])(target, method, descriptor);
+  return (prototype, method) => {
+    const methods = declarations.get(prototype) ?? new Map<string | symbol, readonly Declared[]>();
+    declarations.set(prototype, methods.set(method, [...(methods.get(method) ?? []), { ...options, expression }]));
   };
+}
+
+/** The jobs of an object's methods. Those of a subclass replace the inherited ones of the same method. */
+function jobsOf(object: unknown): Map<string | symbol, readonly Declared[]> {
+  if (typeof object !== 'object' || object === null) return new Map();
+  return new Map([...jobsOf(Object.getPrototypeOf(object)), ...(declarations.get(object) ?? [])]);
 }
 
 /** Schedules the decorated methods of an application. */
@@ -78,22 +84,22 @@ export class CronScheduler {
 
   #find(): Map<string, Found> {
     const found = new Map<string, Found>();
-    const [scanner, reflector] = [new MetadataScanner(), new Reflector()];
     for (const wrapper of [...this.#discovery.getProviders(), ...this.#discovery.getControllers()]) {
-      const instance = wrapper.instance as Record<string, (run: CronRun<CoterieKv>) => unknown> | undefined;
-      if (typeof instance !== 'object' || instance === null) continue;
-      const prototype = Object.getPrototypeOf(instance) as typeof instance;
-      for (const key of scanner.getAllMethodNames(prototype)) {
-        const all = reflector.get<Declared[] | undefined>(metadataKey, prototype[key]!) ?? [];
+      // A request-scoped factory has no instance, but its token may be the class.
+      const instance = (wrapper.instance ?? (wrapper.token as { prototype?: unknown }).prototype) as Methods;
+      for (const [key, all] of jobsOf(instance)) {
+        const label = `${instance.constructor.name}.${String(key)}`;
+        if (!wrapper.isDependencyTreeStatic() || wrapper.isTransient)
+          throw invalid(`@CoterieCron on ${label}`, 'needs a singleton, not a request-scoped or transient provider');
         for (const declared of all) {
-          const label = `${instance.constructor.name}.${key}`;
           const { expression, name = all.length > 1 ? `${label} ${expression}` : label, ...options } = declared;
-          if (!wrapper.isDependencyTreeStatic() || wrapper.isTransient)
-            throw invalid(`@CoterieCron on ${label}`, 'needs a singleton, not a request-scoped or transient provider');
-          // One class can be a provider of several modules.
-          if ((found.get(name)?.declared ?? declared) !== declared)
+          const earlier = found.get(name);
+          // One class can be a provider of several modules, and have aliases.
+          const same = earlier?.instance === instance || earlier?.token === wrapper.token;
+          if (earlier !== undefined && !(same && earlier.declared === declared))
             throw invalid(`@CoterieCron on ${label}`, `repeats the job name '${name}': set another name`);
-          found.set(name, { declared, expression, options, run: (run) => instance[key]!(run) });
+          const run: Found['run'] = (cronRun) => instance[key]!(cronRun);
+          if (!wrapper.isAlias) found.set(name, { declared, instance, token: wrapper.token, expression, options, run });
         }
       }
     }
@@ -101,7 +107,11 @@ export class CronScheduler {
   }
 }
 
+type Methods = Record<string | symbol, Found['run']>;
+
 interface Found {
+  readonly instance: object;
+  readonly token: unknown;
   readonly declared: Declared;
   readonly expression: string;
   readonly options: JobOptions;

@@ -1,9 +1,10 @@
 /* eslint-disable @typescript-eslint/no-extraneous-class -- Nest identifies a module by its class. */
 import { invalid } from '@coterie/errors';
 import type { CoterieKv, Logger } from '@coterie/kv';
+import { setTimeout } from '@coterie/system';
 import { Inject, Logger as NestLogger, type DynamicModule, type FactoryProvider } from '@nestjs/common';
-import { DiscoveryModule, DiscoveryService, ModulesContainer } from '@nestjs/core';
-import { openKv, whyUnavailable, type KvSource, type OpenedKv } from './kv-source.js';
+import { DiscoveryModule, DiscoveryService, ModulesContainer, Reflector } from '@nestjs/core';
+import { openKv, whyUnavailable, type KvSource } from './kv-source.js';
 import { CronScheduler } from './nest-cron.js';
 
 /** Options of {@link CoterieModule.forRoot}. */
@@ -16,13 +17,15 @@ export interface CoterieModuleAsyncOptions {
   /** The arguments of `useFactory`. */
   inject?: FactoryProvider['inject'];
   /** Returns the options. */
-  useFactory(...args: never[]): CoterieModuleOptions | Promise<CoterieModuleOptions>;
+  // eslint-disable-next-line @typescript-eslint/no-explicit-any -- Nest's own type, so that a caller needs no annotation.
+  useFactory(...args: any[]): CoterieModuleOptions | Promise<CoterieModuleOptions>;
 }
 
 /** The injection token of the application's `CoterieKv`. */
 export const COTERIE = 'coterie:kv';
 
-const openedToken = 'coterie:opened';
+/** Nest does not await the `handleDisconnect` of a gateway, so the store stays open this long for it. */
+const disconnectMs = 500;
 
 /** Injects the application's `CoterieKv`. */
 export const InjectCoterie = (): PropertyDecorator & ParameterDecorator => Inject(COTERIE);
@@ -62,6 +65,25 @@ function setDistance(modules: ModulesContainer, module: object, distance: number
   for (const each of modules.values()) if (each.metatype === module) each.distance = distance;
 }
 
+/** Closes the store after the server, and after the hooks of all other modules. */
+class Closer {
+  close: (() => Promise<void>) | undefined;
+  readonly #modules: ModulesContainer;
+
+  constructor(modules: ModulesContainer) {
+    this.#modules = modules;
+    setDistance(modules, CoterieModule, Infinity);
+  }
+
+  async onApplicationShutdown(): Promise<void> {
+    if (this.close === undefined) return;
+    const providers = [...this.#modules.values()].flatMap((module) => [...module.providers.values()]);
+    if (providers.some(({ metatype }) => metatype && new Reflector().get('websockets:is_gateway', metatype) === true))
+      await new Promise((resolve) => setTimeout(resolve, disconnectMs));
+    await this.close();
+  }
+}
+
 /** Starts after all other modules and stops before them, because jobs use their providers. */
 class CoterieCronModule {
   static create(logger: Logger): DynamicModule {
@@ -85,19 +107,20 @@ export class CoterieModule {
   static forRootAsync(options: CoterieModuleAsyncOptions): DynamicModule {
     if (typeof options?.useFactory !== 'function') throw invalid('useFactory', 'must be a function');
     const logger = nestLogger();
-    const open = async (modules: ModulesContainer, ...args: never[]): Promise<object> => {
-      setDistance(modules, CoterieModule, Infinity);
-      const { kv, close } = await openKv(await options.useFactory(...args), logger, {});
-      // Nest calls this after the server has closed.
-      return { kv, onApplicationShutdown: close };
+    // Only the provider of `COTERIE` opens the store, so that a test can replace it.
+    const open = async (closer: Closer, ...args: unknown[]): Promise<CoterieKv> => {
+      const source = await options.useFactory(...args);
+      const { kv, close } = await openKv(source, logger, {});
+      if (source.kv === undefined) closer.close = close;
+      return kv;
     };
     return {
       module: CoterieModule,
       global: true,
       imports: [CoterieCronModule.create(logger), ...(options.imports ?? [])],
       providers: [
-        { provide: openedToken, inject: [ModulesContainer, ...(options.inject ?? [])], useFactory: open },
-        { provide: COTERIE, inject: [openedToken], useFactory: ({ kv }: OpenedKv) => kv },
+        { provide: Closer, inject: [ModulesContainer], useFactory: (all: ModulesContainer) => new Closer(all) },
+        { provide: COTERIE, inject: [Closer, ...(options.inject ?? [])], useFactory: open },
         {
           provide: CoterieHealthIndicator,
           inject: [COTERIE],

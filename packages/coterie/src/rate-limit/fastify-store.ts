@@ -1,5 +1,5 @@
 import type { AnyKv } from '@coterie/kv';
-import { keyPart, WindowCounters, type RateLimitStoreOptions, type Window } from './window-counters.js';
+import { keyPart, WindowCounters, type Penalty, type RateLimitStoreOptions, type Window } from './window-counters.js';
 
 /** What `@fastify/rate-limit` passes to a store and to each of its children. */
 interface LimitSettings {
@@ -52,9 +52,10 @@ export function createFastifyRateLimitStore(
 
     incr(key: string, done: Done, timeWindow: number, max: number): void {
       const { continueExceeding, exponentialBackoff } = this.#settings;
-      const penalty = (_first: number, last: number): number | undefined => {
-        if (last <= max || !(continueExceeding || exponentialBackoff)) return undefined;
-        return continueExceeding ? timeWindow : Math.min(timeWindow * 2 ** (last - max - 1), Number.MAX_SAFE_INTEGER);
+      const penalty: Penalty = (hits) => {
+        if (hits <= max || !(continueExceeding || exponentialBackoff)) return undefined;
+        const factor = continueExceeding ? 1 : 2 ** (hits - max - 1);
+        return [hits, Math.min(timeWindow * factor, Number.MAX_SAFE_INTEGER)];
       };
       answer(counters.hit(this.#scope + keyPart(key), timeWindow, String(max), penalty), done);
     }

@@ -1,5 +1,8 @@
 import type { AnyKv } from '@coterie/kv';
-import { keyPart, WindowCounters, type RateLimitStoreOptions } from './window-counters.js';
+import { keyPart, WindowCounters, type Penalty, type RateLimitStoreOptions } from './window-counters.js';
+
+/** Added to a counter when its block is stored. If that write is lost, the next request repeats it. */
+const blocked = 2 ** 48;
 
 /** A storage for `@nestjs/throttler`. One serves all throttlers of an application. */
 export class CoterieThrottlerStorage {
@@ -18,11 +21,11 @@ export class CoterieThrottlerStorage {
     blockDuration: number,
     throttlerName: string,
   ): Promise<{ totalHits: number; timeToExpire: number; isBlocked: boolean; timeToBlockExpire: number }> {
-    const block = (first: number, last: number): number | undefined =>
-      first - 1 <= limit && last > limit && blockDuration > 0 ? blockDuration : undefined;
+    const block: Penalty = (hits) =>
+      hits > limit && hits < blocked && blockDuration > 0 ? [blocked + hits, blockDuration] : undefined;
     const stored = `nest/${keyPart(throttlerName)}/${keyPart(key)}`;
     const { hits, remainingMs } = await this.#counters.hit(stored, ttl, `${limit} ${blockDuration}`, block);
     const [seconds, isBlocked] = [Math.ceil(remainingMs / 1000), hits > limit];
-    return { totalHits: hits, timeToExpire: seconds, isBlocked, timeToBlockExpire: isBlocked ? seconds : 0 };
+    return { totalHits: hits % blocked, timeToExpire: seconds, isBlocked, timeToBlockExpire: isBlocked ? seconds : 0 };
   }
 }

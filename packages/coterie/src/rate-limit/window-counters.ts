@@ -17,8 +17,8 @@ export interface Window {
   readonly remainingMs: number;
 }
 
-/** Given the numbers of the first and last hit of a commit, returns the counter's new lifetime in ms, if any. */
-export type Penalty = (first: number, last: number) => number | undefined;
+/** Given a counter's value, returns the value and the lifetime in ms that replace it, if any. */
+export type Penalty = (hits: number) => readonly [value: number, ms: number] | undefined;
 
 /** Adjacent calls of one kind on one key, which share a commit. */
 interface Merged {
@@ -59,9 +59,9 @@ export class WindowCounters {
     const { result, index, merged } = this.#merge(key, `hit ${windowMs} ${rule}`, async (calls) => {
       const added = await this.#kv.add(key, calls, { ...this.#call, ttlMs: lifetime(windowMs) });
       // A counter without a TTL, which only another writer can create, would block its client forever.
-      const [hits, fresh] = added.remainingMs === undefined ? [calls, windowMs] : [added.value, undefined];
-      const ms = penalty?.(hits - calls + 1, hits) ?? fresh;
-      if (ms !== undefined) await this.#kv.put(key, String(hits), { ...this.#call, ttlMs: lifetime(ms) });
+      const hits = added.remainingMs === undefined ? calls : added.value;
+      const [value, ms] = penalty?.(hits) ?? (added.remainingMs === undefined ? [hits, windowMs] : []);
+      if (ms !== undefined) await this.#kv.put(key, String(value), { ...this.#call, ttlMs: lifetime(ms) });
       return { hits, remainingMs: ms ?? added.remainingMs! };
     });
     const { hits, remainingMs } = await result;

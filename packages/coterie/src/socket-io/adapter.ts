@@ -15,7 +15,7 @@ export interface Namespace {
 }
 
 interface Socket extends RecoverableSocket {
-  readonly handshake: object;
+  readonly handshake: { readonly auth: unknown };
   readonly data: unknown;
   readonly acks: Map<number | undefined, unknown>;
   packet(packet: Packet): void;
@@ -28,6 +28,13 @@ interface Packet {
 }
 
 const eventPacket = 2;
+/** A client's `auth` that is nested deeper is not sent to other servers, where it could fail the whole reply. */
+const authDepthMax = 64;
+
+const isDeeper = (value: unknown, depth: number): boolean =>
+  typeof value === 'object' &&
+  value !== null &&
+  (depth === 0 || Object.values(value).some((child) => isDeeper(child, depth - 1)));
 
 /** The adapter of one namespace. Local sockets are served at once, so calls take effect in their order. */
 export class CoterieAdapter extends Adapter {
@@ -51,7 +58,8 @@ export class CoterieAdapter extends Adapter {
     if (adapters.size === 0) return this.#channel.close();
     // `io.close()` closes all namespaces at once. They keep receiving, because clients can still connect.
     await Promise.resolve();
-    if (adapters.size > 0 && receivers.get(this.nsp.name) === this.#receiver) receivers.delete(this.nsp.name);
+    if (this.#channel.closing === undefined && receivers.get(this.nsp.name) === this.#receiver)
+      receivers.delete(this.nsp.name);
   }
 
   override serverCount(): Promise<number> {
@@ -125,6 +133,10 @@ export class CoterieAdapter extends Adapter {
     return [...(await local), ...remote];
   }
 
+  override async sockets(rooms: Set<Room>): Promise<Set<string>> {
+    return new Set(((await this.fetchSockets({ rooms })) as Socket[]).map(({ id }) => id));
+  }
+
   override serverSideEmit(packet: unknown[]): void {
     const ack = packet.at(-1) as (error: unknown, replies: unknown[]) => void;
     const message = { type: 'emit', namespace: this.nsp.name } as const;
@@ -145,11 +157,11 @@ export class CoterieAdapter extends Adapter {
 
   override async restoreSession(pid: string, offset: string): Promise<Session> {
     const channel = this.#channel;
-    const restoring = channel.adapters.size > 0 ? this.#recovery?.restore(pid, offset) : undefined;
+    const restoring = channel.closing === undefined ? this.#recovery?.restore(pid, offset) : undefined;
     const session = await restoring?.catch((error: unknown) => {
       if (channel.closing === undefined) channel.parts.report('cannot recover a session', error);
     });
-    if (channel.adapters.size > 0) return (session ?? null) as Session;
+    if (channel.closing === undefined || channel.adapters.has(this)) return (session ?? null) as Session;
     // The connection is about to close. A new session would replace the one that another server can still recover.
     if (session) this.#recovery?.forget(session.sid);
     return new Promise(() => undefined);
@@ -162,7 +174,8 @@ export class CoterieAdapter extends Adapter {
     if (socket === undefined) return;
     for (const data of this.#recovery?.connect(socket) ?? []) socket.packet({ type: eventPacket, data });
     // Socket.IO has removed this dynamic namespace as empty while the socket was connecting. It must reconnect.
-    if (!this.#channel.adapters.has(this) && this.#channel.adapters.size > 0) queueMicrotask(() => socket.conn.close());
+    if (!this.#channel.adapters.has(this) && this.#channel.closing === undefined)
+      queueMicrotask(() => socket.conn.close());
   }
 
   override delAll(id: string): void {
@@ -194,8 +207,9 @@ export class CoterieAdapter extends Adapter {
       });
     if (type === 'fetch')
       return ((await super.fetchSockets(opts)) as Socket[]).map(({ id, handshake, rooms, data }) => {
+        const auth = isDeeper(handshake.auth, authDepthMax) ? {} : handshake.auth;
         // Some session middlewares attach their store, which has cycles.
-        return { id, handshake: { ...handshake, sessionStore: undefined }, rooms: [...rooms], data };
+        return { id, handshake: { ...handshake, auth, sessionStore: undefined }, rooms: [...rooms], data };
       });
     if (type === 'broadcast') this.#deliver(data as Packet, opts);
     else if (type === 'emit') this.nsp._onServerSideEmit(data as unknown[]);
@@ -210,7 +224,12 @@ export class CoterieAdapter extends Adapter {
     let missing = 0;
     const ack = (data: unknown): void => {
       missing--;
-      void this.#channel.send({ type: 'ack', request, data }, sender);
+      try {
+        void this.#channel.send({ type: 'ack', request, data }, sender);
+      } catch (error) {
+        // The data comes from a client, and Socket.IO would not catch the error.
+        this.#channel.parts.report('cannot pass on an acknowledgement', error);
+      }
     };
     super.broadcastWithAck(packet, opts, (clients) => (missing = clients), ack);
     // Socket.IO forgets unanswered callbacks only on the server that has sent the broadcast.

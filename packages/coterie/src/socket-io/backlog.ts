@@ -7,8 +7,8 @@ export interface Kept {
   readonly namespace: string;
   readonly rooms: readonly string[];
   readonly except: readonly string[];
-  /** The whole message, which is parsed again only for a replay. */
-  readonly text: string;
+  /** The whole message. As a string, it would retain the batch that it was cut from. */
+  readonly json: Uint8Array;
 }
 
 /**
@@ -30,9 +30,9 @@ export function parseOffset(text: string): Offset | undefined {
   return sender === undefined ? undefined : { position: Number(position), sender, sequence: Number(sequence) };
 }
 
-/** The most memory of a backlog, in characters of messages. */
+/** The most memory of a backlog, in bytes. */
 export const backlogMax = 64 * 2 ** 20;
-const sizeOf = (kept: Kept): number => kept.text.length + 256;
+const sizeOf = ({ json, rooms, except }: Kept): number => json.length + 48 * (rooms.length + except.length) + 384;
 
 /** The recent broadcasts of all servers, for connection state recovery. */
 export class Backlog {

@@ -110,11 +110,6 @@ export class Channel {
       .then(() => this.#writes.delete(write) && this.#sends.delete(write));
   }
 
-  /** Resolves when the pending writes have ended, and never rejects. */
-  settled(): Promise<unknown> {
-    return Promise.allSettled(this.#writes);
-  }
-
   /** Resolves when the pending messages are committed and this server is listed. */
   async flush(): Promise<void> {
     await Promise.all([...this.#sends, this.log.starting && this.request({ type: 'sync' })]);
@@ -218,5 +213,5 @@ function keptOf(
   sender: string,
   text: string,
 ): Kept {
-  return { sender, sequence, namespace, rooms, except, text };
+  return { sender, sequence, namespace, rooms, except, json: new TextEncoder().encode(text) };
 }

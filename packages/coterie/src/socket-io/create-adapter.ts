@@ -14,7 +14,7 @@ export interface CoterieAdapterOptions {
   /** How long a crashed server stays in the list of servers, in ms. From 1,000 to 600,000. Default 5,000. */
   ttlMs?: number | undefined;
   /** Receives failed broadcasts and other background errors. Default: process warnings. */
-  logger?: Logger | undefined;
+  logger?: Pick<Logger, 'error'> | undefined;
 }
 
 /** What `io.adapter()` takes. */
@@ -50,23 +50,27 @@ export function createAdapter(kv: AnyKv, options: CoterieAdapterOptions = {}): C
     if (monotonicNow() - (reportedAtMs.get(what) ?? -Infinity) < reportMs) return;
     reportedAtMs.set(what, monotonicNow());
     if (logger === undefined) process.emitWarning(`Socket.IO adapter: ${what}: ${String(error)}`, 'CoterieWarning');
-    else guardedLogger(logger).error({ error: String(error) }, `Socket.IO adapter: ${what}`);
+    else guardedLogger(logger as Logger).error({ error: String(error) }, `Socket.IO adapter: ${what}`);
   };
-  const channels = new Map<object, Channel>();
+  const channels = new WeakMap<object, Channel>();
+  const open = new Set<Channel>();
   // Socket.IO calls it with `new`, which an arrow function refuses.
   function adapterOf(given: unknown): Adapter {
-    const { server } = given as Namespace;
-    for (const [each, { adapters }] of channels) if (adapters.size === 0) channels.delete(each);
-    if (!channels.has(server)) {
+    const { server, name } = given as Namespace;
+    for (const each of open) if (each.closing !== undefined) open.delete(each);
+    let channel = channels.get(server);
+    // A client can open a dynamic namespace while its server closes. Only `io.adapter()` renews the main one.
+    if (channel === undefined || (channel.closing !== undefined && name === '/')) {
       const recovery = server._opts.connectionStateRecovery;
       const backlog = recovery ? new Backlog(recovery.maxDisconnectionDuration + noticeMs) : undefined;
-      const channel = inRootContext(() => new Channel({ kv: view, ttlMs, report, backlog }));
+      channel = inRootContext(() => new Channel({ kv: view, ttlMs, report, backlog }));
       channels.set(server, channel);
+      open.add(channel);
     }
-    return new CoterieAdapter(given as Namespace, channels.get(server)!);
+    return new CoterieAdapter(given as Namespace, channel);
   }
   const flush = async (): Promise<void> => {
-    await Promise.all([...channels.values()].map((channel) => channel.flush()));
+    await Promise.all([...open].map((channel) => channel.flush()));
   };
   return Object.assign(adapterOf, { flush });
 }

@@ -8,6 +8,8 @@ const logPrefix = 'log/';
 const messagesKey = `${logPrefix}messages`;
 const serversPrefix = `${logPrefix}servers/`;
 const retryMs = 500;
+/** The most frames that a new server loads. It receives nothing until it has them. */
+const loadedFramesMax = 20_000;
 
 /** The position after all messages of a revision. */
 const endOf = (revision: number): number => (revision + 1) * batchMessages - 1;
@@ -28,8 +30,10 @@ export interface MessageLogParts {
 export class MessageLog {
   /** The other servers. Each receives every message after the current position, or departs. */
   readonly servers = new Set<string>();
-  /** The position of the last message that was read, or -1. */
-  position = -1;
+  /** The position of the last message that was read, or 0. */
+  position = 0;
+  /** The position at which this server began to read. */
+  firstPosition = 0;
   readonly outbox: Outbox;
   /** Until this server follows the log and is listed for the first time: resolves then. */
   starting: Promise<void> | undefined;
@@ -115,6 +119,7 @@ export class MessageLog {
     this.#frames.partial.clear();
     await this.#loadBacklog(revision);
     this.position = endOf(revision);
+    this.firstPosition ||= this.position;
     return revision;
   }
 
@@ -154,6 +159,7 @@ export class MessageLog {
       loaded.push(event.entry);
       // Older frames may be compacted.
       completeAfter = endOf(version === 1 ? 0 : modRevision - 1);
+      if (loaded.length === loadedFramesMax) break;
       if ((bytes += value.length) > backlogMax || (parseFrame(value)?.sentAtMs ?? 0) < sinceMs) break;
     }
     backlog.reset(completeAfter);

@@ -20,6 +20,8 @@ export interface RecoverableSocket {
 interface Stored extends SavedSession {
   /** What the client is known to have received. Its own offset is older if no recent event was for it. */
   readonly confirmed?: Offset | undefined;
+  /** Where the server began to read the log. Offsets that it sent before that have the position 0. */
+  readonly start?: Offset;
 }
 
 interface Connected {
@@ -41,6 +43,8 @@ export class Recovery {
   readonly #restored = new Map<string, { readonly stored: Stored; readonly offset: Offset }>();
   /** By socket id, and by the key of the session. */
   readonly #connected = new Map<string, Connected>();
+  /** By the key of the session. */
+  readonly #saving = new Map<string, Promise<unknown>>();
 
   constructor(channel: Channel, namespace: string, maxDisconnectionMs: number) {
     this.#channel = channel;
@@ -50,19 +54,26 @@ export class Recovery {
 
   save(session: Stored): void {
     const channel = this.#channel;
+    const key = this.#keyOf(session.pid);
+    const start = { ...channel.offset, position: channel.log.firstPosition };
     const write = async (): Promise<void> => {
-      const text = toText({ confirmed: this.#connected.get(session.sid)?.confirmed, ...session });
+      const text = toText({ confirmed: this.#connected.get(session.sid)?.confirmed, start, ...session });
       // After the broadcasts that the client has received, so that a restore finds them in the log and skips them.
       await channel.log.outbox.idle();
-      await channel.parts.kv.put(this.#keyOf(session.pid), text, { ttlMs: this.#ttlMs });
+      await channel.parts.kv.put(key, text, { ttlMs: this.#ttlMs });
     };
-    channel.track(write(), 'cannot save a session for recovery');
+    const saving = write();
+    channel.track(saving, 'cannot save a session for recovery');
+    const ended: Promise<unknown> = saving
+      .catch(() => {})
+      .then(() => this.#saving.get(key) === ended && this.#saving.delete(key));
+    this.#saving.set(key, ended);
   }
 
   /** Saves the session with this key if it is here: its client has reconnected before the old connection has ended. */
   async release(key: string): Promise<void> {
     this.#connected.get(key)?.socket.conn.close(true);
-    await this.#channel.settled();
+    await this.#saving.get(key);
   }
 
   /** @param pid and `text` come from a client that is not authenticated yet */
@@ -80,7 +91,9 @@ export class Recovery {
       this.save(stored);
       throw error;
     });
-    const offset = (stored.confirmed?.position ?? 0) > given.position ? stored.confirmed! : given;
+    const { start, confirmed } = stored;
+    const position = given.position === 0 && start?.sender === given.sender ? start.position : given.position;
+    const offset = confirmed !== undefined && confirmed.position > position ? confirmed : { ...given, position };
     const missedPackets = this.#missed(offset, new Set(stored.rooms));
     if (missedPackets === undefined) return undefined;
     this.#restored.set(stored.sid, { stored: { ...stored, confirmed: offset }, offset: channel.offset });
@@ -127,7 +140,7 @@ export class Recovery {
   #missed(offset: Offset, rooms: ReadonlySet<string>): unknown[][] | undefined {
     const { parts, log } = this.#channel;
     return parts.backlog?.missed(offset, log.position, this.#namespace, rooms)?.map(([kept, after]) => {
-      const packet = (fromText(kept.text) as Message).data as { data: unknown[] };
+      const packet = (fromText(new TextDecoder().decode(kept.json)) as Message).data as { data: unknown[] };
       return [...packet.data, offsetText(after)];
     });
   }

@@ -63,6 +63,19 @@ describe('Fastify', () => {
     await closed;
   });
 
+  test('does not wait for the pipelined requests of a client that has left', async () => {
+    await using kv = await openPeer(solo);
+    const app = await start({ kv, drainTimeoutMs: Infinity });
+    let requests = 0;
+    app.get('/', () => new Promise(() => requests++));
+    await app.listen({ port: 0, host: '127.0.0.1' });
+    const client = net.connect((app.server.address() as AddressInfo).port, '127.0.0.1');
+    client.write('GET / HTTP/1.1\r\nHost: x\r\n\r\n'.repeat(2));
+    await vi.waitUntil(() => requests === 2, 20_000);
+    client.destroy();
+    await expect(app.close()).resolves.toBeUndefined();
+  });
+
   test('serves metrics in a process that does not host the peer', async () => {
     const options = sharedPeer();
     await using host = await openSharedPeer(options);
@@ -136,6 +149,17 @@ describe('NestJS', () => {
     written.mockResolvedValue(undefined as never);
   });
 
+  test('opens nothing if a test replaces the store', async () => {
+    await using kv = await openPeer(solo);
+    const useFactory = vi.fn(() => ({ kv }));
+    const module = CoterieModule.forRootAsync({ useFactory });
+    const app = await start({
+      imports: [{ ...module, providers: [...module.providers!, { provide: COTERIE, useValue: kv }] }],
+    });
+    await app.close();
+    expect(useFactory).not.toHaveBeenCalled();
+  });
+
   test('runs a job once across replicas, and starts without a quorum', async () => {
     await using cluster = await createTestCluster({ now: new Date('2030-01-01T00:10Z') });
     const runs: string[] = [];
@@ -157,6 +181,31 @@ describe('NestJS', () => {
     await cluster.advance(3_600_000);
     expect(runs.slice(1)).toEqual(['a']);
     await late.close();
+  });
+
+  test('finds a job whose method is wrapped, and refuses one that two instances declare', async () => {
+    await using cluster = await createTestCluster({ size: 1 });
+    const imports = [CoterieModule.forRoot({ kv: cluster.peers[0]! })];
+    const Reports = reports(() => undefined);
+    const wrapper = (Reports.prototype.hourly = vi.fn());
+    const app = await start({ imports, providers: [Reports, { provide: 'alias', useExisting: Reports }] });
+    await cluster.advance(3_600_000);
+    await app.close();
+    expect(wrapper).toHaveBeenCalledOnce();
+    const providers = ['eu', 'us'].map((provide) => ({ provide, useFactory: () => new Reports() }));
+    await expect(start({ imports, providers })).rejects.toThrow('repeats the job name');
+  });
+
+  test("gives a gateway's disconnect handlers time before it closes its peer", async () => {
+    class Gateway {
+      readonly name = 'chat';
+    }
+    Reflect.defineMetadata('websockets:is_gateway', true, Gateway);
+    const app = await start({ imports: [CoterieModule.forRoot({ sharedPeer: sharedPeer() })], providers: [Gateway] });
+    const kv = app.get<CoterieKv>(COTERIE);
+    const handler = new Promise((resolve) => setTimeout(resolve, 100)).then(() => kv.put('online', '0'));
+    await app.close();
+    expect((await handler).ok).toBe(true);
   });
 
   test('stops its jobs before any provider is destroyed', async () => {

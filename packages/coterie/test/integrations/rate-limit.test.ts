@@ -161,6 +161,13 @@ test('the throttler storage blocks for blockDuration, and then counts from zero'
   expect(await hit(b)).toEqual({ totalHits: 1, timeToExpire: 10, isBlocked: false, timeToBlockExpire: 0 });
 });
 
+test('the throttler storage sets a block that a crashed process has not stored', async () => {
+  const storage = new CoterieThrottlerStorage(twoViews()[0]!);
+  for (let hit = 0; hit < 2; hit++) await storage.increment('k', 10_000, 1, 0, 'default');
+  expect(await storage.increment('k', 10_000, 1, 60_000, 'default')).toMatchObject({ timeToBlockExpire: 60 });
+  expect(await storage.increment('k', 10_000, 1, 60_000, 'default')).toMatchObject({ totalHits: 4, isBlocked: true });
+});
+
 test('without a quorum, waiting hits fail together, and the store recovers', async () => {
   const store = new CoterieRateLimitStore(twoViews()[0]!, { timeoutMs: 500 });
   store.init({ windowMs: 60_000 });

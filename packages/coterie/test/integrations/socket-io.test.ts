@@ -2,6 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { Server } from 'socket.io';
+import { Adapter } from 'socket.io-adapter';
 import { afterAll, describe, expect, test, vi } from 'vitest';
 import { openStore } from '../../src/mvcc.js';
 import { createAdapter } from '../../src/socket.io.js';
@@ -146,6 +147,30 @@ describe('requests', () => {
     await Promise.all([first, io.close()]);
   });
 
+  test("survive a client's deeply nested data", async () => {
+    const { a, b, ann, bob } = await twoServers();
+    const deep: unknown = JSON.parse('['.repeat(10_000) + ']'.repeat(10_000));
+    const socket = b.io.sockets.sockets.get(bob.id)!;
+    socket.handshake.auth = { deep };
+    expect([...(await a.io.sockets.adapter.sockets(new Set()))]).toEqual([ann.id, bob.id]);
+    a.io
+      .to(bob.id)
+      .timeout(10_000)
+      .emit('ask', () => undefined);
+    await until(() => expect(bob.names()).toEqual(['ask']));
+    for (const ack of (socket as unknown as { acks: Map<number, (value: unknown) => void> }).acks.values()) ack(deep);
+    expect(b.errors).toEqual([expect.stringContaining('acknowledgement')]);
+  });
+
+  test('do not find a server that got a new namespace while it closed', async () => {
+    const { a, b } = await twoServers();
+    const closing = b.io.close();
+    b.io.of('/late');
+    await closing;
+    await a.io.fetchSockets();
+    expect(await a.io.sockets.adapter.serverCount()).toBe(1);
+  });
+
   test('find a server whose key was deleted', async () => {
     const { kv, a } = await twoServers();
     await kv.delete({ all: true });
@@ -244,6 +269,22 @@ describe('connection state recovery', () => {
     const { socket } = await startClient(server, '/room');
     await until(() => expect(socket.connected).toBe(false));
     expect(socket.active).toBe(true);
+  });
+
+  test('restores a client that connected before its server followed the log', async () => {
+    const kv = view();
+    const io = new Server(createServer(), { adapter: createAdapter(kv), ...recovery });
+    const { adapter } = io.sockets;
+    const delivered = vi.spyOn(Adapter.prototype, 'broadcast');
+    io.emit('welcome');
+    const offset = delivered.mock.calls[0]![0].data.at(-1);
+    delivered.mockRestore();
+    await io.fetchSockets();
+    io.emit('missed');
+    adapter.persistSession({ sid: 's', pid: 'p', rooms: [], data: {} });
+    await io.close();
+    const session = await (await startServer(kv, recovery)).io.sockets.adapter.restoreSession('p', offset);
+    expect(session.missedPackets).toEqual([['missed', expect.any(String)]]);
   });
 
   test('logs a session that is too large, without failing flush', async () => {

@@ -1,4 +1,6 @@
+import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Server, Socket } from 'node:net';
+import { OpenResponses } from './open-responses.js';
 
 /** A server of node:http, https, http2, net or tls. Only the first two have `closeIdleConnections`. */
 type AnyServer = Server & { closeIdleConnections?(): void };
@@ -27,7 +29,7 @@ export class SocketTracker {
   readonly #server: AnyServer;
   readonly #sockets = new Set<Socket>();
   readonly #sessions = new Set<{ close(): void }>();
-  #requests = 0;
+  readonly #responses = new OpenResponses();
 
   /** Only sockets and requests that arrive from now on are tracked. */
   constructor(server: AnyServer) {
@@ -48,7 +50,7 @@ export class SocketTracker {
    * HTTP.
    */
   get quiet(): boolean {
-    return !this.#server.listening && this.#requests === 0 && this.#server.closeIdleConnections !== undefined;
+    return !this.#server.listening && this.#responses.isEmpty && this.#server.closeIdleConnections !== undefined;
   }
 
   /** Closes idle connections once the server has stopped listening. */
@@ -78,12 +80,8 @@ export class SocketTracker {
     socket.once('close', () => this.#sockets.delete(socket));
   };
 
-  readonly #onRequest = (
-    _request: unknown,
-    response: { once(event: 'close', listener: () => void): unknown },
-  ): void => {
-    this.#requests++;
-    response.once('close', () => this.#requests--);
+  readonly #onRequest = (request: IncomingMessage, response: ServerResponse): void => {
+    this.#responses.add(request.socket, response);
   };
 
   readonly #onSession = (session: { close(): void; once(event: 'close', listener: () => void): unknown }): void => {
