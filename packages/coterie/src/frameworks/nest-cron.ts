@@ -85,11 +85,13 @@ export class CronScheduler {
   #find(): Map<string, Found> {
     const found = new Map<string, Found>();
     for (const wrapper of [...this.#discovery.getProviders(), ...this.#discovery.getControllers()]) {
+      const isSingleton = wrapper.isDependencyTreeStatic() && !wrapper.isTransient;
       // A request-scoped factory has no instance, but its token may be the class.
-      const instance = (wrapper.instance ?? (wrapper.token as { prototype?: unknown }).prototype) as Methods;
+      const { prototype } = wrapper.token as { prototype?: unknown };
+      const instance = (wrapper.instance ?? (isSingleton ? undefined : prototype)) as Methods;
       for (const [key, all] of jobsOf(instance)) {
         const label = `${instance.constructor.name}.${String(key)}`;
-        if (!wrapper.isDependencyTreeStatic() || wrapper.isTransient)
+        if (!isSingleton)
           throw invalid(`@CoterieCron on ${label}`, 'needs a singleton, not a request-scoped or transient provider');
         for (const declared of all) {
           const { expression, name = all.length > 1 ? `${label} ${expression}` : label, ...options } = declared;

@@ -8,7 +8,10 @@ import { openKv, whyUnavailable, type KvSource } from './kv-source.js';
 import { CronScheduler } from './nest-cron.js';
 
 /** Options of {@link CoterieModule.forRoot}. */
-export type CoterieModuleOptions = KvSource;
+export interface CoterieModuleOptions extends KvSource {
+  /** Whether this process runs the methods with `@CoterieCron`. Turn it off in scripts and tests. Default true. */
+  cron?: boolean | undefined;
+}
 
 /** Options of {@link CoterieModule.forRootAsync}. */
 export interface CoterieModuleAsyncOptions {
@@ -86,10 +89,10 @@ class Closer {
 
 /** Starts after all other modules and stops before them, because jobs use their providers. */
 class CoterieCronModule {
-  static create(logger: Logger): DynamicModule {
-    const useFactory = (kv: CoterieKv, discovery: DiscoveryService, modules: ModulesContainer): CronScheduler => {
+  static create(logger: Logger, isEnabled: () => boolean): DynamicModule {
+    const useFactory = (kv: CoterieKv, discovery: DiscoveryService, modules: ModulesContainer): object => {
       setDistance(modules, CoterieCronModule, -Infinity);
-      return new CronScheduler(kv, discovery, logger);
+      return isEnabled() ? new CronScheduler(kv, discovery, logger) : {};
     };
     const providers = [{ provide: CronScheduler, inject: [COTERIE, DiscoveryService, ModulesContainer], useFactory }];
     return { module: CoterieCronModule, imports: [DiscoveryModule], providers };
@@ -107,17 +110,20 @@ export class CoterieModule {
   static forRootAsync(options: CoterieModuleAsyncOptions): DynamicModule {
     if (typeof options?.useFactory !== 'function') throw invalid('useFactory', 'must be a function');
     const logger = nestLogger();
+    let cron = true;
     // Only the provider of `COTERIE` opens the store, so that a test can replace it.
     const open = async (closer: Closer, ...args: unknown[]): Promise<CoterieKv> => {
       const source = await options.useFactory(...args);
-      const { kv, close } = await openKv(source, logger, {});
+      cron = source?.cron ?? true;
+      if (typeof cron !== 'boolean') throw invalid('cron', 'must be a boolean');
+      const { kv, close } = await openKv(source, logger, { cron: true });
       if (source.kv === undefined) closer.close = close;
       return kv;
     };
     return {
       module: CoterieModule,
       global: true,
-      imports: [CoterieCronModule.create(logger), ...(options.imports ?? [])],
+      imports: [CoterieCronModule.create(logger, () => cron), ...(options.imports ?? [])],
       providers: [
         { provide: Closer, inject: [ModulesContainer], useFactory: (all: ModulesContainer) => new Closer(all) },
         { provide: COTERIE, inject: [Closer, ...(options.inject ?? [])], useFactory: open },

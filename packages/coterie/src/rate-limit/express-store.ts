@@ -16,6 +16,7 @@ export class CoterieRateLimitStore {
   readonly localKeys = false;
   readonly #counters: WindowCounters;
   readonly #base: string;
+  #warned = false;
   #limiter: { readonly windowMs: number; readonly scope: string } | undefined;
 
   /** @throws CoterieError ERR_INVALID_ARGUMENT */
@@ -38,9 +39,15 @@ export class CoterieRateLimitStore {
     return infoOf(await this.#counters.hit(this.#scope + keyPart(key), this.#limiter!.windowMs));
   }
 
-  /** Takes a request back. */
+  /** Takes a request back. A failure is a process warning, because older middlewares do not catch it. */
   async decrement(key: string): Promise<void> {
-    await this.#counters.refund(this.#scope + keyPart(key));
+    try {
+      await this.#counters.refund(this.#scope + keyPart(key));
+      this.#warned = false;
+    } catch (error) {
+      if (!this.#warned) process.emitWarning(`cannot take a request back: ${String(error)}`, 'CoterieWarning');
+      this.#warned = true;
+    }
   }
 
   /** Reads a client's counter. */

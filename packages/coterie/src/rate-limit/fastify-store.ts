@@ -25,6 +25,8 @@ export interface FastifyRateLimitStore {
   child(settings: object): FastifyRateLimitStore;
 }
 
+const numberOr = (setting: unknown, other: number): number => (typeof setting === 'number' ? setting : other);
+
 function answer(window: Promise<Window>, done: Done): void {
   window.then(({ hits, remainingMs }) => done(null, { current: hits, ttl: remainingMs }), done);
 }
@@ -50,7 +52,10 @@ export function createFastifyRateLimitStore(
       this.#scope = `fastify/${keyPart(scope).slice(1, 17)}/`;
     }
 
-    incr(key: string, done: Done, timeWindow: number, max: number): void {
+    incr(key: string, done: Done, givenWindow: number, givenMax: number): void {
+      // Version 9 passes other arguments, so they count only where the setting is a function.
+      const timeWindow = numberOr(this.#settings.timeWindow, givenWindow);
+      const max = numberOr(this.#settings.max, givenMax);
       const { continueExceeding, exponentialBackoff } = this.#settings;
       const penalty: Penalty = (hits) => {
         if (hits <= max || !(continueExceeding || exponentialBackoff)) return undefined;

@@ -101,7 +101,8 @@ export class WindowCounters {
     let waiting = this.#waiting.get(key);
     if (waiting === undefined) {
       this.#waiting.set(key, (waiting = []));
-      queueMicrotask(() => void this.#run(key, waiting!));
+      // Fake timers replace `queueMicrotask`.
+      void Promise.resolve(waiting).then((calls) => this.#run(key, calls));
     }
     if (waiting.at(-1)?.kind !== kind) {
       let start!: Merged['start'];

@@ -8,7 +8,11 @@ import { Recovery, type RecoverableSocket, type SavedSession } from './recovery.
 /** What an adapter uses of a namespace, which `socket.io-adapter` leaves untyped. */
 export interface Namespace {
   readonly name: string;
-  readonly server: { readonly _opts: { connectionStateRecovery?: { maxDisconnectionDuration: number } } };
+  readonly adapter?: unknown;
+  readonly server: {
+    readonly _opts: { connectionStateRecovery?: { maxDisconnectionDuration: number } };
+    readonly _nsps: Map<string, Namespace>;
+  };
   readonly sockets: ReadonlyMap<string, Socket>;
   listenerCount(event: unknown): number;
   _onServerSideEmit(args: unknown[]): void;
@@ -50,16 +54,21 @@ export class CoterieAdapter extends Adapter {
     if (recovery) this.#recovery = new Recovery(channel, namespace.name, recovery.maxDisconnectionDuration);
     channel.receivers.set(namespace.name, this.#receiver);
     channel.adapters.add(this);
+    // Socket.IO does not close the adapter that `io.adapter()` replaces.
+    if (namespace.adapter instanceof CoterieAdapter) void namespace.adapter.close();
   }
 
   override async close(): Promise<void> {
     const { adapters, receivers } = this.#channel;
     adapters.delete(this);
     if (adapters.size === 0) return this.#channel.close();
+    const { name, server } = this.nsp;
+    const current = server._nsps.get(name) ?? this.nsp;
     // `io.close()` closes all namespaces at once. They keep receiving, because clients can still connect.
     await Promise.resolve();
-    if (this.#channel.closing === undefined && receivers.get(this.nsp.name) === this.#receiver)
-      receivers.delete(this.nsp.name);
+    // Socket.IO removes an empty namespace by name, even if a newer one has that name by now.
+    if (current !== this.nsp && !server._nsps.has(name)) server._nsps.set(name, current);
+    if (this.#channel.closing === undefined && receivers.get(name) === this.#receiver) receivers.delete(name);
   }
 
   override serverCount(): Promise<number> {
@@ -70,7 +79,8 @@ export class CoterieAdapter extends Adapter {
     // With recovery, `socket.emit` comes here too. Its callback exists only on this server.
     if (packet.id === undefined && !opts.flags?.local) {
       const message = this.#message('broadcast', opts, { type: packet.type, data: packet.data });
-      const kept = this.#isRecoverable(packet) && !opts.flags?.volatile;
+      // Other servers may have recovery even if this one has not.
+      const kept = packet.type === eventPacket && !opts.flags?.volatile;
       void this.#channel.send(kept ? { ...message, sequence: this.#channel.next() } : message);
     }
     this.#deliver(packet, opts);
@@ -175,7 +185,7 @@ export class CoterieAdapter extends Adapter {
     for (const data of this.#recovery?.connect(socket) ?? []) socket.packet({ type: eventPacket, data });
     // Socket.IO has removed this dynamic namespace as empty while the socket was connecting. It must reconnect.
     if (!this.#channel.adapters.has(this) && this.#channel.closing === undefined)
-      queueMicrotask(() => socket.conn.close());
+      void Promise.resolve().then(() => socket.conn.close());
   }
 
   override delAll(id: string): void {

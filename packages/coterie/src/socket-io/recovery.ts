@@ -24,6 +24,13 @@ interface Stored extends SavedSession {
   readonly start?: Offset;
 }
 
+interface Restored {
+  readonly stored: Stored;
+  /** What the client has missed up to `offset`. */
+  readonly missed: unknown[][];
+  readonly offset: Offset;
+}
+
 interface Connected {
   readonly socket: RecoverableSocket;
   readonly key: string;
@@ -40,7 +47,7 @@ export class Recovery {
   readonly #namespace: string;
   readonly #ttlMs: number | undefined;
   /** By socket id: sessions that are restored, but whose socket is not connected yet. */
-  readonly #restored = new Map<string, { readonly stored: Stored; readonly offset: Offset }>();
+  readonly #restored = new Map<string, Restored>();
   /** By socket id, and by the key of the session. */
   readonly #connected = new Map<string, Connected>();
   /** By the key of the session. */
@@ -94,13 +101,14 @@ export class Recovery {
     const { start, confirmed } = stored;
     const position = given.position === 0 && start?.sender === given.sender ? start.position : given.position;
     const offset = confirmed !== undefined && confirmed.position > position ? confirmed : { ...given, position };
-    const missedPackets = this.#missed(offset, new Set(stored.rooms));
-    if (missedPackets === undefined) return undefined;
-    this.#restored.set(stored.sid, { stored: { ...stored, confirmed: offset }, offset: channel.offset });
-    return { sid: stored.sid, pid, rooms: stored.rooms, data: stored.data as unknown, missedPackets };
+    const missed = this.#missed(offset, new Set(stored.rooms));
+    if (missed === undefined) return undefined;
+    this.#restored.set(stored.sid, { stored: { ...stored, confirmed: offset }, missed, offset: channel.offset });
+    // Socket.IO would send `missedPackets` before its middlewares can refuse the client.
+    return { sid: stored.sid, pid, rooms: stored.rooms, data: stored.data as unknown, missedPackets: [] };
   }
 
-  /** Tracks a socket. Returns what it has missed since its session was restored, for example during middlewares. */
+  /** Tracks a socket. Returns what it has missed, including the time of its middlewares. */
   connect(socket: RecoverableSocket): unknown[][] {
     if (this.#connected.has(socket.id)) return [];
     const restored = this.#restored.get(socket.id);
@@ -118,7 +126,7 @@ export class Recovery {
     };
     this.#connected.set(socket.id, connected).set(connected.key, connected);
     socket.conn.on('heartbeat', onPong);
-    return (restored && this.#missed(restored.offset, socket.rooms)) ?? [];
+    return restored?.missed.concat(this.#missed(restored.offset, socket.rooms) ?? []) ?? [];
   }
 
   /** Called when a socket is gone. If it was never connected, its restored session goes back to the store. */

@@ -208,6 +208,19 @@ describe('NestJS', () => {
     expect((await handler).ok).toBe(true);
   });
 
+  test('runs no jobs with cron: false, or of a provider that is null', async () => {
+    await using cluster = await createTestCluster({ size: 1 });
+    const run = vi.fn();
+    await start({
+      imports: [CoterieModule.forRoot({ kv: cluster.peers[0]!, cron: false })],
+      providers: [reports(run)],
+    });
+    const disabled = { provide: reports(run), useFactory: () => null };
+    await start({ imports: [CoterieModule.forRoot({ kv: cluster.peers[0]! })], providers: [disabled] });
+    await cluster.advance(3_600_000);
+    expect(run).not.toHaveBeenCalled();
+  });
+
   test('stops its jobs before any provider is destroyed', async () => {
     await using cluster = await createTestCluster({ size: 1 });
     const run = vi.fn();

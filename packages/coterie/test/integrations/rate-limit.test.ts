@@ -4,7 +4,8 @@ import fastifyRateLimit from '@fastify/rate-limit';
 import express from 'express';
 import { rateLimit } from 'express-rate-limit';
 import fastify from 'fastify';
-import { afterAll, describe, expect, onTestFinished, test } from 'vitest';
+import { afterAll, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { openStore } from '../../src/mvcc.js';
 import { CoterieRateLimitStore, CoterieThrottlerStorage, createFastifyRateLimitStore } from '../../src/rate-limit.js';
 import { createTestCluster } from '../../src/testing/index.js';
 
@@ -92,6 +93,20 @@ describe('express-rate-limit', () => {
     expect([await store.get('a'), (await other.get('a'))?.totalHits]).toEqual([undefined, 1]);
   });
 
+  test('works with fake timers', async () => {
+    vi.useFakeTimers({ toFake: ['queueMicrotask', 'setTimeout', 'setImmediate'] });
+    onTestFinished(() => void vi.useRealTimers());
+    expect((await storeOn(twoViews()[0]!).increment('k')).totalHits).toBe(1);
+  });
+
+  test('warns of a failed refund, which older middlewares do not catch', async () => {
+    const kv = await openStore();
+    const store = storeOn(kv.withEncoding({ value: 'json' }));
+    await kv.close();
+    const [[warning]] = await Promise.all([once(process, 'warning'), store.decrement('k')]);
+    expect(warning.message).toContain('cannot take a request back');
+  });
+
   test('repairs a counter that has lost its TTL', async () => {
     const [kv] = twoViews();
     const store = storeOn(kv!);
@@ -133,6 +148,12 @@ describe('@fastify/rate-limit', () => {
       statuses.push((await get(url)).statusCode);
     expect(statuses).toEqual([200, 429, 200, 429, 200, 200, 429]);
     expect((await get('/manual')).json()).toMatchObject([{ remaining: 4 }, { remaining: 4 }, { remaining: 5 }]);
+  });
+
+  test('keeps its window with the arguments of version 9', async () => {
+    const store = new (createFastifyRateLimitStore(twoViews()[0]!))({ max: 2, timeWindow: 60_000 });
+    const result = await new Promise((resolve) => store.incr('k', (_error, counted) => resolve(counted), 2, -1));
+    expect(result).toEqual({ current: 1, ttl: 60_000 });
   });
 
   test.each([

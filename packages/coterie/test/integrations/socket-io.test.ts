@@ -171,6 +171,14 @@ describe('requests', () => {
     expect(await a.io.sockets.adapter.serverCount()).toBe(1);
   });
 
+  test('count a server once whose adapter was replaced', async () => {
+    const { kv, a, b } = await twoServers();
+    const adapter = createAdapter(kv);
+    b.io.adapter(adapter).on('ask', (ack: (value: number) => void) => ack(1));
+    await adapter.flush();
+    await until(async () => expect(await a.io.serverSideEmitWithAck('ask')).toEqual([1]));
+  });
+
   test('find a server whose key was deleted', async () => {
     const { kv, a } = await twoServers();
     await kv.delete({ all: true });
@@ -265,10 +273,14 @@ describe('connection state recovery', () => {
     let before = () => undefined as unknown;
     server.io.of(/room/).use((_socket, next) => (before(), next()));
     await startClient(server, '/room');
-    before = () => server.io.of('/room').local.disconnectSockets();
+    let successor: unknown;
+    before = () => {
+      server.io.of('/room').local.disconnectSockets();
+      successor = server.io.of('/room');
+    };
     const { socket } = await startClient(server, '/room');
     await until(() => expect(socket.connected).toBe(false));
-    expect(socket.active).toBe(true);
+    expect([socket.active, server.io.of('/room') === successor]).toEqual([true, true]);
   });
 
   test('restores a client that connected before its server followed the log', async () => {
@@ -283,8 +295,25 @@ describe('connection state recovery', () => {
     io.emit('missed');
     adapter.persistSession({ sid: 's', pid: 'p', rooms: [], data: {} });
     await io.close();
-    const session = await (await startServer(kv, recovery)).io.sockets.adapter.restoreSession('p', offset);
-    expect(session.missedPackets).toEqual([['missed', expect.any(String)]]);
+    const client = await startClient(await startServer(kv, recovery), '/', { pid: 'p', offset });
+    expect([client.id, client.names()]).toEqual(['s', ['missed']]);
+  });
+
+  test('replays the events of a server without recovery, but not to a client that a middleware refuses', async () => {
+    const { kv, a, ann } = await twoServers({ connectionStateRecovery: { skipMiddlewares: false } });
+    const worker = await startServer(kv);
+    a.io.emit('seen');
+    await until(() => expect(ann.names()).toEqual(['seen']));
+    ann.drop();
+    await until(() => expect(a.io.sockets.sockets.size).toBe(0));
+    worker.io.emit('missed');
+    await worker.adapter.flush();
+    let attempts = 0;
+    a.io.use((_socket, next) => next(attempts++ === 0 ? new Error('banned') : undefined));
+    await expect(ann.reconnect(a)).rejects.toThrow('banned');
+    expect(ann.socket.receiveBuffer).toEqual([]);
+    await ann.reconnect(a);
+    expect(ann.names()).toEqual(['seen', 'missed']);
   });
 
   test('logs a session that is too large, without failing flush', async () => {

@@ -27,8 +27,8 @@ const connected = (socket: Socket) =>
   new Promise<void>((resolve, reject) => socket.once('connect', resolve).once('connect_error', reject));
 
 /** A connected client that records its events. */
-export async function startClient({ port }: TestServer, namespace = '/') {
-  const options = { transports: ['websocket'], forceNew: true, reconnection: false };
+export async function startClient({ port }: TestServer, namespace = '/', auth = {}) {
+  const options = { transports: ['websocket'], forceNew: true, reconnection: false, auth };
   const socket = connectClient(`http://127.0.0.1:${port}${namespace}`, options);
   onTestFinished(() => void socket.disconnect());
   const events: unknown[][] = [];
