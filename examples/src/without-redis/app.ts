@@ -72,7 +72,10 @@ const logins = rateLimit({ windowMs: 900_000, limit: 10, store: new CoterieRateL
 app.post('/login/:user', logins, (req, res, next) => {
   // A real shop checks a password here.
   req.session.regenerate((error: unknown) => {
-    if (error) return void next(error);
+    if (error) {
+      next(error);
+      return;
+    }
     req.session.user = encodeURIComponent(req.params.user as string); // It becomes a part of keys.
     // Saved before the response starts, so that the next request finds the session on any host.
     req.session.save((failure: unknown) => (failure ? next(failure) : res.json({ user: req.session.user })));
@@ -119,7 +122,10 @@ io.on('connection', (socket) => {
   socket.on('chat', (text: unknown, ack: unknown) => {
     if (typeof ack !== 'function') return;
     const reply = ack as (result: { ok: boolean }) => void;
-    if (typeof text !== 'string' || text.length > 1_000) return void reply({ ok: false });
+    if (typeof text !== 'string' || text.length > 1_000) {
+      reply({ ok: false });
+      return;
+    }
     io.emit('chat', { user, text });
     // Once the broadcast is committed, it reaches the other workers even if this host dies.
     adapter.flush().then(

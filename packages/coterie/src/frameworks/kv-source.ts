@@ -42,7 +42,7 @@ export async function openKv(source: KvSource, logger: Logger, others: Record<st
     return { kv: kv as CoterieKv, close: () => Promise.resolve() };
   }
   const options = (sharedPeer ?? client) as { logger?: Logger };
-  if (!isPlainObject(options as unknown))
+  if (!isPlainObject(sharedPeer ?? client))
     throw invalid(client === undefined ? 'sharedPeer' : 'client', 'must be options. Pass an open handle as kv');
   const own = { logger: options.logger ?? logger };
   const opened = await (sharedPeer ? openSharedPeer({ ...sharedPeer, ...own }) : connect({ ...client!, ...own }));

@@ -20,7 +20,7 @@ export interface CoterieModuleAsyncOptions {
   /** The arguments of `useFactory`. */
   inject?: FactoryProvider['inject'];
   /** Returns the options. */
-  // eslint-disable-next-line @typescript-eslint/no-explicit-any -- Nest's own type, so that a caller needs no annotation.
+  // eslint-disable-next-line @typescript-eslint/no-explicit-any -- Nest's own type: a caller needs no annotation.
   useFactory(...args: any[]): CoterieModuleOptions | Promise<CoterieModuleOptions>;
 }
 

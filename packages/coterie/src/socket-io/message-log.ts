@@ -81,7 +81,11 @@ export class MessageLog {
   /** Ends early when the log closes. */
   #sleep(ms: number): Promise<void> {
     return new Promise((resolve) => {
-      const end = (): void => (clearTimeout(timer), stop(), resolve());
+      const end = (): void => {
+        clearTimeout(timer);
+        stop();
+        resolve();
+      };
       const [timer, stop] = [setTimeout(end, ms), onceAborted(this.#closing.signal, end)];
     });
   }

@@ -105,7 +105,7 @@ export class Recovery {
     if (missed === undefined) return undefined;
     this.#restored.set(stored.sid, { stored: { ...stored, confirmed: offset }, missed, offset: channel.offset });
     // Socket.IO would send `missedPackets` before its middlewares can refuse the client.
-    return { sid: stored.sid, pid, rooms: stored.rooms, data: stored.data as unknown, missedPackets: [] };
+    return { sid: stored.sid, pid, rooms: stored.rooms, data: stored.data, missedPackets: [] };
   }
 
   /** Tracks a socket. Returns what it has missed, including the time of its middlewares. */

@@ -34,8 +34,10 @@ describe('Fastify', () => {
     const lines: string[] = [];
     const app = await start({ sharedPeer: sharedPeer(), drainTimeoutMs: 1_000 }, lines);
     const { promise: closing, resolve } = deferred();
-    const hooked = vi.fn(() => app.coterie.put('hook', 'ran'));
-    app.addHook('preClose', async () => resolve()).addHook('onClose', async () => void (await hooked()));
+    const hooked = vi.fn(async () => {
+      await app.coterie.put('hook', 'ran');
+    });
+    app.addHook('preClose', async () => resolve()).addHook('onClose', hooked);
     let requests = 0;
     app.get('/slow', () => (requests++, closing.then(async () => (await app.coterie.put('k', 'v')).ok)));
     app.get('/stream', (_request, reply) => void (reply.hijack(), reply.raw.write('x'.repeat(32 << 20))));
@@ -88,7 +90,7 @@ describe('Fastify', () => {
 
   test('is ready only with a quorum, stays live, and leaves a given handle open', async () => {
     await using cluster = await createTestCluster();
-    const app = await start({ kv: cluster.peers[0]!, routes: true });
+    const app = await start({ kv: cluster.peers[0], routes: true });
     const statuses = () =>
       ['livez', 'readyz', 'metrics'].map(async (name) => (await app.inject(`/${name}`)).statusCode);
     expect(await Promise.all(statuses())).toEqual([200, 200, 200]);
@@ -96,7 +98,7 @@ describe('Fastify', () => {
     await cluster.advance(5_000);
     expect(await Promise.all(statuses())).toEqual([200, 503, 200]);
     await app.close();
-    expect(cluster.peers[0]!.status().state).not.toBe('closed');
+    expect(cluster.peers[0].status().state).not.toBe('closed');
   });
 });
 
@@ -113,6 +115,7 @@ describe('NestJS', () => {
     Module(metadata)(App);
     const log = (message: string, ...rest: unknown[]) => void logs.push(`${String(rest.at(-1))}: ${message}`);
     const logger = { log, warn: log, error: log, debug: log };
+    // eslint-disable-next-line @typescript-eslint/no-unsafe-class-instance-assignment -- Nest's options are a class.
     const app = await NestFactory.createApplicationContext(App, { logger, abortOnError: false });
     onTestFinished(() => app.close());
     return app;
@@ -185,7 +188,7 @@ describe('NestJS', () => {
 
   test('finds a job whose method is wrapped, and refuses one that two instances declare', async () => {
     await using cluster = await createTestCluster({ size: 1 });
-    const imports = [CoterieModule.forRoot({ kv: cluster.peers[0]! })];
+    const imports = [CoterieModule.forRoot({ kv: cluster.peers[0] })];
     const Reports = reports(() => undefined);
     const wrapper = (Reports.prototype.hourly = vi.fn());
     const app = await start({ imports, providers: [Reports, { provide: 'alias', useExisting: Reports }] });
@@ -212,11 +215,11 @@ describe('NestJS', () => {
     await using cluster = await createTestCluster({ size: 1 });
     const run = vi.fn();
     await start({
-      imports: [CoterieModule.forRoot({ kv: cluster.peers[0]!, cron: false })],
+      imports: [CoterieModule.forRoot({ kv: cluster.peers[0], cron: false })],
       providers: [reports(run)],
     });
     const disabled = { provide: reports(run), useFactory: () => null };
-    await start({ imports: [CoterieModule.forRoot({ kv: cluster.peers[0]! })], providers: [disabled] });
+    await start({ imports: [CoterieModule.forRoot({ kv: cluster.peers[0] })], providers: [disabled] });
     await cluster.advance(3_600_000);
     expect(run).not.toHaveBeenCalled();
   });
@@ -225,7 +228,7 @@ describe('NestJS', () => {
     await using cluster = await createTestCluster({ size: 1 });
     const run = vi.fn();
     const slow = { provide: 'database', useValue: { onModuleDestroy: () => cluster.advance(3_600_000) } };
-    const imports = [CoterieModule.forRoot({ kv: cluster.peers[0]! })];
+    const imports = [CoterieModule.forRoot({ kv: cluster.peers[0] })];
     await (await start({ imports, providers: [reports(run), slow] })).close();
     expect(run).not.toHaveBeenCalled();
     slow.useValue.onModuleDestroy = () => Promise.resolve();

@@ -271,7 +271,10 @@ describe('connection state recovery', () => {
   test('makes a client reconnect whose dynamic namespace was removed while it connected', async () => {
     const server = await startServer(view(), { ...recovery, cleanupEmptyChildNamespaces: true });
     let before = () => undefined as unknown;
-    server.io.of(/room/).use((_socket, next) => (before(), next()));
+    server.io.of(/room/).use((_socket, next) => {
+      before();
+      next();
+    });
     await startClient(server, '/room');
     let successor: unknown;
     before = () => {

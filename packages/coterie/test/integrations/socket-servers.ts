@@ -13,7 +13,7 @@ export const recovery = { connectionStateRecovery: {} };
 export async function startServer(kv: AnyKv, options: Partial<ServerOptions> = {}, own: CoterieAdapterOptions = {}) {
   const errors: string[] = [];
   const log = (fields: object, message?: string) => void errors.push(`${message} ${JSON.stringify(fields)}`);
-  const adapter = createAdapter(kv, { logger: { debug: log, info: log, warn: log, error: log }, ...own });
+  const adapter = createAdapter(kv, { logger: { error: log }, ...own });
   const server = http.createServer().listen(0, '127.0.0.1');
   const io = new Server(server, { adapter, ...options });
   onTestFinished(() => io.close());

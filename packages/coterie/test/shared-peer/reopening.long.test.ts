@@ -36,11 +36,12 @@ it('a takeover completes a write before many watches resume, and creates no erro
   const survivor = await open({ dataDir });
   const count = 2_000;
   const seen: string[] = [];
-  const follow = async (): Promise<void> => {
-    for await (const { events } of survivor.watch('k'))
+  // Equal watches would share one stream.
+  const follow = async (n: number): Promise<void> => {
+    for await (const { events } of survivor.watch({ gte: 'k', lt: `k${n}` }))
       for (const event of events) if (event.type === 'put') seen.push(event.entry.value);
   };
-  for (let n = 0; n < count; n++) follow().catch(nothing);
+  for (let n = 0; n < count; n++) follow(n).catch(nothing);
   await survivor.put('k', 'before');
   await vi.waitFor(() => expect(seen).toHaveLength(count), patient);
   // Every error that is created sets its name.
