@@ -23,7 +23,7 @@ export class NamedMeters<M = OperationMeter> {
   readonly byName = new Map<string, M>();
   readonly #Meter: new () => M;
 
-  constructor(Meter: new () => M) {
+  constructor(Meter = OperationMeter as unknown as new () => M) {
     this.#Meter = Meter;
   }
 
@@ -80,8 +80,8 @@ export class RecipeMeter {
     semaphore: new LockMeter(),
     election: new LockMeter(),
   };
-  readonly cronRuns = new NamedMeters(OperationMeter);
-  readonly registryCalls = new NamedMeters(OperationMeter);
+  readonly cronRuns = new NamedMeters();
+  readonly registryCalls = new NamedMeters();
   readonly queues = new NamedMeters(QueueMeter);
   /** One entry per open configuration client. */
   readonly configClients = new Set<() => ConfigReading>();

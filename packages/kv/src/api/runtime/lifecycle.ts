@@ -18,12 +18,9 @@ export class KvLifecycle {
   readonly #lastly = new Set<(signal: AbortSignal | undefined) => Promise<void>>();
   readonly #running = new Set<CloseListener>();
   readonly #closing = new AbortController();
+  /** Aborts before the first handler runs. Optional, so that the type of earlier releases stays assignable. */
+  readonly closing?: AbortSignal = this.#closing.signal;
   #closed = false;
-
-  /** Aborts before the first handler runs. */
-  get closing(): AbortSignal {
-    return this.#closing.signal;
-  }
 
   get closed(): boolean {
     return this.#closed;
