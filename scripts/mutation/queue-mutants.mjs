@@ -26,7 +26,7 @@ export const queueMutants = [
     place: ['kv/command/job-key', 'returnedKey'],
     broken: (returnedKey) => (key) => (key.includes('/running/') ? undefined : returnedKey(key)),
     why: "the end of a worker's lease deletes its running jobs like any other keys",
-    seed: 1,
+    seed: 2,
     world,
   },
   {

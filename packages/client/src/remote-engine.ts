@@ -38,11 +38,12 @@ import { replacedText } from './cluster-history.js';
 import { currentRevision } from './first-news.js';
 import { isHistoryBound } from './history-bound.js';
 import { MemberPool, type PoolOptions, type Use } from './member-pool.js';
+import { openWatch } from './open-watch.js';
 import type { ClientPorts } from './ports.js';
 import { RemoteManagement } from './remote-management.js';
 import { RemoteSession, sentBytesMax } from './remote-session.js';
 import { ReopenQueue } from './reopen-queue.js';
-import { openWatch, ResumingIterate, type StreamHost } from './resuming-streams.js';
+import { ResumingIterate, type StreamHost } from './resuming-streams.js';
 import { RetryBudget } from './retry-budget.js';
 import { WatchFeeds } from './watch-feeds.js';
 

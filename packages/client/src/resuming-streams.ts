@@ -3,7 +3,6 @@ import type { EngineStream, IterateRequest, RawBatch, RawEvent, WatchRequest } f
 import { disjointRanges, keyAlone, type KeyRange, type RawEntry } from '@coterie/kv/commands';
 import type { IteratePage, MemberEngine } from '@coterie/session';
 import { currentRevision } from './first-news.js';
-import type { WatchSource } from './watch-feeds.js';
 
 /** A member that stops ends all its watches. A stack trace for each would stall the event loop. */
 let stopped: CoterieError | undefined;
@@ -172,7 +171,7 @@ export class ResumingIterate extends Resuming<RawEntry, IteratePage> {
  * the client's later writes on the same connection. Otherwise it starts at the newest revision that was known when
  * `watch` was called. That may add changes from just before the call, as on a lagging peer, but it misses none.
  */
-class ResumingWatch extends Resuming<RawBatch, RawBatch> {
+export class ResumingWatch extends Resuming<RawBatch, RawBatch> {
   /** Set if `synced` came without the whole initial state before it. */
   stateIncomplete = false;
   protected readonly ends = false;
@@ -268,7 +267,7 @@ class ResumingWatch extends Resuming<RawBatch, RawBatch> {
 }
 
 /** Completes the initial state of a watch whose member did not deliver all of it, by iterating at the same revision. */
-class InitialWatch implements EngineStream<RawBatch> {
+export class InitialWatch implements EngineStream<RawBatch> {
   readonly #watch: ResumingWatch;
   readonly #iterate: (range: KeyRange, revision: number) => EngineStream<RawEntry>;
   /** What is still to be delivered of the state, in key order. */
@@ -331,16 +330,4 @@ class InitialWatch implements EngineStream<RawBatch> {
       this.#pages = undefined;
     }
   }
-}
-
-/** Sends a watch's request at once, or, if it `continues` an earlier stream, at its first pull. */
-export function openWatch(host: StreamHost, request: WatchRequest, continues = false): WatchSource {
-  const watch = continues ? new ResumingWatch(host, request).ofWatch() : new ResumingWatch(host, request).begin();
-  const iterate = (range: KeyRange, revision: number): EngineStream<RawEntry> =>
-    new ResumingIterate(host, { range, reverse: false, revision }).ofWatch();
-  return {
-    stream: request.initial ? new InitialWatch(watch, request, iterate) : watch,
-    position: () => watch.position,
-    resume: (fromRevision) => openWatch(host, { ...request, initial: false, fromRevision }, true),
-  };
 }
