@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import { clientInputs } from './client-inputs.js';
 import { gatewayInputs } from './gateway-inputs.js';
 import { httpInputs } from './http-inputs.js';
@@ -27,6 +28,9 @@ async function serveBystander(cluster: ServedCluster): Promise<void> {
   await (await succeed(`http://${host}:${http}/livez`, { method: 'GET' })).text();
 }
 
+/** How long an expected refusal is waited for. */
+const refusalMs = 20_000;
+
 /**
  * Sends an input, and serves a bystander while its connections are open.
  *
@@ -43,6 +47,9 @@ export async function tryInput(
   const term = await cluster.term();
   await input.send(attempt).catch(failed('the input failed'));
   await serveBystander(cluster).catch(failed('another caller was not served'));
+  // On a busy machine, the member may not have reached its limit yet.
+  for (let waitedMs = 0; input.refused && waitedMs < refusalMs && [...attempt.refusals].length === 0; waitedMs += 100)
+    await sleep(100);
   const refusals = [...attempt.refusals];
   await attempt.end();
   if (term === undefined || (await cluster.term().catch(() => undefined)) !== term)

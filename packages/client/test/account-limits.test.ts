@@ -24,7 +24,7 @@ it('leaves a part of the watches and revision waiters of a member to other accou
   const minRevision = (await one.put('k', 'before')).revision + 1;
   const refusal = { code: 'ERR_OVERLOADED', message: expect.stringContaining('(limit watches)') };
 
-  for (let at = 0; at < 7; at++) await one.watch('k').ready;
+  for (let at = 0; at < 7; at++) await one.watch(`k${at}`).ready;
   await expect(one.watch('k').ready).rejects.toMatchObject(refusal);
   await two.watch('k').ready;
 
