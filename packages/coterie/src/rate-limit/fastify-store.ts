@@ -11,6 +11,11 @@ interface LimitSettings {
   readonly routeInfo?: { readonly method?: unknown; readonly url?: unknown };
 }
 
+/**
+ * The callback of `@fastify/rate-limit`.
+ *
+ * @inline
+ */
 type Done = (error: Error | null, result?: { current: number; ttl: number }) => void;
 
 /** The store that `@fastify/rate-limit` constructs. */
