@@ -1,6 +1,7 @@
 // `npm run outside`: what a stranger does. Installs the committed state into empty folders outside the checkout, once
 // from the git URL and once from packed tarballs, and runs the README's quick start and three processes there, with
-// this Node and its npm and with the newest ones. Needs the registry.
+// this Node and its npm and with the newest ones. Needs the registry. A git install builds for minutes, so `--quick`
+// does it only with the newest ones.
 import fs from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
@@ -108,14 +109,17 @@ try {
   const newest = newestRuntime(folderFor(thisRuntime));
   const tarballs = packTo(folderFor(thisRuntime));
   for (const runtime of newest === undefined ? [thisRuntime] : [thisRuntime, newest]) {
-    const fromGit = folderFor(runtime);
-    await tryOut('git URL', fromGit, [...gitFlags(), `git+${pathToFileURL(root).href.replace(/\/$/, '')}`]);
-    if (runtime === (newest ?? thisRuntime)) tryIntegrations(fromGit);
-    installLocked(fromGit);
+    const isLast = runtime === (newest ?? thisRuntime);
+    if (isLast || !process.argv.includes('--quick')) {
+      const fromGit = folderFor(runtime);
+      await tryOut('git URL', fromGit, [...gitFlags(), `git+${pathToFileURL(root).href.replace(/\/$/, '')}`]);
+      if (isLast) tryIntegrations(fromGit);
+      installLocked(fromGit);
+    }
     const fromTarballs = folderFor(runtime);
     await tryOut('tarballs', fromTarballs, tarballs);
     console.log(`tarballs: ${bundled(fromTarballs)}`);
-    if (runtime !== (newest ?? thisRuntime)) continue;
+    if (!isLast) continue;
     fromTarballs.npm('install', '--no-audit', '--no-fund', '--save-dev', 'jest@30', 'vitest@4');
     console.log(`tarballs: ${testRunners(fromTarballs, runtime.node)}`);
   }
