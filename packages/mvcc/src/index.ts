@@ -91,15 +91,11 @@ export { diskPorts, memoryPorts, type DataDirPorts } from './data-dir/data-dir-p
 export type { DataDirLock } from './data-dir/directory-lock.js';
 export { defaultHistoryLimits, historyLimitsOf, type HistoryLimits } from './maintenance/auto-compaction.js';
 export { Maintenance, type MaintenanceHost } from './maintenance/maintenance.js';
-export { crc32c } from '@coterie/wal';
-export type { BackgroundFiles } from '@coterie/wal';
-export { writeFileAtomically, type FileSystem } from '@coterie/wal';
-export { nodeBackgroundFiles, nodeFileSystem } from '@coterie/wal';
-export { storageError } from '@coterie/wal';
+export { crc32c, nodeBackgroundFiles, nodeFileSystem, storageError, writeFileAtomically } from '@coterie/wal';
+export type { BackgroundFiles, FileSystem } from '@coterie/wal';
 export { MvccStateMachine } from './machine.js';
 export type { MvccStateMachineOptions } from './machine-options.js';
-export { verifyStore } from './integrity/verify-store.js';
-export type { ScrubStep } from './integrity/scrub.js';
+export { verifyStore, type ScrubStep } from './integrity/scrub.js';
 export type { Exceeded, QuotaUse } from './apply/quota/quotas.js';
 export type { StateHash } from './apply/state/hash-chain.js';
 export {
@@ -124,16 +120,10 @@ export {
   whyRefuseWrite,
   type WriteTaker,
 } from './session/write-admission.js';
-export { classicOrderedStores } from '@coterie/store';
-export type { OrderedStores } from '@coterie/store';
-export { openLevelStore, type OpenLevelStoreOptions } from '@coterie/store';
-export type { StoreLimits } from '@coterie/store';
-export type { Store } from '@coterie/store';
-export type { StoreStatistics } from '@coterie/store';
-export { InlineWalRunner, type InlineWalRunnerOptions } from '@coterie/wal';
-export { ThreadWalRunner } from '@coterie/wal';
-export type { WalRunner } from '@coterie/wal';
-export { Wal, type LogToResume, type WalOptions } from '@coterie/wal';
+export { classicOrderedStores, openLevelStore } from '@coterie/store';
+export type { OpenLevelStoreOptions, OrderedStores, Store, StoreLimits, StoreStatistics } from '@coterie/store';
+export { InlineWalRunner, ThreadWalRunner, Wal } from '@coterie/wal';
+export type { InlineWalRunnerOptions, LogToResume, WalOptions, WalRunner } from '@coterie/wal';
 
 // ---- earlier names
 export {

@@ -149,10 +149,10 @@ export class MvccStateMachine implements Required<StateMachine>, SnapshotStore, 
     this.#store.entryApplied(entry.index, commandBytes(entry) + effects.replayBytes);
     this.replayBytes += effects.replayBytes;
     this.#leaseReads.applied();
-    // Only now, when the entry is applied as a whole, does anybody hear of it: none of them can see half an entry.
+    // Listeners are notified only after the whole entry is applied, so none of them sees part of one.
     this.#hub.applied(effects);
     if (effects.changes.length > 0 || effects.raised) this.#waiters.reached(this.#state.revision);
-    for (const listener of this.#listeners) for (const tell of effects.sessionEvents) tell(listener);
+    for (const listener of this.#listeners) for (const notify of effects.sessionEvents) notify(listener);
   }
 
   applyCluster(at: { readonly index: number; readonly term: number }, cluster: ClusterState): void {
@@ -164,7 +164,7 @@ export class MvccStateMachine implements Required<StateMachine>, SnapshotStore, 
     this.#store.logDurable(index);
   }
 
-  /** Brings everything applied so far to disk, so that the next start replays nothing. */
+  /** Writes everything applied so far to disk, so that the next start replays nothing. */
   checkpointNow(): Promise<void> {
     return this.#store.checkpointNow();
   }
@@ -191,11 +191,11 @@ export class MvccStateMachine implements Required<StateMachine>, SnapshotStore, 
   }
 
   /**
-   * The bytes of a backup of this very moment.
-   * @throws CoterieError ERR_CLOSED, ERR_OVERLOADED; what a view and the disk can say comes from the stream
+   * Streams a backup of the current state.
+   * @throws CoterieError ERR_CLOSED, ERR_OVERLOADED; errors of the view and the disk come from the stream
    */
   backup(origin: BackupOrigin): EngineStream<BackupChunk> {
-    // Taken between two applies, so state and keys are of one entry.
+    // Taken between two applies, so the state and the keys are of the same entry.
     const view = this.#store.view();
     return backupStream({ origin, state: this.#state.freezeSliced(), view, defer: this.#defer });
   }
@@ -258,7 +258,7 @@ export class MvccStateMachine implements Required<StateMachine>, SnapshotStore, 
     return reconstructResult(this.#store, this.#state, request, kept);
   }
 
-  /** Sessions that a leader may end at this log time, by `encodeEndSession(id)` for each; at most 1,024 a call. */
+  /** Up to 1,024 sessions that a leader may end at this log time, with `encodeEndSession(id)`. */
   expiredSessions(logTimeMs: number): readonly number[] {
     return this.#state.sessions.expired(logTimeMs, 1_024);
   }
@@ -270,7 +270,7 @@ export class MvccStateMachine implements Required<StateMachine>, SnapshotStore, 
     return this.#state.leases.takeDue(logTimeMs, max, replicatedLimits.leaseDeletesPerEntry);
   }
 
-  /** About when a lease will end next, in log time; `Infinity` without any. */
+  /** The approximate log time at which the next lease ends, or `Infinity`. */
   get nextLeaseEndMs(): number {
     return this.#state.leases.nextEndMs;
   }
@@ -287,7 +287,7 @@ export class MvccStateMachine implements Required<StateMachine>, SnapshotStore, 
 
   // ------------------------------------------------------------------------------------------------------------- state
 
-  /** The newest revision that was there at this log time, as far as is known; 0 where none is. */
+  /** The newest known revision at this log time, or 0. */
   revisionAt(logTimeMs: number): number {
     return this.#state.revisionAt(logTimeMs);
   }
@@ -300,20 +300,20 @@ export class MvccStateMachine implements Required<StateMachine>, SnapshotStore, 
     return this.#state.compactRevision;
   }
 
-  /** Where to compact to so that this member's files of history take at most so many bytes; 0 when they do. */
+  /** The compact revision that fits this member's history files into `maxBytes`, or 0 if they fit. */
   historyFrom(maxBytes: number): number {
     return this.#store.historyFrom(maxBytes);
   }
 
   /**
-   * Resolves when the files that hold nothing but changes below a compacted revision are gone from this member's disk.
+   * Resolves when the files with only changes below a compacted revision are deleted from this member.
    * @throws CoterieError ERR_CLOSED, ERR_STORAGE
    */
   deleteCompacted(revision: number): Promise<void> {
     return this.#store.deleteCompacted(revision);
   }
 
-  /** The level of features in force in the cluster, as of the last applied entry. */
+  /** The cluster's feature level, as of the last applied entry. */
   get featureLevel(): number {
     return this.#state.featureLevel;
   }
@@ -328,19 +328,19 @@ export class MvccStateMachine implements Required<StateMachine>, SnapshotStore, 
     return this.#state.quotas.list();
   }
 
-  /** Commands that go on with the counts of new quotas, for a leader to propose; one for each quota being counted. */
+  /** The next count command of each quota that is being counted, for a leader to propose. */
   quotaCounts(): readonly SettingRequest[] {
     return this.#state.quotas.uncounted().map(({ prefix, range }) => ({ kind: 'countQuota', prefix, range }));
   }
 
-  /** The quota that would refuse this write on the state of this moment, if one surely would. */
+  /** The quota that is certain to refuse this write on the current state, if any. */
   quotaRefusing(request: WriteRequest): Exceeded | undefined {
     return this.#state.featureLevel < featureLevels.quotas
       ? undefined
       : refusingQuota(request, this.#state.quotas, this.#store);
   }
 
-  /** The store takes no more for now: proposals are to be refused with ERR_OVERLOADED. */
+  /** Whether the store cannot keep up, so that proposals must be refused with ERR_OVERLOADED. */
   get overloaded(): boolean {
     return this.#store.overloaded;
   }
@@ -358,9 +358,7 @@ export class MvccStateMachine implements Required<StateMachine>, SnapshotStore, 
     return this.#state.hash();
   }
 
-  /**
-   * The hashes at the last 16 indexes that are multiples of 1,024, oldest first: what members compare with one another.
-   */
+  /** The hashes that members compare: those at the last 16 multiples of index 1,024, oldest first. */
   stateHashes(): readonly StateHash[] {
     return this.#state.hashes;
   }
@@ -368,11 +366,11 @@ export class MvccStateMachine implements Required<StateMachine>, SnapshotStore, 
   // --------------------------------------------------------------------------------------------------------- integrity
 
   /**
-   * Reads the next slice of everything that is stored and holds it against its checksums, and at the end of a round
-   * against the sum that apply keeps. Damage is told to the host too: the member stops.
+   * Verifies the next slice of the store against its checksums, and each full round against the sum that apply keeps.
+   * Corruption is also reported to the host, which stops the member.
    *
-   * @returns undefined when there was nothing to do just now
-   * @throws CoterieError ERR_CORRUPT; what a read throws otherwise, after which the slice is read again
+   * @returns undefined if there was nothing to do
+   * @throws CoterieError ERR_CORRUPT; the other errors of a read, after which the slice is read again
    */
   async scrub(): Promise<ScrubStep | undefined> {
     try {
@@ -384,27 +382,27 @@ export class MvccStateMachine implements Required<StateMachine>, SnapshotStore, 
     }
   }
 
-  /** What a read of the stored state has found damaged, if anything: that state is not to be used any more. */
+  /** The corruption that a read has found, if any. The stored state must not be used after that. */
   get damage(): CoterieError | undefined {
     return this.#damage;
   }
 
-  /** The entry at which the last durable checkpoint stands. */
+  /** The index of the last durable checkpoint. */
   get checkpointIndex(): number {
     return this.#store.recovered().appliedIndex;
   }
 
-  /** Why no checkpoint could be written, while the disk is full; the maintenance tries it again. */
+  /** Set while a full disk prevents a checkpoint. Maintenance retries it. */
   get noSpace(): CoterieError | undefined {
     return this.#store.noSpace;
   }
 
-  /** Writes the checkpoint again that was given up for want of room, if there is one. */
+  /** Retries a checkpoint that failed on a full disk, if there is one. */
   retryCheckpoint(): void {
     this.#store.retryCheckpoint();
   }
 
-  /** Begins a checkpoint of everything applied, so that a newer snapshot can be sent than there is. */
+  /** Starts a checkpoint of everything applied, so that a newer snapshot can be sent. */
   checkpointSoon(): void {
     this.#store.checkpointSoon();
   }

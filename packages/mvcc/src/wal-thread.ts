@@ -1,5 +1,5 @@
 export type { WalThreadData, WalThreadFailure } from '@coterie/wal';
 
-/** The program of the log's thread, which `@coterie/wal` has: for threads that are started with it by this name. */
+/** Re-exposes the log thread's entry point from `@coterie/wal`, for workers that are started by this module's name. */
 const program = '@coterie/wal/wal-thread';
 await import(program);

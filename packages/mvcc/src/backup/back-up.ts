@@ -30,7 +30,7 @@ export interface BackupReport {
   readonly bytes: number;
 }
 
-/** Writes what an engine streams to a stream of the caller, and ends it. */
+/** Writes an engine's backup to the caller's stream, and ends that stream. */
 export async function backUp(
   open: (request: BackupRequest) => EngineStream<BackupChunk>,
   to: ByteSink,

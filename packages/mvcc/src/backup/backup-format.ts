@@ -19,9 +19,9 @@ export const backupKinds = { header: 1, state: 2, keys: 3, end: 4 } as const;
 export type BackupKind = (typeof backupKinds)[keyof typeof backupKinds];
 
 const headBytes = 9;
-/** Content that closes a block of keys. */
+/** A block of keys ends once it reaches this size. */
 export const backupBlockBytes = 64 * 1024;
-/** A block that claims more is damaged: no record comes near it. */
+/** A larger block is damaged, because no record comes near this size. */
 const blockBytesMax = 64 * 1024 * 1024;
 /** The state lists every key that has a lease. */
 const stateBytesMax = 2 ** 31 - 1;

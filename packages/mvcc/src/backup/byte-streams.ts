@@ -4,7 +4,7 @@ import type { ReadableStream, WritableStream } from 'node:stream/web';
 import { isBytes, onceAborted, throwIfAborted } from '@coterie/kv';
 import { clearTimeout, setTimeout, timeoutSignal } from '@coterie/system';
 
-/** How long a stream of the caller may take nothing or give nothing. */
+/** How long the caller's stream may make no progress. */
 export const stallMs = 60_000;
 
 /** A stream that a backup is written to. */
@@ -12,21 +12,21 @@ export type ByteSink = Writable | WritableStream<Uint8Array>;
 /** A stream that a backup is read from. */
 export type ByteSource = Readable | ReadableStream<Uint8Array>;
 
-/** A sink that is written piece by piece; each step resolves when the sink wants more. */
+/** Writes to a sink in chunks. Each call resolves when the sink is ready for more. */
 interface SinkWriter {
   write(chunk: Uint8Array): Promise<unknown>;
-  /** Resolves when the sink has it all. */
+  /** Resolves when the sink has flushed everything. */
   end(): Promise<unknown>;
   abort(error: Error): void;
 }
 
 /**
- * Writes pieces to a sink of the caller at its pace, and ends it.
+ * Writes chunks to the caller's sink with backpressure, and ends it.
  *
- * When anything fails (a piece, the sink, the signal, a sink that takes nothing for a minute) the sink is destroyed, so
- * that what came so far is not taken for a whole file.
+ * On any failure, including an abort or a minute without progress, the sink is destroyed, so that partial output is not
+ * mistaken for a complete file.
  *
- * @throws CoterieError ERR_STORAGE for what the sink says, ERR_TIMEOUT, ERR_ABORTED; what `next` throws
+ * @throws CoterieError ERR_STORAGE for an error of the sink, ERR_TIMEOUT, ERR_ABORTED; the errors of `next`
  */
 export async function writeAll(
   sink: ByteSink,
@@ -50,7 +50,10 @@ export async function writeAll(
   }
 }
 
-/** The pieces of a source of the caller. @throws CoterieError ERR_INVALID_ARGUMENT, ERR_STORAGE, ERR_TIMEOUT */
+/**
+ * Yields the chunks of the caller's source.
+ * @throws CoterieError ERR_INVALID_ARGUMENT, ERR_STORAGE, ERR_TIMEOUT
+ */
 export async function* readAll(
   source: ByteSource | AsyncIterable<Uint8Array>,
   control: { readonly signal?: AbortSignal | undefined; readonly timeoutMs?: number | undefined },
@@ -68,12 +71,15 @@ export async function* readAll(
     whole = true;
   } finally {
     timeouts.close();
-    // Not waited for: a source that hangs may never answer.
+    // Not awaited, because a stalled source may never answer.
     if (!whole) void Promise.resolve(iterator.return?.()).catch(() => undefined);
   }
 }
 
-/** Refuses what is no stream to read from. @throws CoterieError ERR_INVALID_ARGUMENT */
+/**
+ * Checks that the source is a readable stream.
+ * @throws CoterieError ERR_INVALID_ARGUMENT
+ */
 export function checkSource(source: unknown): void {
   const given = source as { readonly [Symbol.asyncIterator]?: unknown } | null | undefined;
   if (typeof given?.[Symbol.asyncIterator] !== 'function') throw invalid('from', 'must be a readable stream');
@@ -120,7 +126,7 @@ function nodeWriter(sink: Writable): SinkWriter {
       });
     });
   return {
-    // Called back when the sink has taken it: at most one piece is on its way.
+    // Waits for the write's callback, so at most one chunk is in flight.
     write: (chunk) =>
       step((done) => {
         sink.write(chunk, (error) => (error ? onError(error) : done()));
@@ -145,12 +151,12 @@ async function sinkStep<T>(step: Promise<T>): Promise<T> {
   }
 }
 
-/** Waits for steps, but no longer than the caller wants to. */
+/** Applies the caller's signal and timeout to each step. */
 class StepTimeouts {
   readonly #signal: AbortSignal | undefined;
   readonly #limit: AbortSignal | undefined;
   readonly #timeoutMs: number;
-  #give: ((error: Error) => void) | undefined;
+  #reject: ((error: Error) => void) | undefined;
   readonly #unlisten: readonly (() => void)[];
 
   constructor({
@@ -164,7 +170,7 @@ class StepTimeouts {
     this.#timeoutMs = timeoutMs;
     this.#limit = timeoutMs === 0 ? undefined : timeoutSignal(timeoutMs);
     const ends = [this.#signal, this.#limit].filter((each) => each !== undefined);
-    this.#unlisten = ends.map((each) => onceAborted(each, () => this.#give?.(this.#error())));
+    this.#unlisten = ends.map((each) => onceAborted(each, () => this.#reject?.(this.#error())));
   }
 
   async wait<T>(step: Promise<T>, limitMs?: number): Promise<T> {
@@ -175,7 +181,7 @@ class StepTimeouts {
     let timer: NodeJS.Timeout | undefined;
     try {
       return await new Promise<T>((resolve, reject) => {
-        this.#give = reject;
+        this.#reject = reject;
         const stalled = (): void => reject(timedOut(`the stream made no progress for ${limitMs} ms`));
         if (limitMs !== undefined) timer = setTimeout(stalled, limitMs).unref();
         step.then(resolve, reject);

@@ -12,18 +12,16 @@ import {
 } from './backup-format.js';
 import { SnapshotTrailer, trailerBytesMax } from './snapshot-trailer.js';
 
-/**
- * What a backup holds, in the order in which it comes. The last part is `end`: everything before it is checked then.
- */
+/** The parts of a backup, in file order. `end` comes last, once everything has been verified. */
 export type BackupPart =
   | { readonly kind: 'state'; readonly header: BackupHeader; readonly state: StoreState }
   | { readonly kind: 'keys'; readonly items: readonly KeyedRecord[] }
   | { readonly kind: 'end'; readonly keys: number; readonly bytes: number };
 
 /**
- * Reads a backup from pieces of any size and checks all of it: every block and every record by its checksum, the order
- * of blocks and keys, their number, the sum of contents that the state names, and the checksum over the whole file.
- * Nothing may follow the end, except the exact trailer of `etcdctl snapshot save`.
+ * Reads a backup from chunks of any size and verifies it: the checksums of blocks, records and the whole file, the
+ * order of blocks and keys, the number of keys, and the state's content sum. Nothing may follow the end, except the
+ * exact trailer of `etcdctl snapshot save`.
  *
  * @throws CoterieError ERR_CORRUPT; ERR_STORAGE for a version that this build cannot read
  */
@@ -35,7 +33,7 @@ export async function* readBackup(chunks: AsyncIterable<Uint8Array>): AsyncGener
 
 class BackupReader {
   #unread: Uint8Array = new Uint8Array(0);
-  /** How many bytes must be there before it is worth looking again. */
+  /** How many bytes are needed before parsing can continue. */
   #need = prefixBytes;
   #begun = false;
   #bytes = 0;

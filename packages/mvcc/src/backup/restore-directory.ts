@@ -14,14 +14,14 @@ import { checkedBump, revisionJump } from './revision-jump.js';
 /** The identity of a directory whose restore is not complete. */
 const restoring = { format: 1, restoring: true };
 
-/** Whose the restored directory is to be. `at` is the first position of its log, behind everything in the backup. */
+/** The owner of a restored directory. `at` is the first position of its log, after everything in the backup. */
 export interface RestoreOwner {
-  /** What the directory says of itself once it is whole. */
+  /** The identity to save once the restore is complete. */
   readonly identity: object;
-  /** The name of the log, and whose it is. */
+  /** The name and the owner of the log. */
   readonly logName: string;
   readonly logOwner: Uint8Array;
-  /** Left out: the store of one process. */
+  /** Omitted for a single-process store. */
   readonly cluster?: ClusterState;
 }
 
@@ -36,7 +36,7 @@ export interface RestoreReport {
 /** What is restored, where, and for whom. */
 export interface RestoreRequest {
   readonly dir: DataDir;
-  /** What the caller's options call it. */
+  /** The name of the caller's option for `dir`, for error messages. */
   readonly dirArgument: string;
   readonly chunks: AsyncIterable<Uint8Array>;
   /** Undefined for the default, which grows with the backup's age. */
@@ -50,11 +50,10 @@ export interface RestoreRequest {
 }
 
 /**
- * Makes a data directory of a backup.
+ * Restores a backup into a data directory.
  *
- * The directory first says that a restore is under way, and only at the very end, when everything was checked and is
- * durable, whose it is: whatever happens before, nothing opens it, and the restore can be run again. A restore that
- * fails empties it.
+ * The directory is first marked as being restored, and gets its identity only when everything is verified and durable.
+ * Until then it cannot be opened, and the restore can be run again. A failed restore empties it.
  *
  * @throws CoterieError ERR_INVALID_ARGUMENT for a directory that holds data; ERR_DATA_DIR_IN_USE, ERR_CORRUPT,
  *   ERR_STORAGE, ERR_ABORTED
@@ -69,7 +68,7 @@ export async function restoreDirectory(request: RestoreRequest): Promise<Restore
   try {
     refuseData(request);
     const parts = readBackup(request.chunks);
-    // Its head first: what is no backup must not make a directory of anything.
+    // The head is read first, so that input that is not a backup writes nothing.
     const first = await parts.next();
     if (first.done === true || first.value.kind !== 'state') throw new Error('a backup begins with its state');
     const { header } = first.value;
@@ -95,7 +94,7 @@ function refuseData({ dir, dirArgument }: RestoreRequest): void {
   throw invalid(dirArgument, `${dir.path} already holds data: restore the backup into an empty directory`);
 }
 
-/** Where even this fails, the directory still says that it is not whole. */
+/** If this fails too, the directory stays marked as incomplete. */
 async function undo(dir: DataDir): Promise<void> {
   try {
     // If only the last sync failed, the final identity is already in place. It must not outlast the data.
@@ -103,7 +102,7 @@ async function undo(dir: DataDir): Promise<void> {
     await dir.erase();
     if (!dir.holdsData()) dir.removeIdentity();
   } catch {
-    // What went wrong first is what counts.
+    // The original error is the one to report.
   }
 }
 
@@ -133,18 +132,17 @@ async function build(
   await builder.finish(restored);
   await beginLog(dir.openLog(logName, logOwner, true), at, cluster);
   throwIfAborted(signal);
-  // From here on it is a directory like any other.
+  // This completes the restore.
   dir.saveIdentity(identity);
   return { backup: header, keys, revision: restored.revision };
 }
 
 /**
- * The state of the backup, moved on.
+ * The backup's state, advanced for a new history.
  *
- * Whoever saw the old cluster after the backup may know revisions that were never in it. The restored one therefore
- * goes on above all that the old one may have reached, and everything up to there counts as compacted: an old watch
- * ends with ERR_COMPACTED instead of reading another history (what etcd restores with `--bump-revision
- * --mark-compacted`).
+ * Clients of the old cluster may know revisions that are not in the backup. The restored cluster therefore starts above
+ * any revision that the old one may have reached, and everything up to there counts as compacted. An old watch then
+ * ends with ERR_COMPACTED instead of reading another history, as after etcd's `--bump-revision --mark-compacted`.
  */
 function restoredState(
   state: StoreState,
@@ -164,9 +162,9 @@ function restoredState(
   };
 }
 
-const nobody = { voters: [], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false };
+const emptyConf = { voters: [], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false };
 
-/** A log that goes on behind the restored state. */
+/** Creates a log that continues after the restored state. */
 async function beginLog(
   wal: Wal,
   { index, term }: { readonly index: number; readonly term: number },
@@ -174,7 +172,7 @@ async function beginLog(
 ): Promise<void> {
   try {
     wal.load();
-    const snapshot = { index, term, conf: cluster?.conf ?? nobody, size: 0 };
+    const snapshot = { index, term, conf: cluster?.conf ?? emptyConf, size: 0 };
     const hardState = { term, vote: 0, commit: index };
     await new Promise<void>((resolve, reject) => {
       wal.append({ seq: 0, snapshot, entries: [], hardState, mustSync: true }, (error) =>

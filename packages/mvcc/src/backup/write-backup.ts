@@ -19,7 +19,7 @@ import {
   type BackupKind,
 } from './backup-format.js';
 
-/** The next bytes of a backup, and the revision that all of it is of. */
+/** The next bytes of a backup, and the backup's revision. */
 export interface BackupChunk {
   readonly revision: number;
   readonly bytes: Uint8Array;
@@ -40,9 +40,9 @@ export interface BackupSource {
 const noSessions = new Uint8Array(0);
 
 /**
- * The bytes of a backup, as fast as they are asked for: nothing is read ahead, so a slow reader costs one page.
+ * Streams a backup on demand. Nothing is read ahead, so a slow reader costs one page.
  *
- * Sessions are left out: they are of processes that speak to this cluster and cannot speak to a restored one.
+ * Sessions are left out, because their clients cannot use a restored cluster.
  */
 export function backupStream(source: BackupSource): EngineStream<BackupChunk> {
   const { view, state } = source;

@@ -15,28 +15,31 @@ import { systemScheduler } from '@coterie/kv';
 import { classicOrderedStores, ModelOrderedStores, type OrderedStores, type StoreLimits } from '@coterie/store';
 import { checkUnlocked, lockDataDir, untilLeft, type DataDirLock } from './directory-lock.js';
 
-/** The disks that a data directory stands on. */
+/** The storage that a data directory uses. */
 export interface DataDirPorts {
   readonly dir: string;
   readonly files: FileSystem;
   readonly background: BackgroundFiles;
   readonly ordered: OrderedStores;
-  /** One for each log that is opened. */
+  /** Called for each log that is opened. */
   readonly newRunner: () => WalRunner;
   readonly defer: (fn: () => void) => void;
   /** Size of a log segment. Default: the log's own. */
   readonly segmentBytes?: number;
   readonly storeLimits?: Partial<StoreLimits>;
-  /** Who may use the directory. Left out: nobody else can. */
+  /** Guards the directory against other users. Omitted if there can be none. */
   readonly lock?: {
     check(dir: string): void;
     take(dir: string): Promise<DataDirLock>;
-    /** Waits for whoever is closing it in this process. */
+    /** Waits while this process is closing the directory. */
     untilLeft?(dir: string): Promise<void>;
   };
 }
 
-/** A directory of a real disk. @param checkpointBytes default: the store's own */
+/**
+ * A directory on a real disk.
+ * @param checkpointBytes default: the store's own
+ */
 export function diskPorts(dir: string, checkpointBytes: number | undefined): DataDirPorts {
   return {
     dir: absolute(dir),
@@ -75,8 +78,8 @@ function absolute(dir: string): string {
 const inMemory = new WeakMap<DataDirPorts, { readonly disk: MemoryDisk; readonly ordered: ModelOrderedStores }>();
 
 /**
- * A directory in memory, for tests: the same log and store over a disk that is a few maps. It is empty, or a copy of
- * the in-memory directory `from`.
+ * A directory in memory, for tests: the same log and store over a simulated disk. It is empty, or a copy of the
+ * in-memory directory `from`.
  */
 export function memoryPorts(
   defer = (fn: () => void): void => systemScheduler.defer(fn),

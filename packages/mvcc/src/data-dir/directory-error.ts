@@ -4,24 +4,24 @@ import { storageError } from '@coterie/wal';
 const wrongOwner = 'this process lacks permission to access it';
 
 /** The meaning and remedy of each system error code. */
-const troubles: Readonly<Record<string, { readonly what: string; readonly cure: string }>> = {
-  EACCES: { what: wrongOwner, cure: "make this process's user its owner (chown)" },
-  EPERM: { what: wrongOwner, cure: "make this process's user its owner (chown)" },
-  EROFS: { what: 'it is on a file system that is mounted read-only', cure: 'mount it writable' },
-  ENOTDIR: { what: 'it is a file, or below one', cure: 'move the file away' },
+const explanations: Readonly<Record<string, { readonly what: string; readonly remedy: string }>> = {
+  EACCES: { what: wrongOwner, remedy: "make this process's user its owner (chown)" },
+  EPERM: { what: wrongOwner, remedy: "make this process's user its owner (chown)" },
+  EROFS: { what: 'it is on a file system that is mounted read-only', remedy: 'mount it writable' },
+  ENOTDIR: { what: 'it is a file, or below one', remedy: 'move the file away' },
 };
 
 /** Explains why a data directory cannot be opened. Other errors go through {@link storageError}. */
 export function directoryError(dir: string, error: unknown): Error {
   if (error instanceof CoterieError && error.code !== 'ERR_STORAGE') return error;
   const system = systemErrorOf(error);
-  const trouble = troubles[system?.code ?? ''];
-  if (system === undefined || trouble === undefined)
+  const explanation = explanations[system?.code ?? ''];
+  if (system === undefined || explanation === undefined)
     return storageError(`cannot open the data directory ${dir}`, error);
   // The process's user matters only for permission errors.
-  const user = trouble.what === wrongOwner ? process.geteuid?.() : undefined;
+  const user = explanation.what === wrongOwner ? process.geteuid?.() : undefined;
   const as = user === undefined ? '' : ` (as user ${user})`;
-  const message = `cannot use the data directory ${dir}${as}: ${trouble.what}. Choose another directory, or ${trouble.cure}: ${system.message}`;
+  const message = `cannot use the data directory ${dir}${as}: ${explanation.what}. Choose another directory, or ${explanation.remedy}: ${system.message}`;
   return new CoterieError('ERR_STORAGE', { message, cause: error });
 }
 

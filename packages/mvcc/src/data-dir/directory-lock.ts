@@ -9,11 +9,11 @@ import { isRunning, ownHolder, readHolder } from './lock-holder.js';
 
 /** Held while a process uses a data directory. */
 export interface DataDirLock {
-  /** Whoever had it before has not released it: that process was killed, or died. */
+  /** Whether the previous holder crashed or was killed without releasing the lock. */
   readonly afterCrash?: boolean;
   /** While this is on, a release passes `afterCrash` on to the next holder, because the store is still unchecked. */
   keepCrashMark?(on: boolean): void;
-  /** Its holder is closing: whoever in this process opens the directory next waits for the release. */
+  /** Announces the release, so that the next open in this process waits for it. */
   leaving?(): void;
   /** Idempotent. */
   release(): Promise<void>;
@@ -21,8 +21,8 @@ export interface DataDirLock {
 
 // Several copies of this package may be loaded into one process: they must see each other's directories.
 const openHere = sharedSet('coterie.open-data-dirs');
-/** Those of them whose holder is closing. */
-const leavingHere = sharedSet('coterie.closing-data-dirs');
+/** The open directories whose holder is closing. */
+const closingHere = sharedSet('coterie.closing-data-dirs');
 
 function sharedSet(name: string): Set<string> {
   return ((globalThis as Record<symbol, unknown>)[Symbol.for(name)] ??= new Set<string>()) as Set<string>;
@@ -33,48 +33,47 @@ const holderName = 'HOLDER';
 const releasedHolderName = 'LOCK';
 
 /**
- * How long a lock is asked for again whose holder is not known to run, and how long that rests between: a process that
- * was killed keeps its locks until the system has taken its memory apart.
+ * How long, and at what interval, to retry a lock whose holder is not known to be running. A killed process keeps its
+ * locks until the operating system has freed its memory.
  */
 const lockWaitMs = 1000;
-const restMs = 25;
+const retryMs = 25;
 /**
- * How long opening waits for a close of the same directory in this process: `close()` resolves in its time, also where
- * the disk needs longer, and the directory is free only when nothing is written to it any more.
+ * How long an open waits for a close of the same directory in this process. `close()` resolves within its timeout even
+ * on a slow disk, but the directory is free only after the last write.
  */
-const leavingWaitMs = 5000;
+const closingWaitMs = 5000;
 
 /**
- * Takes a data directory for this process.
+ * Locks a data directory for this process.
  *
- * What counts are locks that the system holds and drops with the process: LevelDB's, on an empty store that exists for
- * nothing else, and one on a file beside it that outlives what drops the first (see `holdFile`). The file `HOLDER`
- * names the holder, for people; it refuses by itself only where it can be told that this very process runs.
+ * Two operating-system locks decide, and both end with the process: LevelDB's lock on an empty store that exists only
+ * for it, and a file lock that survives where LevelDB's is lost (see `holdFile`). The file `HOLDER` names the holder
+ * for operators. It blocks an open only if exactly that process is known to be running.
  *
  * @throws CoterieError ERR_DATA_DIR_IN_USE
  */
 export async function lockDataDir(dir: string): Promise<DataDirLock> {
   const real = fs.realpathSync(dir);
   if (openHere.has(real)) throw inUse(real, process.pid);
-  // Before LevelDB tries, whose errors do not say what the system said. A file may look like a directory without
-  // rights.
+  // Checked first, because LevelDB's errors hide the system error, and a file can look like a forbidden directory.
   fs.opendirSync(real).closeSync();
   fs.accessSync(real, fs.constants.R_OK | fs.constants.W_OK | fs.constants.X_OK);
   openHere.add(real);
   const forget = (): void => {
     openHere.delete(real);
-    leavingHere.delete(real);
+    closingHere.delete(real);
   };
   const held: (() => Promise<void> | void)[] = [forget];
   const leaving = (): void => {
-    if (held.length > 0) leavingHere.add(real);
+    if (held.length > 0) closingHere.add(real);
   };
   const release = async (): Promise<void> => {
     for (let next = held.pop(); next !== undefined; next = held.pop()) {
       try {
         await next();
       } catch {
-        // A disk that refuses this one must not keep the others.
+        // A failure to release one lock must not keep the others held.
       }
     }
   };
@@ -83,15 +82,15 @@ export async function lockDataDir(dir: string): Promise<DataDirLock> {
     const afterCrash = await takeLocks(real, held, () => keepsMark);
     return { afterCrash, keepCrashMark: (on) => void (keepsMark = on), leaving, release };
   } catch (error) {
-    // Also what was taken before a disk was full, or descriptors ran out: the next start must find the directory free.
+    // Also after a full disk or a lack of descriptors, the next start must find the directory unlocked.
     await release();
     throw error;
   }
 }
 
 /**
- * @param held gets what gives each lock back, the last one first
- * @returns whether a former holder has left its name
+ * @param held receives a release function for each lock, to be called in reverse order
+ * @returns whether a previous holder left its holder file behind
  */
 async function takeLocks(
   real: string,
@@ -105,7 +104,7 @@ async function takeLocks(
     const found = await holdFile(path.join(real, 'lock', 'HELD'));
     return found === 'taken' ? undefined : found;
   });
-  // Where there is no such lock, the holder may still be known.
+  // On a system without this lock, the holder file may still identify a holder.
   const holder = runningHolder(real);
   if (hold === undefined || holder !== undefined) {
     if (typeof hold === 'object') hold.release();
@@ -116,7 +115,7 @@ async function takeLocks(
   const released = path.join(real, releasedHolderName);
   const leftByRelease = fs.statSync(released, { throwIfNoEntry: false })?.isFile() === true;
   const left = leftByRelease || fs.existsSync(file);
-  // Before the locks go: behind them the file may be somebody else's.
+  // Runs before the locks are released, because afterwards the file may belong to the next holder.
   held.push(() =>
     retryWhileBusy(async () => {
       // The directory was replaced, and has another holder.
@@ -130,30 +129,33 @@ async function takeLocks(
   return left;
 }
 
-/** Takes a lock that is free, or will be in a moment. @returns undefined when it is not */
+/**
+ * Acquires a lock that is free or about to be.
+ * @returns undefined if it stays held
+ */
 async function retryWhileLocked<T>(dir: string, take: () => Promise<T | undefined>): Promise<T | undefined> {
   const end = systemClock.now() + lockWaitMs;
   for (;;) {
     const taken = await take();
     if (taken !== undefined || systemClock.now() >= end || runningHolder(dir) !== undefined) return taken;
-    await rest();
+    await pause();
   }
 }
 
-function rest(): Promise<void> {
+function pause(): Promise<void> {
   return new Promise((resolve) => {
     const timer = systemClock.setInterval(() => {
       systemClock.clearInterval(timer);
       resolve();
-    }, restMs);
+    }, retryMs);
   });
 }
 
 /**
- * Waits while this process is closing what has the directory open. Never rejects: whether it is free now is for
- * {@link checkUnlocked} and {@link lockDataDir} to say.
+ * Waits while this process is closing the directory. Never rejects: {@link checkUnlocked} and {@link lockDataDir}
+ * decide whether it is free.
  */
-export async function untilLeft(dir: string, timeoutMs = leavingWaitMs): Promise<void> {
+export async function untilLeft(dir: string, timeoutMs = closingWaitMs): Promise<void> {
   let real: string;
   try {
     real = fs.realpathSync(dir);
@@ -162,9 +164,9 @@ export async function untilLeft(dir: string, timeoutMs = leavingWaitMs): Promise
   }
   if (!openHere.has(real)) return;
   const end = systemClock.now() + timeoutMs;
-  // Once in any case: a close that was called a moment ago says so in a later turn.
-  do await rest();
-  while (leavingHere.has(real) && systemClock.now() < end);
+  // Waits at least once, because a close that was just called announces itself in a later event-loop iteration.
+  do await pause();
+  while (closingHere.has(real) && systemClock.now() < end);
 }
 
 /** @param retries the lock's files look missing or damaged to a process that reads them while another one takes it */
@@ -184,7 +186,10 @@ function closed(store: OrderedStore): Promise<void> {
   return new Promise((resolve) => store.close(() => resolve()));
 }
 
-/** Looks at the lock without taking it. @throws CoterieError ERR_DATA_DIR_IN_USE when it is known to be held */
+/**
+ * Checks the lock without acquiring it.
+ * @throws CoterieError ERR_DATA_DIR_IN_USE if it is known to be held
+ */
 export function checkUnlocked(dir: string): void {
   const real = fs.realpathSync(dir);
   if (openHere.has(real)) throw inUse(real, process.pid);
@@ -192,22 +197,22 @@ export function checkUnlocked(dir: string): void {
   if (holder !== undefined) throw inUse(real, holder);
 }
 
-/** The process that the lock file names, if that very one is known to run. */
+/** The process that the holder file names, if it is known to be running. */
 function runningHolder(dir: string): number | undefined {
   const holders = [holderName, releasedHolderName].map((name) => readHolder(path.join(dir, name)));
   return holders.find((holder) => holder !== undefined && isRunning(holder, dir))?.pid;
 }
 
-/** @param pid left out: only the system's lock says that somebody is there, in another container for example */
+/** @param pid omitted if only the system's lock shows a holder, for example one in another container */
 function inUse(dir: string, pid?: number): CoterieError {
-  if (pid === process.pid && leavingHere.has(dir)) {
+  if (pid === process.pid && closingHere.has(dir)) {
     const message = `the data directory ${dir} is still being closed by this process, whose disk is slow: try again in a moment`;
     return new CoterieError('ERR_DATA_DIR_IN_USE', { message, retryable: true });
   }
-  const [by, cure] =
+  const [by, remedy] =
     pid === process.pid
       ? ['this process', 'close the peer or store that has it open']
       : [pid === undefined ? 'another process' : `process ${pid}`, 'stop that process first'];
-  const message = `the data directory ${dir} is in use by ${by}: ${cure}, or choose another directory`;
+  const message = `the data directory ${dir} is in use by ${by}: ${remedy}, or choose another directory`;
   return new CoterieError('ERR_DATA_DIR_IN_USE', { message });
 }

@@ -3,18 +3,18 @@ import fs from 'node:fs';
 import type { Readable } from 'node:stream';
 import { isOutOfDescriptors } from '@coterie/wal';
 
-/** `taken`: somebody else holds the file. `unknown`: neither the system nor its programs can tell. */
+/** `taken`: another process holds the file. `unknown`: the system offers no way to lock it. */
 export type Hold = { release(): void } | 'taken' | 'unknown';
 
-/** Open and lock in one call (open(2) of macOS); Node has no name for it. */
+/** The flag of macOS's open(2) that also locks the file. Node has no constant for it. */
 const openLocked = 0x20;
 
 /**
- * Holds a file until it is released or this process ends, however that ends.
+ * Locks a file until it is released or this process ends in any way.
  *
- * With the lock of flock(2), which belongs to the one descriptor that took it. That of fcntl(2), which LevelDB takes,
- * belongs to the process and is gone as soon as that closes any descriptor of the file: one that copies its own data
- * directory loses it. (On Windows LevelDB's belongs to its descriptor too, and there is nothing to add.)
+ * It uses flock(2), whose lock belongs to one descriptor. LevelDB uses fcntl(2), whose lock is lost when the process
+ * closes any descriptor of the file, for example by copying its own data directory. On Windows, LevelDB's lock belongs
+ * to its descriptor, so this one is not needed.
  */
 export async function holdFile(path: string): Promise<Hold> {
   if (process.platform === 'win32') return 'unknown';
@@ -38,24 +38,24 @@ export async function holdFile(path: string): Promise<Hold> {
 }
 
 /**
- * Node has no flock(2). The program flock, of util-linux and of busybox, locks a descriptor that it inherits, and what
- * is locked is what both have open: it ends, and the lock stays with ours.
+ * Node has no flock(2), so the `flock` program of util-linux or busybox locks an inherited descriptor. The lock belongs
+ * to the shared open file description, and outlives the program.
  *
- * @throws a system error when no file descriptor is left to start it: a lock may be there, and is not to be passed over
+ * @throws a system error if no descriptor is left to start the program, because an existing lock must not be ignored
  */
 function lockDescriptor(file: number): Promise<'held' | 'taken' | 'unknown'> {
   return new Promise((resolve, reject) => {
     try {
       const program = spawn('flock', ['-n', '3'], { cwd: '/', stdio: ['ignore', 'ignore', 'pipe', file] });
-      // First of all: an error that nobody hears ends the application. Otherwise there is no such program, or this
-      // process may not start any.
+      // Registered first, because an unhandled error ends the application. Other errors mean that the program is
+      // missing, or that this process may not spawn.
       program.on('error', (error) => (isOutOfDescriptors(error) ? reject(error) : resolve('unknown')));
-      let complaint = '';
-      // There is none when there was no descriptor for it, whatever the types say.
-      (program.stderr as Readable | undefined)?.on('data', (text: Buffer) => (complaint += String(text)));
+      let errorOutput = '';
+      // Despite its type, `stderr` is undefined if no descriptor was left for it.
+      (program.stderr as Readable | undefined)?.on('data', (text: Buffer) => (errorOutput += String(text)));
       program.on('close', (status) => {
         if (status === 0) resolve('held');
-        else resolve(status === 1 && complaint === '' ? 'taken' : 'unknown');
+        else resolve(status === 1 && errorOutput === '' ? 'taken' : 'unknown');
       });
     } catch {
       resolve('unknown');

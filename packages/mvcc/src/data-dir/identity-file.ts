@@ -2,8 +2,8 @@ import { CoterieError } from '@coterie/errors';
 import { crc32c } from '@coterie/wal';
 
 /**
- * What says whose a data directory is. It stands in the file `IDENTITY` as one line of JSON and one line with its
- * CRC-32C, so that a torn or flipped file is told from an empty directory.
+ * Encodes the file `IDENTITY`, which names a data directory's owner: one line of JSON and one with its CRC-32C, so that
+ * a torn or corrupted file is not mistaken for an empty directory.
  */
 export function encodeIdentityFile(identity: object): Uint8Array {
   const json = JSON.stringify(identity);

@@ -1,12 +1,12 @@
 import fs from 'node:fs';
 import { isMainThread } from 'node:worker_threads';
 
-/** Who a lock file says has a directory. */
+/** The content of the holder file. */
 export interface LockHolder {
   readonly pid: number;
-  /** When the process started, as the system counts it; empty where it does not tell. */
+  /** The process's start time as the system reports it, or empty if it does not. */
   readonly started: string;
-  /** Where that means anything: this boot of the machine, this container, and this directory but no copy of it. */
+  /** Where `pid` and `started` are valid: one boot of the machine, one container, and this directory but no copy. */
   readonly realm?: string;
 }
 
@@ -17,7 +17,7 @@ export function ownHolder(dir: string): LockHolder {
   return { pid: process.pid, started: started ?? '', realm: realmOf(dir) };
 }
 
-/** @returns undefined without a file, or with one of a process that died while it wrote it */
+/** @returns undefined if the file is missing, or its writer died before finishing it */
 export function readHolder(path: string): LockHolder | undefined {
   try {
     const holder = JSON.parse(fs.readFileSync(path, 'utf8')) as LockHolder | null;
@@ -28,32 +28,32 @@ export function readHolder(path: string): LockHolder | undefined {
 }
 
 /**
- * Whether this very process is known to run, and to hold `dir`. A process id alone says nothing: it may be somebody
- * else's since, and in another container it is.
+ * Whether exactly this process is known to be running and to hold `dir`. A process id is not enough: it may have been
+ * reused, and means another process in another container.
  */
 export function isRunning({ pid, started, realm }: LockHolder, dir: string): boolean {
   if (!Number.isSafeInteger(pid) || pid <= 0 || pid === process.pid || started === '') return false;
-  // Earlier builds did not write where.
+  // Earlier builds wrote no realm.
   if (realm !== undefined && realm !== realmOf(dir)) return false;
   return runningSince(pid) === started;
 }
 
-/** Flag of a process that is about to end, or has and waits for its parent (PF_EXITING of Linux). */
-const ending = 0x4;
+/** Linux's PF_EXITING: the process is exiting, or is a zombie. */
+const exitingFlag = 0x4;
 
 /**
  * Fields 9 and 22 of /proc/PID/stat (proc(5)): flags, and the start in clock ticks since boot.
  *
- * @returns undefined for a process that has ended or is about to, and where there is no such file system
+ * @returns undefined for a process that has ended or is about to, or without /proc
  */
 function runningSince(pid: number): string | undefined {
   // Under Wine, this path would show the Linux process that happens to have the same id.
   if (process.platform === 'win32') return undefined;
   try {
     const stat = fs.readFileSync(`/proc/${pid}/stat`, 'utf8');
-    // Behind the name, which may hold anything.
+    // The fields start after the name, which may contain any character.
     const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
-    return (Number(fields[6]) & ending) === 0 ? fields[19] : undefined;
+    return (Number(fields[6]) & exitingFlag) === 0 ? fields[19] : undefined;
   } catch {
     return undefined;
   }

@@ -1,12 +1,11 @@
 import { crc32c, type FileSystem } from '@coterie/wal';
 
 /**
- * Log time as a process knows it while no entry is written. The next process on the directory goes on from there: where
- * the process of a store is killed, or all members of a cluster are, nothing else would know what has passed since the
- * last entry.
+ * The log time that has passed since the last entry. The next process on the directory continues from it. Otherwise
+ * that time would be lost when a store's process or all members of a cluster are killed.
  */
 export interface TimeNote {
-  /** The newest stamp of an entry that is taken into account. */
+  /** The timestamp of the newest entry that is accounted for. */
   readonly stampMs: number;
   readonly logTimeMs: number;
 }
@@ -68,18 +67,20 @@ export function removeTimeNote(files: FileSystem, dir: string, path: string): vo
   files.syncDirectory(dir);
 }
 
-/** What is due in a day may come a minute late for each kill, what is due in a second may not. */
-const forgottenPart = 1 / 10;
-const forgottenMsMin = 100;
-const forgottenMsMax = 60_000;
+/**
+ * A kill may delay an expiry by this share of the time until it: a minute if it is a day away, but not a second away.
+ */
+const lostShare = 1 / 10;
+const lostMsMin = 100;
+const lostMsMax = 60_000;
 
 /**
  * Whether it is time for another note.
  *
  * @param notedMs the log time of the last one
- * @param nextEndMs when something ends next
+ * @param nextEndMs when the next lease ends
  */
 export function isNoteDue({ stampMs, logTimeMs }: TimeNote, notedMs: number, nextEndMs: number): boolean {
-  const bearable = Math.min(forgottenMsMax, Math.max(forgottenMsMin, (nextEndMs - logTimeMs) * forgottenPart));
-  return logTimeMs - Math.max(stampMs, notedMs) >= bearable;
+  const toleratedMs = Math.min(lostMsMax, Math.max(lostMsMin, (nextEndMs - logTimeMs) * lostShare));
+  return logTimeMs - Math.max(stampMs, notedMs) >= toleratedMs;
 }

@@ -12,7 +12,7 @@ import {
 } from '@coterie/store';
 import type { BinaryKey } from '@coterie/kv/commands';
 
-/** What a scrub reads from: the store, and what the replicated state says it holds. */
+/** What a scrub reads: the store, and what the replicated state expects it to contain. */
 export interface ScrubSource {
   readonly store: Pick<Store, 'view' | 'changes' | 'files'>;
   /** The sum that apply keeps, as of the last applied entry. */
@@ -22,56 +22,55 @@ export interface ScrubSource {
 }
 
 /**
- * What one slice of a scrub did. `done` and `left` count keys, or revisions of the history. The files of the keys are
- * the first half of the keys where there are any; they are counted in bytes.
+ * The progress of one slice of a scrub. `done` and `left` count keys, or revisions of the history. If the keys have
+ * files, reading those is the first half of the part `keys`, and is counted in bytes.
  */
 export interface ScrubStep {
   readonly part: 'keys' | 'history';
   readonly bytes: number;
   readonly done: number;
   readonly left: number;
-  /** With this slice a whole round is over: everything was read once. */
+  /** Whether this slice completed a round, in which everything was read once. */
   readonly roundEnded: boolean;
 }
 
-/** Bytes of one slice: a few milliseconds of the event loop at the most, its disk read not counted. */
+/** The size of a slice. It blocks the event loop for a few milliseconds at most, not counting its disk read. */
 const sliceBytes = 128 * 1024;
 
-/** Changes that may come while one slice is read; beyond it the slice is read again later. */
+/** The most changes that may arrive while a slice is read. Beyond that, the slice is read again later. */
 const changesPerSlice = 10_000;
 
 interface Slice {
-  /** Changes of keys from the cursor on: whether the slice holds them is known when it has been read. */
+  /** Changes at or after the cursor. Whether they are within the slice is known only after the read. */
   readonly late: KeyEvent[];
   tooMany: boolean;
 }
 
 /**
- * Reads everything that the store keeps, a slice at a time: what nobody asks for rots unseen (etcd has its checks off
- * by default, and its users found out years later).
+ * Reads the whole store in slices, to detect corruption of data that no client reads. (etcd's checks are off by
+ * default, and its users found corruption years later.)
  *
- * First the files of the keys, through the file system: where the disk cannot read a sector, that is an error here, and
- * may be the end of the process when the record in it is asked for.
+ * The files of the keys are read first, through the file system. An unreadable sector is an error there, but might
+ * crash the process when its record is requested.
  *
- * Each record is held against its checksum on the way. Their sum is held against the one that apply keeps, because a
- * record that is missing, or is an older one with its own good checksum, shows in no other way. The sum is not of one
- * pinned revision, since a view that is pinned for as long as a slow scrub takes would hold disk space and memory: what
- * was read already follows every change instead, so that behind the last slice it is the sum of the present state.
- * (`late` changes are those of the keys that are being read: they count only where the slice has come to.)
+ * Each record is verified against its checksum. Their sum is compared with the one that apply keeps, which is the only
+ * way to detect a missing or stale record. Pinning one revision for a whole slow scrub would retain disk space and
+ * memory. Instead, the sum of what was read follows every change, so after the last slice it is the sum of the current
+ * state.
  */
 export class Scrub {
   readonly #source: ScrubSource;
   #sum = new ContentSum();
-  /** While the files are read. */
+  /** Set while the files are read. */
   #walk: FileWalk | undefined;
   #walkedBytes = 0;
   /** Keys before it have been read. */
   #cursor: BinaryKey = '';
   #slice: Slice | undefined;
-  /** The next revision of the history to be read; undefined while keys are. */
+  /** The next revision of the history to read, or undefined while keys are read. */
   #revision: number | undefined;
   #firstRevision = 0;
-  #lives = 0;
+  #epoch = 0;
   #running: Promise<ScrubStep | undefined> | undefined;
   #closed = false;
 
@@ -80,9 +79,9 @@ export class Scrub {
     this.#begin();
   }
 
-  /** The state has been replaced: a new round begins. */
+  /** Starts a new round after the state was replaced. */
   restart(): void {
-    this.#lives++;
+    this.#epoch++;
     this.#begin();
   }
 
@@ -96,10 +95,10 @@ export class Scrub {
   }
 
   /**
-   * Reads the next slice. One call at a time; a second one meanwhile does nothing.
+   * Reads the next slice. A concurrent call does nothing.
    *
-   * @throws CoterieError ERR_CORRUPT when a record is damaged, or records are missing or too many; what a read throws
-   *   otherwise (ERR_OVERLOADED, ERR_STORAGE, ERR_CLOSED), after which the same slice is read again
+   * @throws CoterieError ERR_CORRUPT for a damaged, missing or extra record; the other errors of a read
+   *   (ERR_OVERLOADED, ERR_STORAGE, ERR_CLOSED), after which the same slice is read again
    */
   async step(): Promise<ScrubStep | undefined> {
     if (this.#running !== undefined || this.#closed) return undefined;
@@ -113,23 +112,23 @@ export class Scrub {
     }
   }
 
-  /** Resolves when no file is read any more. Before the store is closed, which does not wait for readers. */
+  /** Resolves when no file is being read. Call it before closing the store, which does not wait for readers. */
   async close(): Promise<void> {
     this.#closed = true;
     await this.#running?.catch(() => undefined);
   }
 
   async #files(walk: FileWalk): Promise<ScrubStep | undefined> {
-    const life = this.#lives;
+    const epoch = this.#epoch;
     let step: FileStep;
     try {
       step = await walk.next();
     } catch (error) {
-      // Files of a state that was replaced may go while they are read.
-      if (life !== this.#lives) return undefined;
+      // The files of a replaced state may be deleted during the read.
+      if (epoch !== this.#epoch) return undefined;
       throw error;
     }
-    if (life !== this.#lives) return undefined;
+    if (epoch !== this.#epoch) return undefined;
     this.#walkedBytes += step.bytes;
     if (step.left === 0) this.#walk = undefined;
     const all = Math.max(1, this.#walkedBytes + step.left);
@@ -137,11 +136,11 @@ export class Scrub {
   }
 
   async #keys(): Promise<ScrubStep | undefined> {
-    const life = this.#lives;
+    const epoch = this.#epoch;
     const slice: Slice = (this.#slice = { late: [], tooMany: false });
-    // Opened in the same turn: every change behind this view is in `late`.
+    // The view opens synchronously, so every later change is in `late`.
     const page = await this.#readPage();
-    if (life !== this.#lives || slice.tooMany) return undefined;
+    if (epoch !== this.#epoch || slice.tooMany) return undefined;
     let bytes = 0;
     for (const { key, record } of page) {
       checkRecord(key, record);
@@ -183,8 +182,8 @@ export class Scrub {
   }
 
   async #history(asked: number): Promise<ScrubStep | undefined> {
-    const life = this.#lives;
-    // What was compacted since is nobody's any more.
+    const epoch = this.#epoch;
+    // Revisions that were compacted meanwhile need no check.
     const from = Math.max(asked, this.#source.compactRevision());
     let read: { readonly changes: readonly RevisionEvents[]; readonly next: number };
     try {
@@ -195,7 +194,7 @@ export class Scrub {
       if (error instanceof CoterieError && error.code === 'ERR_COMPACTED') return undefined;
       throw error;
     }
-    if (life !== this.#lives) return undefined;
+    if (epoch !== this.#epoch) return undefined;
     const { changes, next } = read;
     this.#revision = next;
     const left = this.#source.revision() + 1 - next;
@@ -230,4 +229,21 @@ export class Scrub {
 function checkEvent({ key, after, before }: KeyEvent): number {
   for (const record of [after, before]) if (record !== undefined) checkRecord(key, record);
   return key.length + (after?.value.length ?? 0) + (before?.value.length ?? 0);
+}
+
+/**
+ * Runs one round of the scrub on a store that is not being written.
+ *
+ * @throws CoterieError ERR_CORRUPT, ERR_STORAGE
+ */
+export async function verifyStore(store: Store): Promise<void> {
+  const { contentSum, keys, revision, compactRevision } = store.recovered();
+  const content = new ContentSum(contentSum, keys);
+  const scrub = new Scrub({
+    store,
+    content: () => content,
+    revision: () => revision,
+    compactRevision: () => compactRevision,
+  });
+  for (let ended = false; !ended;) ended = (await scrub.step())?.roundEnded === true;
 }

@@ -4,18 +4,18 @@ import type { BackupChunk } from '../backup/write-backup.js';
 import { type CallControl, type EngineStream, type KvEngine, kvSurface, type Surface } from '@coterie/kv';
 import type { StoreStatistics } from '@coterie/store';
 
-/** Figures of a store, for tests, benchmarks and support. */
+/** Metrics of a store, for tests, benchmarks and support. */
 export interface LocalDiagnostics {
-  /** The chain over everything applied. */
+  /** The hash chain over all applied entries. */
   readonly stateHash: { readonly index: number; readonly revision: number; readonly chain: number };
   /** Syncs of the log since the store was opened. */
   readonly walSyncs: number;
-  /** Writes whose fate is not known yet. */
+  /** Writes whose outcome is not known yet. */
   readonly openWrites: number;
   readonly compactRevision: number;
-  /** Why no checkpoint, or no next segment of the log, can be written just now: the disk is full. It is tried again. */
+  /** Set while a full disk prevents a checkpoint or the next log segment. The store keeps retrying. */
   readonly noSpace?: PlainError;
-  /** What the store has done on its disk since it was opened. */
+  /** The store's disk activity since it was opened. */
   readonly store: StoreStatistics;
 }
 
@@ -25,14 +25,14 @@ export interface LocalStop {
   readonly error?: PlainError;
 }
 
-/** All that the store of one process asks of its engine; data only, nothing answers synchronously. */
+/** The engine interface of a single-process store. It exchanges only plain data, and never synchronously. */
 export interface LocalEngine extends KvEngine {
-  /** The bytes of a backup of the moment in which it is first read. */
+  /** Streams a backup of the state at the time of the first read. */
   backup(request: BackupRequest): EngineStream<BackupChunk>;
   diagnostics(request: null, control: CallControl): Promise<LocalDiagnostics>;
   /** Settles with the reason when the engine has stopped serving. Never rejects. */
   stopped(request: null, control: CallControl): Promise<LocalStop>;
-  /** Brings everything to disk, then stops. Resolves within closeTimeoutMs, always. Idempotent. */
+  /** Flushes everything to disk, then stops. Always resolves within closeTimeoutMs. Idempotent. */
   close(request: null, control: CallControl): Promise<null>;
 }
 

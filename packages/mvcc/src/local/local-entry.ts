@@ -4,13 +4,13 @@ import { ByteReader, ByteWriter, corrupt, replicatedLimits } from '@coterie/kv/c
 const format = 1;
 const headBytes = 1 + 8 + 8 + 4;
 
-/** Commands of one entry; far above what one turn makes of them, a bound for bytes that are not what they should be. */
+/** Far above the commands of any real entry. It bounds the decoding of corrupt bytes. */
 const commandsMax = 1 << 20;
 
 /** The term of every entry: there are no elections in one process. */
 export const localTerm = 1;
 
-/** An entry of the log of one process: the commands of one turn, with its stamps. The commands are copied. */
+/** Encodes the commands of one event-loop iteration and their timestamps as a log entry. The commands are copied. */
 export function encodeLocalEntry({ index, term, stampMs, wallMs, commands }: CommittedEntry): Entry {
   const size = commands.reduce((sum, { length }) => sum + 4 + length, headBytes);
   const out = new ByteWriter(size);

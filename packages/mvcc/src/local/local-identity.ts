@@ -1,12 +1,12 @@
 import { CoterieError } from '@coterie/errors';
 import type { Random } from '@coterie/raft';
 
-/** Whose a directory of `openStore` is. */
+/** The identity of a directory of `openStore`. */
 export interface LocalIdentity {
   readonly format: 1;
-  /** Drawn when the directory is made: a log that was copied here from another store is refused. */
+  /** A random id, chosen when the directory is created, so that a log copied from another store is refused. */
   readonly store: string;
-  /** The log was made: from then on a missing one is damage. */
+  /** Set once the log exists. From then on, a missing log is corruption. */
   readonly ready?: true;
 }
 
@@ -22,7 +22,7 @@ export function freshLocalIdentity(random: Random): LocalIdentity {
 }
 
 /**
- * @returns undefined for the directory of nobody
+ * @returns undefined for a directory without an identity
  * @throws CoterieError ERR_DATA_DIR_MISMATCH for the directory of a peer; ERR_CORRUPT
  */
 export function localIdentity(

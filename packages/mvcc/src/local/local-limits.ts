@@ -3,24 +3,24 @@ import { defaultKvLimits, isPlainObject, type KvLimits, resolveKvLimits } from '
 import { historyLimitsOf, type HistoryLimits } from '../maintenance/auto-compaction.js';
 import { defaultLocalLogLimits, type LocalLogLimits } from './local-log.js';
 
-/** All limits of one store, complete. */
+/** The resolved limits of a store. */
 export interface LocalLimits {
   readonly kv: KvLimits;
   readonly log: LocalLogLimits;
   readonly history: HistoryLimits;
-  /** Left out: the store's own. */
+  /** Default: the store's own. */
   readonly checkpointBytes?: number;
 }
 
 const ownNames = ['historyRevisions', 'historyMs', 'historyBytes', 'checkpointBytes'];
 
 /**
- * Sorts `limits` of the options to the parts that keep them.
+ * Validates the option `limits`, and splits it by component.
  *
- * @throws CoterieError ERR_INVALID_ARGUMENT for an unknown name (a limit that is misspelt must not be a limit
- *   that is off), and for a value that is no positive integer or lies above what the format allows
+ * @throws CoterieError ERR_INVALID_ARGUMENT for an unknown name, so that a misspelt limit is not ignored, and for a
+ *   value that is not a positive integer or exceeds what the format allows
  */
-export function sortStoreLimits(given: unknown): LocalLimits {
+export function resolveStoreLimits(given: unknown): LocalLimits {
   if (given !== undefined && !isPlainObject(given)) throw invalid('limits', 'must be an object of numbers');
   const limits = given ?? {};
   const names = [...Object.keys(defaultKvLimits), ...Object.keys(defaultLocalLogLimits), ...ownNames];

@@ -4,23 +4,22 @@ import type { MvccStateMachine } from '../machine.js';
 import { whyBehind } from '../session/write-admission.js';
 import type { LogToReplay, Wal } from '@coterie/wal';
 import { decodeLocalEntry, encodeLocalEntry, localTerm } from './local-entry.js';
-import { LogClock } from './log-clock.js';
 
 /**
- * When a write is answered: `fsync`, when it is on the disk; `os`, when the operating system has it.
+ * When a write resolves: once it is on disk (`fsync`), or once the operating system has it (`os`).
  *
- * With `os` a killed process loses nothing; a power loss may take the writes of about the last second, always the
- * newest ones and never the middle: what is left is a state that the store once had.
+ * With `os`, a killed process loses nothing. A power failure may lose the writes of about the last second. Only the
+ * newest are lost, so what remains is a state that the store once had.
  */
 export type Durability = 'fsync' | 'os';
 
-/** What bounds the log of one process. */
+/** The limits of a single-process log. */
 export interface LocalLogLimits {
   /** Bytes of the commands of one entry; one command always fits. Default 1 MiB. */
   readonly entryBytes: number;
   /** Commands of one entry. Default 1,024. */
   readonly entryCommands: number;
-  /** Bytes of commands that wait for the end of a turn; beyond it ERR_OVERLOADED. Default 16 MiB. */
+  /** Bytes of commands queued for the next entries. Beyond that, writes get ERR_OVERLOADED. Default 16 MiB. */
   readonly queueBytes: number;
 }
 
@@ -30,11 +29,11 @@ export const defaultLocalLogLimits: LocalLogLimits = {
   queueBytes: 16 << 20,
 };
 
-/** How long a write may wait for its sync where it is answered before, and how many bytes of them. */
+/** With the durability `os`, the log is synced after this much time, or this many bytes. */
 const syncEveryMs = 1000;
 const syncEveryBytes = 16 << 20;
-/** Less than the promised 5 ms: the entry under way is still to be finished. */
-const stretchMs = 4;
+/** Less than the promised 5 ms, because the current entry must still finish. */
+const sliceMs = 4;
 
 export interface LocalLogParts {
   readonly wal: Wal;
@@ -44,24 +43,26 @@ export interface LocalLogParts {
   readonly turns: TurnScheduler;
   readonly limits: LocalLogLimits;
   readonly durability: Durability;
-  /** Nothing more is taken or applied after it. */
+  /** After this call, nothing is accepted or applied. */
   readonly failed: (error: unknown) => void;
-  /** Log time as the last process knew it. */
+  /** The log time that the previous process saved. */
   readonly notedMs?: number | undefined;
 }
 
 /**
- * The way of a write in a process of its own: the commands of one turn become one entry, the log makes it durable with
- * whatever else waits, and then it is applied. Every entry of the log is committed.
+ * The write path of a single-process store. The commands of one event-loop iteration become one entry, which is written
+ * with other pending entries and then applied. Every entry in the log is committed.
  *
- * A driver of its own, though a `RaftNode` that is alone leads as well: that one begins each life with a term, a vote
- * and an entry, where a store that is opened for a look writes nothing; it keeps the log in memory for others, where
- * this one replays it from its files; and it answers nothing before its sync. The entries of the two are stored in
- * formats of their own. What is above the log is the same for both: state machine, sessions, maintenance.
+ * A `RaftNode` without peers could lead too, but it writes a term, a vote and an entry at each start, whereas a store
+ * that is only read writes nothing. It also keeps the log in memory for followers instead of replaying it from files,
+ * and never answers before the sync. The two have different entry formats, and share the state machine, sessions and
+ * maintenance.
  */
 export class LocalLog {
   readonly #parts: LocalLogParts;
-  readonly #stamps: LogClock;
+  readonly #baseMs: number;
+  readonly #sinceMs: number;
+  #logTimeMs: number;
   #queue: Uint8Array[] = [];
   #queueBytes = 0;
   #scheduled = false;
@@ -78,24 +79,29 @@ export class LocalLog {
   #stopped = false;
   #drained: (() => void) | undefined;
 
-  /** @param lastIndex of the last entry of the log, which the machine has applied */
+  /** @param lastIndex the index of the log's last entry, which the machine has applied */
   constructor(parts: LocalLogParts, lastIndex: number) {
     invariant(parts.machine.applied().index === lastIndex, 'the log is replayed before it is written', { lastIndex });
     this.#parts = parts;
     this.#lastIndex = lastIndex;
-    this.#stamps = new LogClock(parts.clock, Math.max(parts.machine.logTimeMs(), parts.notedMs ?? 0));
+    this.#logTimeMs = this.#baseMs = Math.max(parts.machine.logTimeMs(), parts.notedMs ?? 0);
+    this.#sinceMs = parts.clock.now();
     if (parts.durability === 'os') this.#timer = parts.clock.setInterval(() => this.#sync(), syncEveryMs);
   }
 
-  /** The log time that the next entry is stamped with. */
+  /**
+   * The next entry's timestamp: the log time at the start, plus the monotonic time since. It pauses while the store is
+   * closed, so nothing expires meanwhile, and it never goes back, even if the clock does.
+   */
   logTimeMs(): number {
-    return this.#stamps.now();
+    this.#logTimeMs = Math.max(this.#logTimeMs, Math.floor(this.#baseMs + (this.#parts.clock.now() - this.#sinceMs)));
+    return this.#logTimeMs;
   }
 
-  /** Why no command is taken now: the disk, the store or the queue does not keep up, or there is no room. */
+  /** Why commands are refused now: the disk, the store or the queue cannot keep up, or the disk is full. */
   whyRefuse(): CoterieError | undefined {
     const { machine, wal, limits } = this.#parts;
-    // Its checkpoint may wait for entries that are answered and not synced yet.
+    // The machine's checkpoint may be waiting for entries that are acknowledged but not synced.
     if (machine.overloaded) this.#sync();
     return whyBehind({ machine, log: wal }, this.#queueBytes >= limits.queueBytes);
   }
@@ -111,7 +117,7 @@ export class LocalLog {
     return { ok: true };
   }
 
-  /** Resolves when everything taken so far is applied, or will never be; its sync has begun. */
+  /** Resolves when every accepted command is applied or never will be, and starts their sync. */
   async drain(): Promise<void> {
     while (!this.#stopped && (this.#queue.length > 0 || this.#head < this.#committed.length || this.#waiting > 0)) {
       await new Promise<void>((resolve) => (this.#drained = resolve));
@@ -119,7 +125,7 @@ export class LocalLog {
     this.#sync();
   }
 
-  /** Nothing is taken or applied any more. Idempotent. */
+  /** Stops accepting and applying commands. Idempotent. */
   stop(): void {
     this.#stopped = true;
     if (this.#timer !== undefined) this.#parts.clock.clearInterval(this.#timer);
@@ -127,7 +133,7 @@ export class LocalLog {
     this.#drained?.();
   }
 
-  /** Entries with the log. */
+  /** Entries that were appended but are not applied yet. */
   get #waiting(): number {
     const { machine } = this.#parts;
     return this.#lastIndex - machine.applied().index;
@@ -138,19 +144,19 @@ export class LocalLog {
     this.#scheduled = true;
     this.#parts.turns.defer(() => {
       this.#scheduled = false;
-      this.#guard(() => this.#turn());
+      this.#guard(() => this.#flush());
     });
   }
 
-  #turn(): void {
+  #flush(): void {
     const { machine, wall, wal, durability } = this.#parts;
     const mustSync = durability === 'fsync';
     while (this.#queue.length > 0 && !this.#stopped) {
       const entry: CommittedEntry = {
         index: ++this.#lastIndex,
-        // A store that was restored from the backup of a cluster goes on in that cluster's term.
+        // A store restored from a cluster's backup continues in that cluster's term.
         term: Math.max(localTerm, machine.applied().term),
-        stampMs: this.#stamps.now(),
+        stampMs: this.logTimeMs(),
         wallMs: wall.wallMs(),
         commands: this.#take(),
       };
@@ -190,7 +196,7 @@ export class LocalLog {
     this.#guard(() => this.#apply());
   }
 
-  /** Where writes are answered before their sync: it follows here, and only then may a checkpoint hold them. */
+  /** Syncs the writes that were acknowledged before their sync. Only then may a checkpoint include them. */
   #sync(): void {
     const last = this.#unsynced;
     if (last === 0 || this.#stopped) return;
@@ -207,7 +213,7 @@ export class LocalLog {
     const { machine, clock, turns } = this.#parts;
     const begun = clock.now();
     while (this.#head < this.#committed.length && !this.#preparing && !this.#stopped) {
-      if (clock.now() - begun >= stretchMs) {
+      if (clock.now() - begun >= sliceMs) {
         this.#running = true;
         turns.defer(() => {
           this.#running = false;
@@ -249,10 +255,13 @@ export class LocalLog {
   }
 }
 
-/** Bytes of entries after which a replay writes a checkpoint, so that what it applies does not pile up in memory. */
+/** A replay writes a checkpoint after this many bytes of entries, to bound its memory. */
 const replayCheckpointBytes = 2 << 20;
 
-/** Applies what the log holds behind the checkpoint. @throws CoterieError ERR_CORRUPT, ERR_STORAGE */
+/**
+ * Applies the entries after the checkpoint.
+ * @throws CoterieError ERR_CORRUPT, ERR_STORAGE
+ */
 export async function replayLog(
   log: LogToReplay,
   { machine, clock, turns }: Pick<LocalLogParts, 'machine' | 'clock' | 'turns'>,
@@ -269,7 +278,7 @@ export async function replayLog(
       bytes = 0;
       await machine.unload();
     }
-    if (clock.now() - since < stretchMs) continue;
+    if (clock.now() - since < sliceMs) continue;
     await new Promise<void>((resolve) => turns.defer(resolve));
     since = clock.now();
   }

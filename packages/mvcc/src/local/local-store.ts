@@ -51,11 +51,11 @@ export interface LocalStoreParts {
   readonly limits: Partial<KvLimits>;
   readonly closeTimeoutMs: number;
   readonly logger: Logger;
-  /** Holds the process, or lets it go. */
+  /** Sets whether the store keeps the process alive. */
   keepAlive(on: boolean): void;
 }
 
-/** What an application holds: everything it does goes over the engine's boundary. */
+/** The application's handle. Every call goes through the engine interface. */
 export class LocalStore extends KvHandle implements KvStore {
   readonly closed: Promise<StoreClosed>;
   readonly #parts: LocalStoreParts;

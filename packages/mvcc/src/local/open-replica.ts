@@ -10,17 +10,17 @@ import { replayLog } from './local-log.js';
 
 export const localLogName = 'wal';
 
-/** Log and state of one process, the log replayed. */
+/** The log and state of a single-process store, after the replay. */
 export interface LocalReplica {
   readonly identity: LocalIdentity;
   readonly wal: Wal;
   readonly machine: MvccStateMachine;
   readonly lastIndex: number;
-  /** Hears of durable checkpoints and of the end. */
+  /** Connects the engine's failure handler and log time to the state machine. */
   attach(failed: (error: Error) => void, logTimeMs: () => number): void;
   /**
-   * Lets go of the log up to the last checkpoint, which is durable. While it runs a store keeps the log from the one
-   * before; at its end there is nothing to keep it for, and the next start would read all of it.
+   * Releases the log up to the last durable checkpoint. A running store keeps it from the checkpoint before, but a
+   * closing one has no use for that, and the next start would read all of it.
    */
   releaseLog(): void;
 }
@@ -34,12 +34,12 @@ export interface OpenReplicaOptions {
 }
 
 /**
- * Opens or makes the store of a directory and replays its log.
+ * Opens or creates the store in a directory, and replays its log.
  *
- * A new directory says first whose it is, then gets its log, then says that the log is there: a crash in between begins
- * again, and later on a missing log is damage.
+ * A new directory gets its identity first, then its log, and is then marked as ready. After a crash in between, it
+ * starts again. Once it is ready, a missing log is corruption.
  *
- * @param found what the directory says of itself
+ * @param found the directory's identity
  * @throws CoterieError ERR_CORRUPT, ERR_STORAGE
  */
 export async function openReplica(
@@ -86,7 +86,7 @@ async function replayed(
   let failed: ((error: Error) => void) | undefined;
   let logTimeMs = (): number => 0;
   let fault: Error | undefined;
-  // The log behind the checkpoint before the last one goes, as on every member of a cluster.
+  // As on a cluster member, the log is released up to the second-last checkpoint.
   let previous = { index: appliedIndex, term: appliedTerm };
   machine.attach({
     checkpointed: (at) => {

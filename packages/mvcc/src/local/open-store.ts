@@ -13,9 +13,8 @@ import {
   resolveKvLimits,
   systemScheduler,
 } from '@coterie/kv';
-import type { HistoryLimits } from '../maintenance/auto-compaction.js';
 import type { Durability } from './local-log.js';
-import { sortStoreLimits } from './local-limits.js';
+import { resolveStoreLimits } from './local-limits.js';
 import { LocalStore, type KvStore } from './local-store.js';
 import { StoreEngine } from './store-engine.js';
 import { inRootContext, SystemClock, systemRandom, systemWall } from '@coterie/system';
@@ -55,8 +54,14 @@ export interface OpenStoreOptions {
 }
 
 const known: Readonly<Record<keyof OpenStoreOptions, true>> = {
-  ...{ dir: true, durability: true, requestTimeoutMs: true, closeTimeoutMs: true },
-  ...{ featureLevelMax: true, logger: true, clock: true, limits: true },
+  dir: true,
+  durability: true,
+  requestTimeoutMs: true,
+  closeTimeoutMs: true,
+  featureLevelMax: true,
+  logger: true,
+  clock: true,
+  limits: true,
 };
 
 /**
@@ -83,7 +88,7 @@ export interface OpenStoreEngine {
 /** Like {@link openStore}, but returns only the engine. */
 export async function openStoreEngine(options: OpenStoreOptions = {}): Promise<OpenStoreEngine> {
   checkOptions(options);
-  const limits = sortStoreLimits(options.limits);
+  const limits = resolveStoreLimits(options.limits);
   const ownClock = new SystemClock();
   const logger = guardedLogger(options.logger);
   const engine = await StoreEngine.open({
@@ -94,7 +99,7 @@ export async function openStoreEngine(options: OpenStoreOptions = {}): Promise<O
     random: systemRandom,
     limits: limits.kv,
     log: limits.log,
-    history: limits.history satisfies HistoryLimits,
+    history: limits.history,
     durability: options.durability ?? 'fsync',
     featureLevelMax: heldLevel(options.featureLevelMax),
     requestTimeoutMs: options.requestTimeoutMs ?? 10_000,
@@ -122,8 +127,8 @@ function checkOptions(options: OpenStoreOptions): void {
   }
   for (const name of ['requestTimeoutMs', 'closeTimeoutMs'] as const) {
     const value: unknown = options[name];
-    const sound = typeof value === 'number' && Number.isSafeInteger(value) && value >= 1 && value <= 2 ** 31 - 1;
-    if (value !== undefined && !sound) throw invalid(name, `must be a whole number of ms from 1 to ${2 ** 31 - 1}`);
+    const valid = typeof value === 'number' && Number.isSafeInteger(value) && value >= 1 && value <= 2 ** 31 - 1;
+    if (value !== undefined && !valid) throw invalid(name, `must be a whole number of ms from 1 to ${2 ** 31 - 1}`);
   }
   heldLevel(options.featureLevelMax);
   checkMethods('clock', options.clock, ['now', 'setInterval', 'clearInterval']);

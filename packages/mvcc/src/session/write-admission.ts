@@ -14,7 +14,7 @@ import type { WriteRequest } from '@coterie/kv/commands';
 import type { Proposer } from '@coterie/session';
 import { noSpaceError } from '@coterie/wal';
 import type { Exceeded } from '../apply/quota/quotas.js';
-import { beyondQuota } from '../apply/quota/refusing-quota.js';
+import { quotaError } from '../apply/quota/refusing-quota.js';
 
 /** The parts of a replica that can find the disk full. */
 interface DiskUsers {
@@ -77,5 +77,5 @@ export function whyRefuseWrite({ proposer, machine }: WriteTaker, request: Write
   const full = proposer.whyFull(request);
   if (full !== undefined || proposer.open > 0) return full;
   const exceeded = machine.quotaRefusing(request);
-  return exceeded === undefined ? undefined : beyondQuota(exceeded);
+  return exceeded === undefined ? undefined : quotaError(exceeded);
 }

@@ -15,7 +15,7 @@
  */
 export {
   MemoryDisk,
-  // Its name until there was a store in memory on it as well.
+  // An earlier name of `MemoryDisk`.
   MemoryDisk as SimDisk,
   SimulatedStop,
   type DiskCounters,

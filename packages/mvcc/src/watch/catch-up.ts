@@ -6,14 +6,14 @@ import { fanOut, type SizedBatch } from './fan-out.js';
 import type { SlicedWork, Steps } from './sliced-work.js';
 import { WatcherIndex } from '../apply/watch/watcher-index.js';
 
-/** A watch that is behind. */
-export interface LateWatch {
+/** A lagging watch. */
+export interface LaggingWatch {
   readonly request: WatchRequest;
-  /** The first revision that it has not looked at. */
+  /** The first revision that it has not processed. */
   readonly position: number;
-  /** Takes a revision of the chunk that is under way. */
+  /** Receives a revision of the current chunk. */
   take(sized: SizedBatch): void;
-  /** Everything before `next` has been taken: the chunk is done. */
+  /** The chunk is done: everything before `next` has been received. */
   arrived(next: number): void;
   fail(error: unknown): void;
 }
@@ -25,43 +25,42 @@ export interface CatchUpOptions {
   readonly work: SlicedWork;
   /** About how many bytes of changes one read asks for. */
   readonly chunkBytes: number;
-  /** Where the state stands, and what is compacted. */
+  /** The current and the compact revision. */
   readonly revision: () => number;
   readonly compactRevision: () => number;
 }
 
 /**
- * Reads of files at a time. More than one, so that a watch that is far behind on a slow disk does not hold up the
- * others; few, so that those behind read the same chunk and not each its own.
+ * Concurrent file reads. With more than one, a watch that is far behind on a slow disk does not block the others. With
+ * few, lagging watches share chunks.
  */
 const fileReads = 4;
-/** Chunks that are in memory at a time, for all who are behind. */
+/** The most chunks in memory, for all lagging watches together. */
 const chunks = 4;
-/** A watch that is at most so many revisions ahead of a read waits for that one: it is likely to be in it. */
+/** A watch at most this many revisions ahead of a read waits for it, because the chunk probably covers it. */
 const nearRevisions = 1_024;
 
 /**
- * Gives watches that are behind the changes that they missed, from the store.
+ * Reads the changes that lagging watches missed from the store.
  *
- * Those at about the same revision share: a chunk is read once and goes to all that stand within it, after which they
- * stand at one and the same revision, and go on together. Chunks are read in the order in which the revisions were
- * asked for, one at a time for each, so that one that is far behind holds up nobody. A watch asks again only when its
- * consumer has taken everything: a slow one is left behind by the others and holds no chunk back.
+ * A chunk is read once and delivered to all watches within it, which then continue together from the same revision.
+ * Requests are served in order, one chunk each, so a watch that is far behind blocks no other. A watch requests the
+ * next chunk only when its consumer has read everything, so a slow one retains no chunk.
  */
-export class CatchUp<W extends LateWatch> {
+export class CatchUp<W extends LaggingWatch> {
   readonly #options: CatchUpOptions;
-  /** Those that wait, by the revision they wait for, in the order of asking. */
+  /** Waiting watches by the revision that they need, in request order. */
   #waiting = new Map<number, Set<W>>();
-  /** Reads that have not answered, by where they begin. */
+  /** Pending reads by their first revision. */
   readonly #reads = new Map<number, object>();
   readonly #index = new WatcherIndex<W>();
-  /** All that are in the index. */
-  readonly #late = new Set<W>();
-  /** Those that take a chunk, with all who take the same. */
-  readonly #taking = new Map<W, readonly W[]>();
-  /** Where the chunks that are being taken begin. */
+  /** All watches in the index. */
+  readonly #lagging = new Set<W>();
+  /** Maps each watch that is receiving a chunk to all receivers of that chunk. */
+  readonly #receiving = new Map<W, readonly W[]>();
+  /** The first revisions of the chunks being delivered. */
   readonly #chunks: number[] = [];
-  #armed = false;
+  #scheduled = false;
 
   constructor(options: CatchUpOptions) {
     this.#options = options;
@@ -69,37 +68,37 @@ export class CatchUp<W extends LateWatch> {
 
   /** Asks for the next chunk. */
   want(watch: W): void {
-    if (!this.#late.has(watch)) {
-      this.#late.add(watch);
+    if (!this.#lagging.has(watch)) {
+      this.#lagging.add(watch);
       this.#index.add(watch.request.ranges, watch);
     }
     const group = this.#waiting.get(watch.position);
     if (group === undefined) this.#waiting.set(watch.position, new Set([watch]));
     else group.add(watch);
-    this.#arm();
+    this.#schedule();
   }
 
-  /** It is live, or over. */
+  /** Removes a watch that is live or has ended. */
   leave(watch: W): void {
-    if (!this.#late.delete(watch)) return;
+    if (!this.#lagging.delete(watch)) return;
     this.#index.delete(watch.request.ranges, watch);
-    this.#taking.delete(watch);
+    this.#receiving.delete(watch);
     const group = this.#waiting.get(watch.position);
     if (group?.delete(watch) === true && group.size === 0) this.#waiting.delete(watch.position);
   }
 
-  /** A snapshot replaced the state: what the old store still owes may never come, and is not heard any more. */
+  /** Call this after a snapshot. Pending reads of the old store may never finish, and are ignored. */
   reset(): void {
     this.#reads.clear();
-    this.#arm();
+    this.#schedule();
   }
 
-  /** Later, so that those who ask in one turn are read for together. */
-  #arm(): void {
-    if (this.#armed || this.#waiting.size === 0) return;
-    this.#armed = true;
+  /** Deferred, so that the requests of one event-loop iteration share reads. */
+  #schedule(): void {
+    if (this.#scheduled || this.#waiting.size === 0) return;
+    this.#scheduled = true;
     this.#options.scheduler.defer(() => {
-      this.#armed = false;
+      this.#scheduled = false;
       this.#begin();
     });
   }
@@ -107,20 +106,20 @@ export class CatchUp<W extends LateWatch> {
   #begin(): void {
     const compactRevision = this.#options.compactRevision();
     let begun = 0;
-    // As it is now: those that are served at once may ask again.
+    // A copy, because watches that are served synchronously may request again.
     for (const from of [...this.#waiting.keys()]) {
-      // What was served together with an earlier one does not wait any more.
+      // The group may have been served by an earlier chunk.
       const group = this.#waiting.get(from);
       if (group === undefined || this.#reads.has(from)) continue;
-      // Reads at the compact revision are still possible: etcd's bound.
+      // As in etcd, the compact revision itself is readable.
       if (from < compactRevision) {
         this.#waiting.delete(from);
         const message = `revision ${from} is compacted; the oldest is ${compactRevision}`;
         this.#fail(group, () => new CoterieError('ERR_COMPACTED', { message, compactRevision }));
       } else if (this.#mayRead(from)) {
         if (begun++ === chunks || this.#chunks.length >= chunks) {
-          // When a chunk is done it is called again; here for those that memory has served at once.
-          this.#arm();
+          // A finished chunk schedules the next run too. This call covers chunks served synchronously from memory.
+          this.#schedule();
           return;
         }
         const start = this.#lowestNear(from, compactRevision);
@@ -151,18 +150,18 @@ export class CatchUp<W extends LateWatch> {
     this.#options.store.changes(from, this.#options.chunkBytes, (error, changes, next) => {
       if (this.#reads.get(from) !== read) return;
       this.#reads.delete(from);
-      // Nothing there: then nothing up to where the state stood when it was asked. A new store has no revision 1.
+      // An empty result covers all revisions up to the one at the start of the read. A new store has no revision 1.
       if (error === undefined) this.#serve(from, changes, changes.length > 0 ? next : Math.max(from, revision + 1));
       else {
         const group = this.#waiting.get(from);
         this.#waiting.delete(from);
         if (group !== undefined) this.#fail(group, () => error);
       }
-      this.#arm();
+      this.#schedule();
     });
   }
 
-  /** All that stand within the chunk take it. */
+  /** Delivers a chunk to all watches whose position is within it. */
   #serve(from: number, changes: readonly RevisionEvents[], next: number): void {
     const members: W[] = [];
     for (const [at, group] of this.#waiting) {
@@ -170,7 +169,7 @@ export class CatchUp<W extends LateWatch> {
       this.#waiting.delete(at);
       for (const watch of group) {
         members.push(watch);
-        this.#taking.set(watch, members);
+        this.#receiving.set(watch, members);
       }
     }
     this.#chunks.push(from);
@@ -183,19 +182,19 @@ export class CatchUp<W extends LateWatch> {
       yield* fanOut(
         change,
         this.#index,
-        (watch) => watch.position <= revision && this.#taking.get(watch) === members,
+        (watch) => watch.position <= revision && this.#receiving.get(watch) === members,
         (watch, sized) => watch.take(sized),
       );
     }
     for (const watch of members) {
-      if (this.#taking.get(watch) === members) {
-        this.#taking.delete(watch);
+      if (this.#receiving.get(watch) === members) {
+        this.#receiving.delete(watch);
         watch.arrived(next);
       }
       yield 1;
     }
     this.#chunks.splice(this.#chunks.indexOf(from), 1);
-    this.#arm();
+    this.#schedule();
   }
 
   #fail(group: Set<W>, error: () => unknown): void {
@@ -203,8 +202,8 @@ export class CatchUp<W extends LateWatch> {
   }
 }
 
-/** Each has an error of its own, since consumers may add to it. */
-function* failing(group: Set<LateWatch>, error: () => unknown): Steps {
+/** Each watch gets its own error object, because consumers may modify it. */
+function* failing(group: Set<LaggingWatch>, error: () => unknown): Steps {
   for (const watch of group) {
     watch.fail(error());
     yield 1;

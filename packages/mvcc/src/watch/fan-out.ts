@@ -1,32 +1,30 @@
 import type { RawBatch, RawEvent, WatchRequest } from '@coterie/kv';
 import type { KeyEvent, RevisionEvents } from '@coterie/store';
 import { batchBytes, passes, watchEvent } from '../apply/watch/watch-events.js';
-import type { WatcherIndex, WatchPlace } from '../apply/watch/watcher-index.js';
+import type { WatcherIndex, WatcherGroup } from '../apply/watch/watcher-index.js';
 
-/** A batch, and what it holds of a watch's bytes. Those who are told the same share one. */
+/** A batch and its size. Watches that get the same events share one. */
 export interface SizedBatch {
   readonly batch: RawBatch;
   readonly bytes: number;
 }
 
-/** Who is told of changes. */
 export interface Receiver {
   readonly request: WatchRequest;
 }
 
-/** Places looked at for one unit of work. */
-const placesAUnit = 8;
-/** Bytes of a batch that weigh as much as handing it to one more watch: its consumer will decode them. */
-const bytesAUnit = 4 * 1024;
+/** Groups visited per unit of work. */
+const groupsPerUnit = 8;
+/** Batch bytes per unit of work, since each consumer will decode them. */
+const bytesPerUnit = 4 * 1024;
 
 /**
- * Takes one revision to all watches of an index that want something of it.
+ * Delivers one revision to all matching watches of an index.
  *
- * It stops after every step, so that whoever runs it can let other work in, and yields what the step cost: a unit is
- * about a microsecond. What is equal for many is made once: an event in each of its forms, and the batch of all who
- * watch the same place in the same way.
+ * It yields the cost of each step, in units of about a microsecond, so that the caller can interleave other work. Each
+ * form of an event is built once, and so is the batch for watches with the same range and options.
  *
- * @param wants asked first, since it is cheap: whether a watch is to hear of this revision at all
+ * @param wants a cheap first check of whether a watch needs this revision
  */
 export function* fanOut<W extends Receiver>(
   change: RevisionEvents,
@@ -34,64 +32,71 @@ export function* fanOut<W extends Receiver>(
   wants: (watch: W) => boolean,
   deliver: (watch: W, sized: SizedBatch) => void,
 ): Generator<number, void> {
-  // Most revisions are nobody's: nothing is made for them.
-  let places = undefined as Map<WatchPlace<W>, number[]> | undefined;
+  // Allocated lazily, because most revisions have no watcher.
+  let groups = undefined as Map<WatcherGroup<W>, number[]> | undefined;
   for (let at = 0; at < change.events.length; at++) {
     let found = 0;
-    index.find(change.events[at]!.key, (place) => {
+    index.find(change.events[at]!.key, (group) => {
       found++;
-      places ??= new Map();
-      const events = places.get(place);
-      if (events === undefined) places.set(place, [at]);
+      groups ??= new Map();
+      const events = groups.get(group);
+      if (events === undefined) groups.set(group, [at]);
       else events.push(at);
     });
-    yield 1 + found / placesAUnit;
+    yield 1 + found / groupsPerUnit;
   }
-  if (places !== undefined) yield* tell(new SharedChange(change), places, wants, deliver);
+  if (groups !== undefined) yield* deliverToGroups(new SharedChange(change), groups, wants, deliver);
 }
 
-function* tell<W extends Receiver>(
+function* deliverToGroups<W extends Receiver>(
   shared: SharedChange,
-  places: ReadonlyMap<WatchPlace<W>, readonly number[]>,
+  groups: ReadonlyMap<WatcherGroup<W>, readonly number[]>,
   wants: (watch: W) => boolean,
   deliver: (watch: W, sized: SizedBatch) => void,
 ): Generator<number, void> {
-  /** Watches of several ranges, with what each of these holds: they are told once, of all together. */
-  const several = new Map<W, (readonly number[])[]>();
-  for (const [place, events] of places) {
+  /** The events of each range of multi-range watches, which get them in one batch. */
+  const multiRange = new Map<W, (readonly number[])[]>();
+  for (const [group, events] of groups) {
     const selection = shared.select(events);
-    for (const watch of place.watchers) {
-      if (!wants(watch)) yield 1 / placesAUnit;
-      else if (watch.request.ranges.length === 1) yield give(watch, selection.of(watch.request), deliver);
+    for (const watch of group.watchers) {
+      if (!wants(watch)) yield 1 / groupsPerUnit;
+      else if (watch.request.ranges.length === 1) yield deliverBatch(watch, selection.of(watch.request), deliver);
       else {
-        const parts = several.get(watch);
-        if (parts === undefined) several.set(watch, [events]);
+        const parts = multiRange.get(watch);
+        if (parts === undefined) multiRange.set(watch, [events]);
         else parts.push(events);
         yield 1;
       }
     }
   }
-  for (const [watch, parts] of several) {
-    // Asked again: it may have ended since.
+  for (const [watch, parts] of multiRange) {
+    // Checked again, because the watch may have ended since.
     if (!wants(watch)) continue;
     const events = parts.length === 1 ? parts[0]! : [...new Set(parts.flat())].sort((a, b) => a - b);
-    yield give(watch, shared.select(events).of(watch.request), deliver) + (parts.length * events.length) / placesAUnit;
+    yield (
+      deliverBatch(watch, shared.select(events).of(watch.request), deliver) +
+      (parts.length * events.length) / groupsPerUnit
+    );
   }
 }
 
-function give<W>(watch: W, sized: SizedBatch | undefined, deliver: (watch: W, sized: SizedBatch) => void): number {
+function deliverBatch<W>(
+  watch: W,
+  sized: SizedBatch | undefined,
+  deliver: (watch: W, sized: SizedBatch) => void,
+): number {
   if (sized === undefined) return 1;
   deliver(watch, sized);
-  return 1 + sized.bytes / bytesAUnit;
+  return 1 + sized.bytes / bytesPerUnit;
 }
 
-/** The events of a revision in the two forms in which watches may want them, each made once. */
+/** The events of a revision, with and without `prev`. Each form is built once. */
 class SharedChange {
   readonly #change: RevisionEvents;
   readonly #plain: RawEvent[] = [];
   readonly #withPrev: RawEvent[] = [];
-  /** One event, or all of them: what most places hold of a revision. */
-  readonly #ones: Selection[] = [];
+  /** The common selections are cached: a single event, and all events. */
+  readonly #singles: Selection[] = [];
   #whole: Selection | undefined;
 
   constructor(change: RevisionEvents) {
@@ -113,18 +118,18 @@ class SharedChange {
 
   /** @param events positions, in order */
   select(events: readonly number[]): Selection {
-    if (events.length === 1) return (this.#ones[events[0]!] ??= new Selection(this, events));
+    if (events.length === 1) return (this.#singles[events[0]!] ??= new Selection(this, events));
     if (events.length === this.#change.events.length) return (this.#whole ??= new Selection(this, events));
     return new Selection(this, events);
   }
 }
 
-/** Some events of a revision as batches for those who want them. */
+/** The batches for a subset of a revision's events. */
 class Selection {
   readonly #shared: SharedChange;
   readonly #events: readonly number[];
-  /** By `only` and `prev`; null: nothing passes. */
-  readonly #made: (SizedBatch | null | undefined)[] = [];
+  /** Indexed by `only` and `prev`. Null means that no event passes. */
+  readonly #batches: (SizedBatch | null | undefined)[] = [];
 
   constructor(shared: SharedChange, events: readonly number[]) {
     this.#shared = shared;
@@ -133,8 +138,8 @@ class Selection {
 
   of({ only, prev }: WatchRequest): SizedBatch | undefined {
     const form = (only === undefined ? 0 : only === 'put' ? 1 : 2) + (prev ? 3 : 0);
-    let made = this.#made[form];
-    if (made === undefined) this.#made[form] = made = this.#make(only, prev);
+    let made = this.#batches[form];
+    if (made === undefined) this.#batches[form] = made = this.#make(only, prev);
     return made ?? undefined;
   }
 

@@ -1,7 +1,7 @@
 import type { RawBatch, RawEvent, WatchRequest } from '@coterie/kv';
 import { disjointRanges, type KeyRange } from '@coterie/kv/commands';
 import type { KeyedRecord, StoreView } from '@coterie/store';
-import { initialEvent } from '../apply/watch/watch-events.js';
+import { rawEntry } from '../apply/txn/record.js';
 
 const pageBytes = 256 * 1024;
 
@@ -52,13 +52,13 @@ export class InitialState {
     return this.#view.revision;
   }
 
-  /** The next page as an 'initial' batch (without events when `only` keeps all out), in the end 'synced'. */
+  /** The next page as an 'initial' batch, or 'synced' at the end. With `only: 'delete'` there are no pages. */
   async page(request: WatchRequest): Promise<RawBatch> {
     const { revision } = this.#view;
     while (request.only !== 'delete') {
       const records = await this.#records();
       if (records === undefined) break;
-      const events: RawEvent[] = records.map(({ key, record }) => initialEvent(key, record));
+      const events = records.map(({ key, record }): RawEvent => ({ type: 'put', entry: rawEntry(key, record) }));
       if (events.length > 0) return { kind: 'initial', revision, events };
     }
     this.close();
@@ -70,7 +70,7 @@ export class InitialState {
     this.#closed = true;
     // Other watches may keep the view open, and it would keep this scan and its last page.
     this.#pages?.return?.().catch(() => undefined);
-    // A view holds a snapshot of the store: nothing that could be done about a failure to let go of it.
+    // Nothing can be done about a failure to release the view's snapshot.
     this.#view.close().catch(() => undefined);
   }
 

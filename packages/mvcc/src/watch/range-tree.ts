@@ -7,14 +7,14 @@ interface Node<P> {
   readonly priority: number;
   left: Node<P> | undefined;
   right: Node<P> | undefined;
-  /** The greatest end in this subtree; undefined: one of its ranges has none. */
-  top: BinaryKey | undefined;
+  /** The greatest end in this subtree, or undefined if one of its ranges is unbounded. */
+  maxEnd: BinaryKey | undefined;
 }
 
 /**
- * Ranges by the keys that they hold: a tree in order of their starts, each node with the greatest end below it, so that
- * a key passes over all that end before it (the interval tree of Cormen et al.). It is kept balanced as a treap: by
- * priorities that a counter gives, not chance, because a simulated run must replay.
+ * An interval tree (Cormen et al.), ordered by start. Each node stores the greatest end in its subtree, so a search
+ * skips subtrees that end before the key. It is balanced as a treap, with priorities derived from a counter instead of
+ * randomness, because simulated runs must replay.
  */
 export class RangeTree<P> {
   #root: Node<P> | undefined;
@@ -30,13 +30,13 @@ export class RangeTree<P> {
     return undefined;
   }
 
-  /** Adds a range that is not there. */
+  /** The range must not be in the tree. */
   add({ start, end }: KeyRange, value: P): void {
-    const priority = scatter(++this.#count);
-    this.#root = insert(this.#root, { start, end, value, priority, left: undefined, right: undefined, top: end });
+    const priority = hash(++this.#count);
+    this.#root = insert(this.#root, { start, end, value, priority, left: undefined, right: undefined, maxEnd: end });
   }
 
-  /** Takes out a range that is there. */
+  /** The range must be in the tree. */
   delete(range: KeyRange): void {
     this.#root = remove(this.#root, range);
   }
@@ -49,7 +49,7 @@ export class RangeTree<P> {
 
 function visit<P>(node: Node<P> | undefined, key: BinaryKey, found: (value: P) => void): void {
   for (; node !== undefined; node = node.right) {
-    if (!isBefore(key, node.top)) return;
+    if (!isBefore(key, node.maxEnd)) return;
     visit(node.left, key, found);
     if (key < node.start) return;
     if (isBefore(key, node.end)) found(node.value);
@@ -61,11 +61,11 @@ function insert<P>(tree: Node<P> | undefined, node: Node<P>): Node<P> {
   if (tree === undefined) return node;
   if (node.priority > tree.priority) {
     [node.left, node.right] = split(tree, node);
-    return raised(node);
+    return updateMaxEnd(node);
   }
   if (compare(node, tree) < 0) tree.left = insert(tree.left, node);
   else tree.right = insert(tree.right, node);
-  return raised(tree);
+  return updateMaxEnd(tree);
 }
 
 function split<P>(tree: Node<P> | undefined, at: Node<P>): [Node<P> | undefined, Node<P> | undefined] {
@@ -73,11 +73,11 @@ function split<P>(tree: Node<P> | undefined, at: Node<P>): [Node<P> | undefined,
   if (compare(tree, at) < 0) {
     const [left, right] = split(tree.right, at);
     tree.right = left;
-    return [raised(tree), right];
+    return [updateMaxEnd(tree), right];
   }
   const [left, right] = split(tree.left, at);
   tree.left = right;
-  return [left, raised(tree)];
+  return [left, updateMaxEnd(tree)];
 }
 
 function remove<P>(tree: Node<P> | undefined, range: KeyRange): Node<P> | undefined {
@@ -86,27 +86,27 @@ function remove<P>(tree: Node<P> | undefined, range: KeyRange): Node<P> | undefi
   if (order === 0) return join(tree.left, tree.right);
   if (order < 0) tree.left = remove(tree.left, range);
   else tree.right = remove(tree.right, range);
-  return raised(tree);
+  return updateMaxEnd(tree);
 }
 
-/** All of `left` stand before all of `right`. */
+/** All ranges of `left` must sort before those of `right`. */
 function join<P>(left: Node<P> | undefined, right: Node<P> | undefined): Node<P> | undefined {
   if (left === undefined) return right;
   if (right === undefined) return left;
   if (left.priority > right.priority) {
     left.right = join(left.right, right);
-    return raised(left);
+    return updateMaxEnd(left);
   }
   right.left = join(left, right.left);
-  return raised(right);
+  return updateMaxEnd(right);
 }
 
-function raised<P>(node: Node<P>): Node<P> {
+function updateMaxEnd<P>(node: Node<P>): Node<P> {
   const { left, right } = node;
-  let top = node.end;
-  if (left !== undefined) top = later(top, left.top);
-  if (right !== undefined) top = later(top, right.top);
-  node.top = top;
+  let maxEnd = node.end;
+  if (left !== undefined) maxEnd = later(maxEnd, left.maxEnd);
+  if (right !== undefined) maxEnd = later(maxEnd, right.maxEnd);
+  node.maxEnd = maxEnd;
   return node;
 }
 
@@ -127,8 +127,8 @@ function later(a: string | undefined, b: string | undefined): string | undefined
   return isBefore(a, b) ? b : a;
 }
 
-/** Numbers that stand in no order (the finalizer of MurmurHash3). */
-function scatter(count: number): number {
+/** The finalizer of MurmurHash3. */
+function hash(count: number): number {
   let mixed = count;
   mixed = Math.imul(mixed ^ (mixed >>> 16), 0x85ebca6b);
   mixed = Math.imul(mixed ^ (mixed >>> 13), 0xc2b2ae35);

@@ -1,13 +1,13 @@
 import type { TurnScheduler } from '@coterie/raft';
 
-/** Work that stops after every step and says what it cost, in units of about a microsecond. */
+/** A task that yields the cost of each step, in units of about a microsecond. */
 export type Steps = Generator<number, void>;
 
 /**
- * Runs long work in slices that leave the event loop to others.
+ * Runs long tasks in slices, and yields to the event loop in between.
  *
- * It counts and looks at no clock: part of it runs where entries are applied, and a simulated run must replay. Pieces
- * of work take turns, so that a long one does not hold up a short one.
+ * It counts units instead of reading a clock, because it runs partly within apply and simulated runs must replay. Tasks
+ * run round-robin, so a long one does not delay a short one.
  */
 export class SlicedWork {
   readonly #scheduler: TurnScheduler;
@@ -18,8 +18,8 @@ export class SlicedWork {
   #deferred = false;
 
   /**
-   * @param turnUnits of one turn: with what consumers do of it, it stays well below 5 ms
-   * @param pause called at the end of each slice, before others run
+   * @param turnUnits the units of one slice; including the consumers' work, it takes well below 5 ms
+   * @param pause called at the end of each slice, before yielding
    */
   constructor(scheduler: TurnScheduler, turnUnits: number, pause: () => void) {
     this.#scheduler = scheduler;
@@ -27,7 +27,7 @@ export class SlicedWork {
     this.#pause = pause;
   }
 
-  /** Begins it at once, unless other work is under way, and goes on with it later. */
+  /** Starts a task synchronously, unless other work is in progress. */
   add(task: Steps): void {
     this.#tasks.push(task);
     if (!this.#running && !this.#deferred) this.#turn();
@@ -36,7 +36,7 @@ export class SlicedWork {
   #turn(): void {
     this.#running = true;
     try {
-      // Each has its share; what a short one leaves, the others have.
+      // Tasks get equal shares. What a short task leaves is divided among the others.
       for (let left = this.#turnUnits; left > 0 && this.#tasks.length > 0;) {
         const tasks = this.#tasks;
         this.#tasks = [];
@@ -59,7 +59,7 @@ export class SlicedWork {
   }
 }
 
-/** @param unfinished takes the task when it is to go on */
+/** @param unfinished receives the task if it has more steps */
 function run(task: Steps, units: number, unfinished: Steps[]): number {
   let used = 0;
   while (used < units) {

@@ -1,6 +1,6 @@
 import { CoterieError } from '@coterie/errors';
 import type { EngineStream, RawBatch, WatchRequest } from '@coterie/kv';
-import type { LateWatch } from './catch-up.js';
+import type { LaggingWatch } from './catch-up.js';
 import type { SizedBatch } from './fan-out.js';
 import { type InitialState } from './initial-state.js';
 import { batchBytes } from '../apply/watch/watch-events.js';
@@ -27,27 +27,26 @@ export interface WatchSource {
   readonly compactRevision: number;
   /** Bytes that a watch holds for a slow reader. */
   readonly watchBytes: number;
-  /** Revisions without an event after which a watch with `progress` is told where it stands. */
+  /** A watch with `progress` gets a report after this many revisions without an event. */
   readonly progressRevisions: number;
   /** From now on `offer` is called for what matches. */
   goLive(watch: Watch): void;
   /** `offer` is not called any more. */
   goBehind(watch: Watch): void;
-  /** It is behind and its consumer waits: `take` is called for what it missed, then `arrived`, or `fail`. */
+  /** Requests missed changes for a waiting consumer. `take` is called for each, then `arrived` or `fail`. */
   wantChanges(watch: Watch): void;
   closed(watch: Watch): void;
 }
 
 /**
- * One watch: batches wait in it until its consumer pulls them.
+ * One watch. It queues batches until its consumer pulls them.
  *
- * It is either live (the hub offers it what is applied) or behind (it is given earlier changes from the store, a chunk
- * whenever the consumer has taken everything). It falls behind when it starts at an earlier revision, and when its
- * consumer is slower than the writes and `watchBytes` are waiting. `#next` is the first revision not yet looked at: it
- * only grows, and whatever comes from either side below it is passed over, so that nothing is repeated, reordered or
- * left out.
+ * A live watch is offered revisions by the hub as they are applied. A lagging watch gets a chunk from the store
+ * whenever its consumer has read everything. A watch lags if it starts at an earlier revision, or if `watchBytes` are
+ * queued for a slow consumer. `#next` is the first unprocessed revision. It only grows, and earlier revisions from
+ * either source are skipped, so nothing is repeated, reordered or lost.
  */
-export class Watch implements ProgressWatch, LateWatch {
+export class Watch implements ProgressWatch, LaggingWatch {
   readonly request: WatchRequest;
   resumeRevision: number | undefined;
   readonly #source: WatchSource;
@@ -55,11 +54,11 @@ export class Watch implements ProgressWatch, LateWatch {
   #bytes = 0;
   #next: number;
   #live = false;
-  /** A chunk of the store, or a page of the initial state, is on its way. */
+  /** Whether a chunk of history or a page of the initial state is being read. */
   #loading = false;
   #initial: InitialState | undefined;
-  /** Up to where the consumer knows that it has seen everything. */
-  #told: number;
+  /** The revision up to which the consumer knows that it has seen everything. */
+  #reported: number;
   #waiting:
     | { readonly resolve: (batches: readonly RawBatch[] | undefined) => void; readonly reject: (e: unknown) => void }
     | undefined;
@@ -70,7 +69,7 @@ export class Watch implements ProgressWatch, LateWatch {
     this.#source = source;
     this.request = request;
     this.#next = next;
-    this.#told = next - 1;
+    this.#reported = next - 1;
     this.#initial = initial;
     this.#push({ kind: 'opened', revision: next - 1, events: [] });
     if (initial === undefined && next > source.offering) this.#goLive();
@@ -123,7 +122,7 @@ export class Watch implements ProgressWatch, LateWatch {
     return this.caughtUp ? Math.max(this.#next, this.#source.offering + 1) : this.#next;
   }
 
-  // ------------------------------------------------------------------------------------------------ what the hub tells
+  // ------------------------------------------------------------------------------------------------- called by the hub
 
   /** A batch of a revision that was applied. The consumer is woken by `flush`. */
   offer({ batch, bytes }: SizedBatch): void {
@@ -135,22 +134,22 @@ export class Watch implements ProgressWatch, LateWatch {
     this.#add(batch, bytes);
   }
 
-  /** Whether it is live and has not looked at this revision yet. */
+  /** Whether it is live and has not processed this revision yet. */
   wants(revision: number): boolean {
     return this.#live && this.#next <= revision;
   }
 
-  /** Everything up to this revision has been offered: a bookmark for a consumer that has heard nothing for long. */
+  /** Queues a bookmark for a quiet watch. Everything up to this revision must have been offered. */
   progress(revision: number): void {
-    if (!this.#live || revision <= this.#told || (this.#queue !== undefined && !this.#bookmarkCompacted)) return;
-    // One is enough, however long the consumer stays away.
+    if (!this.#live || revision <= this.#reported || (this.#queue !== undefined && !this.#bookmarkCompacted)) return;
+    // One bookmark is enough, however long the consumer does not read.
     if (this.#queue?.at(-1)?.kind === 'progress') this.#bytes -= batchBytes(this.#queue.pop()!);
     this.#next = Math.max(this.#next, revision + 1);
     this.#bookmark(revision);
     this.flush();
   }
 
-  /** Hands what waits to the consumer that waits. */
+  /** Hands the queued batches to a waiting consumer. */
   flush(): void {
     const waiting = this.#waiting;
     if (waiting === undefined) return;
@@ -177,15 +176,15 @@ export class Watch implements ProgressWatch, LateWatch {
     this.#loading = false;
     if (this.#ended !== undefined) return;
     this.#next = Math.max(this.#next, next);
-    // Chunks without an event for it may be many: one that starts again goes on behind them.
+    // Many chunks may have no matching event. A bookmark lets a resumed watch skip them.
     const { request } = this;
-    const quiet = this.#next - 1 - this.#told;
+    const quiet = this.#next - 1 - this.#reported;
     const due = this.#queue === undefined && quiet >= this.#source.progressRevisions;
     if (request.progress && (due || (quiet > 0 && this.#bookmarkCompacted))) this.#bookmark(this.#next - 1);
     this.#caughtUp();
   }
 
-  /** What it missed, or what it was to be offered next, cannot be read. What waits is handed out before. */
+  /** Ends the watch because its next changes cannot be read. Queued batches are delivered first. */
   fail(error: unknown): void {
     this.#loading = false;
     this.#end(error);
@@ -220,7 +219,7 @@ export class Watch implements ProgressWatch, LateWatch {
     );
   }
 
-  /** After a load: live when nothing is left, else on with the next chunk if the consumer still waits. */
+  /** After a load, goes live if nothing is left. Otherwise it loads more if the consumer is still waiting. */
   #caughtUp(): void {
     if (this.#initial === undefined && this.#next > this.#source.offering) this.#goLive();
     this.flush();
@@ -232,7 +231,7 @@ export class Watch implements ProgressWatch, LateWatch {
     this.#source.goLive(this);
   }
 
-  /** @param next a live watch has seen everything before it, also where nothing was for it */
+  /** @param next a live watch has seen every revision before it, including those without a matching event */
   #fallBehind(next: number): void {
     this.#next = Math.max(this.#next, next);
     this.#live = false;
@@ -241,30 +240,27 @@ export class Watch implements ProgressWatch, LateWatch {
 
   /** Whether the consumer could not resume from the last revision that it was given. */
   get #bookmarkCompacted(): boolean {
-    return this.#told + 1 < this.#source.compactRevision;
+    return this.#reported + 1 < this.#source.compactRevision;
   }
 
   #bookmark(revision: number): void {
-    this.#told = Math.max(this.#told, revision);
+    this.#reported = Math.max(this.#reported, revision);
     this.#push({ kind: 'progress', revision, events: [] });
   }
 
   #add(batch: RawBatch, bytes: number): void {
     this.#next = batch.revision + 1;
-    this.#told = batch.revision;
+    this.#reported = batch.revision;
+    this.#push(batch, bytes);
+  }
+
+  #push(batch: RawBatch, bytes: number = batchBytes(batch)): void {
     this.#bytes += bytes;
     if (this.#queue === undefined) this.#queue = [batch];
     else this.#queue.push(batch);
   }
 
-  /** What is no change: it waits alone. */
-  #push(batch: RawBatch): void {
-    this.#bytes += batchBytes(batch);
-    if (this.#queue === undefined) this.#queue = [batch];
-    else this.#queue.push(batch);
-  }
-
-  /** @param error undefined: a normal end. What waits is handed out before it. */
+  /** @param error undefined for a normal end. Queued batches are delivered before it. */
   #end(error: unknown): void {
     if (this.#ended !== undefined) return;
     this.#ended = { error };

@@ -104,21 +104,21 @@ async function each(
   at: (number: number) => readonly Job[],
 ): Promise<Map<Ending, number>> {
   const random = new SeededRandom(seed);
-  const endings = new Map<Ending, number>();
+  const outcomes = new Map<Ending, number>();
   let jobs = Array.from({ length: count }, (_, number) => at(number + 1)).flat();
   if (!all) jobs = Array.from({ length: share }, () => jobs[random.nextInt(jobs.length)] as Job);
   const failures: Error[] = [];
   for (const { name, run } of jobs) {
     try {
       const ending = await run();
-      endings.set(ending, (endings.get(ending) ?? 0) + 1);
+      outcomes.set(ending, (outcomes.get(ending) ?? 0) + 1);
     } catch (cause) {
       failures.push(new Error(`COTERIE_FAULTS_SEED=${seed}, ${name} of ${calls}: ${String(cause)}`, { cause }));
       if (failures.length === failuresMax) break;
     }
   }
   if (failures.length > 0) throw new AggregateError(failures, failures.map(({ message }) => message).join('\n'));
-  return endings;
+  return outcomes;
 }
 
 const moments: readonly Moment[] = ['before', 'middle', 'after'];
@@ -136,7 +136,7 @@ test(
   { timeout: hangMs },
   async () => {
     const leftovers = all ? [1, 2] : [1];
-    const endings = await each(calls, 150, (call) =>
+    const outcomes = await each(calls, 150, (call) =>
       moments.flatMap((when) =>
         losses.flatMap((loss) =>
           leftovers.map((leftover) => ({
@@ -146,7 +146,7 @@ test(
         ),
       ),
     );
-    expect([...endings.keys()]).toEqual(['died']);
+    expect([...outcomes.keys()]).toEqual(['died']);
   },
 );
 
@@ -166,7 +166,7 @@ test(
   'a failed call stops the member with an error that is documented, and the next start has it all',
   { timeout: hangMs },
   async () => {
-    const endings = await each(calls, 100, (call) =>
+    const outcomes = await each(calls, 100, (call) =>
       (['EIO', 'ENOSPC'] as const).flatMap((code) =>
         losses.map((loss) => ({
           name: `call ${call}, ${code}, then ${loss}`,
@@ -174,7 +174,7 @@ test(
         })),
       ),
     );
-    expect(endings.get('stopped')).toBeGreaterThan(10);
+    expect(outcomes.get('stopped')).toBeGreaterThan(10);
   },
 );
 

@@ -7,9 +7,9 @@ import { DataDir } from '../../src/data-dir/data-dir.js';
 import { diskPorts, memoryPorts, type DataDirPorts } from '../../src/data-dir/data-dir-ports.js';
 import { crc32c, InlineWalRunner } from '@coterie/wal';
 import { MemoryDisk } from '@coterie/wal/testing';
-import { verifyStore } from '../../src/integrity/verify-store.js';
+import { verifyStore } from '../../src/integrity/scrub.js';
 import { cmp, op, resolveKvLimits, systemScheduler } from '@coterie/kv';
-import { sortStoreLimits } from '../../src/local/local-limits.js';
+import { resolveStoreLimits } from '../../src/local/local-limits.js';
 import { LocalStore } from '../../src/local/local-store.js';
 import { StoreEngine } from '../../src/local/store-engine.js';
 import { SystemClock, systemRandom, systemWall } from '@coterie/system';
@@ -45,11 +45,20 @@ interface Bed {
 
 async function open(ports: DataDirPorts): Promise<LocalStore> {
   const clock = new SystemClock();
-  const limits = sortStoreLimits({});
+  const limits = resolveStoreLimits({});
   const engine = await StoreEngine.open({
-    ...{ dir: new DataDir(ports), clock, wall: systemWall, turns: systemScheduler, random: systemRandom },
-    ...{ limits: limits.kv, log: limits.log, history: limits.history, durability: 'os' as const },
-    ...{ requestTimeoutMs: 5000, closeTimeoutMs: 5000, logger: silent },
+    dir: new DataDir(ports),
+    clock,
+    wall: systemWall,
+    turns: systemScheduler,
+    random: systemRandom,
+    limits: limits.kv,
+    log: limits.log,
+    history: limits.history,
+    durability: 'os' as const,
+    requestTimeoutMs: 5000,
+    closeTimeoutMs: 5000,
+    logger: silent,
   });
   const keepAlive = (on: boolean): void => (on ? clock.ref() : clock.unref());
   return new LocalStore({

@@ -60,10 +60,10 @@ describe('on the store of the product', () => {
       expect(at).toBeLessThan(1_000);
       machine.apply(writer.write({ kind: 'put', key: `key-${at}`, value: new Uint8Array(200), prev: false }));
     }
-    const standing = machine.diskWait();
-    expect(standing).toBeTypeOf('number');
+    const waitBefore = machine.diskWait();
+    expect(waitBefore).toBeTypeOf('number');
     for (let turn = 0; turn < 50; turn++) await Promise.resolve();
-    expect(machine.diskWait()).toBe(standing);
+    expect(machine.diskWait()).toBe(waitBefore);
     machine.logDurable(writer.log.length);
     await world.schedule.drain();
     expect(machine.diskWait()).toBeUndefined();

@@ -107,7 +107,7 @@ describe('a proposer', () => {
     expect([await fate(lost), await fate(later)]).toEqual(['revision 3', 'revision 4']);
   });
 
-  test('without any news it sends again by itself', async () => {
+  test('it resends by itself when nothing is reported', async () => {
     const { cluster, proposer, deliver, own } = setUp({ resendMs: 100 });
     const written = proposer.write(put('a', '1'));
     cluster.dropAll();

@@ -1,4 +1,4 @@
-/** What a heap orders. `heapAt` is its place, or -1 when it is in none. */
+/** An item of the heap. `heapAt` is its index, or -1 if it is in no heap. */
 export interface HeapItem {
   heapMs: number;
   heapAt: number;
@@ -9,7 +9,7 @@ export interface HeapItem {
 const isBefore = (a: HeapItem, b: HeapItem): boolean =>
   a.heapMs < b.heapMs || (a.heapMs === b.heapMs && a.generation < b.generation);
 
-/** The earliest first. Every item knows its place, so that any of them is taken out without a search. */
+/** A min-heap by deadline. Each item stores its index, so removal needs no search. */
 export class DeadlineHeap<T extends HeapItem> {
   readonly #items: T[] = [];
 

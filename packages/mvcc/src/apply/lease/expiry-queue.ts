@@ -20,7 +20,7 @@ export class ExpiryQueue {
   /** Ordered by the time of the next attempt. */
   readonly #proposed = new DeadlineHeap<LeaseRecord>();
 
-  /** About when the next lease ends. */
+  /** The approximate time at which the next lease ends. */
   get nextEndMs(): number {
     const endOf = ({ first }: DeadlineHeap<LeaseRecord>): number => first?.deadlineMs ?? Infinity;
     return Math.min(endOf(this.#granted), endOf(this.#own), endOf(this.#proposed));

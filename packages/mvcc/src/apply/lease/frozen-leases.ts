@@ -3,16 +3,16 @@ import type { FrozenPart } from '@coterie/store';
 import { writeLease, writeLeasesHead } from './lease-codec.js';
 import type { LeaseRecord } from './lease-record.js';
 
-/** What one step encodes: a millisecond at the most. */
+/** The limits of one step, which takes at most a millisecond. */
 const stepLeases = 2_048;
 const stepBytes = 128 * 1024;
 
 /**
- * All leases as they were at one moment, encoded a slice at a time while they go on changing.
+ * A copy-on-write snapshot of all leases, encoded in slices while the table keeps changing.
  *
- * The records are shared with the table: it tells of each change before it is made, and the record is encoded then, if
- * its turn has not come yet. So the bytes are those that one go would have made. Leases that end keep their record
- * here, and new ones have none.
+ * The records are shared with the table, which reports each change in advance. A record that is not encoded yet is
+ * saved then, so the bytes equal those of a single pass. Leases that end stay in the snapshot, and new ones are not in
+ * it.
  */
 export class FrozenLeases implements FrozenPart {
   /** Pages of leases in the order of generations. None is empty. */
@@ -41,7 +41,7 @@ export class FrozenLeases implements FrozenPart {
     this.#saved.clear();
   }
 
-  /** A lease is about to change. */
+  /** Call this before a lease changes. */
   changing(lease: LeaseRecord): void {
     const { generation } = lease;
     if (generation <= this.#doneGeneration || generation > this.#lastGeneration || this.#saved.has(lease)) return;

@@ -2,10 +2,10 @@ import { ByteReader, ByteWriter, corrupt, replicatedLimits } from '@coterie/kv/c
 import { attachedKeys, attachKey, keyCount, type LeaseRecord } from './lease-record.js';
 
 const format = 1;
-/** What a lease takes beside its keys, about. */
+/** The approximate size of a lease without its keys. */
 const recordBytes = 40;
 
-/** The leases as checkpoints and snapshots carry them, with the keys of each: to open a store, no key is read. */
+/** Encodes the leases for checkpoints and snapshots. Their keys are included, so opening a store reads no keys. */
 export function writeLeases(generation: number, count: number, leases: Iterable<LeaseRecord>): Uint8Array {
   const out = writeLeasesHead(generation, count);
   for (const lease of leases) writeLease(out, lease);
@@ -21,7 +21,6 @@ export function writeLeasesHead(generation: number, count: number, keyBytes = 0)
   return out;
 }
 
-/** One of them. */
 export function writeLease(out: ByteWriter, lease: LeaseRecord): void {
   out.uint(lease.id);
   out.uint(lease.generation);

@@ -1,25 +1,22 @@
 import type { BinaryKey } from '@coterie/kv/commands';
 import type { HeapItem } from './deadline-heap.js';
 
-/**
- * One lease. `generation` is never used twice: it tells a lease from an earlier one of the same id, for whoever still
- * holds that one.
- */
+/** A lease. `generation` is never reused, so a handle of an earlier lease with the same id does not match it. */
 export interface LeaseRecord extends HeapItem {
   readonly id: number;
   readonly generation: number;
   readonly ttlMs: number;
-  /** Log time up to which it surely lives. Renewals only move it on. */
+  /** The log time until which it is guaranteed to live. Renewals only advance it. */
   deadlineMs: number;
-  /** Made by a put with a time to live, for its key: it ends with the last key that leaves it. */
+  /** Created by a put with a TTL. Such a lease ends when its last key is detached. */
   readonly own: boolean;
   /** Most leases have one key, and a Set would double their memory. */
   attached: BinaryKey | Set<BinaryKey> | undefined;
-  /** Of its keys and their values, as a revision that deletes them counts them. */
+  /** The size of its keys and values, as counted for the revision that deletes them. */
   bytes: number;
 }
 
-/** What is told of a lease, in the numbers of the log's time. */
+/** The reported state of a lease. Its deadline is in log time. */
 export interface LeaseStatus {
   readonly id: number;
   readonly generation: number;
@@ -32,7 +29,6 @@ export function attachedKeys(lease: LeaseRecord | undefined): Iterable<BinaryKey
   return typeof lease?.attached === 'string' ? [lease.attached] : (lease?.attached ?? []);
 }
 
-/** The number of keys of a lease. */
 export function keyCount({ attached }: LeaseRecord): number {
   return typeof attached === 'string' ? 1 : (attached?.size ?? 0);
 }

@@ -9,25 +9,24 @@ import { readLeases, writeLeases } from './lease-codec.js';
 import { LeaseIndex } from './lease-index.js';
 import { attachedKeys, attachKey, detachKey, keyCount, type LeaseRecord, type LeaseStatus } from './lease-record.js';
 
-/** Ids that the store picks are above it, so that they stay clear of small ones that an application gives. */
+/** Generated ids are above this, so that they do not collide with small ids that an application chooses. */
 export const pickedIdsAbove = 2 ** 32;
 
-/** Leases that are encoded in one go: half a millisecond. */
+/** Up to this many leases are encoded at once, which takes half a millisecond. */
 const encodedAtOnceMax = 1_000;
 
-/** A lease whose time is over, for the leader to propose its end. */
+/** An expired lease, whose end the leader proposes. */
 export interface DueLease {
   readonly id: number;
   readonly generation: number;
 }
 
 /**
- * The leases of the cluster: replicated state, changed by apply alone, except for the order in which a leader looks
- * through them.
+ * The leases of the cluster. This is replicated state that only apply changes, except for the leader's expiry queue.
  *
- * Deadlines are log time, so they move on with the log and stand still without a leader (etcd keeps them in its
- * leader's memory and prolongs every lease with each election, etcd issues #9888 and #9395). Which keys a lease has
- * follows from the changes as they are committed: nothing has to be scanned for it.
+ * Deadlines are in log time, so they pause while there is no leader. (etcd keeps them in the leader's memory and
+ * extends every lease at each election: etcd issues #9888 and #9395.) The keys of a lease are derived from committed
+ * changes, without a scan.
  */
 export class LeaseTable implements LeaseView {
   readonly #leases = new LeaseIndex();
@@ -62,7 +61,7 @@ export class LeaseTable implements LeaseView {
     return writeLeases(this.#generation + gap, leases.length, leases);
   }
 
-  /** As `encode`, in slices where there are many: the table may change meanwhile. */
+  /** Like `encode`, but in slices for a large table, which may change meanwhile. */
   freeze(): Uint8Array | FrozenPart {
     if (this.#leases.size <= encodedAtOnceMax) return this.encode();
     const frozen = new FrozenLeases(this.#generation, this.#leases.copy(), this.#keyBytes);
@@ -70,7 +69,7 @@ export class LeaseTable implements LeaseView {
     return frozen;
   }
 
-  /** Before every change of a lease. */
+  /** Must be called before every change of a lease. */
   #changing(lease: LeaseRecord): void {
     for (const frozen of this.#frozen) {
       if (frozen.done) this.#frozen = this.#frozen.filter((other) => other !== frozen);
@@ -78,7 +77,7 @@ export class LeaseTable implements LeaseView {
     }
   }
 
-  /** About when the next lease ends, in log time. */
+  /** The approximate log time at which the next lease ends. */
   get nextEndMs(): number {
     return this.#queue.nextEndMs;
   }
@@ -117,7 +116,7 @@ export class LeaseTable implements LeaseView {
     return next;
   }
 
-  /** All of them, in the order of granting; may be changed while it is gone through. */
+  /** All leases in the order of their grants. The table may change during the iteration. */
   *all(): Generator<LeaseStatus, undefined> {
     for (const { id, generation, ttlMs, deadlineMs } of this.#leases.values()) {
       yield { id, generation, ttlMs, deadlineMs };
@@ -151,13 +150,13 @@ export class LeaseTable implements LeaseView {
     lease.deadlineMs = Math.max(lease.deadlineMs, nowMs + lease.ttlMs);
   }
 
-  /** Whether the end that a leader has proposed may come about: not for a later lease of that id, nor before time. */
+  /** Whether a proposed expiry is valid: the generation matches, and the deadline has passed. */
   due({ id, generation }: DueLease, nowMs: number): boolean {
     const lease = this.#leases.get(id);
     return lease !== undefined && lease.generation === generation && lease.deadlineMs <= nowMs;
   }
 
-  /** Its keys have been deleted before. Idempotent: a lease of its key's own is gone with it. */
+  /** Its keys must be deleted first. Idempotent, because a key's own lease has already ended with the key. */
   end(id: number): void {
     const lease = this.#leases.get(id);
     if (lease === undefined) return;
@@ -167,23 +166,23 @@ export class LeaseTable implements LeaseView {
     if (lease.own) this.#ownCount--;
   }
 
-  /** Keys come to leases and leave them. */
+  /** Attaches and detaches the keys of a revision. */
   committed({ events }: RevisionEvents): void {
     for (const { key, before, after } of events) {
-      if (before !== undefined && before.lease !== 0) this.#leave(before.lease, key, entryBytes(key, before));
-      if (after !== undefined && after.lease !== 0) this.#join(after.lease, key, entryBytes(key, after));
+      if (before !== undefined && before.lease !== 0) this.#detach(before.lease, key, entryBytes(key, before));
+      if (after !== undefined && after.lease !== 0) this.#attach(after.lease, key, entryBytes(key, after));
     }
-    // Only now: a put that keeps a key in a lease of its own takes it out and puts it back.
+    // A second pass, because a put that keeps a key's own lease detaches the key and attaches it again.
     for (const { before } of events) {
-      if (before !== undefined && before.lease !== 0) this.#endIfAlone(before.lease);
+      if (before !== undefined && before.lease !== 0) this.#endIfEmpty(before.lease);
     }
   }
 
   // ------------------------------------------------------------------------------------------------------------ leader
 
   /**
-   * Leases whose deadline has passed, the earliest first: at most `max`, and of about `keysMax` keys together. What was
-   * named is named again only after a second of log time, so that one end is under way at a time.
+   * Returns expired leases, earliest first: at most `max`, with about `keysMax` keys in total. A lease is returned
+   * again only after a second of log time, so that one proposal for it is in flight at a time.
    */
   takeDue(nowMs: number, max: number, keysMax: number): readonly DueLease[] {
     return this.#queue.take(nowMs, max, keysMax).map(({ id, generation }) => ({ id, generation }));
@@ -195,7 +194,7 @@ export class LeaseTable implements LeaseView {
     if (lease.own) this.#ownCount++;
   }
 
-  #join(id: number, key: BinaryKey, bytes: number): void {
+  #attach(id: number, key: BinaryKey, bytes: number): void {
     const lease = this.#leases.get(id);
     invariant(lease !== undefined, 'a key comes to a lease that is there', { id });
     this.#changing(lease);
@@ -205,7 +204,7 @@ export class LeaseTable implements LeaseView {
     invariant(keyCount(lease) <= replicatedLimits.leaseKeys, 'a lease has no more keys than a revision can delete');
   }
 
-  #leave(id: number, key: BinaryKey, bytes: number): void {
+  #detach(id: number, key: BinaryKey, bytes: number): void {
     const lease = this.#leases.get(id);
     invariant(lease !== undefined, 'a key leaves a lease that exists', { id });
     this.#changing(lease);
@@ -215,7 +214,7 @@ export class LeaseTable implements LeaseView {
     lease.bytes -= bytes;
   }
 
-  #endIfAlone(id: number): void {
+  #endIfEmpty(id: number): void {
     const lease = this.#leases.get(id);
     if (lease?.own === true && keyCount(lease) === 0) this.end(id);
   }

@@ -10,29 +10,29 @@ import {
 import type { KeyedRecord, RevisionEvents } from '@coterie/store';
 import { entryBytes, storedBytes } from '../txn/record.js';
 
-/** A quota as it stands: of the whole store (the empty prefix) or of the keys that begin with `prefix`. */
+/** The usage of a quota on the whole store (the empty prefix) or on the keys that start with `prefix`. */
 export interface QuotaUse {
   readonly prefix: BinaryKey;
-  /** Bytes that it allows. */
+  /** The limit. */
   readonly bytes: number;
-  /** Live bytes of its keys; while `counting`, of those that were counted so far. */
+  /** The live bytes of its keys. While `counting`, only of the keys counted so far. */
   readonly used: number;
-  /** The keys that were there when it was set are still being counted; until then it refuses nothing. */
+  /** Whether the keys that existed when it was set are still being counted. It refuses nothing until then. */
   readonly counting: boolean;
 }
 
-/** A quota beyond which a write would go. */
+/** A quota that a write would exceed. */
 export type Exceeded = Pick<QuotaUse, 'prefix' | 'bytes'>;
 
 interface PrefixQuota {
   readonly prefix: BinaryKey;
   bytes: number;
   used: number;
-  /** Keys from here on are not counted yet; undefined: all are. */
+  /** The range that is not counted yet, if any. */
   uncounted: KeyRange | undefined;
 }
 
-/** By how much one revision moves the store and the prefixes with a quota. */
+/** The change in bytes that one revision causes, in total and for each prefix with a quota. */
 export interface Growth {
   total: number;
   readonly prefixes: Map<PrefixQuota, number> | undefined;
@@ -41,21 +41,21 @@ export interface Growth {
 const format = 1;
 
 /**
- * Live bytes, and the quotas on them: replicated state, changed by apply alone and exact at every entry.
+ * Live bytes and their quotas. This is replicated state that only apply changes, exact at every entry.
  *
- * Live bytes are those of the newest versions, not those of files: a delete lowers them at once, so what a quota
- * refuses it takes again as soon as deletes made room, without compaction and without a switch to be thrown by hand
- * (etcd measures its file and keeps an alarm raised, etcd issues 9992 and 16779). What lowers them is never refused.
+ * Live bytes count the newest versions, not files. A delete lowers them at once, so writes are accepted again without a
+ * compaction or an operator's action. (etcd measures its file and keeps an alarm raised: etcd issues #9992 and #16779.)
+ * A write that lowers them is never refused.
  *
- * A new quota of a prefix finds keys there that must be counted first. That takes as many entries as it needs, each
- * counting a bounded number of keys from where the last one ended. Changes before that key are counted as they happen,
- * changes behind it will be seen by the count: every key is counted exactly once.
+ * A new prefix quota must first count the existing keys. That may take many entries, each of which counts a bounded
+ * number of keys from a cursor. Changes before the cursor are counted as they happen, and the count will see those
+ * after it, so every key is counted exactly once.
  */
 export class Quotas {
   #liveBytes = 0;
   #storeBytes: number = replicatedLimits.quotaBytes;
   readonly #prefixes = new Map<BinaryKey, PrefixQuota>();
-  /** Lengths that prefixes have: a key is looked up once a length, however many prefixes there are. */
+  /** The distinct prefix lengths. A key needs one lookup per length, however many prefixes there are. */
   #lengths: readonly number[] = [];
 
   /** @throws CoterieError ERR_CORRUPT */
@@ -97,7 +97,7 @@ export class Quotas {
     return this.#liveBytes;
   }
 
-  /** The store's own first, then those of prefixes in the order in which they were set. */
+  /** The store's quota first, then those of prefixes in the order in which they were set. */
   list(): readonly QuotaUse[] {
     const store = { prefix: '', bytes: this.#storeBytes, used: this.#liveBytes, counting: false };
     const prefixes = [...this.#prefixes.values()].map(({ prefix, bytes, used, uncounted }) => {
@@ -106,7 +106,7 @@ export class Quotas {
     return [store, ...prefixes];
   }
 
-  /** What is still to be counted of each prefix that is. */
+  /** The remaining range of each prefix that is being counted. */
   uncounted(): readonly { readonly prefix: BinaryKey; readonly range: KeyRange }[] {
     const left: { readonly prefix: BinaryKey; readonly range: KeyRange }[] = [];
     for (const { prefix, uncounted } of this.#prefixes.values()) {
@@ -117,7 +117,7 @@ export class Quotas {
 
   // ----------------------------------------------------------------------------------------------------------- changes
 
-  /** What a revision would do; to be asked before it is added, or in order to refuse it. */
+  /** Computes the growth that a revision would cause, without adding it. */
   measure({ events }: RevisionEvents): Growth {
     const growth: Growth = { total: 0, prefixes: this.#lengths.length === 0 ? undefined : new Map() };
     for (const { key, before, after } of events) {
@@ -131,8 +131,8 @@ export class Quotas {
   }
 
   /**
-   * The quota that refuses this growth. Only what grows under a quota is refused by it, so a write that makes room is
-   * taken however far above the quota the store stands (a quota may have been lowered).
+   * The quota that refuses this growth, if any. A write that frees space is accepted however far the usage is above the
+   * quota, which may have been lowered.
    */
   exceeded(growth: Growth): Exceeded | undefined {
     if (growth.total > 0 && this.#liveBytes + growth.total > this.#storeBytes) {
@@ -144,7 +144,7 @@ export class Quotas {
     return undefined;
   }
 
-  /** Whether so many bytes under any key would be taken: a quick look before any key is. */
+  /** A quick check, without reading keys, that this many bytes fit under every quota. */
   roomFor(bytes: number): boolean {
     if (this.#liveBytes + bytes > this.#storeBytes) return false;
     for (const quota of this.#prefixes.values()) {
@@ -163,7 +163,7 @@ export class Quotas {
   /**
    * Sets the quota of a prefix, or of the whole store (empty prefix).
    *
-   * @returns what is to be counted for it now; undefined when nothing is; 'full' when there are too many quotas
+   * @returns the range that remains to be counted, if any, or 'full' if there are too many quotas
    */
   set(prefix: BinaryKey, bytes: number): KeyRange | undefined | 'full' {
     if (prefix === '') {
@@ -182,18 +182,21 @@ export class Quotas {
     return uncounted;
   }
 
-  /** The store's own goes back to the default. */
+  /** The store's quota is reset to the default instead. */
   remove(prefix: BinaryKey): void {
     if (prefix === '') this.#storeBytes = replicatedLimits.quotaBytes;
     else if (this.#prefixes.delete(prefix)) this.#measureLengths();
   }
 
-  /** Whether a count that goes on from `start` is the one that is due. */
+  /** Whether the count of this prefix continues at `start`. */
   counts(prefix: BinaryKey, start: BinaryKey): boolean {
     return this.#prefixes.get(prefix)?.uncounted?.start === start;
   }
 
-  /** @param records the first ones that were not counted; @param all whether no others are left */
+  /**
+   * @param records the next uncounted records
+   * @param all whether they are the last
+   */
   count(prefix: BinaryKey, records: readonly KeyedRecord[], all: boolean): void {
     const quota = this.#prefixes.get(prefix);
     if (quota === undefined) return;

@@ -8,23 +8,23 @@ import type { Exceeded, Quotas } from './quotas.js';
 /** The longest text of a counter. */
 const counterBytesMax = counterBytes(Number.MIN_SAFE_INTEGER).length;
 
-/** What is known of a key without a disk. */
-interface Known {
+/** Looks up a key in memory only. */
+interface KeyCache {
   peek(key: BinaryKey): KeyRecord | undefined | 'on-disk';
 }
 
 /**
- * The quota that refuses a write before it becomes an entry of the log.
+ * The quota that refuses a write before it enters the log.
  *
- * It refuses only what apply would refuse on the same state, whichever branch a transaction takes and whatever its
- * compares say: everything else is left to apply. Far below every quota it looks at no key, and it never reads the
- * disk: that would hold up the event loop, and could fail.
+ * It refuses only what apply would refuse on the same state, whichever branch a transaction takes. Everything else is
+ * left to apply. Far below every quota it looks up no key. It never reads the disk, which would block the event loop
+ * and could fail.
  */
-export function refusingQuota(request: WriteRequest, quotas: Quotas, state: Known): Exceeded | undefined {
-  if (request.kind === 'compact' || isSetting(request) || quotas.roomFor(mostBytes(request))) return undefined;
+export function refusingQuota(request: WriteRequest, quotas: Quotas, state: KeyCache): Exceeded | undefined {
+  if (request.kind === 'compact' || isSetting(request) || quotas.roomFor(addedBytesMax(request))) return undefined;
   switch (request.kind) {
     case 'put':
-      // Under a condition it may do nothing, and then nothing refuses it.
+      // A conditional put may change nothing, and then no quota refuses it.
       return request.ifRevision === undefined ? exceededBy([request], quotas, state) : undefined;
     case 'txn': {
       const success = exceededBy(request.success, quotas, state);
@@ -35,8 +35,8 @@ export function refusingQuota(request: WriteRequest, quotas: Quotas, state: Know
   }
 }
 
-/** What the operations of one branch do if they are puts and deletes of single keys; of others too little is known. */
-function exceededBy(operations: readonly Operation[], quotas: Quotas, state: Known): Exceeded | undefined {
+/** Checks one branch. Only puts and deletes of single keys can be measured in advance. */
+function exceededBy(operations: readonly Operation[], quotas: Quotas, state: KeyCache): Exceeded | undefined {
   const events: KeyEvent[] = [];
   for (const operation of operations) {
     if (operation.kind === 'get' || operation.kind === 'range') continue;
@@ -60,8 +60,8 @@ const absent: KeyRecord = {
   crc32c: 0,
 };
 
-/** More than a request can add. */
-function mostBytes(request: WriteRequest | Operation): number {
+/** An upper bound of the bytes that a request adds. */
+function addedBytesMax(request: WriteRequest | Operation): number {
   switch (request.kind) {
     case 'put':
       return request.key.length + request.value.length + recordOverheadBytes;
@@ -76,12 +76,12 @@ function mostBytes(request: WriteRequest | Operation): number {
 
 function sum(operations: readonly Operation[]): number {
   let bytes = 0;
-  for (const operation of operations) bytes += mostBytes(operation);
+  for (const operation of operations) bytes += addedBytesMax(operation);
   return bytes;
 }
 
-/** Why a write was not taken. */
-export function beyondQuota({ prefix, bytes }: Exceeded): CoterieError {
+/** The error for a write that a quota refuses. */
+export function quotaError({ prefix, bytes }: Exceeded): CoterieError {
   const text = JSON.stringify(Buffer.from(prefix, 'latin1').toString('utf8'));
   const whose = prefix === '' ? 'the store' : `the prefix ${text}`;
   const message = `the write would exceed the quota of ${whose}, ${bytes} bytes: delete keys, or raise the quota`;

@@ -1,12 +1,12 @@
 import { type CommandOutcome, keptBytes, replicatedLimits } from '@coterie/kv/commands';
 
-/** Dead slots at the front that are kept before the list is moved up. */
+/** The most unused slots at the front before the array is compacted. */
 const slackMax = 64;
 
 /**
- * The outcomes that one session keeps: of consecutive sequences, up to the last one applied.
+ * The outcomes of one session, for consecutive sequences up to the last one applied.
  *
- * Bounded by count and bytes: the oldest go first, as when the proposer says that it needs them no more.
+ * They are bounded by count and bytes. The oldest are dropped first, as if the proposer had acknowledged them.
  */
 export class OutcomeCache {
   #items: (CommandOutcome | undefined)[] = [];

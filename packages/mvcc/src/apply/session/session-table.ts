@@ -20,28 +20,27 @@ interface Session {
   readonly nonce: string;
   /** The highest sequence applied. */
   last: number;
-  /** Outcomes below it are not wanted any more. */
+  /** Outcomes below this sequence are no longer needed. */
   ackedBelow: number;
   /** Log time of the last command. */
   contactMs: number;
   readonly outcomes: OutcomeCache;
 }
 
-/** Where a sequenced command stands in its session. */
+/** How a command's sequence relates to its session. */
 export type Place = 'next' | 'duplicate' | 'gap' | 'no-session';
 
 /**
- * The exactly-once sessions of the cluster: replicated state, changed by apply alone.
+ * The exactly-once sessions of the cluster. This is replicated state that only apply changes.
  *
- * A session is opened by a log entry, whose index is its id, so ids are never used again; a command of an id that is
- * not here is refused for good. The commands of a session apply in sequence, without a gap, each once (Raft thesis
- * §6.3).
+ * A session's id is the index of the entry that opens it, so ids are never reused, and a command with an unknown id is
+ * refused permanently. The commands of a session apply in sequence, without gaps, once each (Raft thesis §6.3).
  */
 export class SessionTable implements SessionLookup {
   /** In the order of opening, which is the order of ids, on every member. */
   readonly #sessions = new Map<number, Session>();
   readonly #byNonce = new Map<string, Session>();
-  /** By the beginning of the nonce; in the order of opening. */
+  /** By the nonce's prefix, in the order of opening. */
   readonly #byOwner = new Map<string, Set<Session>>();
 
   /** @throws CoterieError ERR_CORRUPT */
@@ -111,11 +110,11 @@ export class SessionTable implements SessionLookup {
     return index;
   }
 
-  /** Says where a command stands; whatever it says, the session has been heard of. */
+  /** Classifies a command by its sequence. Any result counts as contact with the session. */
   place(id: number, sequence: number, ackedBelow: number, nowMs: number): Place {
     const session = this.#sessions.get(id);
     if (session === undefined) return 'no-session';
-    this.#heard(session, ackedBelow, nowMs);
+    this.#recordContact(session, ackedBelow, nowMs);
     if (sequence <= session.last) return 'duplicate';
     return sequence === session.last + 1 ? 'next' : 'gap';
   }
@@ -124,11 +123,11 @@ export class SessionTable implements SessionLookup {
   touch(id: number, ackedBelow: number, nowMs: number): boolean {
     const session = this.#sessions.get(id);
     if (session === undefined) return false;
-    this.#heard(session, ackedBelow, nowMs);
+    this.#recordContact(session, ackedBelow, nowMs);
     return true;
   }
 
-  /** Takes the next sequence of a session with its outcome, in the form that is kept. */
+  /** Advances a session to its next sequence, and stores that command's outcome. */
   advance(id: number, outcome: CommandOutcome): void {
     const session = this.#sessions.get(id);
     invariant(session !== undefined, 'a command applies in a live session', { session: id });
@@ -144,7 +143,7 @@ export class SessionTable implements SessionLookup {
     return true;
   }
 
-  /** Ends a session, whenever it was heard of. */
+  /** Ends a session regardless of its last contact. */
   close(id: number): void {
     const session = this.#sessions.get(id);
     invariant(session !== undefined, 'a session that ends is there', { session: id });
@@ -157,18 +156,18 @@ export class SessionTable implements SessionLookup {
   }
 
   /**
-   * What is in the way of a new session: those that an earlier process of the same data directory has left; and where
-   * there is no room without it, the one that has been silent for longest, if that is for minutes.
+   * The sessions to evict for a new one: those of an earlier process on the same data directory. If there are none and
+   * the table is full, it is the longest-idle session, provided that it has been idle for minutes.
    */
-  inTheWay(nonce: string, nowMs: number): readonly number[] {
+  toEvict(nonce: string, nowMs: number): readonly number[] {
     const left = [...(this.#byOwner.get(ownerIn(nonce)) ?? [])].map(({ id }) => id);
     if (left.length > 0 || !this.full) return left;
-    let silent: Session | undefined;
+    let idlest: Session | undefined;
     for (const session of this.#sessions.values()) {
-      if (silent === undefined || session.contactMs < silent.contactMs) silent = session;
+      if (idlest === undefined || session.contactMs < idlest.contactMs) idlest = session;
     }
-    if (silent === undefined || nowMs - silent.contactMs < replicatedLimits.sessionSilentMs) return left;
-    return [silent.id];
+    if (idlest === undefined || nowMs - idlest.contactMs < replicatedLimits.sessionSilentMs) return left;
+    return [idlest.id];
   }
 
   /** The first `max` sessions that may be ended at this log time. */
@@ -181,10 +180,10 @@ export class SessionTable implements SessionLookup {
     return ids;
   }
 
-  #heard(session: Session, ackedBelow: number, nowMs: number): void {
+  #recordContact(session: Session, ackedBelow: number, nowMs: number): void {
     session.contactMs = nowMs;
     if (ackedBelow <= session.ackedBelow) return;
-    // An acknowledgement of what was never applied is no reason to forget what comes.
+    // An acknowledgement of sequences that were never applied must not discard future outcomes.
     session.ackedBelow = Math.min(ackedBelow, session.last + 1);
     session.outcomes.trim(session.last + 1 - session.ackedBelow);
   }

@@ -8,7 +8,7 @@ import {
 import { decodeCluster } from './cluster-codec.js';
 import type { ReplicatedState } from './replicated-state.js';
 
-/** Applies what a command says about the settings of the cluster. */
+/** Applies a command that changes a cluster setting. */
 export function applySetting(request: SettingRequest, state: ReplicatedState): CommandOutcome {
   const done = { kind: request.kind, revision: state.revision } as const;
   const { quotas, chain } = state;
@@ -18,7 +18,7 @@ export function applySetting(request: SettingRequest, state: ReplicatedState): C
       if (uncounted === 'full') return { kind: 'refused', code: 'ERR_TOO_MANY_OPS', limit: replicatedLimits.quotas };
       chain.mixNumber(request.bytes);
       chain.mixText(request.prefix);
-      // A quota that is set again while it is counted goes on where it was, by the commands that count it.
+      // If a quota is set again during its count, the count commands continue from the cursor.
       if (uncounted?.start === request.range.start) count(request.prefix, request.range, state);
       return done;
     }
@@ -27,11 +27,12 @@ export function applySetting(request: SettingRequest, state: ReplicatedState): C
       chain.mixText(request.prefix);
       return done;
     case 'countQuota':
-      // Only the count that is due: a second one from the same key, or of a quota that was removed, changes nothing.
+      // A repeated count from the same key, or one for a removed quota, changes nothing.
       if (quotas.counts(request.prefix, request.range.start)) count(request.prefix, request.range, state);
       return done;
     case 'raiseLevel':
-      if (request.level > state.featureLevel && areAll(request.members, state)) state.raiseLevel(request.level);
+      if (request.level > state.featureLevel && includesAllMembers(request.members, state))
+        state.raiseLevel(request.level);
       return done;
   }
 }
@@ -42,8 +43,8 @@ function count(prefix: BinaryKey, range: KeyRange, state: ReplicatedState): void
   state.quotas.count(prefix, found.slice(0, allowed), found.length <= allowed);
 }
 
-/** Whether nobody, voter or learner, is in the cluster of this entry but these. A store of one process has none. */
-function areAll(members: readonly number[], state: ReplicatedState): boolean {
+/** Whether `members` includes every voter and learner at this entry. A single-process store has none. */
+function includesAllMembers(members: readonly number[], state: ReplicatedState): boolean {
   const cluster = decodeCluster(state.cluster);
   if (cluster === undefined) return true;
   const { voters, votersOutgoing, learners, learnersNext } = cluster.conf;

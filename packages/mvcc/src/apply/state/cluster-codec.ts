@@ -3,11 +3,11 @@ import { ByteReader, ByteWriter, corrupt } from '@coterie/kv/commands';
 
 const format = 1;
 
-/** Far above what a cluster has; a bound for bytes that are not what they should be. */
+/** Far above any real cluster. It bounds the decoding of corrupt bytes. */
 const membersMax = 10_000;
 const memberDataMax = 1024 * 1024;
 
-/** The configuration and the members' records as checkpoints and snapshots carry them. */
+/** Encodes the configuration and the member records for checkpoints and snapshots. */
 export function encodeCluster({ conf, members }: ClusterState): Uint8Array {
   const out = new ByteWriter(256);
   out.u8(format);
@@ -25,7 +25,7 @@ export function encodeCluster({ conf, members }: ClusterState): Uint8Array {
 }
 
 /**
- * @returns undefined for no bytes at all: a machine that never held a cluster
+ * @returns undefined for empty bytes, from a machine that never had a cluster
  * @throws CoterieError ERR_CORRUPT
  */
 export function decodeCluster(bytes: Uint8Array): ClusterState | undefined {
@@ -42,7 +42,7 @@ export function decodeCluster(bytes: Uint8Array): ClusterState | undefined {
   };
   const members: MemberRecord[] = [];
   for (let count = from.uint(membersMax); count > 0; count--) {
-    // Copied: the records live as long as the membership, the bytes around them need not.
+    // Copied, so that the long-lived records do not retain the whole buffer.
     members.push({ id: from.uint(), data: new Uint8Array(from.bytes(memberDataMax)) });
   }
   from.end();

@@ -22,10 +22,7 @@ import type { ReplicatedState } from './replicated-state.js';
 import { noScanLimit, type ScanLimit } from './scan-limit.js';
 
 /** Tags that are mixed into the hash chain, so that equal numbers with different meanings hash differently. */
-const mark = {
-  ...{ opened: 1, applied: 2, ended: 3, unreadable: 4, granted: 5, renewed: 6, leaseEnded: 7, setting: 8 },
-  raised: 9,
-} as const;
+const tag = { open: 1, apply: 2, end: 3, unreadable: 4, grant: 5, renew: 6, endLease: 7, set: 8, raise: 9 } as const;
 
 /** A lease with at most this many bytes of keys and values expires on time, whatever its entry has looked up. */
 const smallLeaseBytes = 16 << 10;
@@ -81,7 +78,7 @@ class EntryApply {
     this.#at++;
     switch (command?.kind) {
       case 'closeSession':
-        if (!this.#sessionsClose) this.#state.chain.mix(mark.unreadable);
+        if (!this.#sessionsClose) this.#state.chain.mix(tag.unreadable);
         else this.#sequenced(command);
         return;
       case 'write':
@@ -105,7 +102,7 @@ class EntryApply {
         this.#raise(command.by);
         return;
       case undefined:
-        this.#state.chain.mix(mark.unreadable);
+        this.#state.chain.mix(tag.unreadable);
         return;
     }
   }
@@ -130,10 +127,10 @@ class EntryApply {
         return;
       }
       case 'gap':
-        this.#refuseForNow(session, sessions.lastSequence(session) + 1, sequence);
+        this.#requestResend(session, sessions.lastSequence(session) + 1, sequence);
         return;
       case 'no-session':
-        this.#tellEnded(session);
+        this.#reportEnded(session);
         return;
     }
   }
@@ -145,13 +142,13 @@ class EntryApply {
       return;
     }
     if (command.kind === 'write' && this.#exceeded === undefined && this.#needsLaterEntry(command.request)) {
-      this.#refuseForNow(session, sequence, sequence);
+      this.#requestResend(session, sequence, sequence);
       return;
     }
     const outcome = this.#outcome(command);
     const { sessions, chain } = this.#state;
     sessions.advance(session, keptForm(outcome));
-    chain.mix(mark.applied);
+    chain.mix(tag.apply);
     chain.mixNumber(session);
     chain.mixNumber(sequence);
     this.sessionEvents.push((listener) => listener.settled(session, sequence, outcome));
@@ -202,7 +199,7 @@ class EntryApply {
     const limit = this.#exceeded;
     if (limit !== undefined) return { kind: 'refused', code: 'ERR_TOO_LARGE', limit };
     if (isSetting(request)) {
-      state.chain.mix(mark.setting);
+      state.chain.mix(tag.set);
       return applySetting(request, state);
     }
     state.limitLookups(request.kind === 'txn' ? lookupBytesMax(request) : Infinity);
@@ -245,10 +242,10 @@ class EntryApply {
     if (lease.kind === 'grant') {
       const { id, generation, ttlMs } = lease.grant;
       leases.grant(lease.grant, logTimeMs);
-      chain.mix(mark.granted);
+      chain.mix(tag.grant);
       for (const number of [id, generation, ttlMs, Math.floor(logTimeMs)]) chain.mixNumber(number);
     } else if (lease.kind === 'renew') {
-      chain.mix(mark.renewed);
+      chain.mix(tag.renew);
       chain.mixNumber(Math.floor(logTimeMs));
       for (const id of lease.ids) {
         leases.renew(id, logTimeMs);
@@ -259,7 +256,7 @@ class EntryApply {
 
   #end(id: number): void {
     this.#state.leases.end(id);
-    this.#state.chain.mix(mark.leaseEnded);
+    this.#state.chain.mix(tag.endLease);
     this.#state.chain.mixNumber(id);
   }
 
@@ -282,17 +279,17 @@ class EntryApply {
   #raise(by: number): void {
     const { chain, revision } = this.#state;
     if (this.#state.featureLevel < featureLevels.endings || this.changes.length > 0 || revision + by > revisionMax) {
-      chain.mix(mark.unreadable);
+      chain.mix(tag.unreadable);
       return;
     }
-    chain.mix(mark.raised);
+    chain.mix(tag.raise);
     this.#state.raiseRevision(revision + by);
     this.compactRevision = revision + by;
     this.raised = true;
   }
 
   /** Makes the proposer resend from the expected sequence. */
-  #refuseForNow(session: number, expected: number, refused: number): void {
+  #requestResend(session: number, expected: number, refused: number): void {
     this.sessionEvents.push((listener) => listener.gap(session, expected, refused));
   }
 
@@ -302,11 +299,11 @@ class EntryApply {
     if (session !== undefined) {
       sessions.touch(session, 0, logTimeMs);
     } else if (!this.#opened) {
-      if (this.#sessionsClose) for (const id of sessions.inTheWay(nonce, logTimeMs)) this.#closeSession(id);
+      if (this.#sessionsClose) for (const id of sessions.toEvict(nonce, logTimeMs)) this.#closeSession(id);
       // The id is the entry's index, so an entry opens one session. A second open command must be resent.
       session = sessions.open(nonce, this.#index, logTimeMs);
       this.#opened = session !== undefined;
-      if (session !== undefined) chain.mix(mark.opened);
+      if (session !== undefined) chain.mix(tag.open);
     }
     const full = session === undefined && sessions.full;
     this.sessionEvents.push((listener) => {
@@ -316,7 +313,7 @@ class EntryApply {
   }
 
   #touch(session: number, ackedBelow: number): void {
-    if (!this.#state.sessions.touch(session, ackedBelow, this.#state.logTimeMs)) this.#tellEnded(session);
+    if (!this.#state.sessions.touch(session, ackedBelow, this.#state.logTimeMs)) this.#reportEnded(session);
   }
 
   #endSession(session: number): void {
@@ -332,16 +329,16 @@ class EntryApply {
 
   #ended(session: number): void {
     const { chain } = this.#state;
-    chain.mix(mark.ended);
+    chain.mix(tag.end);
     chain.mixNumber(session);
-    this.#tellEnded(session);
+    this.#reportEnded(session);
   }
 
   get #sessionsClose(): boolean {
     return this.#state.featureLevel >= featureLevels.endings;
   }
 
-  #tellEnded(session: number): void {
+  #reportEnded(session: number): void {
     this.sessionEvents.push((listener) => listener.ended(session));
   }
 }

@@ -5,7 +5,7 @@ import type { Wanted } from '@coterie/store';
 import { ReadSet, type WantedReads } from '../txn/read-set.js';
 import type { ScanLimit } from './scan-limit.js';
 
-/** A write that cannot be read, of which at least the place in its session is known. */
+/** An undecodable write whose session and sequence are still readable. */
 export interface UnreadableWrite {
   readonly kind: 'unreadable';
   readonly session: number;
@@ -13,26 +13,26 @@ export interface UnreadableWrite {
   readonly ackedBelow: number;
 }
 
-/** What an entry says. Undefined: bytes that say nothing; apply passes over them. */
+/** A decoded command. Undefined stands for unreadable bytes, which apply skips. */
 export type EntryCommand = Command | UnreadableWrite | undefined;
 
 export interface ReadEntry {
   readonly commands: readonly EntryCommand[];
-  /** What is to be loaded still. */
+  /** What remains to be loaded. */
   wanted: WantedReads;
   /** The ranges as they are loaded under a scan limit. The store recognizes an entry by this array. */
   limitedRanges?: WantedReads['ranges'];
   /** Set by the `prepare` that precedes apply. */
   scanLimit?: ScanLimit;
-  /** Its keys are being loaded already; `prepare` waits for that instead of asking for them again. */
+  /** Set while its keys are being loaded. `prepare` waits for that instead of requesting them again. */
   loading?: { ready?: () => void } | undefined;
 }
 
 const noKeys: Wanted['keys'] = [];
 
-/** Entries that were read and not applied yet, at the most; one more is decoded again. */
+/** The most decoded entries that wait for apply. Beyond that, entries are decoded again. */
 const preparedMax = 128;
-/** Of these, entries that were only foreseen. */
+/** The most of them that are not committed yet. */
 const foreseenMax = 64;
 
 /** The decoded commands of entries between their `prepare` and their `apply`, so that nothing is decoded twice. */
@@ -56,8 +56,8 @@ export class EntryCommands {
   }
 
   /**
-   * An entry that is not committed yet, to load its keys ahead. Undefined where there is no room, and for one that ends
-   * leases: which keys these have is known when it is its turn.
+   * Decodes an uncommitted entry, to prefetch its keys. Returns undefined if the cache is full, or if the entry ends
+   * leases, whose keys are known only right before apply.
    */
   foresee(entry: CommittedEntry): ReadEntry | undefined {
     if (this.#prepared.size >= foreseenMax) return undefined;
@@ -68,11 +68,10 @@ export class EntryCommands {
   }
 
   /**
-   * The keys of an entry have been loaded once: they are not asked for again.
+   * Marks an entry's keys as loaded, so that they are not requested again.
    *
-   * An entry may name more bytes of values than the store keeps in its cache. Asked for again and again, the first ones
-   * would push out the last ones and the last ones the first ones, and the entry would never become ready; what has
-   * been pushed out is read when it is looked up, which is only slower.
+   * An entry's values may exceed the store's cache. Repeated requests would then evict each other's values, and the
+   * entry would never become ready. An evicted value is read when it is looked up, which is only slower.
    */
   keysLoaded(entry: CommittedEntry): void {
     const read = this.of(entry);
@@ -86,7 +85,7 @@ export class EntryCommands {
       return read;
     }
     this.#prepared.delete(entry);
-    // What was foreseen for this index or below was replaced by another leader's: nobody comes for it any more.
+    // Other entries up to this index were replaced by another leader's, and will never be applied.
     for (const other of this.#prepared.keys()) {
       if (other.index > entry.index) break;
       this.#prepared.delete(other);
@@ -94,13 +93,12 @@ export class EntryCommands {
     return read;
   }
 
-  /** A new Map: emptying an old one leaves a table in V8's old generation each time, here with every entry. */
+  /** Replaces the Map, because clearing it would leave a table in V8's old generation for every entry. */
   clear(): void {
     this.#prepared = new Map();
   }
 }
 
-/** Of its commands together. */
 export function commandBytes({ commands }: CommittedEntry): number {
   let bytes = 0;
   for (const { length } of commands) bytes += length;
@@ -128,9 +126,7 @@ function readEntry(entry: CommittedEntry, keysOfLease: KeysOfLease): ReadEntry {
   return { commands, wanted: readSet.finish() };
 }
 
-/**
- * Any bytes have a meaning that is the same on every member: an entry is committed, nobody can send it back.
- */
+/** A committed entry cannot be rejected, so any bytes must have the same meaning on every member. */
 function readCommand(bytes: Uint8Array): EntryCommand {
   try {
     return decodeCommand(bytes);

@@ -1,6 +1,6 @@
 import { ByteReader, ByteWriter, corrupt } from '@coterie/kv/commands';
 
-/** At a log time this was the newest revision. */
+/** The newest revision at a log time. */
 interface Mark {
   readonly logTimeMs: number;
   readonly revision: number;
@@ -12,8 +12,8 @@ const marksMax = 512;
 const format = 2;
 
 /**
- * How old revisions are, in log time. It is state, so that history ends on time whoever leads, and however often
- * members are restarted. Old marks are thinned out: what is an hour old may be taken for some minutes younger.
+ * The age of revisions, in log time. It is replicated, so that history expires on time despite leader changes and
+ * restarts. Old marks are thinned out, so an hour-old revision may appear some minutes younger.
  */
 export class RevisionTimes {
   readonly #marks: Mark[];
@@ -22,17 +22,17 @@ export class RevisionTimes {
     this.#marks = [...marks];
   }
 
-  /** An entry has been applied. */
+  /** Call this after an entry is applied. */
   note(logTimeMs: number, revision: number): void {
     const marks = this.#marks;
     const last = marks.at(-1);
     if (last !== undefined && (revision <= last.revision || logTimeMs - last.logTimeMs < gapMs)) return;
     marks.push({ logTimeMs, revision });
-    if (marks.length > marksMax) marks.splice(this.#leastMissed(logTimeMs), 1);
+    if (marks.length > marksMax) marks.splice(this.#mostRedundant(logTimeMs), 1);
   }
 
-  /** The mark whose neighbours are closest together, for their age. */
-  #leastMissed(nowMs: number): number {
+  /** The mark whose neighbours are closest together, relative to its age. */
+  #mostRedundant(nowMs: number): number {
     const marks = this.#marks;
     let found = 1;
     let least = Infinity;
@@ -45,18 +45,18 @@ export class RevisionTimes {
     return found;
   }
 
-  /** What is compacted has no age. */
+  /** Drops the marks of compacted revisions. */
   compacted(revision: number): void {
     const kept = this.#marks.findIndex((mark) => mark.revision > revision);
     this.#marks.splice(0, kept === -1 ? this.#marks.length : kept);
   }
 
-  /** The newest revision that is surely as old as this, 0 if none is known to be. */
+  /** The newest revision known to exist at this log time, or 0. */
   at(logTimeMs: number): number {
     return this.#marks.findLast((mark) => mark.logTimeMs <= logTimeMs)?.revision ?? 0;
   }
 
-  /** With the sessions, whose part of a checkpoint they share: its format is older than they are. */
+  /** The marks share the sessions' part of a checkpoint, because the checkpoint format predates them. */
   encodeWith(sessions: Uint8Array): Uint8Array {
     const out = new ByteWriter(sessions.length + 16 * (this.#marks.length + 1));
     out.u8(format);
@@ -71,7 +71,7 @@ export class RevisionTimes {
 }
 
 /**
- * Takes apart what `encodeWith` has put together, or sessions alone, as states below the level `endings` have them.
+ * The inverse of `encodeWith`. It also accepts bare sessions, as stored below the feature level `endings`.
  *
  * @throws CoterieError ERR_CORRUPT
  */
@@ -82,8 +82,8 @@ export function withoutTimes(bytes: Uint8Array): { readonly times: RevisionTimes
   for (let count = from.uint(marksMax); count > 0; count--) {
     const mark = { logTimeMs: from.f64(), revision: from.uint() };
     const last = marks.at(-1);
-    const goesOn = last === undefined || (mark.logTimeMs > last.logTimeMs && mark.revision > last.revision);
-    if (!Number.isFinite(mark.logTimeMs) || !goesOn) throw corrupt('times of revisions that go back');
+    const ascending = last === undefined || (mark.logTimeMs > last.logTimeMs && mark.revision > last.revision);
+    if (!Number.isFinite(mark.logTimeMs) || !ascending) throw corrupt('times of revisions that go back');
     marks.push(mark);
   }
   return { times: new RevisionTimes(marks), sessions: from.rest() };

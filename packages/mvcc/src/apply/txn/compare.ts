@@ -2,12 +2,12 @@ import { type CompareSign, type Comparison, onlyKey, type RawEntry, replicatedLi
 import { tooLarge, type TxnState } from './execution.js';
 
 /**
- * Whether a compare holds: etcd's truth table, without its missing signs.
+ * Evaluates a compare as etcd does, with the operators that etcd lacks.
  *
- * A missing key has all numbers 0 and no value: a compare of its value never holds, not even `!=`. A range holds when
- * every key of it does; an empty range behaves like one missing key.
+ * A missing key has 0 for all numbers and no value, so a compare of its value always fails, even `!=`. A range passes
+ * if all its keys do. An empty range behaves like one missing key.
  *
- * @throws Refused ERR_TOO_LARGE when more keys would have to be looked at than one compare may read
+ * @throws Refused ERR_TOO_LARGE if the range has more keys than one compare may read
  */
 export function holds(comparison: Comparison, state: TxnState): boolean {
   const key = onlyKey(comparison.range);
@@ -28,10 +28,7 @@ export function compareLimit(comparison: Comparison): number {
   return failsOnAnyKey(comparison) ? 1 : replicatedLimits.txnRangeEntries + 1;
 }
 
-/**
- * "There is no key in the range": the first one decides, however many follow. Live keys have none of these numbers at
- * 0.
- */
+/** Whether the compare tests for an empty range. Its first key then decides, because these numbers are never 0. */
 function failsOnAnyKey(comparison: Comparison): boolean {
   if (comparison.target === 'value' || comparison.target === 'lease') return false;
   const { sign, operand } = comparison;

@@ -8,10 +8,10 @@ const minus = 0x2d;
 const zero = 0x30;
 
 /**
- * The integer that a value spells in decimal ASCII, in the one form that `add` writes: no leading zeros, no plus, no
+ * Parses a value as a decimal ASCII integer, in the canonical form that `add` writes: no leading zeros, no plus, no
  * "-0". A missing key counts as 0.
  *
- * @returns undefined when the value spells none
+ * @returns undefined for any other value
  */
 export function counterValue(record: KeyRecord | undefined): number | undefined {
   if (record === undefined) return 0;
@@ -44,7 +44,7 @@ export function counterBytes(value: number): Uint8Array {
   return bytes;
 }
 
-/** The sum, when it lies within the bounds of the operation and the safe integers. */
+/** The sum, if it is a safe integer within the operation's bounds. */
 export function addWithinBounds(operation: AddOperation, value: number): number | undefined {
   const sum = value + operation.delta;
   if (!Number.isSafeInteger(sum)) return undefined;

@@ -6,7 +6,7 @@ export interface LeaseUsage {
   readonly generation: number;
   readonly ttlMs: number;
   readonly deadlineMs: number;
-  /** It ends with the last key that leaves it. */
+  /** It ends when its last key is detached. */
   readonly own: boolean;
   readonly keys: number;
   readonly bytes: number;
@@ -23,14 +23,14 @@ export interface LeaseView {
   /** The keys of a lease in order. */
   keysOf(id: number): readonly BinaryKey[];
   /**
-   * The first generation behind `after` and behind all that there were, which is free as an id too.
+   * The first generation above `after` and all earlier generations that is also free as an id.
    *
-   * @param key whose own lease it will be
+   * @param key the key that will own the lease
    */
   nextGeneration(key: BinaryKey | undefined, after: number): number;
 }
 
-/** A lease that a command makes. Generations grow in the order of the grants. */
+/** A lease that a command creates. Generations grow in the order of the grants. */
 export interface LeaseGrant {
   readonly id: number;
   readonly generation: number;
@@ -38,13 +38,13 @@ export interface LeaseGrant {
   readonly own: boolean;
 }
 
-/** What a command does to leases besides what follows from its changes: ends come behind those, the others before. */
+/** An explicit change to leases. Ends apply after the command's key changes, and the others before them. */
 export type LeaseChange =
   | { readonly kind: 'grant'; readonly grant: LeaseGrant }
   | { readonly kind: 'renew'; readonly ids: readonly number[] }
   | { readonly kind: 'end'; readonly id: number };
 
-/** The state that a command reads, loaded before. */
+/** The prefetched state that a command reads. */
 export interface TxnState {
   readonly revision: number;
   readonly compactRevision: number;
@@ -59,17 +59,17 @@ export interface TxnState {
   countRead?(bytes: number): void;
 }
 
-/** What a command does. The state itself is not touched: whoever applies commits `change`. */
+/** The effects of a command. The state is unchanged until the caller commits `change`. */
 export interface Execution {
   readonly outcome: CommandOutcome;
-  /** The one revision that the command makes; undefined when it changes nothing. */
+  /** The command's revision, or undefined if it changes nothing. */
   readonly change: RevisionEvents | undefined;
   /** The new compact revision. */
   readonly compact?: number;
   readonly leases?: readonly LeaseChange[];
 }
 
-/** Ends the execution of a command wherever it stands: nothing of it is applied. */
+/** Aborts the execution of a command. None of it is applied. */
 export class Refused extends Error {
   readonly refusal: Refusal;
 

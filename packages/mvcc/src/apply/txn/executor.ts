@@ -16,9 +16,9 @@ import { nextRecord, rawEntry } from './record.js';
 import { decide, TxnRun } from './txn-run.js';
 
 /**
- * What a write does to a state: pure and synchronous, and so the same on every member.
+ * Executes a write. It is pure and synchronous, so every member gets the same result.
  *
- * A write takes one revision, or none when it changes nothing. A refusal applies nothing.
+ * A write takes one revision, or none if it changes nothing. A refusal applies nothing.
  */
 export function execute(request: KeyRequest, state: TxnState): Execution {
   try {
@@ -61,13 +61,13 @@ function executePut(request: PutOperation & { readonly ifRevision?: number }, st
   };
 }
 
-/** The leases of keys' own that a command makes. */
+/** The leases that a command creates for keys with a TTL. */
 function granted(leases: LeaseUse | undefined): { readonly leases?: readonly LeaseChange[] } | undefined {
   if (leases === undefined || leases.grants.length === 0) return undefined;
   return { leases: leases.grants.map((grant) => ({ kind: 'grant', grant })) };
 }
 
-/** `ifRevision` did not hold: a value, not an error. */
+/** A failed `ifRevision` is a result, not an error. */
 function missed(
   kind: 'put' | 'delete',
   key: BinaryKey,
@@ -90,7 +90,7 @@ function executeAdd(request: AddOperation, state: TxnState): Execution {
   }
   const revision = state.revision + 1;
   const leases = new LeaseUse(state);
-  // A counter stays in its lease: who adds to it need not know of one.
+  // A counter keeps its lease, so the caller need not know about it.
   const after = nextRecord(key, counterBytes(sum), before, revision, live?.lease ?? leases.choose(request, before));
   const change = oneChange(revision, { key, after, before });
   if (after.lease !== 0) leases.check(change.events);
@@ -101,7 +101,7 @@ function executeAdd(request: AddOperation, state: TxnState): Execution {
 function executeDelete(request: DeleteOperation & { readonly ifRevision?: number }, state: TxnState): Execution {
   const key = onlyKey(request.range);
   if (request.ifRevision !== undefined) {
-    // A condition on a range never gets by the check of a proposer; here it can only be refused.
+    // Proposers reject a condition on a range, so this command is corrupt.
     if (key === undefined) return refuse({ kind: 'refused', code: 'ERR_CORRUPT' });
     const current = state.lookup(key);
     if (request.ifRevision !== (current?.modRevision ?? 0)) return missed('delete', key, current, state);
@@ -126,10 +126,7 @@ function executeTxn(request: TxnOperation, state: TxnState): Execution {
   return { outcome, change, ...granted(run.leases) };
 }
 
-/**
- * etcd's bounds: a revision that is compacted already is refused, so is one that is not reached. Reads at it stay
- * possible.
- */
+/** As in etcd, a compacted or future revision is refused. The compact revision itself stays readable. */
 function executeCompact(revision: number, state: TxnState): Execution {
   if (revision <= state.compactRevision) {
     return refuse({ kind: 'refused', code: 'ERR_COMPACTED', compactRevision: state.compactRevision });

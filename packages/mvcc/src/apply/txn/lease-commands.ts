@@ -5,7 +5,6 @@ import { type Execution, refuse, type TxnState } from './execution.js';
 import { checkGrant } from './lease-use.js';
 import { nextRecord } from './record.js';
 
-/** What a command on leases does. */
 export function executeLease(request: LeaseRequest, state: TxnState): Execution {
   switch (request.kind) {
     case 'grantLease':
@@ -38,9 +37,9 @@ function executeGrant(request: Extract<LeaseRequest, { kind: 'grantLease' }>, st
 function executeRevoke(request: Extract<LeaseRequest, { kind: 'revokeLease' }>, state: TxnState): Execution {
   const { id, generation, within } = request;
   const lease = state.leases.usage(id);
-  // Whoever holds an earlier lease of this id must not end the one that came after it.
+  // The holder of an earlier lease with this id must not revoke its successor.
   if (lease === undefined || (generation !== 0 && generation !== lease.generation)) return notFound();
-  // Looked at here, since somebody may tie a key to it until the command is applied.
+  // Checked here, because another client may attach a key until the command is applied.
   const reached = (key: string): boolean => within!.some((range) => inRange(key, range));
   if (within !== undefined && !state.leases.keysOf(id).every(reached))
     return refuse({ kind: 'refused', code: 'ERR_PERMISSION' });
@@ -56,7 +55,7 @@ function executeRevoke(request: Extract<LeaseRequest, { kind: 'revokeLease' }>, 
   };
 }
 
-/** A lease that is past its deadline and still there lives on: nobody has been told otherwise. */
+/** A lease past its deadline can be renewed until it is ended, because no client has seen it expire. */
 function executeRenew(request: Extract<LeaseRequest, { kind: 'renewLeases' }>, state: TxnState): Execution {
   const lost: number[] = [];
   const renewed: number[] = [];
@@ -89,8 +88,8 @@ function notFound(): Execution {
 }
 
 /**
- * The one revision that deletes all keys of a lease, in key order (as etcd); undefined when it has none. Jobs among
- * them then wait in their queue again.
+ * The revision that deletes all keys of a lease in key order, as in etcd, or undefined if it has none. Jobs among them
+ * return to their queue.
  */
 export function endOfLease(state: TxnState, id: number, reason: DeleteReason): RevisionEvents | undefined {
   const events: KeyEvent[] = state.leases.keysOf(id).map((key) => {

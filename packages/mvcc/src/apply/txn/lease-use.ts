@@ -3,13 +3,13 @@ import type { KeyEvent, KeyRecord } from '@coterie/store';
 import { type LeaseGrant, type LeaseView, Refused, tooLarge, type TxnState } from './execution.js';
 import { entryBytes } from './record.js';
 
-/** What a command adds to one lease, or takes from it. */
+/** The net change that a command makes to one lease. */
 interface Delta {
   keys: number;
   bytes: number;
 }
 
-/** The leases that the puts of one command tie their keys to. */
+/** The leases to which the puts of one command attach their keys. */
 export class LeaseUse {
   readonly #state: TxnState;
   readonly #view: LeaseView;
@@ -21,12 +21,15 @@ export class LeaseUse {
     this.#view = state.leases;
   }
 
-  /** Leases of keys' own that the command makes. */
+  /** The leases that the command creates for keys with a TTL. */
   get grants(): readonly LeaseGrant[] {
     return this.#grants;
   }
 
-  /** The lease that a put gives its key; 0: none. @throws Refused ERR_LEASE_NOT_FOUND */
+  /**
+   * The lease that a put gives its key, or 0 for none.
+   * @throws Refused ERR_LEASE_NOT_FOUND
+   */
   choose({ key, lease, ttlMs }: Pick<PutOperation, 'key' | 'lease' | 'ttlMs'>, before: KeyRecord | undefined): number {
     if (ttlMs !== undefined) {
       const id = this.#view.nextGeneration(key, this.#grants.at(-1)?.generation ?? 0);
@@ -79,7 +82,7 @@ export class LeaseUse {
   #checkGrants(added: number): void {
     const { count, ownCount, keyBytes } = this.#view;
     if (count + added <= replicatedLimits.leases) return;
-    if (!countsApart(this.#state)) throw tooMany();
+    if (!hasTtlKeyLimits(this.#state)) throw tooMany();
     if (added <= 0) return;
     if (ownCount + added > replicatedLimits.ttlKeys || keyBytes >= replicatedLimits.ttlKeyBytes) throw tooMany();
   }
@@ -88,11 +91,11 @@ export class LeaseUse {
 /** Checks that one more lease may be granted. @throws Refused ERR_OVERLOADED */
 export function checkGrant(state: TxnState): void {
   const { count, ownCount } = state.leases;
-  if (count - (countsApart(state) ? ownCount : 0) >= replicatedLimits.leases) throw tooMany();
+  if (count - (hasTtlKeyLimits(state) ? ownCount : 0) >= replicatedLimits.leases) throw tooMany();
 }
 
 /** Whether keys with a TTL have limits of their own, so that they cannot use up the leases that locks need. */
-function countsApart({ featureLevel = featureLevels.base }: TxnState): boolean {
+function hasTtlKeyLimits({ featureLevel = featureLevels.base }: TxnState): boolean {
   return featureLevel >= featureLevels.expiry;
 }
 

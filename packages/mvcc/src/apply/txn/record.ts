@@ -2,9 +2,9 @@ import type { BinaryKey, RawEntry } from '@coterie/kv/commands';
 import { type KeyedRecord, type KeyRecord, recordChecksum } from '@coterie/store';
 
 /**
- * The version that a put makes, after the version that it finds.
+ * Builds the next version of a key.
  *
- * Its value still is a view of the frame that it came in: the store puts a copy in its place when it takes the change.
+ * Its value is still a view of the received frame. The store replaces it with a copy on commit.
  */
 export function nextRecord(
   key: BinaryKey,
@@ -30,7 +30,7 @@ export function rawEntry(key: BinaryKey, record: KeyRecord): RawEntry {
   return { key, value, createRevision, modRevision, version, lease };
 }
 
-/** What the numbers of a version count for in limits of bytes. */
+/** What a version's metadata counts for in byte limits. */
 export const recordOverheadBytes = 64;
 
 /** As `entryBytes`, without reading a value that was left on disk. */
@@ -38,7 +38,7 @@ export function storedBytes(found: KeyedRecord): number {
   return found.key.length + (found.head?.valueBytes ?? found.record.value.length) + recordOverheadBytes;
 }
 
-/** What an entry counts for in limits of bytes: its key, its value and its numbers. */
+/** What an entry counts for in byte limits: its key, value and metadata. */
 export function entryBytes(key: BinaryKey, record: { readonly value: Uint8Array }): number {
   return key.length + record.value.length + recordOverheadBytes;
 }

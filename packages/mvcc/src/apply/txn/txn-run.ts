@@ -61,7 +61,6 @@ function additionsFit(operations: readonly Operation[], state: TxnState): boolea
 export class TxnRun {
   readonly #state: TxnState;
   readonly #writes: WriteSet;
-  /** What its puts tie their keys to. */
   readonly leases: LeaseUse;
   #resultBytes = 0;
 
@@ -88,7 +87,7 @@ export class TxnRun {
     return results;
   }
 
-  /** @throws Refused when a lease would get more than it may have */
+  /** @throws Refused if a lease would exceed its limits */
   finish(): RevisionEvents | undefined {
     const change = this.#writes.finish();
     if (change !== undefined) this.leases.check(change.events);
@@ -99,7 +98,7 @@ export class TxnRun {
     const { range, claim } = operation;
     const found = this.#find(range, claim?.limit ?? replicatedLimits.changesPerRevision + 1);
     if (onlyKey(range) === undefined) for (const each of found) this.#state.countRead?.(storedBytes(each));
-    // Also above the limit: adding the changes one by one ends with the refusal that says so.
+    // Above the limit, the write set throws the refusal.
     this.#writes.delete(found);
     if (claim !== undefined) this.#claim(range, claim, found);
     if (!operation.prev) return { deleted: found.length };
@@ -140,7 +139,7 @@ export class TxnRun {
     this.#writes.put(key, nextRecord(key, value, before, this.#state.revision + 1, lease), before);
   }
 
-  /** In the failure branch no compare has looked at the bounds: then the whole transaction is refused. */
+  /** `decide` checks bounds only in the success branch. In the failure branch, a miss refuses the transaction. */
   #add(operation: AddOperation): OperationResult {
     const before = this.#writes.lookup(operation.key);
     const live = continued(operation, before, this.#state);
@@ -184,9 +183,9 @@ export class TxnRun {
 }
 
 /**
- * How many records decide a range of a transaction: one more than its limit, to tell whether there are more.
+ * How many records a range of a transaction needs: one more than its limit, to detect whether there are more.
  *
- * From the end, or counted, the whole range is read; it must then have no more keys than one operation may read.
+ * A reversed or counted range is read whole, so it must not have more keys than one operation may read.
  */
 export function rangeNeed(operation: RangeOperation): number {
   const all = replicatedLimits.txnRangeEntries + 1;

@@ -1,12 +1,11 @@
 import type { RawBatch, RawEvent, WatchRequest } from '@coterie/kv';
-import type { BinaryKey } from '@coterie/kv/commands';
-import type { KeyEvent, KeyRecord } from '@coterie/store';
+import type { KeyEvent } from '@coterie/store';
 import { rawEntry } from '../txn/record.js';
 
 /** What an event or a batch costs a watch besides keys and values. */
 const overheadBytes = 64;
 
-/** Whether a watch wants to see this change, its ranges aside. */
+/** Whether a change passes a watch's `only` filter. */
 export function passes(event: KeyEvent, only: WatchRequest['only']): boolean {
   return only === undefined || (event.after === undefined ? 'delete' : 'put') === only;
 }
@@ -17,7 +16,7 @@ export function watchEvent({ key, after, before, reason }: KeyEvent, revision: n
   return { type: 'delete', key, modRevision: revision, ...prev, reason: reason ?? 'deleted' };
 }
 
-/** What a batch holds of a watch's bytes. */
+/** The size of a batch, as counted against `watchBytes`. */
 export function batchBytes(batch: RawBatch): number {
   let bytes = overheadBytes;
   for (const event of batch.events) {
@@ -25,8 +24,4 @@ export function batchBytes(batch: RawBatch): number {
     bytes += overheadBytes + entry + (event.prev === undefined ? 0 : event.prev.key.length + event.prev.value.length);
   }
   return bytes;
-}
-
-export function initialEvent(key: BinaryKey, record: KeyRecord): RawEvent {
-  return { type: 'put', entry: rawEntry(key, record) };
 }

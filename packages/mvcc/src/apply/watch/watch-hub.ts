@@ -19,7 +19,7 @@ export interface WatchHubOptions {
   readonly compactRevision: number;
 }
 
-/** What one read of earlier changes asks for: what all who are behind hold in common while they take it. */
+/** The size of one read of earlier changes. Lagging watches share it. */
 const chunkBytes = 256 * 1024;
 /** The most watches that get progress from one tick. Each report is a message. */
 const progressPerTick = 1_000;
@@ -27,9 +27,9 @@ const progressPerTick = 1_000;
 /**
  * All watches of this process.
  *
- * Live watches are offered each revision when it is applied, found by key; those behind read from the store, so that a
- * slow or late one costs the others nothing. Where very many watch the same, offering takes several slices, and what is
- * applied meanwhile waits in the store: the hub remembers only up to where it has come.
+ * Live watches are found by key and offered each revision when it is applied. Lagging watches read from the store, so a
+ * slow or late one costs the others nothing. With very many watchers, offering takes several slices. Revisions applied
+ * meanwhile stay in the store, and the hub keeps only its position.
  */
 export class WatchHub implements WatchSource {
   readonly #store: WatchHubOptions['store'];
@@ -40,11 +40,11 @@ export class WatchHub implements WatchSource {
   readonly #catchUp: CatchUp<Watch>;
   readonly #watches = new Set<Watch>();
   readonly #live = new WatcherIndex<Watch>();
-  /** Watches with progress, told again when `#progressAt` is reached. */
+  /** Watches that want progress. Their next report is due at `#progressAt`. */
   readonly #progress = new Set<Watch>();
   /** Those of remote clients, with the one that has waited longest for a tick first. */
   readonly #remote = new Set<Watch>();
-  /** Offered something since their consumers were last woken. */
+  /** Watches that were offered a batch since their consumers were last woken. */
   #touched = new Set<Watch>();
   #progressAt: number;
   #revision: number;
@@ -99,7 +99,6 @@ export class WatchHub implements WatchSource {
     return this.#limits.progressRevisions;
   }
 
-  /** Open watches. */
   get size(): number {
     return this.#watches.size;
   }
@@ -121,7 +120,7 @@ export class WatchHub implements WatchSource {
     return watch;
   }
 
-  /** What one entry has done. */
+  /** Call this after an entry is applied. */
   applied({ changes, compactRevision, raised }: EntryEffects): void {
     if (compactRevision !== undefined) {
       if (raised) this.rebind(compactRevision, compactRevision);
@@ -136,7 +135,7 @@ export class WatchHub implements WatchSource {
     const last = changes.at(-1);
     if (last === undefined) return;
     this.#revision = last.revision;
-    // Otherwise whoever offers comes to them, from the store.
+    // Otherwise the offering in progress will read them from the store.
     if (this.#stage === 'idle') this.#offerChanges(changes);
   }
 
@@ -161,12 +160,12 @@ export class WatchHub implements WatchSource {
     this.compacted(compactRevision);
     this.#catchUp.reset();
     this.#views.reset();
-    // What the store that was replaced still owes may never come; what comes of it all the same is not heard.
+    // A pending read of the replaced store may never finish. If it does, its result is ignored.
     this.#read = undefined;
-    if (this.#stage !== 'offering') this.#goOn();
+    if (this.#stage !== 'offering') this.#offerBacklog();
   }
 
-  /** Takes no more watches and ends all normally, in slices; calls back when it is done. */
+  /** Refuses new watches, and ends the open ones normally, in slices. */
   close(done: () => void): void {
     this.#closed = true;
     this.#work.add(this.#closeAll(done));
@@ -227,11 +226,11 @@ export class WatchHub implements WatchSource {
       }
       this.#offered = revision;
     }
-    if (this.#offered >= this.#progressAt) yield* this.#tellProgress();
-    this.#goOn();
+    if (this.#offered >= this.#progressAt) yield* this.#reportProgress();
+    this.#offerBacklog();
   }
 
-  *#tellProgress(): Steps {
+  *#reportProgress(): Steps {
     const revision = this.#offered;
     this.#progressAt = revision + this.#limits.progressRevisions;
     for (const watch of this.#progress) {
@@ -240,8 +239,8 @@ export class WatchHub implements WatchSource {
     }
   }
 
-  /** What was applied while others were offered, or came in a snapshot, is read from the store. */
-  #goOn(): void {
+  /** Reads from the store the revisions that were applied during the offering, or came in a snapshot. */
+  #offerBacklog(): void {
     const revision = this.#revision;
     const from = this.#offered + 1;
     if (from > revision || this.#live.size === 0) {
@@ -264,17 +263,16 @@ export class WatchHub implements WatchSource {
       this.#read = undefined;
       if (error === undefined && changes.length > 0) this.#offerChanges(changes);
       else if (error === undefined) this.#endLive(revision, () => missing(from, revision));
-      // Compacted while it was read. Whoever waits for what is left goes on: one that was opened for a revision which
-      // this member had yet to hear of stands behind all that is gone.
+      // Compacted during the read. Watches that were opened for a future revision beyond the compacted ones continue.
       else if (isCompacted(error)) this.#endLive(error.compactRevision - 1, () => error);
       else this.#endLive(revision, () => error);
     });
   }
 
-  /** Ends the live watches that were to be offered what cannot be read. */
+  /** Ends the live watches that need a revision that cannot be read. */
   #endLive(through: number, error: () => unknown): void {
     this.#stage = 'offering';
-    // At once: no other goes live below it meanwhile.
+    // Set at once, so that no watch goes live below it meanwhile.
     this.#offering = through;
     this.#work.add(this.#failLive(through, error));
   }
@@ -285,7 +283,7 @@ export class WatchHub implements WatchSource {
       yield 1;
     }
     this.#offered = through;
-    this.#goOn();
+    this.#offerBacklog();
   }
 
   #wake(): void {
@@ -324,7 +322,7 @@ function invalid(argument: string, message: string): CoterieError {
   return new CoterieError('ERR_INVALID_ARGUMENT', { message, argument });
 }
 
-/** A state without its history: no snapshot and no checkpoint is so. */
+/** Every snapshot and checkpoint includes its history, so missing history is corruption. */
 function missing(from: number, revision: number): CoterieError {
   return new CoterieError('ERR_CORRUPT', { message: `the history has nothing from revision ${from} to ${revision}` });
 }

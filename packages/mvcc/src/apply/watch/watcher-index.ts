@@ -1,10 +1,8 @@
 import { type BinaryKey, type KeyRange, onlyKey } from '@coterie/kv/commands';
 import { RangeTree } from '../../watch/range-tree.js';
 
-/**
- * Those who watch the same key, or the same range. One alone, which is the rule among very many, has no set around it.
- */
-export class WatchPlace<W> {
+/** The watchers of one key or range. A single watcher, the common case, needs no Set. */
+export class WatcherGroup<W> {
   #one: W | undefined;
   #many: Set<W> | undefined;
 
@@ -12,7 +10,7 @@ export class WatchPlace<W> {
     this.#one = watcher;
   }
 
-  /** Goes on over what is added and removed meanwhile. */
+  /** Watchers may be added and removed during the iteration. */
   get watchers(): Iterable<W> {
     return this.#many ?? (this.#one === undefined ? [] : [this.#one]);
   }
@@ -23,7 +21,7 @@ export class WatchPlace<W> {
     else this.#many = new Set([this.#one, watcher]);
   }
 
-  /** @returns whether nobody is left */
+  /** @returns whether no watcher is left */
   delete(watcher: W): boolean {
     this.#many?.delete(watcher);
     if (this.#one === watcher) this.#one = undefined;
@@ -32,29 +30,28 @@ export class WatchPlace<W> {
 }
 
 /**
- * Finds the watchers of a key: those of single keys by a hash map, those of ranges by an interval tree, so that the
- * cost of a key is that of its own watchers, whatever the number of watches elsewhere. It holds nothing for a watcher
- * besides its places, since an idle one should cost little.
+ * Finds the watchers of a key, by a hash map for single keys and an interval tree for ranges. The cost of a key depends
+ * only on its own watchers. Nothing else is stored per watcher, so idle ones are cheap.
  */
 export class WatcherIndex<W> {
-  readonly #keys = new Map<BinaryKey, WatchPlace<W>>();
-  readonly #ranges = new RangeTree<WatchPlace<W>>();
+  readonly #keys = new Map<BinaryKey, WatcherGroup<W>>();
+  readonly #ranges = new RangeTree<WatcherGroup<W>>();
   #size = 0;
 
-  /** Watchers. */
+  /** The number of watchers. */
   get size(): number {
     return this.#size;
   }
 
-  /** Once a watcher, until it is deleted. */
+  /** A watcher must be deleted before it is added again. */
   add(ranges: readonly KeyRange[], watcher: W): void {
     this.#size++;
     for (const range of ranges) {
       const key = onlyKey(range);
-      const place = key === undefined ? this.#ranges.get(range) : this.#keys.get(key);
-      if (place !== undefined) place.add(watcher);
-      else if (key === undefined) this.#ranges.add(range, new WatchPlace(watcher));
-      else this.#keys.set(key, new WatchPlace(watcher));
+      const group = key === undefined ? this.#ranges.get(range) : this.#keys.get(key);
+      if (group !== undefined) group.add(watcher);
+      else if (key === undefined) this.#ranges.add(range, new WatcherGroup(watcher));
+      else this.#keys.set(key, new WatcherGroup(watcher));
     }
   }
 
@@ -63,16 +60,16 @@ export class WatcherIndex<W> {
     this.#size--;
     for (const range of ranges) {
       const key = onlyKey(range);
-      // One range twice in a watch has one place.
-      const place = key === undefined ? this.#ranges.get(range) : this.#keys.get(key);
-      if (place?.delete(watcher) !== true) continue;
+      // A range that a watch lists twice has one group.
+      const group = key === undefined ? this.#ranges.get(range) : this.#keys.get(key);
+      if (group?.delete(watcher) !== true) continue;
       if (key === undefined) this.#ranges.delete(range);
       else this.#keys.delete(key);
     }
   }
 
-  /** Calls back for each place that holds the key; a watcher whose ranges overlap stands in several. */
-  find(key: BinaryKey, found: (place: WatchPlace<W>) => void): void {
+  /** Calls back for each group that matches the key. A watcher with overlapping ranges is in several. */
+  find(key: BinaryKey, found: (group: WatcherGroup<W>) => void): void {
     const exact = this.#keys.get(key);
     if (exact !== undefined) found(exact);
     this.#ranges.find(key, found);
