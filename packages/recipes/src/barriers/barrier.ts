@@ -29,7 +29,7 @@ export interface Barrier {
   wait(opts?: CallOptions): Promise<void>;
 }
 
-/** Keeps a session for as long as a barrier stands by it, whoever takes that away. */
+/** Keeps the session alive until the barrier's key is deleted, by any process. */
 async function keep(kv: Kv, key: string, revision: number, session: Session): Promise<void> {
   const { clock, lease } = session;
   const id = session.nextId();
@@ -43,7 +43,6 @@ async function keep(kv: Kv, key: string, revision: number, session: Session): Pr
   session.leave(id);
 }
 
-/** Makes the barrier of a key. */
 export function barrierAt(kv: Kv, key: string, sessions: Sessions): Barrier {
   return {
     async hold(opts) {
@@ -62,7 +61,7 @@ export function barrierAt(kv: Kv, key: string, sessions: Sessions): Barrier {
       return deleted > 0;
     },
     async wait(opts) {
-      // The one that stands now: one that is put up again right behind it must not keep anybody.
+      // Waits only for the current barrier. One that is set again right after its release must not block.
       let standing: number | undefined;
       await until(
         kv,

@@ -7,7 +7,7 @@ import { barrierAt, type Barrier } from './barrier.js';
 import { StoredDoubleBarrier, type DoubleBarrier } from './double-barrier.js';
 import { latchAt, type Latch, type LatchState } from './latch.js';
 
-/** Parties that one write can let go together. */
+/** The most parties that one write can admit together. */
 const partiesMax = 100;
 
 /** Creates barriers and latches by name. Each method throws `ERR_INVALID_ARGUMENT` for an invalid name. */

@@ -35,12 +35,12 @@ export interface DoubleBarrier {
 
 type Party = Entry<string, Ticket>;
 
-/** A round by its number: the least token of those in it. */
+/** A round that has started. Its number is the lowest token of its parties. */
 interface Begun {
   readonly round: number;
 }
 
-/** Where a double barrier lies, and for how many it is. */
+/** The location and size of a double barrier. */
 export interface DoubleBarrierParts {
   readonly kv: Kv<string, Ticket>;
   readonly sessions: Sessions;
@@ -51,11 +51,11 @@ export interface DoubleBarrierParts {
 }
 
 /**
- * A double barrier out of a queue.
+ * A double barrier built on a queue.
  *
- * That a round has begun stands in the entries of all who are in it, put there by whoever sees them first, in one write
- * that compares them. So a process that was away at that moment, and catches up from a snapshot, finds it out; and it
- * goes with the last of them, however that one goes.
+ * The first party to see enough entries writes the round's number into all of them, in one conditional write. A process
+ * that was partitioned then and catches up from a snapshot still finds the round. The number disappears with the last
+ * entry, however that one is removed.
  */
 export class StoredDoubleBarrier implements DoubleBarrier {
   readonly #parts: DoubleBarrierParts;
@@ -79,14 +79,14 @@ export class StoredDoubleBarrier implements DoubleBarrier {
     return { signal: holding.signal, leave, close, [Symbol.asyncDispose]: close };
   }
 
-  /** @returns the round that this entry is in; or all who can begin one, once they are there */
+  /** @returns the round that this entry is in, or the parties for a new round once there are enough */
   #look({ keys }: Acquired, entries: Entries<Ticket>, isNew: boolean): Begun | readonly Party[] | undefined {
     const { name, count } = this.#parts;
     const all = [...entries.values()];
-    // The first one says for how many it is: whoever comes and thinks otherwise is about to go, and is not counted.
+    // The first entry sets the count. Parties with another count are about to leave, and are not counted.
     const { limit = count } = all[0]?.value ?? {};
     const there = all.filter(({ value }) => (value.limit ?? count) === count);
-    // What is seen may be older than the entry: it has no place then.
+    // The state may be older than this entry, and then lacks it.
     const place = there.findIndex(({ key }) => key === keys[0]);
     const round = roundOf(there[place]);
     if (round !== undefined) return { round };
@@ -107,7 +107,7 @@ export class StoredDoubleBarrier implements DoubleBarrier {
     let isNew = true;
     const look = (entries: Entries<Ticket>) => {
       const found = this.#look(own, entries, isNew);
-      // What is seen may be older than the entry.
+      // The state may be older than this entry.
       if (entries.has(own.keys[0]!)) isNew = false;
       return found;
     };
@@ -115,7 +115,7 @@ export class StoredDoubleBarrier implements DoubleBarrier {
       const seen = await until(kv, { prefix }, look, call, sessions.clock, { lost });
       if ('round' in seen) return seen.round;
       const data = seen[0]!.createRevision;
-      // Whoever is first writes it; for the others the compare does not hold, and the next look tells.
+      // Only the first writer succeeds. The others find the round in the next state.
       const compare = seen.map(({ key, modRevision }) => kv.cmp.modRevision(key, '==', modRevision));
       const success = seen.map(({ key, value }) => kv.op.put(key, { ...value, data }, { lease: 'keep' }));
       await kv.txn({ compare, success }, call.rest());

@@ -38,13 +38,13 @@ export interface Latch {
   delete(opts?: CallOptions): Promise<boolean>;
 }
 
-/** What is stored of a latch. */
+/** The stored state of a latch. */
 export interface LatchState {
   readonly count: number;
   readonly done: readonly string[];
 }
 
-/** All parties stand in one value. */
+/** All parties are stored in one value. */
 const partiesMax = 1_000;
 const partyLengthMax = 256;
 /** How long waiters outlast a deletion, so that `delete` followed by `init` resets a latch without failing them. */
@@ -63,7 +63,6 @@ interface Counting {
 /** The calls that wait for their turn and may share an update. */
 const waitingAt = new WeakMap<object, Set<Counting>>();
 
-/** Makes the latch of a key. */
 export function latchAt(kv: Kv<string, LatchState>, name: string, key: string, clock: RecipeClock): Latch {
   const conflict = (what: string) =>
     new CoterieError('ERR_CONFLICT', { message: `${name} ${what}`, outcome: 'not-applied', retryable: false });

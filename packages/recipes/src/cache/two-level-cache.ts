@@ -47,7 +47,6 @@ const concurrentMax = 3;
 /** The pause after a failed reload of a stale value. It doubles with each failure. */
 const backoffMs = { first: 1_000, max: 30_000 };
 
-/** Implements `Cache`. */
 export class TwoLevelCache {
   readonly name: string;
   readonly #kv: AnyKv;

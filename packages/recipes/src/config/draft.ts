@@ -109,7 +109,6 @@ export async function originOf(snapshot: Snapshot, saved?: DraftRecord): Promise
   return { baseVersion: saved?.baseVersion ?? base?.info.version ?? 0, base, rolledBack, saved };
 }
 
-/** The implementation of `Draft`. */
 export class NamespaceDraft<C> implements Draft<C> {
   readonly #context: Context;
   /** Who edits through this handle, if known. */

@@ -104,7 +104,6 @@ export interface ConfigNamespace<C extends object = ConfigItems> {
 
 const releasesPerPage = 16;
 
-/** The implementation of `ConfigNamespace`. */
 export class Namespace<C extends object> implements ConfigNamespace<C> {
   readonly name: string;
   readonly gray: Grays<C>;

@@ -30,7 +30,6 @@ export interface SavedDrafts<C = ConfigItems> {
   discard(name: string, opts: CallOptions & { author: string }): Promise<boolean>;
 }
 
-/** The saved drafts of a namespace. */
 export function savedDraftsOf<C>(context: Context): SavedDrafts<C> {
   const { kv, keys, clock } = context;
   return {

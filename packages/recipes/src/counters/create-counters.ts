@@ -79,7 +79,7 @@ class StoredCounter implements Counter {
 
   async add(n: number | bigint, opts?: CallOptions & CounterBounds): Promise<number> {
     const given = lenientOptions(opts);
-    // Always with a bound, so that an overflow comes back as a value here.
+    // A bound is always set, so that an overflow is a result instead of an error.
     const max = given.max ?? Number.MAX_SAFE_INTEGER;
     const { ok, value } = await this.#kv.add(this.#key, asNumber(n), { ...given, max });
     if (ok) return value;

@@ -75,7 +75,7 @@ export function createCron<T extends AnyKv>(kv: T, opts?: SessionOptions): Cron<
       const policy = policyOf(how);
       const order = nextOrder();
       await loadCroner();
-      // Reading an expression in a time zone is slow, and an application schedules all its jobs at once.
+      // Parsing an expression in a time zone is slow, and an application schedules all its jobs at once.
       await pauseOf(kv);
       const job = new ScheduledJob<T>({
         ...{ kv, sessions, name, expression, tz, policy },

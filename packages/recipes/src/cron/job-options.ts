@@ -36,10 +36,9 @@ export interface JobOptions {
   startDeadlineMs?: number | undefined;
 }
 
-/** Their names. */
 export const jobOptions = ['tz', 'misfire', 'overlap', 'claim', 'startDeadlineMs'] as const;
 
-/** The options of a job, checked and complete. */
+/** Checked {@link JobOptions}. */
 export interface JobPolicy {
   /** How many of the missed runs are run. */
   readonly catchUp: number;

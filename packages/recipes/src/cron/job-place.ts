@@ -1,9 +1,9 @@
 import { keyOf } from '../kernel/names.js';
 import type { Queue } from '../kernel/queue.js';
 
-/** Where a job lies in a store. */
+/** The keys of a job. */
 export interface JobPlace {
-  /** Of its state and its runs. */
+  /** The prefix of its state and its runs. */
   readonly prefix: string;
   readonly stateKey: string;
   /** Runs that have not ended. */
@@ -18,7 +18,7 @@ export interface JobPlace {
 /** @throws CoterieError ERR_INVALID_ARGUMENT */
 export function placeOfJob(name: string): JobPlace {
   const prefix = `${keyOf('cron', name)}/`;
-  // Whoever was let in runs: who that is was decided when the entry was made.
+  // Every entry holds, because the write that created it has already decided who runs.
   const runs: Queue = { name: `job '${name}'`, prefix: `${prefix}run/`, rule: ({ entries }) => entries };
   return { prefix, stateKey: `${prefix}state`, runs, participants: `${keyOf('cron', name)}%participants/` };
 }

@@ -1,7 +1,7 @@
 import type { JobPolicy } from './job-options.js';
 import type { Times } from './times.js';
 
-/** A run that was begun and has not ended. */
+/** A run that has started and not ended. */
 export interface RunningRun {
   /** When it was due. */
   readonly at: number;
@@ -18,9 +18,9 @@ export function sameSchedule(a: Schedule, b: Schedule): boolean {
   return a.expression === b.expression && a.tz === b.tz;
 }
 
-/** What the store has of a job. */
+/** The stored state of a job. */
 export interface JobState extends Schedule {
-  /** Up to here all runs were begun, or were left out. */
+  /** All runs that were due up to this time have started or been skipped. */
   readonly last: number;
   readonly running: readonly RunningRun[];
   /** The schedule was set by a process with a participant key. Release 0.2.0 writes neither. */
@@ -31,17 +31,17 @@ export interface JobState extends Schedule {
 /** The last value of a state before `remove()` deletes it. No process has this expression, so none starts a run. */
 export const removedState: JobState = { expression: '', last: 0, running: [], removed: true };
 
-/** What is to be done for a job. */
+/** The next action for a job. */
 export type Due =
   | { readonly what: 'run'; readonly at: number }
-  /** Its process is gone. */
+  /** Its process has died. */
   | { readonly what: 'lost'; readonly run: RunningRun };
 
 /**
- * What is to be done next. It depends on what the store has and on the time alone, so all processes come to the same
- * answer, and the store lets one of them act on it.
+ * Chooses the next action. It depends only on the stored state and the time, so all processes choose the same one, and
+ * the store lets one of them act.
  *
- * @param alive when the runs were due that somebody holds
+ * @param alive the due times of the runs that a process holds
  */
 export function dueOf(
   { last, running }: JobState,
@@ -58,9 +58,9 @@ export function dueOf(
   const [newest] = due;
   const inTime = newest !== undefined && nowMs - newest <= policy.startDeadlineMs;
   const missed = inTime ? due.slice(1) : due;
-  // One run for all that were missed: where the newest is in time, that is the one.
+  // With `once`, a newest run that is on time also covers all missed ones.
   const wanted = policy.catchUp === 1 && inTime ? [] : missed.slice(0, policy.catchUp);
-  // The oldest first, so that they run in their order.
+  // The oldest first, so that they run in order.
   const at = wanted.at(-1) ?? (inTime ? newest : undefined);
   return at === undefined ? undefined : { what: 'run', at };
 }

@@ -43,7 +43,10 @@ export class Participation {
     return [...participants.values()].some(({ rank }) => rank > own.rank) ? 'following' : 'leading';
   }
 
-  /** Writes a new key. It keeps the rank of the first one. @throws CoterieError as every write */
+  /**
+   * Writes a new key. It keeps the rank of the first one.
+   * @throws CoterieError the errors of any write
+   */
   async announce(call: Call): Promise<void> {
     this.withdraw();
     for (let attempt = 1; ; attempt++) {

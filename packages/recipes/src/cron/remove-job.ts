@@ -8,13 +8,13 @@ import { placeOfJob } from './job-place.js';
 import { removedState, type JobState } from './job-state.js';
 import { RunHistory } from './run-history.js';
 
-/** Runs that one write stops. */
+/** The most runs that one write stops. */
 const stoppedAtOnce = 32;
 
 /**
- * Forgets a job. Its state goes first, without which nobody begins a run; those that go on are told to stop.
+ * Removes a job. Its state is deleted first, so that no run can start. Active runs are then told to stop.
  *
- * @returns false when there was none
+ * @returns false if the job did not exist
  */
 export async function removeJob(
   kv: AnyKv,
@@ -31,7 +31,7 @@ export async function removeJob(
     const some = [...(await readQueue(tickets, runs, call.rest())).entries].slice(0, stoppedAtOnce);
     if (some.length === 0) break;
     found = true;
-    // One that ends meanwhile is found out by the next look.
+    // If a run ends meanwhile, this fails and the queue is read again.
     await evict(kv, runs, some, why, call);
   }
   await new RunHistory(kv, name).clear(call.rest());

@@ -9,7 +9,7 @@ export interface RunCoordinator {
   shouldRun(key: string, ttlMs: number): Promise<boolean>;
 }
 
-/** A run is asked for by all processes within this: their clocks differ, and some are slow. */
+/** The shortest claim. All processes must ask for a run within it, despite clock skew and delays. */
 const leastMs = 60_000;
 /** The longest TTL of a lease, about 285 years. */
 const mostMs = 9_000_000_000_000;

@@ -13,17 +13,17 @@ export interface EndedRun {
   readonly by: string;
 }
 
-/** As it is stored. */
+/** The stored form of an ended run. */
 export interface RunRecord extends Omit<EndedRun, 'scheduledAt'> {
   readonly at: number;
 }
 
-/** Runs that are kept of each job, and given by `history`. */
+/** How many runs of each job are kept. */
 const keptMax = 20;
-/** Of an error's text: a run must be recorded, whatever it threw. */
+/** Errors are truncated, so that a run can be recorded whatever it threw. */
 const errorMax = 1_000;
 
-/** The latest runs of a job, by the time at which they were due. */
+/** The latest runs of a job, ordered by due time. */
 export class RunHistory {
   readonly #kv: Kv<string, RunRecord>;
   readonly #prefix: string;
@@ -33,7 +33,7 @@ export class RunHistory {
     this.#prefix = `${keyOf('cron-runs', name)}/`;
   }
 
-  /** What records a run. */
+  /** The operation that records a run. */
   putOf(record: RunRecord): ReturnType<Kv<string, RunRecord>['op']['put']> {
     const { error } = record;
     const short = error === undefined ? record : { ...record, error: error.slice(0, errorMax) };
@@ -50,7 +50,7 @@ export class RunHistory {
     return this.#kv.cmp.version(this.#keyOf(at), '==', 0);
   }
 
-  /** Those of the runs that have no record. */
+  /** The runs that have no record. */
   async unrecorded<R extends { readonly at: number }>(runs: readonly R[], opts: CallOptions): Promise<R[]> {
     const records = await Promise.all(runs.map(({ at }) => this.#kv.get(this.#keyOf(at), opts)));
     return runs.filter((_run, index) => records[index] === undefined);
@@ -70,7 +70,7 @@ export class RunHistory {
     }
   }
 
-  /** Forgets all but the latest. */
+  /** Deletes all but the latest records. */
   async prune(): Promise<void> {
     const range = { prefix: this.#prefix };
     const { entries } = await this.#kv.range(range, {
@@ -87,14 +87,17 @@ export class RunHistory {
     await this.#kv.delete({ prefix: this.#prefix }, opts);
   }
 
-  /** Those that are kept, by the times at which they were due. @throws CoterieError as every read */
+  /**
+   * The stored runs, ordered by due time.
+   * @throws CoterieError the errors of any read
+   */
   async latest(opts: CallOptions): Promise<readonly EndedRun[]> {
     const range = { prefix: this.#prefix };
     const { entries } = await this.#kv.range(range, { ...opts, reverse: true, limit: keptMax });
     return entries.map(({ value }) => endedOf(value)).reverse();
   }
 
-  /** Runs as they end, from now on, on whatever peer. */
+  /** Yields runs as they end from now on, on any peer. */
   async *follow(signal: AbortSignal): AsyncGenerator<EndedRun, undefined> {
     for (;;) {
       try {

@@ -13,7 +13,6 @@ import { Participation } from './participation.js';
 import type { RunHistory } from './run-history.js';
 import { timesOf } from './times.js';
 
-/** What the keeper of a job needs. */
 export interface KeeperParts {
   readonly kv: Kv<string, unknown>;
   readonly sessions: Sessions;
@@ -78,12 +77,15 @@ export class ScheduleKeeper {
     return this.#snapshot;
   }
 
-  /** It was closed, or its store was. */
+  /** Whether it or its store is closed. */
   get closed(): boolean {
     return this.#closing.signal.aborted;
   }
 
-  /** Sets this process's schedule for all. @throws CoterieError as every write */
+  /**
+   * Sets this process's schedule for all.
+   * @throws CoterieError the errors of any write
+   */
   async begin(call: Call): Promise<void> {
     const { kv, place, schedule, sessions, wallNow } = this.#parts;
     const stateOf = (value: unknown): JobState | undefined => {

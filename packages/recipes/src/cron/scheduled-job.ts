@@ -54,7 +54,7 @@ export interface CronJob extends Closable {
   history(opts?: CallOptions): Promise<readonly EndedRun[]>;
 }
 
-/** What a job stands on. */
+/** The dependencies and options of a job. */
 export interface JobParts<T extends AnyKv> {
   readonly kv: T;
   readonly sessions: Sessions;
@@ -66,17 +66,17 @@ export interface JobParts<T extends AnyKv> {
   readonly history: RunHistory;
   readonly wallNow: () => number;
   readonly run: (run: CronRun<T>) => unknown;
-  /** What goes wrong while nobody waits for it. */
+  /** Receives background errors. */
   readonly report: (error: unknown) => void;
   readonly warn: (message: string) => void;
 }
 
-/** A timer is looked at this often at least: a machine that slept wakes up in the middle of one. */
+/** The longest sleep, so that the wall clock is checked soon after a system suspend. */
 const lookMs = 60_000;
-/** Others that change the state of the job just before this process would. */
+/** How often a write is tried while other processes keep changing the job's state. */
 const writeAttempts = 32;
 
-/** How the state of a job was seen, with what is to be done. */
+/** An action, and the state on which it was decided. */
 interface Turn {
   readonly due: Due;
   readonly state: JobState;
@@ -110,7 +110,10 @@ export class ScheduledJob<T extends AnyKv> implements CronJob {
     return `${this.name}@${new Date(at).toISOString()}`;
   }
 
-  /** Takes over the job: from here on it is due as this process says. @throws CoterieError as every write */
+  /**
+   * Makes this process's schedule the job's.
+   * @throws CoterieError the errors of any write
+   */
   async begin(call: Call): Promise<void> {
     await this.#keeper.begin(call);
     this.#looking = inRootContext(() => this.#look());
@@ -174,7 +177,7 @@ export class ScheduledJob<T extends AnyKv> implements CronJob {
 
   #turnOf({ state: entry, runs }: JobSnapshot, nowMs: number): Turn | undefined {
     const { expression, tz, times, policy } = this.#parts;
-    // Somebody has scheduled it anew: that one's times count, and this process stands by.
+    // Another process has set a different schedule, so this one stands by.
     if (this.#keeper.closed || entry?.value.expression !== expression || entry.value.tz !== tz) return undefined;
     const due = dueOf(entry.value, new Set(runs.map(({ ticket }) => ticket.data as number)), times, policy, nowMs);
     return due === undefined ? undefined : { due, state: entry.value, stateRevision: entry.modRevision, runs };
@@ -196,14 +199,14 @@ export class ScheduledJob<T extends AnyKv> implements CronJob {
     }
   }
 
-  /** Begins a run, unless somebody was faster. */
+  /** Starts a run, unless another process is first. */
   async #claim({ stateRevision, runs }: Turn, at: number, state: JobState): Promise<void> {
     const { kv, sessions, policy, history } = this.#parts;
     const { op, cmp } = this.#kv;
     const replaced = policy.overlap === 'replace' ? runs : [];
     const error = 'a later run took its place';
     const why = `'${this.name}': ${error}`;
-    // They are over with this, and nobody takes them for runs whose process is gone.
+    // Replaced runs leave the state in this write, so that they are not mistaken for runs of a dead process.
     const over = new Map(replaced.map(({ ticket }) => [ticket.data as number, ticket.member]));
     const running = state.running.filter(({ at: due }) => !over.has(due));
     const records = [...over].map(([due, by]) => history.putOf({ id: this.#idOf(due), at: due, by, ok: false, error }));
@@ -240,7 +243,7 @@ export class ScheduledJob<T extends AnyKv> implements CronJob {
       const { signal, token } = holding;
       await run({ id, scheduledAt, signal, token, kv: fencedKv(kv, holding) });
     } catch (reason) {
-      // It was told to stop because this process closes: as one that dies, which another one runs again.
+      // A run that was stopped because this process is closing is repeated elsewhere, as after a crash.
       if (policy.again && holding.held && holding.signal.aborted) return holding.close();
       error = String(reason);
       report(reason);
@@ -251,13 +254,13 @@ export class ScheduledJob<T extends AnyKv> implements CronJob {
       const outcome = error === undefined ? { ok: true } : { ok: false, error };
       await this.#finish(holding, at, { id, at, by: sessions.member, ...outcome });
     } catch (reason) {
-      // What the store does not hear of counts as a run whose process is gone.
+      // A run whose end is not stored counts as the run of a dead process.
       report(reason);
       await holding.close();
     }
   }
 
-  /** Records a run and makes room for the next one, in one revision. */
+  /** Records a run and releases its entry, in one revision. */
   async #finish(holding: Holding, at: number, record: Parameters<RunHistory['putOf']>[0]): Promise<void> {
     const { history } = this.#parts;
     const { op, cmp } = this.#kv;
@@ -281,7 +284,7 @@ export class ScheduledJob<T extends AnyKv> implements CronJob {
     await holding.close();
   }
 
-  /** Records a run whose process is gone. */
+  /** Records a run whose process has died. */
   async #bury({ stateRevision }: Turn, { at, by }: RunningRun, state: JobState): Promise<void> {
     const id = this.#idOf(at);
     const error = 'its process was gone before it had ended';
@@ -294,7 +297,7 @@ export class ScheduledJob<T extends AnyKv> implements CronJob {
     });
   }
 
-  /** Stops taking part, and waits for what it runs. */
+  /** Leaves the job, and waits for this process's runs. */
   async close(): Promise<void> {
     this.#closing.abort();
     const reason = new CoterieError('ERR_CLOSED', { message: `${this.#place.runs.name} is closed here` });

@@ -1,10 +1,10 @@
 import { invalidWrite } from '@coterie/errors';
 
-/** When a job is due. All times are in ms since 1970. */
+/** The due times of a job, in ms since the epoch. */
 export interface Times {
-  /** The next one after a moment; undefined: never again. */
+  /** The first due time after `afterMs`, if any. */
   next(afterMs: number): number | undefined;
-  /** The latest ones up to a moment, newest first. */
+  /** The latest due times up to `untilMs`, newest first. */
   latest(count: number, untilMs: number): readonly number[];
 }
 
@@ -48,7 +48,7 @@ export async function timesOf(expression: string, tz: string | undefined): Promi
         known = { afterMs, nextMs: cron.nextRun(new Date(afterMs))?.getTime() };
       return known.nextMs;
     },
-    // The reference itself does not count there.
+    // croner excludes the reference time itself.
     latest: (count, untilMs) => cron.previousRuns(count, new Date(untilMs + 1)).map((date) => date.getTime()),
   };
 }

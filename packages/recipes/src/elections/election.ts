@@ -43,7 +43,7 @@ export interface Election<T extends AnyKv, D> {
   ): Promise<Awaited<R> | undefined>;
 }
 
-/** Where an election lies. */
+/** The dependencies of an election. */
 export interface ElectionParts<T extends AnyKv> {
   readonly kv: T;
   readonly sessions: Sessions;
@@ -51,7 +51,6 @@ export interface ElectionParts<T extends AnyKv> {
   readonly logger: Logger | undefined;
 }
 
-/** Makes the election of a queue. */
 export function electionAt<T extends AnyKv, D>({ kv, sessions, queue, logger }: ElectionParts<T>): Election<T, D> {
   const tickets = ticketsOf(kv);
   const campaign = async (opts?: CallOptions & { value?: D | undefined }): Promise<HeldLead<T, D>> => {

@@ -33,14 +33,14 @@ export interface Lead<T extends AnyKv = Kv, D = unknown> extends Held<T> {
   resign(opts?: CallOptions): Promise<boolean>;
 }
 
-/** As long as names of peers may be, and more. */
+/** Longer than any peer name. */
 const idLengthMax = 1_000;
-/** Candidates that one write moves behind another one. */
+/** The most candidates that one write moves to the end of the queue. */
 const movedAtOnce = 60;
-/** Candidates that leave just before they would lead. */
+/** How often a transfer is tried while the successor's entry keeps changing. */
 const transferAttempts = 16;
 
-/** What a leadership stands on. */
+/** The dependencies of a leadership. */
 export interface LeadParts {
   readonly tickets: Kv<string, Ticket>;
   readonly queue: Queue;
@@ -50,7 +50,7 @@ export interface LeadParts {
 export class HeldLead<T extends AnyKv, D> extends HeldLock<T> implements Lead<T, D> {
   readonly #holding: Holding;
   readonly #parts: LeadParts;
-  /** Set while work is done under it: who is to lead when that has ended. */
+  /** The candidate that leads once the running work has ended. */
   #successor: string | undefined;
   #working = false;
 
@@ -104,8 +104,8 @@ export class HeldLead<T extends AnyKv, D> extends HeldLock<T> implements Lead<T,
   }
 
   /**
-   * Moves those before the candidate behind it, and goes. They have to stand there anew: a token that was drawn before
-   * that of the next leader must never lead after it.
+   * Moves the candidates ahead of the successor behind it, and resigns. They must enter the queue again, because a
+   * token older than the next leader's must never lead after it.
    */
   async #handTo(id: string, call: Call): Promise<void> {
     const { queue, tickets } = this.#parts;
@@ -129,7 +129,7 @@ export class HeldLead<T extends AnyKv, D> extends HeldLock<T> implements Lead<T,
       };
       await (last ? this.#holding.giveAway(move) : move());
       if (succeeded && last) return;
-      // A batch was moved, or the candidate has gone, or this one does not lead any more: the next look tells.
+      // A batch was moved, the successor has left, or the leadership is lost. The next read shows which.
       if (!succeeded) attempt++;
       if (!this.#holding.held) throw this.#lost();
     }
@@ -143,18 +143,18 @@ export class HeldLead<T extends AnyKv, D> extends HeldLock<T> implements Lead<T,
     return this.release(opts);
   }
 
-  /** It was given up by whoever works under it. */
+  /** Whether the work itself has resigned. */
   get resigned(): boolean {
     return this.#holding.released;
   }
 
-  /** Does the work of a leader. From here on the leadership does not go before that has ended. */
+  /** Runs the leader's work. The leadership is not released before that has ended. */
   work<R>(fn: (lead: Lead<T, D>) => R | PromiseLike<R>): Promise<R> {
     this.#working = true;
     return this.#holding.during((async () => fn(this))());
   }
 
-  /** The work has ended: the leadership goes to whoever was named, or to the next one. */
+  /** After the work has ended, passes the leadership to the named successor or the next candidate. */
   async end(): Promise<void> {
     this.#working = false;
     if (this.#successor !== undefined && this.held) {

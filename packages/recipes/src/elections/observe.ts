@@ -11,16 +11,16 @@ export interface Leader<D> {
   readonly value?: D;
 }
 
-/** Who leads; `null` when nobody does. */
+/** Yields the leader, or `null` if there is none. */
 export function observeLeader<D>(
   election: Observed<Ticket>,
   opts?: EndlessOptions,
 ): AsyncIterableIterator<Leader<D> | null> {
-  /** The revision of what was said last; 0: that nobody leads. */
+  /** The revision of the last reported leader, or 0 for none. */
   let told: number | undefined;
   return observing(election, opts, (entries) => {
     const [first] = entries.values();
-    // A leader that says the same again is told again: each word of it has a revision of its own.
+    // Each `proclaim` has its own revision, so a repeated value is reported again.
     const revision = first?.modRevision ?? 0;
     if (revision === told) return undefined;
     told = revision;

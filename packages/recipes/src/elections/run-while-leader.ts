@@ -22,27 +22,26 @@ export interface WorkOptions<D> extends EndlessOptions {
   onError?: 'reject' | 'retry' | undefined;
 }
 
-/** What work under leaderships needs. */
 export interface WorkParts<T extends AnyKv, D> {
   readonly clock: RecipeClock;
   readonly ttlMs: number;
   campaign(opts: EndlessOptions & { value: D | undefined }): Promise<HeldLead<T, D>>;
-  /** An error of the work after which it is tried again. */
+  /** Receives an error of the work before it is retried. */
   report(error: unknown): void;
 }
 
 const defaultDrainMs = 10_000;
 
-/** How a stretch of work has ended; `over`: not by itself, since the leadership had, or was to. */
+/** How the work under one leadership ended. `over` means that the leadership was lost or told to stop. */
 type End<R> =
   | { readonly how: 'done'; readonly value: R }
   | { readonly how: 'failed'; readonly error: unknown }
   | { readonly how: 'over' };
 
 /**
- * Campaigns, works while it leads, and campaigns again, until the work is done or nobody wants it any more.
+ * Campaigns, runs the work while it leads, and campaigns again, until the work is done or canceled.
  *
- * @returns undefined when the signal fired or the store closed
+ * @returns undefined if the signal aborted or the store closed
  */
 export async function runWhileLeader<T extends AnyKv, D, R>(
   parts: WorkParts<T, D>,
@@ -74,13 +73,13 @@ export async function runWhileLeader<T extends AnyKv, D, R>(
     if (end.how === 'over') continue;
     if (onError === 'reject') throw end.error;
     parts.report(end.error);
-    // It stands behind all others when it comes back: a leader that always fails does not keep them out.
+    // It rejoins at the end of the queue, so a leader that always fails does not starve the others.
     await sleep(backoff.next(), forCalls(parts.clock), signal);
   }
   return undefined;
 }
 
-/** Works under one leadership, and ends that only when the work has ended. */
+/** Runs the work under one leadership, and resigns only after the work has ended. */
 async function stretch<T extends AnyKv, D, R>(
   parts: WorkParts<T, D>,
   lead: HeldLead<T, D>,
@@ -92,7 +91,7 @@ async function stretch<T extends AnyKv, D, R>(
   signal.addEventListener('abort', stop, { once: true });
   if (signal.aborted) stop();
   const settled = new AbortController();
-  // Work that resigns by itself is done, or has failed, as any other that ends.
+  // Work that resigns by itself counts as done or failed, like any other.
   const isOver = (): boolean => lead.signal.aborted && (signal.aborted || !lead.resigned);
   const ended: Promise<End<Awaited<R>>> = lead
     .work(fn)
@@ -107,7 +106,7 @@ async function stretch<T extends AnyKv, D, R>(
       await lead.end();
       return end;
     }
-    // What goes on in spite of everything holds the leadership for as long as a dead process would.
+    // Work that ignores the signal keeps the leadership for as long as a dead process would.
     void sleep(parts.ttlMs, parts.clock, settled.signal).then(() => lead.end());
     return { how: 'over' };
   } finally {
@@ -115,7 +114,7 @@ async function stretch<T extends AnyKv, D, R>(
   }
 }
 
-/** Resolves when the time for stopping is over that begins with the signal; never if `settled` comes before. */
+/** Resolves `drainMs` after the signal aborts. Never resolves if `settled` aborts first. */
 async function overrun(
   signal: AbortSignal,
   drainMs: number,
@@ -130,7 +129,7 @@ async function overrun(
   return settled.aborted ? new Promise<never>(() => undefined) : undefined;
 }
 
-/** Also where the fate of a campaign is not known: whatever became of it, nothing of it stays. */
+/** A campaign with an unknown outcome can be repeated too, because its entry is always removed. */
 function mayStandAgain(error: unknown): boolean {
   if (!(error instanceof CoterieError)) return false;
   const { code, outcome, retryable } = error;

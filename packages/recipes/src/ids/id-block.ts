@@ -45,9 +45,9 @@ export interface IdBlock extends Closable {
 
 const defaultSize = 1_000;
 const sizeMax = 1_000_000;
-/** The part of a block at which the next one is fetched. */
+/** The next block is fetched when this share of a block is left. */
 const prefetchAt = 0.2;
-/** Races for the last ids before `max`; each lost one means that somebody else got some. */
+/** Attempts to get the last ids before `max`. Each lost one means that another generator got some. */
 const remainderAttempts = 16;
 
 interface Span {
@@ -72,14 +72,14 @@ export function idBlockSettings(name: string, key: string, opts?: IdBlockOptions
   return { name, key, size, max };
 }
 
-/** Blocks of ids out of one counter in the store. */
+/** Reserves blocks of ids from one counter in the store. */
 export class CounterIdBlock implements IdBlock {
   readonly name: string;
   readonly #kv: Kv;
   readonly #settings: Settings;
   readonly #clock: RecipeClock;
   readonly #closing = new AbortController();
-  /** At hand, in order; at most the one in use and the one fetched ahead. */
+  /** The reserved blocks in order: at most the current one and a prefetched one. */
   readonly #spans: Span[] = [];
   #fetching: Promise<void> | undefined;
   #exhausted = false;
@@ -130,14 +130,13 @@ export class CounterIdBlock implements IdBlock {
     for (;;) {
       this.#assertOpen();
       if (this.#spans.length > 0) return this.next();
-      // Ends: each round waits for a block, and whoever was faster took an id of it. Fair, since those who wait are
-      // woken in their order.
+      // Each round waits for a block. Waiters resume in order, so none starves.
       const timeoutMs = until === undefined ? undefined : Math.max(0, until - this.#clock.now());
       await within(this.#fetch(), { ...waiting, timeoutMs }, this.#clock);
     }
   }
 
-  /** One at a time; who comes while one is under way waits for that one. */
+  /** Concurrent callers share one fetch. */
   #fetch(): Promise<void> {
     if (this.#exhausted) return Promise.reject(this.#end());
     this.#fetching ??= inRootContext(() => this.#fetchSpan().finally(() => (this.#fetching = undefined)));
@@ -163,7 +162,7 @@ export class CounterIdBlock implements IdBlock {
     const { key, size, max } = this.#settings;
     let want = size;
     for (let attempt = 0; attempt < remainderAttempts; attempt++) {
-      // Whatever goes wrong with it, these ids are not used: the next attempt counts on from where the store stands.
+      // After any failure, these ids stay unused. The next attempt continues from the stored counter.
       const { ok, value } = await this.#kv.add(key, want, { max, signal });
       if (ok && value > this.#highest) return { next: Math.max(value - want, this.#highest) + 1, last: value };
       if (ok) {

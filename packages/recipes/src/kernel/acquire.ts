@@ -11,51 +11,54 @@ import type { Session, SessionDependent } from './session.js';
 import { sessionKeysMax, type Sessions } from './sessions.js';
 import { paced, pauseOf } from './pacing.js';
 
-/** Sessions that may turn out to be gone, one after the other, before an acquisition gives up. */
+/** An acquisition fails after this many sessions in a row turned out to have expired. */
 const sessionsMax = 3;
-/** A grant with less of the session's time than this part of it is renewed first: it would be lost at once. */
+/** A session with less than this share of its TTL left is renewed first, or the lock would be lost at once. */
 const leastLeft = 1 / 4;
 
-/** What has to be so as well, and what is done in the same revision. */
+/** Extra compares and operations for the transaction that enters the queues. */
 export interface Beside {
   // eslint-disable-next-line @typescript-eslint/no-explicit-any -- of any view
   readonly compare: readonly Compare<any, any>[];
   readonly success: readonly AnyOp[];
 }
 
-/** Where somebody wants to stand, and how. */
+/** A request to enter one or more queues. */
 export interface Wanted {
   readonly kv: Kv<string, Ticket>;
   readonly sessions: Sessions;
   /** For messages. */
   readonly name: string;
-  /** More than one: they are held together or not at all. */
+  /** Several queues are held together or not at all. */
   readonly queues: readonly Queue[];
   readonly ticket: Omit<Ticket, 'member'>;
-  /** Only one holds at a time: whoever finds somebody there need not stand behind it to know. */
+  /** There is one holder at a time, so `tryAcquire` need not enter a queue that has entries. */
   readonly exclusive?: boolean | undefined;
   readonly beside?: Beside | undefined;
-  /** Somebody may move it to the end of the queue, where it goes on waiting. */
+  /** Another process may move it to the end of the queue, where it keeps waiting. */
   readonly returns?: boolean | undefined;
-  /** Told of somebody else who stands there, and of the limit that is set. @throws what keeps this one from waiting */
+  /**
+   * Receives another entry of the queue and the stored limit.
+   * @throws to refuse the wait
+   */
   readonly meet?: ((other: Ticket | undefined, limit: number | undefined) => void) | undefined;
 }
 
 interface Entered {
   readonly session: Session;
   readonly entries: Entries;
-  /** Nobody else was there. */
+  /** Whether the queues were empty. */
   readonly alone: boolean;
 }
 
 /**
- * Stands in the queues until it is this caller's turn: one write when nobody else is there.
+ * Enters the queues and waits to be admitted. Without contention, that takes one write.
  *
- * Whatever ends the wait, nothing stays behind: entries that were made, or may have been, are removed, however often
- * that has to be tried.
+ * If the wait ends in any other way, entries that were or may have been written are removed, with as many retries as
+ * needed.
  *
- * @throws CoterieError ERR_LOCK_LOST when the entry went while it waited; ERR_ABORTED, ERR_TIMEOUT, ERR_CLOSED; and as
- *   every write
+ * @throws CoterieError ERR_LOCK_LOST if the entry was removed during the wait; ERR_ABORTED, ERR_TIMEOUT, ERR_CLOSED;
+ *   the errors of any write
  */
 export async function acquire(wanted: Wanted, call: Call): Promise<Holding> {
   const { clock } = wanted.sessions;
@@ -69,7 +72,7 @@ export async function acquire(wanted: Wanted, call: Call): Promise<Holding> {
       const ready = (waiting: Waiting) => entered.alone || turn(wanted, entered, waiting, call, false);
       holding = await occupy(wanted, entered, call, ready);
       if (holding !== undefined) return holding;
-      // Ends: each round somebody else has moved it, and was the leader then.
+      // Each repetition means that another candidate has led, and has moved this entry.
       if (wanted.returns !== true) throw lockLost(wanted.name, 'its entry in the queue was removed');
     }
   } finally {
@@ -78,9 +81,9 @@ export async function acquire(wanted: Wanted, call: Call): Promise<Holding> {
 }
 
 /**
- * Holds if that is possible at once.
+ * Acquires only if that needs no waiting.
  *
- * @returns undefined when others are in the way; they never see more of this than an entry that goes again
+ * @returns undefined otherwise; other processes see at most a short-lived entry
  * @throws CoterieError as `acquire`
  */
 export async function tryAcquire(wanted: Wanted, call: Call): Promise<Holding | undefined> {
@@ -90,11 +93,11 @@ export async function tryAcquire(wanted: Wanted, call: Call): Promise<Holding | 
 }
 
 /**
- * Stands in the queues for something else than a turn.
+ * Enters the queues and waits for a custom condition instead of admission.
  *
- * @param ready resolves with true when it is there, with false when it is not to be; `lost` rejects when the entries
- *   are gone, or may be
- * @returns undefined when it is not to be
+ * @param ready resolves with true once the condition is met, or false to give up. `lost` rejects when the entries are
+ *   or may be gone
+ * @returns undefined if `ready` gave up
  */
 export async function stand(
   wanted: Wanted,
@@ -116,11 +119,11 @@ function guardWait({ kv }: Wanted, { session, entries }: Entered): void {
 const closing = (name: string): CoterieError =>
   new CoterieError('ERR_CLOSED', { message: `${name}: the store is closing`, outcome: 'not-applied' });
 
-/** Somebody who waits, as the session sees it. */
+/** A waiter, as a dependent of its session. */
 class Waiting implements SessionDependent {
-  /** Rejects when the wait is over for reasons of the session. */
+  /** Rejects when the session ends the wait. */
   readonly end: Promise<never>;
-  /** The revision at which its turn came, if it had to wait. */
+  /** The revision at which it was admitted, if it had to wait. */
   admittedAt: number | undefined;
   /** Why the session ended the wait. */
   lostBecause: string | undefined;
@@ -144,7 +147,10 @@ class Waiting implements SessionDependent {
   }
 }
 
-/** From entries to a holding, or back to nothing. @param ready whether it is this one's turn, after a wait maybe */
+/**
+ * Turns entries into a holding, or removes them.
+ * @param ready resolves with whether they are admitted
+ */
 async function occupy(
   wanted: Wanted,
   { session, entries }: Entered,
@@ -168,7 +174,7 @@ async function occupy(
         await call.wait(Promise.race([waiting.end, renewed]));
         if (!session.held) throw lost();
       }
-      // The turn and the loss may have come together.
+      // The admission and the loss may have arrived together.
       if (waiting.lostBecause !== undefined && session.held) throw lockLost(name, waiting.lostBecause);
       return new Holding(kv, session, name, entries, waiting.admittedAt);
     }
@@ -185,21 +191,21 @@ function withdraw({ kv }: Wanted, session: Session, { id, keys }: Entries): void
   session.remove(...keys.map((key) => kv.op.delete(key)));
 }
 
-/** @returns undefined when `ifFree` and somebody is there */
+/** @returns undefined if `ifFree` is set and a queue has entries */
 async function enter(wanted: Wanted, call: Call, ifFree: boolean): Promise<Entered | undefined> {
   for (let attempt = 1; ; attempt++) {
     const session = await call.wait(wanted.sessions.open());
     try {
       return await paced(wanted.kv, call, () => enterWith(wanted, session, call, ifFree));
     } catch (error) {
-      // The store knew before this process did.
+      // The store noticed the expiry before this process did.
       if (!leaseIsGone(error) || attempt === sessionsMax) throw error;
       session.expire();
     }
   }
 }
 
-/** Looks who is there and makes the entries, in one revision. */
+/** Reads the head of each queue and writes the entries, in one revision. */
 async function enterWith(wanted: Wanted, session: Session, call: Call, ifFree: boolean): Promise<Entered | undefined> {
   const { kv, queues, ticket, sessions, meet, beside } = wanted;
   if (session.closing) throw closing(wanted.name);
@@ -229,7 +235,7 @@ async function enterWith(wanted: Wanted, session: Session, call: Call, ifFree: b
   const [set] = done.results.slice(queues.length, queues.length + limits.length) as (
     Entry<string, Ticket> | undefined
   )[];
-  // The limit lies behind all entries: it is the first one only where there are none.
+  // The limit's key sorts after all entries, so it comes first only in an empty queue.
   const others = found.flatMap((range, at) => range.entries.filter(({ key }) => key !== limitKey(queues[at]!)));
   try {
     meet?.(others[0]?.value, set?.value.limit);
@@ -241,9 +247,9 @@ async function enterWith(wanted: Wanted, session: Session, call: Call, ifFree: b
 }
 
 /**
- * Waits for the turn in all queues: once it has come in one, it stays.
+ * Waits for admission in all queues. An admission in one queue is never withdrawn.
  *
- * @returns false when an entry is gone, or with `once` would have to wait
+ * @returns false if an entry is gone, or if `once` is set and it would have to wait
  */
 async function turn(wanted: Wanted, entered: Entered, waiting: Waiting, call: Call, once: boolean): Promise<boolean> {
   const { kv, queues } = wanted;

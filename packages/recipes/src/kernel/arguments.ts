@@ -2,8 +2,7 @@ import { invalidWrite } from '@coterie/errors';
 import { type AnyKv, type CallOptions, type EndlessOptions, isPlainObject, isSignal, kindOf } from '@coterie/kv';
 
 /**
- * Options, complete and under names that the call knows. One that is misspelt, or of another call, would be left out
- * without a word.
+ * Checks that an options object has only known names. A misspelt or misplaced option would be ignored silently.
  *
  * @throws CoterieError ERR_INVALID_ARGUMENT
  */
@@ -18,7 +17,7 @@ export function optionsOf<T extends object>(opts: T | undefined, names: readonly
 }
 
 /**
- * Options of a call that release 0.1.0 had: it passed over whatever it did not know, so programs may give that.
+ * For calls that exist since release 0.1.0. It ignored unknown options, so programs may pass them.
  *
  * @throws CoterieError ERR_INVALID_ARGUMENT
  */
@@ -28,7 +27,7 @@ export function lenientOptions<T extends object>(opts: T | undefined): Partial<T
 }
 
 /**
- * Options of a call that ends, with those of its own.
+ * Checks `signal` and `timeoutMs`, and allows the call's `own` options.
  *
  * @throws CoterieError ERR_INVALID_ARGUMENT
  */
@@ -45,7 +44,7 @@ export function callOptions<T extends CallOptions>(
 }
 
 /**
- * Options of a call that goes on until it is told to end, with those of its own.
+ * Like `callOptions`, for a call that runs until it is canceled and has no `timeoutMs`.
  *
  * @throws CoterieError ERR_INVALID_ARGUMENT
  */
@@ -63,7 +62,7 @@ function checkSignal({ signal }: EndlessOptions): void {
     throw invalidWrite('signal', `must be an AbortSignal, not ${kindOf(signal)}`);
 }
 
-/** A time in ms, `Infinity` too. */
+/** Whether a value is a time in ms, including `Infinity`. */
 export function isDuration(value: unknown): value is number {
   return typeof value === 'number' && value >= 0;
 }
@@ -73,27 +72,36 @@ export function checkFunction(value: unknown, argument = 'fn'): void {
   if (typeof value !== 'function') throw invalidWrite(argument, `must be a function, not ${kindOf(value)}`);
 }
 
-/** A switch that may be left out. @throws CoterieError ERR_INVALID_ARGUMENT */
+/**
+ * Checks an optional boolean.
+ * @throws CoterieError ERR_INVALID_ARGUMENT
+ */
 export function checkFlag(value: unknown, argument: string): void {
   if (value !== undefined && typeof value !== 'boolean')
     throw invalidWrite(argument, `must be true or false, not ${kindOf(value)}`);
 }
 
-/** Something with methods that are called here. @throws CoterieError ERR_INVALID_ARGUMENT */
+/**
+ * Checks that an object has these methods.
+ * @throws CoterieError ERR_INVALID_ARGUMENT
+ */
 export function checkObject(value: unknown, argument: string, methods: readonly string[]): void {
   const parts = (value ?? {}) as Readonly<Record<string, unknown>>;
   if (methods.some((name) => typeof parts[name] !== 'function'))
     throw invalidWrite(argument, `must have the methods ${methods.join(', ')}`);
 }
 
-/** What recipes are made from. @throws CoterieError ERR_INVALID_ARGUMENT */
+/** @throws CoterieError ERR_INVALID_ARGUMENT */
 export function checkKv(kv: unknown): asserts kv is AnyKv {
   const { txn, withEncoding } = (kv ?? {}) as Partial<AnyKv>;
   if (typeof txn !== 'function' || typeof withEncoding !== 'function')
     throw invalidWrite('kv', `must be a Kv: a peer, a store or a view of one, not ${kindOf(kv)}`);
 }
 
-/** A text that people or programs name things by. @throws CoterieError ERR_INVALID_ARGUMENT */
+/**
+ * Checks a name or an id.
+ * @throws CoterieError ERR_INVALID_ARGUMENT
+ */
 export function checkText(value: unknown, argument: string, lengthMax: number): asserts value is string {
   if (typeof value !== 'string' || value === '' || value.length > lengthMax)
     throw invalidWrite(argument, `must be a string of 1 to ${lengthMax} characters`);

@@ -3,9 +3,9 @@ import type { RecipeClock } from './system-clock.js';
 import { waitLimits, timedOut, within } from './waiting.js';
 
 /**
- * One call of an application that takes several steps: its signal and its time are for all of them together.
+ * The signal and timeout of an application's call, shared by all its steps.
  *
- * A call that waits for others has no time limit but the one that it is told.
+ * There is no default timeout, because the call may wait for other processes.
  */
 export class Call {
   readonly signal: AbortSignal | undefined;
@@ -13,7 +13,7 @@ export class Call {
   readonly #timeoutMs: number | undefined;
   readonly #untilMs: number;
 
-  /** @throws CoterieError ERR_INVALID_ARGUMENT, ERR_ABORTED, and ERR_TIMEOUT for one that has no time at all */
+  /** @throws CoterieError ERR_INVALID_ARGUMENT, ERR_ABORTED, and ERR_TIMEOUT for a timeout of 0 */
   constructor(opts: CallOptions | undefined, clock: RecipeClock) {
     const { signal, timeoutMs } = waitLimits(opts);
     if (timeoutMs === 0) throw timedOut(0);
@@ -23,21 +23,24 @@ export class Call {
     this.#untilMs = timeoutMs === undefined ? Infinity : clock.now() + timeoutMs;
   }
 
-  /** What is left for the next step. @throws CoterieError ERR_TIMEOUT */
+  /**
+   * The options for the next step.
+   * @throws CoterieError ERR_TIMEOUT
+   */
   rest(): CallOptions {
     const leftMs = this.#untilMs - this.#clock.now();
     if (leftMs <= 0) throw timedOut(this.#timeoutMs!);
-    // Whole ones: errors of the store name them.
+    // Rounded, because the store's errors quote it.
     return { signal: this.signal, timeoutMs: Math.ceil(leftMs) };
   }
 
   /**
-   * Waits for something that goes on without this call.
+   * Waits for work that continues even if this call gives up.
    *
    * @throws CoterieError ERR_ABORTED, ERR_TIMEOUT; and what `work` rejects with
    */
   async wait<T>(work: Promise<T>): Promise<T> {
-    // Whoever gives up leaves it behind: its fate is nobody's then.
+    // If the call gives up, a later rejection must not be unhandled.
     work.catch(() => undefined);
     return within(work, waitLimits(this.rest()), this.#clock, this.#timeoutMs);
   }

@@ -47,10 +47,9 @@ interface Done {
   readonly results: readonly unknown[];
 }
 
-/** How often an update tries, as that of a `Kv` does. */
+/** The same default as for `Kv.update`. */
 const updateAttempts = 32;
 
-/** The view of a holder. */
 export function fencedKv<T extends AnyKv>(kv: T, holding: Hold): FencedKv<T> {
   const fenced = new Fenced(kv, holding) as unknown as FencedKv<T>;
   fencedOver(fenced, kv);
@@ -58,8 +57,8 @@ export function fencedKv<T extends AnyKv>(kv: T, holding: Hold): FencedKv<T> {
 }
 
 /**
- * Reads and watches are those of the view below. The fence is the outer compare and what the caller wants is
- * nested in it, so that a lost fence and a compare of the caller that does not hold never look alike.
+ * Reads and watches go to the underlying view. The fence is the outer compare, and the caller's transaction is nested
+ * in it, so a lost fence is never confused with a failed compare of the caller.
  */
 class Fenced {
   readonly #kv: Kv<any, any>;
@@ -70,7 +69,7 @@ class Fenced {
     this.#holding = holding;
   }
 
-  /** @param depth transactions around what the caller has named, whose places are left out of errors */
+  /** @param depth how many transactions wrap the caller's arguments; errors omit their path */
   async #write(
     parts: TxnSpec<readonly AnyOp[], readonly AnyOp[]>,
     opts: CallOptions | undefined,
@@ -156,19 +155,19 @@ class Fenced {
         return ok ? { revision } : { revision, refused: () => ({ revision, entry: current }) };
       },
       pause: (ms) => sleep(ms, forCalls(clock), this.#holding.signal),
-      // Few compete with whoever holds alone.
+      // No jitter, because an exclusive holder has few competitors.
       random: () => 1,
     };
     return updateLoop(steps, fn, attempts);
   }
 
-  /** Removes no key and makes no revision, so there is nothing to fence; it is refused to whoever knows better. */
+  /** It changes no key, so there is nothing to fence. It is refused only if the loss is already known. */
   async compact(revision: number, opts?: CallOptions & { physical?: boolean }): Promise<void> {
     this.#holding.assertHeld();
     await this.#kv.compact(revision, opts);
   }
 
-  /** As `compact`: whatever is put with it is fenced by the put. */
+  /** Like `compact`. Writes that use the lease are fenced themselves. */
   async lease(...args: Parameters<AnyKv['lease']>): Promise<Lease> {
     this.#holding.assertHeld();
     return this.#kv.lease(...args);
@@ -205,7 +204,7 @@ class Fenced {
   }
 }
 
-/** Bad input under the name that the caller knows: not `success[0].success[0].key` but `key`. */
+/** Renames an invalid argument as the caller knows it: `key` instead of `success[0].success[0].key`. */
 function asNamed(error: unknown, depth: number): unknown {
   if (!(error instanceof CoterieError) || error.code !== 'ERR_INVALID_ARGUMENT') return error;
   const { argument } = error;

@@ -8,18 +8,18 @@ import type { Ticket } from './queue.js';
 import type { Session, SessionDependent } from './session.js';
 import type { RecipeClock } from './system-clock.js';
 
-/** Entries that one acquisition has made, in one revision. */
+/** The entries that one acquisition created, in one revision. */
 export interface Entries {
   readonly id: string;
   /** They are created and released together. If one is deleted, the acquisition is lost. */
   readonly keys: readonly string[];
-  /** The revision that made them, and so larger than that of everybody who held before. */
+  /** The revision that created them, which is larger than the token of every earlier holder. */
   readonly token: number;
   /** The time in their tickets. */
   readonly at?: number;
 }
 
-/** What somebody holds: from when it was granted until it is given back or lost. */
+/** A hold in the cluster, from its admission until it is released or lost. */
 export class Holding implements Hold, SessionDependent {
   readonly mode = 'cluster';
   readonly token: number;
@@ -29,9 +29,9 @@ export class Holding implements Hold, SessionDependent {
   readonly #kv: Kv<string, Ticket>;
   readonly #seenAt: number;
   readonly #abort = new LazySignal();
-  /** Why it is over. */
+  /** Why it has ended. */
   #over: string | undefined;
-  /** The store is asked to let others in. */
+  /** A handover is in flight. */
   #giving = false;
   #released: Promise<boolean> | undefined;
   #work: Promise<unknown> | undefined;
@@ -58,22 +58,20 @@ export class Holding implements Hold, SessionDependent {
     return this.session.clock;
   }
 
-  /** Aborts when it is over, and before that when its work is to stop. */
   get signal(): AbortSignal {
     return this.#abort.signal;
   }
 
-  /** Whether it is certainly held: the session looks at the clock, whatever timers have done. */
+  /** Whether it is certainly held. The session reads the clock, so late timers do not matter. */
   get held(): boolean {
     return !this.#giving && this.#kept;
   }
 
-  /** Its entries are there, as far as this process can know. */
+  /** Whether its entries exist, as far as this process can know. */
   get #kept(): boolean {
     return this.#over === undefined && this.session.held;
   }
 
-  /** Its holder gave it back. */
   get released(): boolean {
     return this.#released !== undefined;
   }
@@ -89,7 +87,7 @@ export class Holding implements Hold, SessionDependent {
     throw lockLost(this.name, why);
   }
 
-  /** Holds as long as this is held, when it is compared in a transaction. */
+  /** A compare that passes while this is held. */
   cmp(): Compare<string, Ticket> {
     return this.#kv.cmp.createRevision(this.entries.keys[0]!, '==', this.token);
   }
@@ -117,18 +115,16 @@ export class Holding implements Hold, SessionDependent {
     this.#onOver?.();
   }
 
-  /** Is called once when it is over, also where that is so already. */
+  /** Calls `fn` once when the hold ends, or at once if it has. */
   onOver(fn: () => void): void {
     if (this.#over === undefined) this.#onOver = fn;
     else fn();
   }
 
-  /** Asks whoever works under it to stop. It is held until that has happened. */
   stopWork(reason: unknown): void {
     this.#abort.abort(() => reason);
   }
 
-  /** What is done under it: the store does not close before that has ended, if it is given the time. */
   during<T>(work: Promise<T>): Promise<T> {
     this.#work = work;
     return work;
@@ -140,10 +136,10 @@ export class Holding implements Hold, SessionDependent {
   }
 
   /**
-   * Asks the store for something that lets others in. They may be there before the answer is here, so nobody relies on
-   * this from the question on. Where the answer is lost it is given up: others may be there.
+   * Runs a write that admits other holders. They may start before its response arrives, so this does not count as held
+   * from the moment it is sent. If its outcome is unknown, the hold is given up.
    *
-   * @param ask ends this, by `lost`, when the store has done it
+   * @param ask must call `lost` if the write succeeds
    */
   async giveAway(ask: () => Promise<void>): Promise<void> {
     this.#giving = true;
@@ -160,20 +156,17 @@ export class Holding implements Hold, SessionDependent {
     }
   }
 
-  /** Its entries are removed in the background, however often that has to be tried. */
+  /** Its entries are removed in the background, with as many retries as needed. */
   #giveUp(why: string): void {
     this.#end(why);
     this.session.remove(...this.#removals());
   }
 
   /**
-   * Gives it back, once.
-   *
-   * @returns false when it was gone already
-   * @throws CoterieError what kept the store from answering; it is removed all the same, as soon as that is possible
+   * @returns false if it was already released or lost
+   * @throws CoterieError if the store does not respond; the entries are still removed as soon as possible
    */
   release(opts?: CallOptions): Promise<boolean> {
-    // Only the first one gives anything back.
     if (this.#released !== undefined) return this.#released.then(() => false);
     return (this.#released = this.#release(opts));
   }
@@ -199,7 +192,7 @@ export class Holding implements Hold, SessionDependent {
     return this.entries.keys.map((key) => this.#kv.op.delete(key));
   }
 
-  /** As `release`, for whoever has no use for an error: what is left is removed in the background. */
+  /** Like `release`, but never rejects. Remaining entries are removed in the background. */
   async close(): Promise<void> {
     await this.release().catch(() => undefined);
   }

@@ -1,6 +1,6 @@
 import { CoterieError } from '@coterie/errors';
 
-/** This process may not do what it has to, and will not be allowed to by trying again. */
+/** Whether this process lacks a permission, which a retry cannot fix. */
 export function isForbidden(error: unknown): error is CoterieError {
   return error instanceof CoterieError && error.code === 'ERR_PERMISSION';
 }
@@ -10,7 +10,7 @@ export function storeIsFull(error: unknown): boolean {
   return error instanceof CoterieError && error.code === 'ERR_NO_SPACE';
 }
 
-/** Whether there is nothing left to try: the store does not open again. */
+/** Whether the store is closed, which is final. */
 export function storeIsClosed(error: unknown): boolean {
   return error instanceof CoterieError && error.code === 'ERR_CLOSED';
 }

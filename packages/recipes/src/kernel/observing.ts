@@ -7,7 +7,7 @@ import { statesOf, type State } from './states.js';
 import type { RecipeClock } from './system-clock.js';
 import { sleep } from './waiting.js';
 
-/** What is observed. */
+/** An observed prefix. */
 export interface Observed<V> {
   readonly kv: Kv<string, V>;
   readonly prefix: string;
@@ -15,8 +15,8 @@ export interface Observed<V> {
 }
 
 /**
- * An iteration that ends when the signal of its options fires, and on `return()` at once. That of a generator alone
- * would wait there for a `next()` that is open, which may take for ever.
+ * An iterator that ends when its signal aborts, and at once on `return()`. A plain generator's `return()` would wait
+ * for a pending `next()`, possibly forever.
  *
  * @param also other signals that end it
  */
@@ -57,10 +57,10 @@ async function* itemsOf<T>(
 }
 
 /**
- * What becomes of something that recipes keep below a prefix. It begins with a state at least as new as the call, and
- * never goes back. A slow reader sees less of it, and always what is newest.
+ * Observes the keys under a prefix. The first state is at least as new as the call, and states never go back. A slow
+ * reader skips to the newest.
  *
- * @param look gives what is to be told of a state; undefined: nothing new
+ * @param look returns the value to yield for a state, or undefined if nothing changed
  */
 export function observing<V, S>(
   { kv, prefix, clock }: Observed<V>,

@@ -22,9 +22,9 @@ interface Waiter {
 }
 
 /**
- * A queue as this process sees it: one watch for all its waiters. Each change wakes only those whose turn it is.
+ * A queue as this process sees it, with one watch for all its waiters. A change wakes only those that it admits.
  *
- * It only ever shows whole revisions, so who holds is read off one state and not off two halves of different ones.
+ * It shows only whole revisions, so the holders are never derived from parts of two states.
  *
  * A long queue is still followed after the last waiter, so that the next one need not read it again. That ends with the
  * session, or after as many changes as the queue has entries: from then on, following costs more than a read.
@@ -53,10 +53,10 @@ export class QueueView {
   }
 
   /**
-   * Resolves when an entry holds. Call `leave` afterwards, whatever the outcome.
+   * Resolves when an entry is admitted. Call `leave` afterwards, whatever the outcome.
    *
-   * @param revision that made the entry: what is seen of an earlier one says nothing of it
-   * @returns the revision at which it was seen to hold; undefined when it is gone, or with `once` would have to wait
+   * @param revision the revision that created the entry; earlier states are ignored
+   * @returns the revision of its admission, or undefined if it is gone, or if `once` is set and it would have to wait
    * @throws CoterieError ERR_CLOSED
    */
   admitted(key: string, revision: number, once: boolean): Promise<number | undefined> {
@@ -88,14 +88,14 @@ export class QueueView {
         for await (const state of statesOf(this.#kv, { prefix: this.#queue.prefix }, 'replica', signal)) {
           const isFirst = this.#order === undefined;
           const admitted = (this.#order ??= new QueueOrder(this.#queue, state)).advance();
-          // A new limit may leave any entry without hope.
+          // A new limit may make any entry impossible to admit.
           const all = isFirst || state.changed.includes(limitKey(this.#queue));
           for (const key of all ? this.#waiting.keys() : [...state.changed, ...admitted]) this.#decide(key);
           if (this.#waiting.size === 0) this.#idleChanges += state.changed.length;
           this.#endIfIdle();
           backoff.reset();
         }
-        // A watch that ends by itself ends with its store; it never means that anybody's turn has come.
+        // A watch ends by itself only when its store closes. That never admits a waiter.
         if (this.#waiting.size > 0)
           failure = new CoterieError('ERR_CLOSED', { message: `${this.#queue.name}: the store is closed` });
       } catch (error) {
@@ -104,14 +104,14 @@ export class QueueView {
       this.#order = undefined;
       if (failure !== undefined) for (const waiter of this.#waiting.values()) waiter.reject(failure);
       this.#endIfIdle();
-      // The state is read anew. Whoever waits has a limit of its own, or a session that ends.
+      // The state is read again. Waiters are bounded by their own timeout or their session.
       if (!this.#over.signal.aborted) await sleep(backoff.next(), this.#session.clock, signal);
     }
   }
 
   #decide(key: string): void {
     const [waiter, order] = [this.#waiting.get(key), this.#order];
-    // What is seen may be older than the entry.
+    // The state may be older than the entry.
     if (waiter === undefined || order === undefined || order.revision < waiter.revision) return;
     const [queued, limit] = [order.waiters.get(key), order.storedLimit];
     const refusal = queued && limit !== undefined ? this.#queue.refuse?.(queued.ticket, limit) : undefined;

@@ -4,10 +4,10 @@ import { QueueView } from './queue-view.js';
 import type { Session } from './session.js';
 import { placeIn } from './unfenced.js';
 
-/** Those of one store, by the place of their queue. */
+/** The views of each store, by namespace and prefix. */
 const byStore = new WeakMap<object, Map<string, QueueView>>();
 
-/** The view of a queue that all who wait in this process share. */
+/** The view of a queue that all waiters in this process share. */
 export function viewOf(kv: Kv<string, Ticket>, queue: Queue, session: Session): QueueView {
   const { store, namespace } = placeIn(kv);
   const views = byStore.get(store) ?? new Map<string, QueueView>();

@@ -2,7 +2,7 @@ import type { CoterieError } from '@coterie/errors';
 import type { AnyKv, Entry, GetOptions, Kv } from '@coterie/kv';
 import { readRange } from './read-range.js';
 
-/** What an entry of a queue says of whoever made it. */
+/** The value of a queue entry. */
 export interface Ticket {
   readonly member: string;
   /** When it was requested, in ms since the epoch on its maker's clock. Releases before 0.4.0 do not write it. */
@@ -11,64 +11,64 @@ export interface Ticket {
   readonly mode?: 'read' | undefined;
   /** Only makes a write lock's ticket longer, so that its downgrade adds no bytes to a full quota. */
   readonly exclusive?: true;
-  /** How much of it. Left out: 1. */
+  /** Default 1. */
   readonly permits?: number | undefined;
-  /** How much there is, as far as its maker knows. */
+  /** The total permits, as far as its maker knows. */
   readonly limit?: number | undefined;
-  /** What it wants others to know. */
+  /** Data for other processes. */
   readonly data?: unknown;
-  /** All queues in which the same acquisition stands, by their prefixes; left out where that is one. */
+  /** The prefixes of all queues of this acquisition, if there are several. */
   readonly also?: readonly string[] | undefined;
 }
 
-/** An entry of a queue: somebody who holds, or waits. */
+/** A holder or waiter in a queue. */
 export interface QueueEntry {
   readonly key: string;
-  /** The revision that made it: its place in the order, and the token of whoever holds by it. */
+  /** The revision that created it. This is its position in the queue, and its holder's token. */
   readonly revision: number;
   readonly ticket: Ticket;
 }
 
-/** What a queue is like at one revision. */
+/** A queue at one revision. */
 export interface QueueState {
   /** In the order of their revisions. */
   readonly entries: Iterable<QueueEntry>;
-  /** The limit that was set for all, if one was. */
+  /** The stored limit, if any. */
   readonly limit: number | undefined;
 }
 
 /**
- * Who of a queue holds: some of its entries from the head on.
+ * Selects the holders from the head of a queue.
  *
- * It looks at the order alone, and what comes later changes nothing for those before. So an entry that holds does so
- * until it is gone, and "it is there" is all that a fence has to compare.
+ * Later entries never affect earlier ones, so an admitted entry holds until it is deleted. A fence therefore only has
+ * to check that the entry exists.
  */
 export type Rule = (state: QueueState) => Iterable<QueueEntry>;
 
-/** One queue, as it lies in a store. */
+/** A queue in a store. */
 export interface Queue {
   /** For messages: `lock 'orders/42'`. */
   readonly name: string;
   /** All its keys begin with this, and those of no other queue. */
   readonly prefix: string;
   readonly rule: Rule;
-  /** The rule gives the same result if the first holder stands for all holders, with the sum of their permits. */
+  /** The rule gives the same result if the first holder represents all holders, with the sum of their permits. */
   readonly additive?: boolean | undefined;
-  /** Why an entry can never hold under this limit; it would keep everybody behind it waiting. */
+  /** The error for an entry that can never be admitted under this limit, and would block all behind it. */
   readonly refuse?: ((ticket: Ticket, limit: number) => CoterieError | undefined) | undefined;
 }
 
-/** The key of the limit that is set for a queue. No entry has it: theirs begin with a number. */
+/** The key of a queue's stored limit. It cannot collide with entries, whose ids start with a digit. */
 export function limitKey({ prefix }: Queue): string {
   return `${prefix}limit`;
 }
 
-/** A store as queues lie in it. */
+/** A view of the store with the encodings of queues. */
 export function ticketsOf(kv: AnyKv): Kv<string, Ticket> {
   return kv.withEncoding<Ticket>({ value: 'json' }).withEncoding({ key: 'utf8' });
 }
 
-/** What the entries say that lie below the prefix of a queue, in any order. */
+/** Builds a queue's state from the keys under its prefix, given in any order. */
 export function queueStateOf(
   queue: Queue,
   stored: Iterable<Entry<string, Ticket>>,
@@ -82,7 +82,7 @@ export function queueStateOf(
   return { entries: entries.sort((a, b) => a.revision - b.revision), limit };
 }
 
-/** A queue at one revision: that of the options, or the present one. */
+/** Reads a queue at the revision in the options, or at the current one. */
 export async function readQueue(kv: Kv<string, Ticket>, queue: Queue, opts?: GetOptions): Promise<QueueState> {
   return queueStateOf(queue, (await readRange(kv, { prefix: queue.prefix }, opts)).entries);
 }

@@ -1,18 +1,17 @@
 import type { Entry, GetOptions, Kv, Range } from '@coterie/kv';
 
-/** Entries that one read brings. */
 const pageEntries = 1_000;
 
-/** All entries of a range, whatever their number. */
+/** All entries of a range at one revision. */
 export interface RangeState<V> {
   readonly revision: number;
   readonly entries: readonly Entry<string, V>[];
 }
 
 /**
- * Reads a range at one revision: that of the options, or the present one.
+ * Reads a whole range in pages, at the revision in the options or at the current one.
  *
- * @throws CoterieError as every read
+ * @throws CoterieError the errors of any read
  */
 export async function readRange<V>(kv: Kv<string, V>, range: Range, opts: GetOptions = {}): Promise<RangeState<V>> {
   const entries: Entry<string, V>[] = [];

@@ -1,11 +1,11 @@
 import type { Logger } from '@coterie/kv';
 
-/** Tells an error that nobody waits for. A logger that throws is the application's fault, and must not become ours. */
+/** Logs a background error. An error of the application's logger is ignored. */
 export function report(logger: Logger | undefined, what: string, error: unknown): void {
   try {
     logger?.error({ error: error instanceof Error ? (error.stack ?? String(error)) : String(error) }, what);
   } catch {
-    // There is nobody left to tell.
+    // There is nowhere else to log it.
   }
 }
 

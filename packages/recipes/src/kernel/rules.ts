@@ -1,6 +1,6 @@
 import type { QueueEntry, QueueState, Rule } from './queue.js';
 
-/** The first one, alone. */
+/** Admits only the first entry. */
 export const alone: Rule = function* ({ entries }) {
   for (const entry of entries) {
     yield entry;
@@ -8,7 +8,7 @@ export const alone: Rule = function* ({ entries }) {
   }
 };
 
-/** A writer alone, or all readers up to the next writer: neither side keeps the other waiting for ever. */
+/** Admits one writer, or all readers up to the next writer, so that neither side starves. */
 export const readersOrWriter: Rule = function* ({ entries }) {
   let first = true;
   for (const entry of entries) {
@@ -20,11 +20,11 @@ export const readersOrWriter: Rule = function* ({ entries }) {
 };
 
 /**
- * As many as have permits, in their order: a large request is not overtaken, or it would wait for ever where there are
- * always small ones.
+ * Admits entries in order while permits last. A large request is not overtaken, or a steady flow of small ones would
+ * starve it.
  */
 export const permits: Rule = function* (state: QueueState): Generator<QueueEntry> {
-  // What it is given can be gone through once.
+  // `state.entries` can be iterated only once.
   const entries = state.limit === undefined ? [...state.entries] : state.entries;
   const most = limitOf({ ...state, entries });
   let taken = 0;
@@ -36,8 +36,8 @@ export const permits: Rule = function* (state: QueueState): Generator<QueueEntry
 };
 
 /**
- * The limit in force: the one that was set, else the least that any entry brought along. All who are let in brought the
- * same one, and whoever brings another is refused; until its entry is gone it must not make room for anybody.
+ * The effective limit: the stored one, or else the lowest of any entry. An entry with a different limit is refused, and
+ * must not admit others before it is removed.
  */
 export function limitOf({ entries, limit }: QueueState): number {
   if (limit !== undefined) return limit;

@@ -8,34 +8,34 @@ import type { RecipeClock } from './system-clock.js';
 import { placeIn, unfenced } from './unfenced.js';
 import { sleep } from './waiting.js';
 
-/** Entries that are removed by one write. */
+/** The most entries that one write removes. */
 const removalsAtOnce = 64;
 /** Namespaces in which a session keeps a watch for notices. In further ones only the guard's watches report them. */
 const listenedMax = 4;
 const deleted = 'its key was deleted from the store';
 const ended = 'its session was not renewed in time, or ended';
 
-/** Something that ends with its session: who waits, or who holds. */
+/** A waiter or holder, which ends with its session. */
 export interface SessionDependent {
-  /** It is gone from the store, or may be. */
+  /** Its entry is or may be gone from the store. */
   lost(why: string): void;
-  /** The store is about to close: what was built on it has to stop. Resolves when it has. */
+  /** Stops its work because the store is about to close. Resolves when it has stopped. */
   stop(): Promise<void>;
 }
 
 /**
- * What a process holds in a store, tied to one lease: when the process goes silent, all of it goes, for everybody in
- * the same revision.
+ * Everything that a process holds in a store, attached to one lease. If the process stops renewing, all of it is
+ * deleted in one revision.
  *
- * A session that is lost never comes back; whoever needs one gets the next. One that nothing needs for as long as its
- * time to live is given back, so that an idle cluster has nothing to renew.
+ * A lost session is never resumed: callers get a new one. A session that is unused for one TTL is closed, so that an
+ * idle cluster has nothing to renew.
  */
 export class Session {
   readonly lease: Lease;
   readonly clock: RecipeClock;
   readonly #kv: Kv;
   readonly #dependents = new Map<string, SessionDependent>();
-  /** Operations that remove entries which may or may not be there. */
+  /** Pending deletes of entries that may or may not exist. */
   readonly #removals: AnyOp[] = [];
   readonly #listened = new Set<string>();
   readonly #guard: EntryGuard;
@@ -44,7 +44,7 @@ export class Session {
   #closing = false;
   #removing = false;
   #count = 0;
-  /** Used since the timer fired last. */
+  /** Whether it was used since the timer last fired. */
   #used = true;
 
   constructor(kv: Kv, lease: Lease, clock: RecipeClock) {
@@ -58,7 +58,7 @@ export class Session {
       deleted: (id) => this.#evict(id, deleted),
       expired: () => this.expire(),
     });
-    // Throws when the store has closed meanwhile, so it comes before what would have to be cleaned up.
+    // First, because it throws if the store has closed, and nothing needs cleaning up yet.
     this.#onStoreClose = kv.onClose(() => this.#stop());
     this.#timer = clock.setInterval(() => this.#closeIfIdle(), lease.ttlMs);
     (this.#timer as { unref?: () => void } | undefined)?.unref?.();
@@ -66,34 +66,34 @@ export class Session {
     if (lease.signal.aborted) this.#end();
   }
 
-  /** The store is about to close: nothing new begins here. */
+  /** Whether the store is about to close, so that nothing new may start. */
   get closing(): boolean {
     return this.#closing;
   }
 
-  /** Looks at the clock each time, so that it is right on the first line after a pause. */
+  /** Reads the clock each time, so that it is correct immediately after a pause. */
   get held(): boolean {
     return this.lease.held;
   }
 
-  /** Entries of this session that are there, may be, or are on their way. */
+  /** The entries of this session that exist, may exist, or are being written. */
   get size(): number {
     return this.#dependents.size + this.#removals.length;
   }
 
-  /** A name for an entry that no other one has, had or will have. */
+  /** A unique id for an entry. */
   nextId(): string {
     this.#used = true;
     return `${this.lease.id}.${++this.#count}`;
   }
 
-  /** The store says that it is gone. */
+  /** Call this when the store reports that the lease is gone. */
   expire(): void {
-    // Even where that answer is lost, nobody relies on it from here on.
+    // The session is not trusted from here on, even if the revocation fails.
     this.lease.close().catch(() => undefined);
   }
 
-  /** Whoever comes when it has ended is told so at once: it would wait for that word for ever. */
+  /** If the session has already ended, the dependent is told at once, because no later event would do so. */
   enter(id: string, dependent: SessionDependent): void {
     if (this.lease.signal.aborted) dependent.lost(ended);
     else this.#dependents.set(id, dependent);
@@ -125,8 +125,8 @@ export class Session {
   }
 
   /**
-   * Sees to it that an entry is removed, however often that has to be tried. A store applies the writes of a process in
-   * their order, so an entry whose own write is still under way is not made behind this.
+   * Removes entries, with as many retries as needed. A store applies a process's writes in order, so an entry whose put
+   * is still in flight cannot appear after its removal.
    */
   remove(...operations: AnyOp[]): void {
     if (this.lease.signal.aborted) return;
@@ -138,7 +138,7 @@ export class Session {
     this.#removing = true;
     const backoff = new Backoff();
     const { signal } = this.lease;
-    // Ends with the session at the latest: the lease takes with it what is left.
+    // Ends with the session at the latest, whose lease deletes what is left.
     while (this.#removals.length > 0 && !signal.aborted) {
       const some = this.#removals.slice(0, removalsAtOnce);
       try {
@@ -153,7 +153,7 @@ export class Session {
     this.#removing = false;
   }
 
-  /** Hears of what is taken from this session by somebody else, in the place of a view. */
+  /** Watches a view's namespace for notices that another process has removed an entry of this session. */
   listen(view: AnyKv): void {
     const { namespace } = placeIn(view);
     if (this.#listened.has(namespace) || this.#listened.size >= listenedMax) return;
@@ -173,7 +173,7 @@ export class Session {
             this.#noticed(kv, event.entry.key.slice(prefix.length), event.entry.value);
           }
         }
-        // It ends by itself only with the store.
+        // A watch ends by itself only when its store closes.
         return;
       } catch {
         await sleep(backoff.next(), this.clock, signal);
@@ -203,7 +203,7 @@ export class Session {
   }
 }
 
-/** Where a session is told that an entry of it was taken away. */
+/** The key that notifies a session that one of its entries was removed. */
 export function noticeKey(lease: number, id: string): string {
   return `${keyOf('notice', String(lease))}/${id}`;
 }

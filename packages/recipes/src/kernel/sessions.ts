@@ -22,16 +22,16 @@ export interface SessionOptions {
 const defaultTtlMs = 10_000;
 /** Longer timers fire at once in Node. */
 const ttlMsMax = 2 ** 31 - 1;
-/** Leases that may be over when their answer comes, one after the other, before one is taken as it is. */
+/** A lease may have expired when its grant arrives. After this many grants, one is used anyway. */
 const grantsMax = 3;
 /** The most keys that one lease can have. */
 export const sessionKeysMax = 10_000;
-/** Those of one store, by time to live. A store that is gone takes them with it. */
+/** The sessions of each store, by TTL. */
 const byStore = new WeakMap<object, Map<number, Sessions>>();
 
-/** The session of the moment, opened when it is first needed, and again when it was lost. */
+/** Provides the current session. It is opened on first use, and again after a loss. */
 export class Sessions {
-  /** Who holds, as others are shown it. */
+  /** The holder's name, as other processes see it. */
   readonly member: string;
   readonly clock: RecipeClock;
   readonly #kv: Kv;
@@ -47,7 +47,6 @@ export class Sessions {
     this.member = placeIn(kv).member ?? `process ${process.pid}`;
   }
 
-  /** The session of the moment, if there is one. */
   get current(): Session | undefined {
     return this.#current;
   }
@@ -64,7 +63,7 @@ export class Sessions {
     return { sessions: share.sessions, release };
   }
 
-  /** Waits for a leader, however long that takes: whoever waits with it has limits of its own. */
+  /** Waits for a leader without a timeout. Callers apply their own. */
   open(): Promise<Session> {
     if (this.#current?.closing === true)
       return Promise.reject(
@@ -79,8 +78,8 @@ export class Sessions {
     const forever: CallOptions = { timeoutMs: Infinity };
     for (let grant = 1; ; grant++) {
       const lease = await this.#kv.lease({ ...forever, ttlMs: this.ttlMs });
-      // An answer that took longer than the lease lives, as after an outage: what was made with it would be lost, and
-      // stand in everybody's way until the store finds out.
+      // The response took longer than the TTL, as after an outage. Entries under this lease would be lost, and would
+      // block other processes until the store expires it.
       if (!lease.held && grant < grantsMax) continue;
       this.#current = new Session(this.#kv, lease, this.clock);
       return this.#current;
@@ -89,7 +88,7 @@ export class Sessions {
 }
 
 /**
- * The sessions of a store: all that asks for the same time to live shares them.
+ * The sessions of a store, shared by all recipes with the same TTL.
  *
  * @throws CoterieError ERR_INVALID_ARGUMENT
  */

@@ -11,7 +11,7 @@ export class State<V> extends Map<string, Entry<string, V>> {
   /** The keys that this revision put or deleted; in the first state, all keys. */
   changed: readonly string[] = [];
 
-  /** Makes the entries that a read gave, in the order of their keys, the first state. */
+  /** Sets the first state from the entries of a read. */
   begin(revision: number, entries: readonly Entry<string, V>[]): this {
     this.clear();
     for (const entry of [...entries].sort((a, b) => a.createRevision - b.createRevision)) this.set(entry.key, entry);
@@ -22,16 +22,16 @@ export class State<V> extends Map<string, Entry<string, V>> {
 }
 
 /**
- * Which state comes first. `'replica'`: what this process has, which may be older than an answer that somebody else has
- * got. `'now'`: one that has all that was acknowledged anywhere before it was asked for; it waits for a leader.
+ * How fresh the first state is. `'replica'` is the local state, which may lack writes acknowledged elsewhere. `'now'`
+ * includes every write acknowledged before the call, and waits for a leader.
  */
 export type Since = 'now' | 'replica';
 
 /**
- * A range revision by revision, one after the other. Ends when the signal fires or the store closes.
+ * Yields the state of a range at each revision. Ends when the signal aborts or the store closes.
  *
  * @param minRevision watched states older than this are skipped
- * @throws CoterieError as a read and a watch
+ * @throws CoterieError the errors of any read or watch
  */
 export async function* statesOf<V>(
   kv: Kv<string, V>,

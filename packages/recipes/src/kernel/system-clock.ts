@@ -13,7 +13,6 @@ export interface RecipeClock {
   waitFor?(work: Promise<void>): void;
 }
 
-/** Time of the running process. */
 export const systemClock: RecipeClock = {
   now: monotonicNow,
   setInterval: (fn, ms) => setInterval(fn, ms),

@@ -1,2 +1,2 @@
-/** Chance of the running process, from 0 to below 1. */
+/** A random number that is at least 0 and less than 1. */
 export const systemRandom = (): number => Math.random();

@@ -3,14 +3,14 @@ import { systemClock, type RecipeClock } from './system-clock.js';
 
 const bases = new WeakMap<object, AnyKv>();
 
-/** Remembers which view a fenced one stands on. */
+/** Records the view that a fenced one wraps. */
 export function fencedOver(fenced: AnyKv, base: AnyKv): void {
   bases.set(fenced, base);
 }
 
 /**
- * The view that a fenced one stands on, however often it is fenced. What has to be done after a lock is lost, too, like
- * taking its entries away, is done there.
+ * The view beneath all fences. It is for work that must also be done after a lock is lost, such as removing its
+ * entries.
  */
 export function unfenced(kv: AnyKv): AnyKv {
   let base = kv;

@@ -11,18 +11,18 @@ export type { Entries } from './states.js';
 
 /** How a range is followed. */
 export interface UntilOptions {
-  /** Rejects when there is no use in waiting any more. */
+  /** Rejects to end the wait. */
   readonly lost?: Promise<never>;
-  /** Default `'replica'`: for whoever knows what an old state looks like. */
+  /** Default `'replica'`, for callers that can recognize a stale state. */
   readonly since?: Since;
   /** Older states are skipped, so that a key which this revision wrote is missing only if it was deleted. */
   readonly minRevision?: number;
 }
 
 /**
- * Follows a range until a function of its state gives something.
+ * Follows a range until `look` returns a result.
  *
- * @param look at whole revisions; undefined: not yet
+ * @param look called with the state of each revision; returns undefined to keep waiting
  * @throws CoterieError ERR_TIMEOUT, ERR_ABORTED, ERR_CLOSED, ERR_PERMISSION, and what `look` throws
  */
 export async function until<V, R extends object | boolean>(
@@ -58,11 +58,11 @@ async function follow<V, R>(
         next = await states.next();
       } catch (error) {
         if (signal.aborted || storeIsClosed(error) || isForbidden(error)) throw error;
-        // It broke: the state is read anew, which is all that the wait is about.
+        // Only the current state matters, so it is read again.
         await sleep(backoff.next(), forCalls(clock), signal);
         break;
       }
-      // It ends by itself only with its store, and that means nothing for what is waited for.
+      // The states end by themselves only when the store closes, which does not satisfy the wait.
       if (next.done === true) throw new CoterieError('ERR_CLOSED', { message: 'the store is closed' });
       const found = look(next.value);
       if (found !== undefined) {

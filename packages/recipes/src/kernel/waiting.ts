@@ -5,7 +5,7 @@ import { forCalls, startTimer, type RecipeClock } from './system-clock.js';
 /** The caller's limits on a wait. */
 export interface WaitLimits {
   readonly signal: AbortSignal | undefined;
-  /** undefined: no limit. */
+  /** Undefined for no limit. */
   readonly timeoutMs: number | undefined;
 }
 
@@ -54,7 +54,6 @@ export async function within<T>(
   }
 }
 
-/** The error for a timeout. */
 export function timedOut(timeoutMs: number): CoterieError<'ERR_TIMEOUT'> {
   return new CoterieError('ERR_TIMEOUT', { message: `the wait timed out after ${Math.ceil(timeoutMs)} ms` });
 }

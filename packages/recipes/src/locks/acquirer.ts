@@ -35,14 +35,14 @@ export interface Acquirer<T extends AnyKv> {
   run<R>(fn: (lock: Lock<T>) => R | PromiseLike<R>, opts?: CallOptions): Promise<R>;
 }
 
-/** How one kind of lock stands in its queues. */
+/** How one kind of lock uses its queues. */
 export interface Claim {
   readonly wanted: Wanted;
-  /** Whoever holds it may take it again. */
+  /** Its holder may acquire it again. */
   readonly reentrant?: boolean | undefined;
-  /** Several hold it at once: whoever has some of it may wait for more. */
+  /** It has several holders at once, so a holder may wait for more permits. */
   readonly shared?: boolean | undefined;
-  /** What takes it instead of the kernel alone. */
+  /** Acquires it with a fallback to a local lock. */
   readonly degrading?: Degrading | undefined;
 }
 
@@ -51,11 +51,11 @@ function take({ wanted, degrading }: Claim, call: Call): Promise<Hold> {
 }
 
 /**
- * Goes in once more. Whoever gives up waiting for that does not go in later.
+ * Enters a held lock again. A caller that gives up waiting does not enter later.
  *
- * @returns what lets the next one in
- * @throws CoterieError ERR_DEADLOCK while a handle is out: a function that is inside is known by its context, and
- *   whoever has a handle is not, so that it could wait for itself
+ * @returns the function that admits the next caller
+ * @throws CoterieError ERR_DEADLOCK while a nested handle is held. A function in `run` is recognized by its async
+ *   context, but a handle's owner is not, and could wait for itself
  */
 async function goIn(section: CriticalSection, call: Call, isHandle: boolean): Promise<() => void> {
   section.holding.assertHeld();
@@ -75,7 +75,7 @@ async function goIn(section: CriticalSection, call: Call, isHandle: boolean): Pr
 
 const handleIsOut = 'has a nested handle from acquire() that is still held: release it first, or use run()';
 
-/** Takes locks of one kind. */
+/** Acquires locks of one kind. */
 export class LockAcquirer<T extends AnyKv> {
   readonly #kv: T;
   readonly #store: object;
@@ -88,7 +88,7 @@ export class LockAcquirer<T extends AnyKv> {
     this.#lock = namespace + lock;
   }
 
-  /** How often the caller is in this lock. */
+  /** How many times the caller holds this lock. */
   get inside(): number {
     return CriticalSection.count(this.#store, this.#lock);
   }

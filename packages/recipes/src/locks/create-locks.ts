@@ -103,7 +103,7 @@ export function createLocks<T extends AnyKv>(kv: T, opts?: SessionOptions): Lock
   const sessions = sessionsOf(kv, opts);
   const tickets = ticketsOf(kv);
   const queueOf = (kind: Kind, name: string, rule: Queue['rule'], what: string): Queue => ({
-    // First, as it refuses what is no text.
+    // First, because it rejects a name that is not a string.
     prefix: `${keyOf(kind, name)}/`,
     name: `${what} '${name}'`,
     rule,

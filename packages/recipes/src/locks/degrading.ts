@@ -12,11 +12,10 @@ import { AcquireTimeout } from './acquire-timeout.js';
 import { localMutexOf, type LocalMutex } from './local-mutex.js';
 
 /**
- * Takes a lock of the cluster, or, where that cannot be reached in the time of the call, one among the callers of this
- * process.
+ * Acquires a cluster lock, or a process-local one if the cluster does not respond within the call's timeout.
  *
- * These come in one at a time in any case. So whoever holds without the cluster is alone in this process, also when
- * the cluster is back and the next one would get the lock from there.
+ * Callers always pass a local mutex first. A degraded holder is therefore alone in this process, even once the cluster
+ * is back and would grant the lock to the next caller.
  */
 export class Degrading {
   readonly #kv: AnyKv;
@@ -24,7 +23,7 @@ export class Degrading {
   readonly #logger: Logger | undefined;
   readonly #prefix: string;
 
-  /** @param prefix that of the lock's queue */
+  /** @param prefix the prefix of the lock's queue */
   constructor(kv: AnyKv, sessions: Sessions, prefix: string, logger: Logger | undefined) {
     this.#kv = unfenced(kv);
     this.#sessions = sessions;
@@ -36,12 +35,12 @@ export class Degrading {
     return localMutexOf(this.#kv, this.#prefix);
   }
 
-  /** @throws CoterieError as `take`, but for a cluster that does not answer */
+  /** @throws CoterieError as `take`, except when the cluster does not respond */
   async acquire(take: typeof acquire, wanted: Wanted, call: Call): Promise<Hold> {
     return (await this.#behind(take, wanted, call))!;
   }
 
-  /** @returns undefined when somebody has it, here or elsewhere */
+  /** @returns undefined if the lock is held, in this process or another */
   async tryAcquire(take: typeof tryAcquire, wanted: Wanted, call: Call): Promise<Hold | undefined> {
     return this.#localMutex.free ? this.#behind(take, wanted, call) : undefined;
   }
@@ -63,7 +62,7 @@ export class Degrading {
     mutex.silence = undefined;
     try {
       let holding = await this.#reach(take, wanted, call, heard);
-      // Ends: each round a session was lost, which takes its time.
+      // Each repetition needs a lost session, so this cannot spin.
       while (holding === 'lost') holding = await this.#reach(take, wanted, call, this.#listen());
       if (holding === 'silent') {
         const earlierMs = earlier !== undefined && earlier.answered === answeredWrites?.() ? earlier.ms : 0;
@@ -83,7 +82,7 @@ export class Degrading {
     }
   }
 
-  /** @returns 'lost': it waited, and lost its session; 'silent': nothing was heard of the cluster */
+  /** @returns 'lost' if the session expired during the wait; 'silent' if the cluster did not respond */
   async #reach(
     take: typeof acquire | typeof tryAcquire,
     wanted: Wanted,
@@ -101,7 +100,7 @@ export class Degrading {
       if (call.signal?.aborted === true) throw error;
       if (timeout.over === 'silent' && isCode(error, ['ERR_ABORTED', 'ERR_TIMEOUT', 'ERR_NO_LEADER'])) return 'silent';
       if (timeout.over === 'busy') throw timedOut(timeout.timeoutMs);
-      // Not one that was taken away by somebody.
+      // Only a lost session is retried, not an entry that another process removed.
       if (isCode(error, ['ERR_LOCK_LOST', 'ERR_LEASE_NOT_FOUND']) && this.#sessions.current?.held !== true)
         return 'lost';
       throw error;

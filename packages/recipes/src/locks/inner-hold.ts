@@ -3,19 +3,16 @@ import type { Hold } from '../kernel/hold.js';
 import { lockLost } from '../kernel/lock-lost.js';
 import type { RecipeClock } from '../kernel/system-clock.js';
 
-/**
- * A reentrant lock that is taken once more from inside. Giving it back gives the outer one to nobody, and it is over
- * for whoever has this one; it is lost with the outer one.
- */
+/** A nested hold of a reentrant lock. Releasing it ends only this hold. It is lost together with the outer one. */
 export class InnerHold implements Hold {
   readonly #outer: Hold;
   readonly #end: () => void;
-  /** Whether it was held when it was given back. */
+  /** Whether it was held at its release. */
   #released: boolean | undefined;
   #abort: AbortController | undefined;
   #unlisten: (() => void) | undefined;
 
-  /** @param end is called once, when it is given back */
+  /** @param end called once, at the release */
   constructor(outer: Hold, end: () => void = () => undefined) {
     this.#outer = outer;
     this.#end = end;
@@ -72,7 +69,7 @@ export class InnerHold implements Hold {
   }
 
   cmp(): ReturnType<Hold['cmp']> {
-    // The entry of the outer one is there still, so that the store would find nothing wrong.
+    // The outer hold's entry still exists, so the store would accept the compare.
     if (this.released) throw this.#over();
     return this.#outer.cmp();
   }

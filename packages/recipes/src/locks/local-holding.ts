@@ -4,10 +4,10 @@ import type { Hold } from '../kernel/hold.js';
 import { lockLost } from '../kernel/lock-lost.js';
 import type { RecipeClock } from '../kernel/system-clock.js';
 
-/** A lock among the callers of this process: the store knows nothing of it. */
+/** A lock among the callers of this process, unknown to the store. */
 export class LocalHolding implements Hold {
   readonly mode = 'degraded';
-  /** Smaller than every other one: whoever looks at tokens refuses it. */
+  /** Lower than every real token, so systems that check tokens refuse it. */
   readonly token = 0;
   readonly name: string;
   readonly clock: RecipeClock;
@@ -18,7 +18,7 @@ export class LocalHolding implements Hold {
   #released = false;
   #work: Promise<unknown> | undefined;
 
-  /** @param leave lets the next one in */
+  /** @param leave admits the next caller */
   constructor(kv: AnyKv, name: string, clock: RecipeClock, leave: () => void) {
     this.name = name;
     this.clock = clock;

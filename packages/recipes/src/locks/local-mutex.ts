@@ -39,7 +39,7 @@ export class LocalMutex {
   /**
    * Waits for its turn.
    *
-   * @returns what lets the next one through; to be called once or more
+   * @returns the release function, which is idempotent
    * @throws CoterieError ERR_TIMEOUT, ERR_ABORTED, ERR_OVERLOADED
    */
   async enter(name: string, call: Call): Promise<() => void> {
@@ -51,7 +51,7 @@ export class LocalMutex {
     const before = this.#last;
     let open!: () => void;
     const passed = new Promise<void>((resolve) => (open = resolve));
-    // Whoever gives up goes as well, and the next one waits on for those before both.
+    // After a caller gives up, the next one still waits for all earlier callers.
     this.#last = before.then(() => passed);
     let left = false;
     const leave = () => {

@@ -51,7 +51,6 @@ export interface Lock<T extends AnyKv = Kv> extends Held<T> {
   release(opts?: CallOptions): Promise<boolean>;
 }
 
-/** A lock as its holder sees it. */
 export class HeldLock<T extends AnyKv> implements Lock<T> {
   readonly #kv: T;
   readonly #holding: Hold;

@@ -13,11 +13,7 @@ export interface SemaphoreState {
   readonly waiting: number;
 }
 
-/**
- * What becomes of a semaphore.
- *
- * @param ownLimit while nobody else has said one
- */
+/** @param ownLimit the limit to report while the store has none */
 export function observeSemaphore(
   kv: Kv<string, Ticket>,
   queue: Queue,

@@ -8,7 +8,6 @@ export interface LockState {
   readonly waiters: number;
 }
 
-/** What becomes of a lock. */
 export function observeLock(lock: Observed<Ticket>, opts?: EndlessOptions): AsyncIterableIterator<LockState> {
   let told: LockState | undefined;
   return observing(lock, opts, (entries) => {

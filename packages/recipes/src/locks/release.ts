@@ -20,10 +20,10 @@ export function acquiredOf(what: Acquired): Acquired {
 }
 
 /**
- * Takes a lock away from whoever holds it, or waits for it, by that token. The holder is told who did that: its signal
- * aborts, and its writes are refused from the same revision on.
+ * Removes the holder or waiter with this token. The holder is told who did it: its signal aborts, and its writes are
+ * refused from the same revision on.
  *
- * @returns false when nobody has that token
+ * @returns false if no entry has this token
  */
 export async function releaseOther(
   kv: AnyKv,

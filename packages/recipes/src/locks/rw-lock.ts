@@ -41,7 +41,6 @@ export interface RwLock<T extends AnyKv> {
   write(opts?: CallOptions): Promise<WriteLock<T>>;
 }
 
-/** Makes the read–write lock of a name. */
 export function rwLock<T extends AnyKv>(kv: T, sessions: Sessions, name: string, prefix: string): RwLock<T> {
   const queues = [{ name, prefix, rule: readersOrWriter, additive: true }];
   const take = async (ticket: Wanted['ticket'], opts: CallOptions | undefined) =>
@@ -70,7 +69,7 @@ class HeldWriteLock<T extends AnyKv> extends HeldLock<T> implements WriteLock<T>
     this.#holding.assertHeld();
     const kv = ticketsOf(this.#view);
     const reads: Ticket = { member: this.#member, mode: 'read', at: entries.at };
-    // Its place in the order stays as it is: that is the revision which made the entry.
+    // The entry keeps its position, which is its create revision.
     const success = [kv.op.put(entries.keys[0]!, reads, { lease: 'keep' })];
     let seenAt = entries.token;
     await this.#holding.giveAway(async () => {

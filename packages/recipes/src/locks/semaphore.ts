@@ -42,7 +42,7 @@ export interface Semaphore<T extends AnyKv> extends Omit<Acquirer<T>, 'acquire' 
 }
 
 const limitMax = 1_000_000;
-/** Races for the limit, each of which somebody else has won. */
+/** How often `setLimit` is tried while other processes keep changing the limit. */
 const setAttempts = 16;
 
 export class StoredSemaphore<T extends AnyKv> implements Semaphore<T> {
@@ -50,7 +50,7 @@ export class StoredSemaphore<T extends AnyKv> implements Semaphore<T> {
   readonly #wanted: Omit<Wanted, 'ticket' | 'meet'>;
   readonly #queue: Queue;
   #limit: number;
-  /** The cluster had this limit once: from then on this process follows it. */
+  /** Once its limit has matched the cluster's, this process follows changes of the stored limit. */
   #agreed = false;
 
   constructor(kv: T, acquirer: LockAcquirer<T>, sessions: Sessions, name: string, prefix: string, limit: unknown) {
@@ -85,7 +85,7 @@ export class StoredSemaphore<T extends AnyKv> implements Semaphore<T> {
     return observeSemaphore(kv, this.#queue, sessions.clock, () => this.#limit, opts);
   }
 
-  /** @param inside permits that stay taken while the caller waits, since it is within `run` */
+  /** @param inside the permits that the caller holds in `run` while it waits */
   #claim(permits = 1, inside: number): Claim {
     const ticket = { permits: permitsOf(permits, 'permits'), limit: this.#limit };
     const meet = (other: Ticket | undefined, set: number | undefined) => {
@@ -100,7 +100,10 @@ export class StoredSemaphore<T extends AnyKv> implements Semaphore<T> {
     return { wanted: { ...this.#wanted, ticket, meet }, shared: true };
   }
 
-  /** @param set the limit was set for all, and does not come from whoever holds @throws CoterieError ERR_CONFLICT */
+  /**
+   * @param set whether the limit is the stored one, and not that of another entry
+   * @throws CoterieError ERR_CONFLICT
+   */
   #agree(limit: number, set: boolean): void {
     if (limit !== this.#limit && !(this.#agreed && set)) {
       const message = `${this.#queue.name} has the limit ${limit} in the cluster and ${this.#limit} here; setLimit() changes it`;
@@ -142,7 +145,7 @@ function permitsOf(value: unknown, argument: string): number {
   throw invalidWrite(argument, `must be an integer from 1 to ${limitMax}`);
 }
 
-/** One that waits for more than there is would keep everybody behind it waiting. */
+/** A request for more than the limit would block all waiters behind it. */
 function tooMany(name: string, { permits = 1 }: Ticket | { permits: number }, limit: number): CoterieError | undefined {
   if (permits <= limit) return undefined;
   const message = `${name} has ${limit} permits in total; ${permits} were requested`;

@@ -8,12 +8,12 @@ import type { Sessions } from '../kernel/sessions.js';
 import { placeIn } from '../kernel/unfenced.js';
 import { HeldLock, type Lock } from './lock.js';
 
-/** Locks that one call takes together. */
+/** The most locks that one call acquires. */
 const togetherMax = 32;
 
 /**
- * Takes several locks: all of them or none. It stands in all queues from one revision on, so two callers stand in the
- * same order everywhere, and neither waits for the other while that one waits for it.
+ * Acquires several locks, all or none. It enters all queues in one revision, so two callers have the same order in
+ * every queue and cannot deadlock.
  */
 export async function acquireTogether<T extends AnyKv>(
   kv: T,

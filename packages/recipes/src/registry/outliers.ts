@@ -1,34 +1,37 @@
-/** What the calls of this process say of one instance. */
+/** This process's recent results for one instance. */
 interface Record {
   readonly incarnation: number | undefined;
   failures: number;
-  /** How often it was left out. */
+  /** How often it was ejected. */
   times: number;
   untilMs: number;
 }
 
-/** Failures in a row after which an instance is left out. */
+/** Consecutive failures after which an instance is ejected. */
 const failuresMax = 5;
 const firstMs = 10_000;
 const longestMs = 300_000;
 
-/** Instances that answer others and not this process, or answer nobody before their own checks have noticed. */
+/** Ejects instances that fail only for this process, or whose own checks have not noticed a failure yet. */
 export class Outliers {
   readonly #records = new Map<string, Record>();
   readonly #incarnationOf: (id: string) => number | undefined;
 
-  /** @param incarnationOf tells whether an id is still that of the same process; undefined: of none */
+  /** @param incarnationOf changes when another process takes over the id; undefined if the id is not registered */
   constructor(incarnationOf: (id: string) => number | undefined) {
     this.#incarnationOf = incarnationOf;
   }
 
-  /** @param mayLeaveOut whether there are enough others @returns whether it is left out from now on */
+  /**
+   * @param mayEject whether enough other instances remain
+   * @returns whether this result ejected the instance
+   */
   took(id: string, ok: boolean, now: number, mayLeaveOut: () => boolean): boolean {
     const record = this.#recordOf(id);
     if (ok) {
       if (record === undefined) return false;
       record.failures = 0;
-      // It has served again for as long as it was away: what was is forgotten.
+      // Its record is dropped once it has been back for as long as it was ejected.
       if (now > record.untilMs + this.#awayMs(record)) this.#records.delete(id);
       return false;
     }
@@ -36,7 +39,7 @@ export class Outliers {
       ...{ incarnation: this.#incarnationOf(id), failures: 0, times: 0, untilMs: -Infinity },
     };
     this.#records.set(id, failing);
-    // What was under way when it was left out says nothing new.
+    // Calls that were in flight at the ejection do not count.
     if (now < failing.untilMs || ++failing.failures < failuresMax || !mayLeaveOut()) return false;
     failing.failures = 0;
     failing.times++;
@@ -44,12 +47,12 @@ export class Outliers {
     return true;
   }
 
-  /** Until when it is left out; not in the future: it is not. */
+  /** The time until which an instance is ejected. */
   untilMs(id: string): number {
     return this.#recordOf(id)?.untilMs ?? -Infinity;
   }
 
-  /** Forgets who is gone. */
+  /** Drops the records of removed instances. */
   tidy(): void {
     for (const id of this.#records.keys()) this.#recordOf(id);
   }
@@ -57,7 +60,7 @@ export class Outliers {
   #recordOf(id: string): Record | undefined {
     const record = this.#records.get(id);
     if (record === undefined || record.incarnation === this.#incarnationOf(id)) return record;
-    // Whoever has come back under the same id is not to blame for what was before.
+    // A new process with the same id starts with a clean record.
     this.#records.delete(id);
     return undefined;
   }

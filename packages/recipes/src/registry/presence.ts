@@ -11,50 +11,50 @@ import { sleep } from '../kernel/waiting.js';
 import { leavingArea } from './keys.js';
 import type { Leaving, RegistryRecord } from './records.js';
 
-/** What follows the instances of one service. */
+/** A view of the instances of one service. */
 export interface Follower {
-  /** Resolves when it knows all up to a revision that changed something there, or made this process present. */
+  /** Resolves when it has applied a revision that changed the service or wrote this process's reader key. */
   reached(revision: number): Promise<void>;
-  /** It follows no more: its store has closed, or nobody asks it any more. */
+  /** Whether it or its store has closed. */
   readonly closed: boolean;
 }
 
-/** A session under which this process is present. */
+/** A session under which this process is registered as a reader. */
 interface Present {
   readonly session: Session;
-  /** Who follows from the same place knows all up to here, or will soon. */
+  /** The views of this namespace have reached this revision, or soon will. */
   seen: number;
 }
 
-/** Counted from when a renewal was sent, a lease is held for its time to live less a tenth. */
+/** A lease counts as held for this share of its TTL after a renewal was sent. */
 const heldShare = 0.9;
-/** Renewals are sent after a third of a life. Only a silence that is longer than this share of it says anything. */
+/** Renewals are sent after a third of the TTL. Only a silence longer than this share of it means lost contact. */
 const quietShare = 0.5;
 
-/** How often a process has begun to pick. */
+/** How many reader keys this process has created. */
 const counts = new WeakMap<Sessions, number>();
 
 /**
- * This process among those that pick instances. Whoever leaves waits until each of them says that it knows: it says so
- * as soon as its own view of that service shows it.
+ * Registers this process as a reader. A draining instance waits for every reader's acknowledgement, which this process
+ * gives as soon as its view of that service shows the drain.
  *
- * It goes with its session. A process that is cut off for longer keeps nobody waiting, and tells by `staleMs` that it
- * may not know.
+ * The key expires with the session. A process that is partitioned for longer blocks no drain, and its `staleMs` shows
+ * that its views may be outdated.
  */
 export class Presence implements SessionDependent {
-  /** Its own entry, which all its followers watch besides: so they know when they have come past it. */
+  /** This process's reader key. All its views watch it too, to know when they have reached its revision. */
   readonly key: string;
   readonly #kv: Kv<string, RegistryRecord>;
   readonly #sessions: Sessions;
   readonly #followers = new Map<string, Follower>();
   readonly #over = new AbortController();
   #lost = new AbortController();
-  /** Set once all who follow know what was so when it became present. Over with its session. */
+  /** Set once all views have reached the revision of the reader key. It is valid for as long as its session. */
   #present: Present | undefined;
   #waiting: (() => void)[] = [];
-  /** Why this process cannot be present, if it may not. */
+  /** Set while this process lacks permission to register as a reader. */
   #refusal: CoterieError | undefined;
-  /** When the cluster was last known to answer a process that is present. */
+  /** When the cluster last answered this process as a registered reader. */
   #contactMs = -Infinity;
 
   /** @param member the name of the peer. It is unique, so a restarted peer replaces its predecessor's entry. */
@@ -70,7 +70,7 @@ export class Presence implements SessionDependent {
     void inRootContext(() => this.#be());
   }
 
-  /** For how long the cluster has not been heard of, at most; 0: it answers; `Infinity`: it has not yet. */
+  /** An upper bound of the time without contact: 0 while the cluster responds, and `Infinity` before it first has. */
   staleMs(nowMs: number): number {
     this.#listen(nowMs);
     const silentMs = nowMs - this.#contactMs;
@@ -84,18 +84,17 @@ export class Presence implements SessionDependent {
   }
 
   /**
-   * Resolves when a follower knows all that was so when this process became present. From then on whoever leaves waits
-   * for it. Until then it may be shown what has long gone, as its replica may be behind; and again when its session was
-   * lost, as nobody has waited for it since. Resolves, too, when the follower is over.
+   * Resolves when a view has reached this process's registration as a reader, or has closed. From then on, drains wait
+   * for it. Before that, and again after a lost session, its replica may show instances that are long gone.
    *
-   * @throws CoterieError ERR_PERMISSION where this process may not be present
+   * @throws CoterieError ERR_PERMISSION if this process may not register as a reader
    */
   async caughtUp(follower: Follower): Promise<void> {
     while (!follower.closed) {
       const present = this.#present;
       if (present?.session.held === true) {
         await follower.reached(present.seen);
-        // That may have taken longer than the session has lived.
+        // The session may have ended meanwhile.
         if (present.session.held) return;
       } else if (this.#refusal !== undefined) throw this.#refusal;
       else await new Promise<void>((resolve) => this.#waiting.push(resolve));
@@ -111,7 +110,7 @@ export class Presence implements SessionDependent {
     this.#wake();
   }
 
-  /** Nothing is picked here any more. */
+  /** Call this when the last view has closed. */
   close(): void {
     this.#over.abort();
     this.#lost.abort();
@@ -138,7 +137,7 @@ export class Presence implements SessionDependent {
   async #be(): Promise<void> {
     const { clock, ttlMs } = this.#sessions;
     const backoff = new Backoff();
-    // The lease does not say when it was renewed last once it is lost.
+    // Sampled periodically, because a lost lease no longer reports its last renewal.
     const timer = clock.setInterval(() => this.#listen(clock.now()), ttlMs / 2);
     (timer as { unref?: () => void } | undefined)?.unref?.();
     onceAborted(this.#over.signal, () => clock.clearInterval(timer));
@@ -152,7 +151,7 @@ export class Presence implements SessionDependent {
         if ((await this.#announce(session, this.#lost.signal, backoff)) === 'deleted') continue;
       } catch (error) {
         if (storeIsClosed(error)) this.#over.abort();
-        // It is present again as soon as that is possible; who may not be is told so.
+        // It registers again as soon as possible. Waiters get a permission error at once.
         this.#refusal = isForbidden(error) ? error : undefined;
         if (this.#refusal !== undefined) this.#wake();
       }

@@ -347,7 +347,7 @@ export class StoredRegistration implements Registration, SessionDependent {
   /** Ends this registration because a successor has its id. */
   #giveWay(): Promise<void> {
     this.#yield();
-    // A write of its own may still have been under way.
+    // One of its own writes may still have been in flight.
     return this.close();
   }
 

@@ -1,36 +1,36 @@
 import type { Instance, Known } from './instance.js';
 import type { Outliers } from './outliers.js';
 
-/** Who can be picked at a moment. */
+/** The instances that can be picked at one moment. */
 export interface Selection {
   readonly instances: readonly Instance[];
-  /** So few are well that all are taken, since it is more likely that what tells is wrong. */
+  /** So few are healthy that the health reports are probably wrong, so all are included. */
   readonly panic: boolean;
-  /** Until then nothing changes by itself. */
+  /** The selection is valid until this time, unless the instances change. */
   readonly untilMs: number;
 }
 
-/** What is there to select from. */
+/** The input of a selection. */
 export interface Field {
   readonly known: Iterable<Known>;
   readonly expired: Iterable<Known>;
   readonly outliers: Outliers;
 }
 
-/** Fewer than these say nothing of what tells: one that fails alone has failed. */
+/** Panic mode needs this many instances. With fewer, a failure is no evidence of wrong health reports. */
 const panicLeast = 3;
-/** For how long all are taken. What still fails then has failed. */
+/** How long panic mode lasts. After that, the failures are believed. */
 export const panicMs = 60_000;
-/** In so many steps an instance comes to its whole weight, beginning with the first. */
+/** Slow start raises an instance's weight in this many steps, of which the first applies at once. */
 const slowSteps = 10;
 const warningShare = 0.5;
 
-/** Selects who can be picked, and remembers since when it has had to take all. */
+/** Selects the instances that can be picked, and tracks panic mode. */
 export class Selector {
   readonly #threshold: number;
   #panicSinceMs: number | undefined;
 
-  /** @param threshold with a smaller part of all that is well, all are taken */
+  /** @param threshold panic mode starts when less than this fraction of the instances is healthy */
   constructor(threshold: number) {
     this.#threshold = threshold;
   }
@@ -69,13 +69,13 @@ export class Selector {
   }
 }
 
-/** Who has no weight takes nothing, unless there is nobody else. */
+/** Instances with weight 0 are left out, unless there are no others. */
 function weighty(well: readonly Instance[]): readonly Instance[] {
   const some = well.filter(({ weight }) => weight > 0);
   return some.length === 0 ? well : some;
 }
 
-/** With the weight that it has at the moment. */
+/** The instance with its current weight. */
 function weighed(
   { instance, slowStartMs, passingSinceMs }: Known,
   now: number,

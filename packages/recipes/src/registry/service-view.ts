@@ -11,19 +11,19 @@ import type { Follower, Presence } from './presence.js';
 import type { RegistryRecord } from './records.js';
 import { panicMs } from './selection.js';
 
-/** Somebody who waits until the view has come to a revision. */
+/** A caller that waits until the view has reached a revision. */
 interface Awaited {
   readonly revision: number;
   readonly resolve: () => void;
   readonly reject: (error: unknown) => void;
 }
 
-/** Expired instances that are remembered, for when all the others have expired as well. */
+/** The most expired instances that are remembered for panic mode. */
 const expiredMax = 10_000;
-/** So long the first calls wait for a cluster that does not answer. */
+/** How long the first calls wait for an unresponsive cluster. */
 const firstWaitMs = 1_000;
 
-/** The instances of one service as this process has them: one watch of the local replica for all who pick. */
+/** This process's view of one service's instances, with one watch of the local replica for all handles. */
 export class ServiceView implements Follower {
   readonly name: string;
   readonly #kv: Kv<string, RegistryRecord>;
@@ -32,9 +32,9 @@ export class ServiceView implements Follower {
   readonly #over = new AbortController();
   readonly #listeners = new Set<() => void>();
   #known = new Map<string, Known>();
-  /** The same in the order of their keys, made when it is asked for. */
+  /** The same instances in key order, built on demand. */
   #inOrder: readonly Known[] | undefined;
-  /** While the state is read anew. */
+  /** Set while the state is being read again. */
   #reading: Map<string, Known> | undefined;
   readonly #expired = new Map<string, Known>();
   #revision = 0;
@@ -51,41 +51,40 @@ export class ServiceView implements Follower {
     void inRootContext(() => this.#follow());
   }
 
-  /** In the order of their keys, which is the same everywhere. */
+  /** In key order, which is the same in every process. */
   get known(): readonly Known[] {
     return (this.#inOrder ??= [...this.#known].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, known]) => known));
   }
 
-  /** Of an instance by its id; undefined: there is none. */
+  /** Undefined if the id is not registered. */
   incarnationOf(id: string): number | undefined {
     return this.#known.get(instancesOf(this.name) + escaped(id))?.incarnation;
   }
 
-  /** Those that went without a word, by their keys. */
+  /** The instances whose session expired, by key. */
   get expired(): ReadonlyMap<string, Known> {
     return this.#expired;
   }
 
-  /** The store has closed. */
   get closed(): boolean {
     return this.#closed;
   }
 
   /**
-   * Resolves when the view has come to a revision; when it is over, too.
-   * @throws CoterieError ERR_PERMISSION where this process may not see the instances
+   * Resolves when the view has reached a revision, or has closed.
+   * @throws CoterieError ERR_PERMISSION if this process may not read the instances
    */
   reached(revision: number): Promise<void> {
     if (this.#revision >= revision || this.#closed) return Promise.resolve();
     return new Promise((resolve, reject) => this.#awaited.push({ revision, resolve, reject }));
   }
 
-  /** Resolves when it knows all that was so when this process began to look, or was found again; or is over. */
+  /** Resolves when the view has caught up with the start of tracking or with a reconnection, or has closed. */
   ready(): Promise<void> {
     return this.#presence.caughtUp(this);
   }
 
-  /** As `ready`; a cluster that does not answer keeps nobody from those who are known here for long. */
+  /** Like `ready`, but waits only briefly for an unresponsive cluster before using the locally known instances. */
   usable(): Promise<void> {
     return (this.#usable ??= this.#use().catch((error: unknown) => {
       this.#usable = undefined;
@@ -95,7 +94,7 @@ export class ServiceView implements Follower {
 
   async #use(): Promise<void> {
     const cancelSleep = new AbortController();
-    // Who may see the instances and not be present among those who pick can do without.
+    // A process that may read instances can pick them even if it may not register as a reader.
     const ready = this.ready()
       .catch(() => undefined)
       .finally(() => cancelSleep.abort());
@@ -103,7 +102,10 @@ export class ServiceView implements Follower {
     await this.reached(1);
   }
 
-  /** Calls back after each change. @returns how to end that */
+  /**
+   * Calls back after each change.
+   * @returns the function that removes the listener
+   */
   listen(fn: () => void): () => void {
     this.#listeners.add(fn);
     return () => this.#listeners.delete(fn);
@@ -124,7 +126,7 @@ export class ServiceView implements Follower {
   async #follow(): Promise<void> {
     const { signal } = this.#over;
     const backoff = new Backoff();
-    // Its own entry besides, so that the view moves on when this process has become present.
+    // The reader key is watched too, so that the view reaches the revision of its registration.
     const ranges = { anyOf: [{ prefix: instancesOf(this.name) }, this.#presence.key] };
     while (!signal.aborted) {
       this.#reading = new Map();
@@ -133,7 +135,7 @@ export class ServiceView implements Follower {
           this.#take(batch);
           backoff.reset();
         }
-        // It ends by itself only with its store.
+        // A watch ends by itself only when its store closes.
         this.#end();
         return;
       } catch (error) {
@@ -142,7 +144,7 @@ export class ServiceView implements Follower {
           return;
         }
         if (isForbidden(error)) for (const { reject } of this.#awaited.splice(0)) reject(error);
-        // What is known stays until the state has been read anew.
+        // The known instances stay until the state has been read again.
         await sleep(backoff.next(), this.#clock, signal);
       }
     }
@@ -164,9 +166,9 @@ export class ServiceView implements Follower {
       if (gone !== undefined && event.reason === 'expired') this.#remember(key, gone, now);
     }
     if (kind === 'initial') return;
-    // Its own entry alone is nothing new to others.
+    // A change of only the reader key does not concern listeners.
     const isNew = this.#reading !== undefined || events.some(({ entry }) => entry.key !== this.#presence.key);
-    // Whoever is not there any more may have left as well as died, which was not seen: it is not remembered.
+    // Instances missing after a reload are not remembered as expired, because they may have left normally.
     this.#known = known;
     this.#reading = undefined;
     this.#inOrder = undefined;
@@ -180,9 +182,9 @@ export class ServiceView implements Follower {
     const { value, modRevision, lease, version } = entry;
     const instance = instanceOf(this.name, value);
     const passes = instance.status === 'passing' || instance.status === 'warning';
-    // One whose session was lost is the same process as before, and has counted on.
+    // An instance that lost its session is still the same process, and has raised its epoch.
     const before = lease === last?.lease || value.epoch > 1 ? last : undefined;
-    // What this process finds when it begins to look has served others before.
+    // Instances found at the first load have served other callers already, and need no slow start.
     const since = this.#revision === 0 ? -Infinity : (before?.passingSinceMs ?? Infinity);
     // Release 0.2.0 does not store `hasPassed`. An instance that it wrote only once has not passed yet, unless it does
     // now.

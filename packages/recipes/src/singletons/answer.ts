@@ -2,13 +2,13 @@ import { CoterieError, invalidWrite } from '@coterie/errors';
 import { jsonText } from '@coterie/kv';
 import { checkText } from '../kernel/arguments.js';
 
-/** Of the arguments of one call, and of its result, as JSON: they lie in the store on their way. */
+/** The limit of a call's arguments and of its result, as JSON. Both pass through the store. */
 export const jsonBytesMax = 256 * 1024;
 const methodLengthMax = 256;
-/** Of the texts of an error, in characters. */
+/** The most characters in each text of an error. */
 const errorLengthMax = 4_000;
 
-/** What became of a call, as it is stored. */
+/** The stored outcome of a call. */
 export type Answer =
   | { readonly what: 'result'; readonly value?: unknown }
   | { readonly what: 'error'; readonly error: Thrown }
@@ -16,7 +16,7 @@ export type Answer =
   | { readonly what: 'too-large'; readonly bytes: number }
   | { readonly what: 'overloaded'; readonly waiting: number };
 
-/** What is told of something that a method threw. */
+/** The transmitted part of a method's error. */
 interface Thrown {
   readonly name: string;
   readonly message: string;
@@ -29,7 +29,7 @@ export function checkMethod(method: unknown): void {
 }
 
 /**
- * The arguments as the method gets them, wherever it runs: what JSON makes of them now.
+ * A JSON copy of the arguments, so that the method gets the same value wherever it runs.
  *
  * @throws CoterieError ERR_INVALID_ARGUMENT, ERR_TOO_LARGE
  */
@@ -42,12 +42,12 @@ export function sentArgs(args: unknown): unknown {
   throw new CoterieError('ERR_TOO_LARGE', { message, limit: jsonBytesMax, outcome: 'not-applied' });
 }
 
-/** How much the arguments of a call take, as they were sent. */
+/** The size of a call's arguments as JSON. */
 export function argsBytes(args: unknown): number {
   return args === undefined ? 0 : Buffer.byteLength(JSON.stringify(args));
 }
 
-/** Runs a method. Whatever it does, there is an answer. */
+/** Runs a method, and turns any outcome into an answer. */
 export async function answerOf(run: (() => unknown) | undefined): Promise<Answer> {
   if (run === undefined) return { what: 'no-method' };
   try {
@@ -69,7 +69,7 @@ function thrownOf(error: unknown): Thrown {
     if (typeof code === 'number' && Number.isFinite(code)) return { ...thrown, code };
     return typeof code === 'string' ? { ...thrown, code: short(code) } : thrown;
   } catch {
-    // Some say nothing of themselves but another error.
+    // Reading the thrown value can itself throw.
     return { name: 'Error', message: 'the method threw something that cannot be read' };
   }
 }
@@ -77,7 +77,7 @@ function thrownOf(error: unknown): Thrown {
 const short = (text: unknown): string => String(text).slice(0, errorLengthMax);
 
 /**
- * What an answer means to the caller.
+ * Returns or throws an answer for the caller.
  *
  * @throws what the method threw; CoterieError ERR_INVALID_ARGUMENT, ERR_TOO_LARGE, ERR_OVERLOADED
  */

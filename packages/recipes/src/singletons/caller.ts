@@ -8,10 +8,10 @@ import { until, type Entries, type UntilOptions } from '../kernel/until.js';
 import type { Answer } from './answer.js';
 import { asUnknown, keysOf, leaderLost, type CallRecord, type Request, type Service } from './service.js';
 
-/** Sessions that may turn out to be gone, one after the other, before a call gives up. */
+/** A call fails after this many sessions in a row turned out to have expired. */
 const sessionsMax = 3;
 
-/** A call that waits for its answer, as its session sees it. */
+/** A call that waits for its answer, as a dependent of its session. */
 class Waiting implements SessionDependent {
   readonly end: Promise<never>;
   #reject!: (error: CoterieError) => void;
@@ -36,11 +36,12 @@ class Waiting implements SessionDependent {
 }
 
 /**
- * Calls a method through the store: puts a request there, and waits for what a leader makes of it. Nothing of it stays,
- * whatever ends the wait.
+ * Calls a method through the store: writes a request, and waits for a leader's answer. The call's keys are removed
+ * however the wait ends.
  *
  * @param trace the caller's trace context. It reaches the leader without being stored.
- * @throws CoterieError ERR_LEADER_LOST, ERR_TIMEOUT, ERR_ABORTED, ERR_SESSION_EXPIRED, ERR_CLOSED; and as every write
+ * @throws CoterieError ERR_LEADER_LOST, ERR_TIMEOUT, ERR_ABORTED, ERR_SESSION_EXPIRED, ERR_CLOSED; the errors of any
+ *   write
  */
 export async function callLeader(
   service: Service,
@@ -73,7 +74,7 @@ export async function callLeader(
     } catch (error) {
       sent ||= mayBeApplied(error);
       if (leaseIsGone(error) && attempt < sessionsMax) {
-        // The store knew before this process did.
+        // The store noticed the expiry before this process did.
         session.expire();
         continue;
       }

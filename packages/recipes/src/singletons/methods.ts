@@ -26,8 +26,7 @@ export function checkMethods(methods: unknown): object {
 }
 
 /**
- * A method of an object, bound to it: its own one, or one of its class. What all objects have is not for callers
- * elsewhere, nor is what the class inherits.
+ * A bound method of the object or its class. Inherited methods, including those of `Object`, cannot be called remotely.
  */
 export function methodOf(
   methods: object,
@@ -36,7 +35,7 @@ export function methodOf(
   if (name === 'constructor') return undefined;
   const type = Object.getPrototypeOf(methods) as object | null;
   const own = Object.getOwnPropertyDescriptor(methods, name);
-  // The one at the end of the chain is that of all objects, in every realm.
+  // The end of the prototype chain is `Object.prototype`, in any realm.
   const common = type === null || Object.getPrototypeOf(type) === null;
   const value: unknown = (own ?? (common ? undefined : Object.getOwnPropertyDescriptor(type, name)))?.value;
   return typeof value === 'function'

@@ -17,21 +17,21 @@ import { answerOf, argsBytes, type Answer } from './answer.js';
 import { methodOf } from './methods.js';
 import { keysOf, leaderLost, type CallRecord, type Request, type Service } from './service.js';
 
-/** Calls of others that a leader runs at the same time; the next ones wait in their order. */
+/** The most remote calls that a leader runs at once. Further ones wait in order. */
 const servedAtOnce = 100;
-/** Calls of others that may wait for that, whoever made them. */
+/** The most remote calls that may wait, from all callers together. */
 const queuedMax = 10_000;
-/** Of their arguments together, as JSON: they wait in memory. */
+/** The limit of their arguments as JSON, which wait in memory. */
 const queuedBytesMax = 64 * 1024 * 1024;
 
-/** What a leader writes may take its time: whether it counts is up to the compare with its leadership. */
+/** A leader's writes need no timeout, because its fence decides whether they apply. */
 const forever = { timeoutMs: Infinity };
 
-/** A call of somebody else that waits or runs here. */
+/** A remote call that waits or runs here. */
 interface Known {
-  /** Of its request. */
+  /** The revision of its request. */
   readonly revision: number;
-  /** Aborts when nobody waits for it any more. */
+  /** Aborts when its caller stops waiting. */
   readonly gone: AbortController;
 }
 
@@ -41,15 +41,15 @@ interface Queued {
   readonly bytes: number;
 }
 
-/** What a leader does: it runs what is asked for, until it is to stop. */
+/** Runs the calls of a service during one leadership. */
 export class Server<T extends AnyKv> {
   readonly #service: Service;
   readonly #lead: Lead<T>;
   readonly #methods: object;
   readonly #report: (error: unknown) => void;
-  /** By their ids. */
+  /** By id. */
   readonly #calls = new Map<string, Known>();
-  /** Those that the state has which a new watch begins with. */
+  /** The ids in the initial state of a new watch. */
   readonly #there = new Set<string>();
   #queue: Queued[] = [];
   #queuedBytes = 0;
@@ -64,7 +64,7 @@ export class Server<T extends AnyKv> {
     this.#report = report;
   }
 
-  /** Resolves when the leadership is to end, and nothing runs any more. */
+  /** Resolves when the leadership is ending and no call is running. */
   async serve(): Promise<void> {
     const { kv, prefix, sessions } = this.#service;
     const { signal } = this.#lead;
@@ -78,7 +78,7 @@ export class Server<T extends AnyKv> {
           if (batch.kind === 'change') backoff.reset();
         }
       } catch {
-        // It broke: what there is to do is read anew.
+        // The next watch reads the pending requests again.
       }
       await sleep(backoff.next(), sessions.clock, signal);
     }
@@ -99,7 +99,7 @@ export class Server<T extends AnyKv> {
     if (kind === 'synced') {
       // The initial state comes in the order of keys.
       this.#queue.sort((a, b) => a.entry.createRevision - b.entry.createRevision);
-      // Who gave up while nothing was watched.
+      // Aborts the calls whose caller gave up while no watch was running.
       for (const [id, known] of this.#calls) if (known.revision <= revision && !this.#there.has(id)) known.gone.abort();
       this.#there.clear();
     }
@@ -137,7 +137,7 @@ export class Server<T extends AnyKv> {
   #track(id: string, work: Promise<void>): void {
     const told = work.catch((error: unknown) => {
       if (!(error instanceof CoterieError && error.code === 'ERR_CLOSED')) this.#report(error);
-      // Whoever is still there is found again.
+      // A new watch finds the requests that still exist.
       this.#looking.abort();
     });
     const ended = told.finally(() => {
@@ -153,7 +153,7 @@ export class Server<T extends AnyKv> {
     ended.catch(() => undefined);
   }
 
-  /** Says that there are too many. */
+  /** Answers that the queue is full. */
   async #refuse(id: string, { key, modRevision }: Entry<string, Request>): Promise<void> {
     const { op, cmp } = this.#service.kv;
     const { answer } = keysOf(this.#service, id);
@@ -167,7 +167,7 @@ export class Server<T extends AnyKv> {
     );
   }
 
-  /** One call of somebody else. */
+  /** Runs one remote call. */
   async #run(id: string, { key, value, modRevision }: Entry<string, Request>, gone: AbortController): Promise<void> {
     const { kv, sessions } = this.#service;
     const { op, cmp } = kv;
@@ -189,7 +189,7 @@ export class Server<T extends AnyKv> {
       if (!begun.succeeded) return;
       const parent = callChannel.hasSubscribers ? await handedOverTrace(kv, key) : undefined;
       const said = await this.#answer(method, args, by, gone, parent);
-      // A leader that was replaced tells nothing: what it knows may be old.
+      // A replaced leader must not answer, because its result may be stale.
       await kv.txn(
         {
           compare: [this.#lead.cmp(), cmp.version(key, '>', 0)],
@@ -199,7 +199,7 @@ export class Server<T extends AnyKv> {
         forever,
       );
     } catch (error) {
-      // The caller learns that nobody works on it.
+      // This shows the caller that no leader is running the call.
       sessions.current?.remove(op.delete(serving));
       throw error;
     }
@@ -221,12 +221,15 @@ export class Server<T extends AnyKv> {
     return traceCall({ operation: 'singleton.serve', member: sessions.member, service: id, method, parent }, invoke);
   }
 
-  /** Whether a call of this process is run here: from within another one also while that is waited for. */
+  /** Whether a local call runs here. A nested call still does while the leadership waits for the outer one. */
   get takes(): boolean {
     return this.#lead.held && (!this.#lead.signal.aborted || inside.getStore() === this);
   }
 
-  /** A call of this process: it needs no way through the store. @throws CoterieError ERR_LEADER_LOST */
+  /**
+   * Runs a call of this process directly, bypassing the store.
+   * @throws CoterieError ERR_LEADER_LOST
+   */
   async local(method: string, args: unknown, gone: AbortController): Promise<Answer> {
     const work = this.#answer(method, args, this.#service.sessions.member, gone);
     this.#during(work);
@@ -236,7 +239,7 @@ export class Server<T extends AnyKv> {
   }
 }
 
-/** The lease of whoever made a call. */
+/** The lease of a call's caller. */
 const callerOf = (id: string): number => Number(id.split('.')[0]);
 
 /** The server whose method is running. */

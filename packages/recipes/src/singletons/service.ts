@@ -3,25 +3,22 @@ import type { Kv } from '@coterie/kv';
 import type { Sessions } from '../kernel/sessions.js';
 import type { Answer } from './answer.js';
 
-/** What a caller wants. */
+/** A stored call. */
 export interface Request {
   readonly method: string;
   readonly args?: unknown;
   readonly by: string;
-  /**
-   * The leader that has begun with it, by its token: nobody else will ever. It says so before it runs the method, so a
-   * call is never run twice.
-   */
+  /** The token of the leader that has started the call. It is written before the method runs, so no call runs twice. */
   readonly begun?: number;
 }
 
 /**
- * What lies in the store for a call, all of it below one prefix: the request and its answer go with the caller's
- * session, the sign that somebody works on it with that of the leader.
+ * The values under a call's prefix. The request and the answer are attached to the caller's session, and the `serving`
+ * marker to the leader's.
  */
 export type CallRecord = Request | Answer | true;
 
-/** Where a service lies. */
+/** The keys and dependencies of a service. */
 export interface Service {
   readonly kv: Kv<string, CallRecord>;
   readonly sessions: Sessions;
@@ -29,7 +26,7 @@ export interface Service {
   readonly id: string;
   /** For messages. */
   readonly name: string;
-  /** Of all its calls. */
+  /** The prefix of all its calls. */
   readonly prefix: string;
 }
 
@@ -42,13 +39,13 @@ export function keysOf(
   return { all, request: `${all}request`, serving: `${all}serving`, answer: `${all}answer` };
 }
 
-/** The error of a caller whose leader was lost while it worked on the call. */
+/** The error for a call whose leader was lost while running it. */
 export function leaderLost(service: string, method: string): CoterieError<'ERR_LEADER_LOST'> {
   const message = `${service}: its leader was lost while it ran '${method}', which may or may not have taken effect`;
   return new CoterieError('ERR_LEADER_LOST', { message, outcome: 'unknown' });
 }
 
-/** A wait that ends says nothing of what was asked for. */
+/** After a timeout or an abort, the call's outcome is unknown. */
 export function asUnknown(error: unknown): unknown {
   if (!(error instanceof CoterieError) || (error.code !== 'ERR_TIMEOUT' && error.code !== 'ERR_ABORTED')) return error;
   return new CoterieError(error.code, { message: error.message, cause: error.cause, outcome: 'unknown' });

@@ -23,7 +23,7 @@ import { checkMethods, type MethodName } from './methods.js';
 import { Server } from './server.js';
 import { asUnknown, type Service } from './service.js';
 
-/** Calls of one handle that may wait for their answers. */
+/** The most pending calls of one handle. */
 const callsMax = 1_000;
 
 type Method<M, N extends keyof M> = M[N] extends (...args: infer A) => infer R
@@ -52,7 +52,7 @@ export interface Singleton<M extends object> extends Closable {
 /** Creates a service's methods for one leadership. */
 export type MethodsOf<T extends AnyKv, M> = (lead: Lead<T>) => M | PromiseLike<M>;
 
-/** A service as this process takes part in it. */
+/** This process's handle on a service. */
 export class StoredSingleton<T extends AnyKv, M extends object> implements Singleton<M> {
   readonly #service: Service;
   readonly #election: Election<T, unknown>;
@@ -63,7 +63,7 @@ export class StoredSingleton<T extends AnyKv, M extends object> implements Singl
   #server: Server<T> | undefined;
   #waiting = 0;
 
-  /** @param make left out: it only calls */
+  /** @param make undefined for a handle that only calls */
   constructor(
     service: Service,
     election: Election<T, unknown>,
@@ -147,7 +147,7 @@ export class StoredSingleton<T extends AnyKv, M extends object> implements Singl
     return this.#election.observe(opts);
   }
 
-  /** Withdraws: calls that run here are waited for, then another process leads. */
+  /** Withdraws the candidacy. Another process leads once the calls that run here have ended. */
   async close(): Promise<void> {
     this.#closed = true;
     this.#candidacy.abort();

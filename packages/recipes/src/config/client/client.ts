@@ -50,7 +50,6 @@ type KeyListeners = Listeners<[value: unknown, old: unknown, release: unknown]>;
 const noValues: ReadonlyMap<string, unknown> = new Map();
 const problemLengthMax = 1_000;
 
-/** The implementation of `ConfigClient`. */
 export class FeedClient<C> implements ConfigClient<C> {
   readonly feed: Feed;
   readonly #context: Context;

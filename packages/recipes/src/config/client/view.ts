@@ -24,7 +24,6 @@ export interface ConfigView<C = ConfigItems> extends Closable {
   subscribe(fn: () => unknown): ConfigSubscription;
 }
 
-/** The implementation of `ConfigView`. */
 export class FeedView<C> implements ConfigView<C> {
   readonly feed: Feed;
   readonly #listeners: Listeners<[]>;

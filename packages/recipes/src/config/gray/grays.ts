@@ -42,7 +42,6 @@ export interface Grays<C = ConfigItems> {
   open(name: string, opts?: CallOptions & { author?: string | undefined }): Promise<Gray<C>>;
 }
 
-/** The grays of a namespace. */
 export function graysOf<C>(context: Context): Grays<C> {
   return {
     start: (opts) => start(context, opts),

@@ -130,8 +130,8 @@ export function consistentHash(opts: { load?: number | undefined } = {}, chance?
  */
 export function sticky(inner: Balancer): Balancer {
   checkObject(inner, 'inner', ['choose']);
-  // In two halves, of which the older one goes as a whole: to find the oldest key of one map, Node steps over all that
-  // were deleted before it.
+  // Two generations, of which the older is dropped whole. To find the oldest key of a single Map, V8 steps over all
+  // keys that were deleted before it.
   let [recent, older] = [new Map<string, string>(), new Map<string, string>()];
   const byId = perList((instances) => new Map<string | undefined, Candidate>(instances.map((each) => [each.id, each])));
   return before(inner, (instances, hints) => {

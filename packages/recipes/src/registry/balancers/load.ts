@@ -2,16 +2,16 @@ import { systemRandom } from '../../kernel/system-random.js';
 import { forget, Pending, type Balancer, type Candidate, type Chance } from './balancer.js';
 import { placeByWeight, weighed } from './draw.js';
 
-/** A new latency counts for so much beside those before. */
+/** The weight of a new latency in the average. */
 const newShare = 0.2;
-/** What is left of a latency each time that another one is picked, so that who was slow once is tried again. */
+/** A latency decays by this factor when its instance is passed over, so that a once slow instance is tried again. */
 const keptShare = 0.995;
-/** A failure counts as an answer that took so long, in ms: quick ones would draw everybody to whoever is broken. */
+/** A failure counts as at least this latency. Fast failures would otherwise attract all requests. */
 const failureMs = 1_000;
 
 /**
- * Of two by chance the one with the smaller cost, which keeps processes from all running to the same one. The first one
- * is drawn by weight and wins when both cost the same, so that in quiet times each gets its share.
+ * The power of two choices: the cheaper of two random instances, which keeps processes from all choosing the same one.
+ * The first is drawn by weight and wins ties, so under low load each instance gets its share.
  */
 function betterOfTwo(
   instances: readonly Candidate[],
@@ -30,7 +30,7 @@ function betterOfTwo(
   return better;
 }
 
-/** What is under way there, by weight. */
+/** The active requests of an instance, relative to its weight. */
 const loadOf = (pending: Pending, { id, weight }: Candidate): number => pending.of(id) / Math.max(weight, 1e-9);
 
 /** Of two random instances, picks the one with fewer active requests from this process, relative to its weight. */

@@ -10,7 +10,7 @@ export class AttemptTimeout extends Error {}
  * Its signal does not abort after a success, because the body of a `fetch` response is read later.
  *
  * @param over aborts when the caller stops waiting
- * @throws TooLate, the reason of `over`, or the error of `fn`
+ * @throws AttemptTimeout, the reason of `over`, or the error of `fn`
  */
 export async function inTime<R>(
   fn: (signal: AbortSignal) => PromiseLike<R> | R,

@@ -1,10 +1,7 @@
-/**
- * Retries that are saved up at the most, and there at the beginning: as many calls may be under way to an instance when
- * it dies.
- */
+/** The initial and maximum balance. This many calls may be in flight to an instance when it dies. */
 const savedMax = 100;
 
-/** Retries in proportion to calls. Without it each layer that tries again multiplies the load of what is in trouble. */
+/** Limits retries to a share of the calls. Otherwise each retrying layer multiplies the load on a failing service. */
 export class RetryBudget {
   readonly #share: number;
   #saved: number;
@@ -14,12 +11,12 @@ export class RetryBudget {
     this.#saved = share > 0 ? savedMax : 0;
   }
 
-  /** There is a call. */
+  /** Call this for each call. */
   earn(): void {
     this.#saved = Math.min(savedMax, this.#saved + this.#share);
   }
 
-  /** @returns false when there is none left */
+  /** @returns false if the budget is exhausted */
   spend(): boolean {
     if (this.#saved < 1) return false;
     this.#saved--;

@@ -2,30 +2,30 @@ import type { Probe, Verdict } from './check.js';
 
 const order: readonly Verdict[] = ['passing', 'warning', 'critical'];
 
-/** The worst of several; of none: `passing`. */
+/** The worst verdict, or `passing` if there is none. */
 export function worst(verdicts: Iterable<Verdict>): Verdict {
   let found = 0;
   for (const verdict of verdicts) found = Math.max(found, order.indexOf(verdict));
   return order[found]!;
 }
 
-/** What is thought of one check: a single odd answer changes nothing. */
+/** The status of one check, with hysteresis, so that a single outlier changes nothing. */
 export class Health {
   readonly #limits: Pick<Probe, 'rise' | 'fall'>;
   #verdict: Verdict | undefined;
-  /** Answers in a row that were better, or worse, than what is thought. */
+  /** Consecutive results that were better, or worse, than the status. */
   #row: { readonly better: boolean; count: number } | undefined;
 
   constructor(limits: Pick<Probe, 'rise' | 'fall'>) {
     this.#limits = limits;
   }
 
-  /** Nothing is known before the first answer, and whoever is not known to serve is not asked. */
+  /** Critical before the first result, so that an unverified instance gets no requests. */
   get verdict(): Verdict {
     return this.#verdict ?? 'critical';
   }
 
-  /** @returns whether it is thought of otherwise from now on */
+  /** @returns whether the status changed */
   take(answer: Verdict): boolean {
     if (this.#verdict === undefined || answer === this.#verdict) {
       const isNew = this.#verdict === undefined;
