@@ -3,12 +3,12 @@ import { once } from 'node:events';
 import { describe, expect, it } from 'vitest';
 import { parseAllDocuments, parse } from 'yaml';
 import { lacks } from '../../packages/system/test/requirements.js';
-import { readPage, withFreePorts } from './getting-started/page.js';
+import { readGuides } from './getting-started/page.js';
 import { podsOf, type Environment } from './getting-started/pods.js';
 import { ReaderFolder } from './getting-started/reader.js';
 
 // No engine for containers is needed: what they are told is told to processes, each on a loopback address of its own.
-const { files } = readPage(await withFreePorts(new URL('../../docs/getting-started.md', import.meta.url)));
+const { files } = await readGuides('http-service', 'containers');
 const image = files.get('Dockerfile') ?? '';
 
 function composed(): Environment[] {

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { lacks } from '../../packages/system/test/requirements.js';
 import { installedApart } from './getting-started/apart.js';
-import { readPage, withFreePorts } from './getting-started/page.js';
+import { readGuides } from './getting-started/page.js';
 import { ReaderFolder } from './getting-started/reader.js';
 import { Terminal } from './getting-started/terminal.js';
 
@@ -10,9 +10,7 @@ it.skipIf(lacks('bash', 'symlinks'))(
   { timeout: 300_000 },
   async (context) => {
     const jest = installedApart(context, 'jest', '30.5.2');
-    const { files, sections } = readPage(
-      await withFreePorts(new URL('../../docs/getting-started.md', import.meta.url)),
-    );
+    const { files, sections } = await readGuides('testing-your-code');
     const steps = sections.flatMap((section) => section.steps.filter(({ needs }) => needs === 'jest'));
     expect(steps.length).toBeGreaterThan(0);
     using folder = new ReaderFolder(files, { jest });

@@ -1,10 +1,10 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { lacks } from '../../packages/system/test/requirements.js';
-import { quickStart, readPage, withFreePorts } from './getting-started/page.js';
+import { quickStart, readGuides, readPage } from './getting-started/page.js';
 import { ReaderFolder } from './getting-started/reader.js';
 import { Terminal } from './getting-started/terminal.js';
 
-const { files, sections } = readPage(await withFreePorts(new URL('../../docs/getting-started.md', import.meta.url)));
+const { files, sections } = await readGuides('http-service');
 
 it('reads files, commands and what they show', () => {
   const page =
@@ -47,8 +47,7 @@ describe.skipIf(lacks('bash', 'curl', 'symlinks'))('on a terminal', () => {
 
     it('after the quick start', () => terminal.type('node quick-start.mjs', ['invoice 1']));
 
-    const runnable = sections.filter(({ steps }) => steps.every(({ needs }) => needs === undefined));
-    it.each(runnable)('$title', async ({ steps }) => {
+    it.each(sections)('$title', async ({ steps }) => {
       for (const { commands, shows } of steps) await terminal.type(commands, shows);
     });
   });

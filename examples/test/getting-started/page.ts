@@ -5,7 +5,7 @@ import { freePorts } from '../../src/demo/free-ports.js';
 export interface Step {
   readonly commands: string;
   readonly shows: readonly string[];
-  /** A package that the commands need and that this repository does not install. */
+  /** A tool that the commands need, and that their test must set up. */
   readonly needs?: string;
 }
 
@@ -45,16 +45,21 @@ export function readPage(text: string): Page {
   return { files, sections: sections.filter(({ steps }) => steps.length > 0) };
 }
 
+/** Reads pages of the manual as one, so that a port that they share is replaced by the same free port. */
+export async function readGuides(...names: string[]): Promise<Page> {
+  const texts = names.map((name) => fs.readFileSync(new URL(`../../../docs/${name}.md`, import.meta.url), 'utf8'));
+  return readPage(await withFreePorts(texts.join('\n')));
+}
+
 /** The first program of the README, with which a reader of the guide begins. */
 export async function quickStart(readme: URL): Promise<string> {
-  const program = /^```[jt]s run\n([\s\S]*?)^```/m.exec(await withFreePorts(readme))?.[1];
+  const program = /^```[jt]s run\n([\s\S]*?)^```/m.exec(await withFreePorts(fs.readFileSync(readme, 'utf8')))?.[1];
   if (program === undefined) throw new Error(`${readme.pathname} has no quick start`);
   return program;
 }
 
 /** The page with ports that nobody uses in the place of those that it names: several tests run at a time. */
-export async function withFreePorts(file: URL): Promise<string> {
-  const text = fs.readFileSync(file, 'utf8');
+async function withFreePorts(text: string): Promise<string> {
   const port = /\b[37]00\d\b/g;
   const named = [...new Set(text.match(port))];
   const free = await freePorts(named.length);

@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url';
 const installed = fileURLToPath(new URL('../../../node_modules', import.meta.url));
 
 /** The packages that the guide tells its reader to install. */
-const packages = ['coterie', 'express', 'vitest'];
+const packages = ['coterie', 'express'];
 
 /** A folder with the files of the page and what `npm install` would have put there. */
 export class ReaderFolder implements Disposable {
