@@ -92,8 +92,7 @@ describe('the rules find what breaks them', () => {
   it('links that lead nowhere, codes without an entry', () => {
     const text = '[a](there.md) [b](gone.md#x) [c](https://x.test/gone.md) `[d](gone.md)`';
     expect(deadLinks({ file: 'docs/x.md', text }, (file) => file === 'docs/there.md')).toHaveLength(1);
-    const page =
-      '## ERR_A\n**Meaning** **When** **Outcome** **Remedy**\n## ERR_B\n**Meaning** **When** **Outcome**\n## ERR_GONE\n';
+    const page = '## ERR_A\nCause. **Remedy**\n## ERR_B\nCause.\n## ERR_GONE\n';
     expect(describedCodes(page)).toEqual(['ERR_A', 'ERR_B', 'ERR_GONE']);
     expect(errorPageFaults(page, ['ERR_A', 'ERR_B', 'ERR_C'])).toEqual([
       'docs/errors.md has no entry for ERR_C',

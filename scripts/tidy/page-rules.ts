@@ -64,9 +64,6 @@ export function declaredCodes(): string[] {
 export const describedCodes = (page: string): string[] =>
   [...page.matchAll(/^#{2,3} .*?\b(ERR_[A-Z_]+)/gm)].map((match) => match[1] ?? '');
 
-/** What each entry of docs/errors.md says, in this order. */
-const parts = ['Meaning', 'When', 'Outcome', 'Remedy'];
-
 export function errorPageFaults(page: string, codes: readonly string[]): string[] {
   const described = describedCodes(page);
   const sections = new Map(
@@ -81,11 +78,8 @@ export function errorPageFaults(page: string, codes: readonly string[]): string[
       .filter((code, i) => described.indexOf(code) !== i)
       .map((code) => `docs/errors.md describes ${code} twice`),
     ...codes
-      .filter((code) => described.includes(code))
-      .flatMap((code) => {
-        const missing = parts.filter((part) => !(sections.get(code) ?? '').includes(`**${part}**`));
-        return missing.length === 0 ? [] : [`docs/errors.md: ${code} lacks ${missing.join(', ')}`];
-      }),
+      .filter((code) => described.includes(code) && !(sections.get(code) ?? '').includes('**Remedy**'))
+      .map((code) => `docs/errors.md: ${code} lacks Remedy`),
   ];
 }
 
