@@ -2,7 +2,7 @@ import { setImmediate as turn } from 'node:timers/promises';
 import { createBarriers, createCron, createElections, createLocks } from '@coterie/recipes';
 import { describe, expect, test, vi } from 'vitest';
 import { ticketsOf, type Queue } from '../src/kernel/queue.js';
-import { viewOf } from '../src/kernel/queue-views.js';
+import { viewOf } from '../src/kernel/queue-view.js';
 import { sessionsOf } from '../src/kernel/sessions.js';
 import { failure, threeProcesses, World, type Process } from './world.js';
 

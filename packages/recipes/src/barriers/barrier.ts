@@ -30,7 +30,7 @@ export interface Barrier {
 }
 
 /** Keeps the session alive until the barrier's key is deleted, by any process. */
-async function keep(kv: Kv, key: string, revision: number, session: Session): Promise<void> {
+async function keepSession(kv: Kv, key: string, revision: number, session: Session): Promise<void> {
   const { clock, lease } = session;
   const id = session.nextId();
   session.enter(id, { lost: () => undefined, stop: () => Promise.resolve() });
@@ -53,7 +53,7 @@ export function barrierAt(kv: Kv, key: string, sessions: Sessions): Barrier {
       const session = await call.wait(sessions.open());
       const put = { ...call.rest(), ifRevision: 0, lease: session.lease };
       const { ok, revision } = await kv.put(key, sessions.member, put);
-      if (ok) void inRootContext(() => keep(kv, key, revision, session));
+      if (ok) void inRootContext(() => keepSession(kv, key, revision, session));
       return ok;
     },
     async release(opts) {
@@ -62,19 +62,14 @@ export function barrierAt(kv: Kv, key: string, sessions: Sessions): Barrier {
     },
     async wait(opts) {
       // Waits only for the current barrier. One that is set again right after its release must not block.
-      let standing: number | undefined;
-      await until(
-        kv,
-        { gte: key, lte: key },
-        (entries) => {
-          const revision = entries.get(key)?.createRevision;
-          standing ??= revision;
-          return revision === undefined || revision !== standing ? true : undefined;
-        },
-        new Call(callOptions(opts), sessions.clock),
-        sessions.clock,
-        { since: 'now' },
-      );
+      let awaited: number | undefined;
+      const released = (entries: Entries<string>): true | undefined => {
+        const revision = entries.get(key)?.createRevision;
+        awaited ??= revision;
+        return revision === undefined || revision !== awaited ? true : undefined;
+      };
+      const call = new Call(callOptions(opts), sessions.clock);
+      await until(kv, { gte: key, lte: key }, released, call, sessions.clock, { since: 'now' });
     },
   };
 }

@@ -1,6 +1,6 @@
-import { invalidWrite } from '@coterie/errors';
 import type { AnyKv } from '@coterie/kv';
 import { keyOf } from '../kernel/names.js';
+import { checkInteger } from '../kernel/numbers.js';
 import { ticketsOf } from '../kernel/queue.js';
 import { sessionsOf, type SessionOptions } from '../kernel/sessions.js';
 import { barrierAt, type Barrier } from './barrier.js';
@@ -42,8 +42,7 @@ export function createBarriers(kv: AnyKv, opts?: SessionOptions): Barriers {
   return {
     barrier: (name) => barrierAt(kv.withEncoding({ key: 'utf8', value: 'utf8' }), keyOf('barrier', name), sessions),
     doubleBarrier(name, count) {
-      if (!Number.isSafeInteger(count) || count < 1 || count > partiesMax)
-        throw invalidWrite('count', `must be an integer from 1 to ${partiesMax}`);
+      checkInteger('count', count, 1, partiesMax);
       const prefix = `${keyOf('double-barrier', name)}/`;
       return new StoredDoubleBarrier({ kv: ticketsOf(kv), sessions, name: `barrier '${name}'`, prefix, count });
     },

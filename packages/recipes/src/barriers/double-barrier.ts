@@ -1,10 +1,9 @@
-import { CoterieError } from '@coterie/errors';
 import type { CallOptions, Closable, Entry, Kv } from '@coterie/kv';
-import { stand } from '../kernel/acquire.js';
+import { enterUntil } from '../kernel/acquire.js';
 import { callOptions } from '../kernel/arguments.js';
 import { Call } from '../kernel/call.js';
+import { finalConflict, lockLost } from '../kernel/errors.js';
 import type { Entries as Acquired, Holding } from '../kernel/holding.js';
-import { lockLost } from '../kernel/lock-lost.js';
 import type { Ticket } from '../kernel/queue.js';
 import { alone } from '../kernel/rules.js';
 import type { Sessions } from '../kernel/sessions.js';
@@ -69,7 +68,7 @@ export class StoredDoubleBarrier implements DoubleBarrier {
     const call = new Call(callOptions(opts), sessions.clock);
     const wanted = { kv, sessions, name, queues: [{ name, prefix, rule: alone }], ticket: { limit: count } };
     let round = 0;
-    const holding = await stand(wanted, call, async (entries, lost) => {
+    const holding = await enterUntil(wanted, call, async (entries, lost) => {
       round = await this.#begin(entries, lost, call);
       return true;
     });
@@ -80,33 +79,31 @@ export class StoredDoubleBarrier implements DoubleBarrier {
   }
 
   /** @returns the round that this entry is in, or the parties for a new round once there are enough */
-  #look({ keys }: Acquired, entries: Entries<Ticket>, isNew: boolean): Begun | readonly Party[] | undefined {
+  #roundOrParties({ keys }: Acquired, entries: Entries<Ticket>, isNew: boolean): Begun | readonly Party[] | undefined {
     const { name, count } = this.#parts;
     const all = [...entries.values()];
     // The first entry sets the count. Parties with another count are about to leave, and are not counted.
     const { limit = count } = all[0]?.value ?? {};
-    const there = all.filter(({ value }) => (value.limit ?? count) === count);
+    const matching = all.filter(({ value }) => (value.limit ?? count) === count);
     // The state may be older than this entry, and then lacks it.
-    const place = there.findIndex(({ key }) => key === keys[0]);
-    const round = roundOf(there[place]);
+    const place = matching.findIndex(({ key }) => key === keys[0]);
+    const round = roundOf(matching[place]);
     if (round !== undefined) return { round };
     if (isNew && place >= 0 && limit !== count) {
-      const message = `${name} is for ${limit} parties, as set by the first to enter, not for ${count}`;
-      throw new CoterieError('ERR_CONFLICT', { message, outcome: 'not-applied', retryable: false });
+      throw finalConflict(`${name} is for ${limit} parties, as set by the first to enter, not for ${count}`);
     }
     if (place >= count) {
-      const message = `${name} is full: ${count} parties have already entered`;
-      throw new CoterieError('ERR_CONFLICT', { message, outcome: 'not-applied', retryable: false });
+      throw finalConflict(`${name} is full: ${count} parties have already entered`);
     }
     const busy = all.some((party) => roundOf(party) !== undefined);
-    return !busy && there.length >= count ? there.slice(0, count) : undefined;
+    return !busy && matching.length >= count ? matching.slice(0, count) : undefined;
   }
 
   async #begin(own: Acquired, lost: Promise<never>, call: Call): Promise<number> {
     const { kv, sessions, prefix } = this.#parts;
     let isNew = true;
     const look = (entries: Entries<Ticket>) => {
-      const found = this.#look(own, entries, isNew);
+      const found = this.#roundOrParties(own, entries, isNew);
       // The state may be older than this entry.
       if (entries.has(own.keys[0]!)) isNew = false;
       return found;

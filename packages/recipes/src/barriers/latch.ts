@@ -1,7 +1,9 @@
-import { CoterieError, invalidWrite } from '@coterie/errors';
+import { CoterieError } from '@coterie/errors';
 import type { CallOptions, Kv } from '@coterie/kv';
 import { callOptions, checkText } from '../kernel/arguments.js';
-import { Call } from '../kernel/call.js';
+import { Call, Deadline } from '../kernel/call.js';
+import { finalConflict } from '../kernel/errors.js';
+import { checkInteger } from '../kernel/numbers.js';
 import { forCalls, type RecipeClock } from '../kernel/system-clock.js';
 import { unfenced } from '../kernel/unfenced.js';
 import { until, type Entries } from '../kernel/until.js';
@@ -64,8 +66,7 @@ interface Counting {
 const waitingAt = new WeakMap<object, Set<Counting>>();
 
 export function latchAt(kv: Kv<string, LatchState>, name: string, key: string, clock: RecipeClock): Latch {
-  const conflict = (what: string) =>
-    new CoterieError('ERR_CONFLICT', { message: `${name} ${what}`, outcome: 'not-applied', retryable: false });
+  const conflict = (what: string) => finalConflict(`${name} ${what}`);
   const add = (state: LatchState | undefined, batch: readonly Counting[]): LatchState | undefined => {
     if (state === undefined) throw conflict('does not exist yet: call init() first');
     const done = new Set(state.done);
@@ -77,8 +78,7 @@ export function latchAt(kv: Kv<string, LatchState>, name: string, key: string, c
   };
   return {
     async init(count, opts) {
-      if (!Number.isSafeInteger(count) || count < 1 || count > partiesMax)
-        throw invalidWrite('count', `must be an integer from 1 to ${partiesMax}`);
+      checkInteger('count', count, 1, partiesMax);
       await kv.update(
         key,
         (state) => {
@@ -92,7 +92,7 @@ export function latchAt(kv: Kv<string, LatchState>, name: string, key: string, c
     async countDown(party, opts) {
       checkText(party, 'party', partyLengthMax);
       const limits = callOptions(opts);
-      const call = new Call(limits, clock);
+      const call = new Deadline(limits, clock);
       const mutex = localMutexOf(kv, key);
       // A fenced call must not be written through another view.
       const group = unfenced(kv) === kv ? mutex : kv;
@@ -104,7 +104,7 @@ export function latchAt(kv: Kv<string, LatchState>, name: string, key: string, c
         if (own.shared !== undefined) return await own.shared.then(() => own.left);
         const batch = [own, ...waiting];
         // An attempt fails only because another party has finished.
-        const rest = { ...(own.hasTimeout ? call.rest() : limits), maxAttempts: partiesMax };
+        const rest = { ...call.rest(), maxAttempts: partiesMax };
         const wanted = () => batch.filter((each) => each === own || waiting.has(each));
         const updated = kv.update(key, (state) => add(state, wanted()), rest);
         const [{ status }] = await Promise.allSettled([updated]);

@@ -66,10 +66,9 @@ const entriesMax = 10_000_000;
 
 /** @throws CoterieError ERR_INVALID_ARGUMENT */
 export function cacheSettings(kv: AnyKv, opts: CacheOptions<unknown>): CacheSettings {
-  const given = optionsOf(opts, [
-    ...(['name', 'load', 'ttlMs', 'staleWhileRevalidateMs', 'negativeTtlMs', 'jitter', 'l1', 'l2'] as const),
-    ...(['maxStaleMs', 'loadTimeoutMs', 'logger', 'clock'] as const),
-  ]);
+  const lifetimes = ['ttlMs', 'staleWhileRevalidateMs', 'negativeTtlMs', 'jitter'] as const;
+  const timeouts = ['maxStaleMs', 'loadTimeoutMs'] as const;
+  const given = optionsOf(opts, ['name', 'load', ...lifetimes, 'l1', 'l2', ...timeouts, 'logger', 'clock']);
   const prefix = `${keyOf('cache', given.name!)}/`;
   const { load, l1 = {}, l2, ttlMs = 60_000, staleWhileRevalidateMs = 0, negativeTtlMs = 0, jitter = 0 } = given;
   const { maxStaleMs = 5_000, loadTimeoutMs = 30_000 } = given;
@@ -79,7 +78,10 @@ export function cacheSettings(kv: AnyKv, opts: CacheOptions<unknown>): CacheSett
   const { max = 10_000, ttlMs: l1TtlMs = Infinity } = optionsOf(given.l1, ['max', 'ttlMs']);
   return {
     ...backgroundOf(kv, given),
-    ...{ name: given.name!, prefix, load, l2 },
+    name: given.name!,
+    prefix,
+    load,
+    l2,
     ttlMs: numberIn(ttlMs, 'ttlMs', 1, yearMs),
     staleWhileRevalidateMs: numberIn(staleWhileRevalidateMs, 'staleWhileRevalidateMs', 0, yearMs),
     negativeTtlMs: numberIn(negativeTtlMs, 'negativeTtlMs', 0, yearMs),

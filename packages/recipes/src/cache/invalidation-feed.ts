@@ -1,7 +1,7 @@
 import type { Kv } from '@coterie/kv';
 import { startIdleTimer } from '../kernel/background.js';
 import { Backoff } from '../kernel/backoff.js';
-import { isForbidden, storeIsClosed, storeIsFull } from '../kernel/lasting-faults.js';
+import { isForbidden, storeIsClosed, storeIsFull } from '../kernel/errors.js';
 import { warn } from '../kernel/report.js';
 import { sleep } from '../kernel/waiting.js';
 import type { CacheSettings } from './cache-options.js';

@@ -1,7 +1,7 @@
 import { CoterieError } from '@coterie/errors';
 import type { Kv } from '@coterie/kv';
 import type { Call } from '../kernel/call.js';
-import { storeIsFull } from '../kernel/lasting-faults.js';
+import { storeIsFull } from '../kernel/errors.js';
 import { sortable } from '../kernel/numbers.js';
 
 /** How long the log key outlives its last write. */
@@ -76,10 +76,8 @@ export class InvalidationLog {
       const longestMs = Number.parseInt(done.results[0].entries[0]!.key.slice(this.#epochs.length), 10);
       if (longestMs > this.#epochTtlMs) this.#epochTtlMs = longestMs;
     }
-    throw new CoterieError('ERR_CONFLICT', {
-      message: `the keys under '${this.#epochs}' keep changing, or were not written by a cache`,
-      outcome: 'not-applied',
-    });
+    const message = `the keys under '${this.#epochs}' keep changing, or were not written by a cache`;
+    throw new CoterieError('ERR_CONFLICT', { message, outcome: 'not-applied' });
   }
 
   /** Invalidates all keys. @returns the revision */

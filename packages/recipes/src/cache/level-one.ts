@@ -11,7 +11,7 @@ export interface LocalEntry {
   readonly freshUntilMs: number;
   readonly usableUntilMs: number;
   /** Set when a reload has failed. */
-  backoff?: { readonly ms: number; readonly untilMs: number };
+  backoff?: { readonly failures: number; readonly untilMs: number };
 }
 
 /** A load or a `set` in progress. Its value may be stored only if no later invalidation arrived meanwhile. */

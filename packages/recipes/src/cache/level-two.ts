@@ -1,7 +1,7 @@
-import { wallNow } from '@coterie/system';
 import { Call } from '../kernel/call.js';
 import { escaped } from '../kernel/names.js';
 import { warn } from '../kernel/report.js';
+import { wallTime } from '../kernel/system-clock.js';
 import type { CacheSettings, CacheStore } from './cache-options.js';
 import type { CachedValue } from './cached-value.js';
 import type { InvalidationLog, Stamp } from './invalidation-log.js';
@@ -44,14 +44,14 @@ export class LevelTwo {
       const verdict = await this.#log.check(id, entry, revision, call);
       if (verdict === 'no-epoch' && entry.epoch === this.#epoch?.name) this.endEpoch();
       const { ttlMs, staleWhileRevalidateMs } = this.#settings;
-      const freshMs = Math.min(ttlMs, entry.freshUntilMs - this.#wallNow());
+      const freshMs = Math.min(ttlMs, entry.freshUntilMs - wallTime(this.#settings.clock));
       return verdict === 'valid' && freshMs + staleWhileRevalidateMs > 0 ? { text: entry.text, freshMs } : undefined;
     });
   }
 
   async set(id: string, { text, freshMs }: CachedValue, { epoch, revision }: Stamp): Promise<void> {
     if (text === undefined) return;
-    const entry: StoredEntry = { epoch, revision, freshUntilMs: this.#wallNow() + freshMs, text };
+    const entry: StoredEntry = { epoch, revision, freshUntilMs: wallTime(this.#settings.clock) + freshMs, text };
     const ttlMs = Math.max(1, Math.ceil(freshMs + this.#settings.staleWhileRevalidateMs));
     await this.#attempt('set', () => this.#store.set(this.#prefix + id, JSON.stringify(entry), ttlMs));
   }
@@ -66,7 +66,7 @@ export class LevelTwo {
     const { clock, ttlMs, staleWhileRevalidateMs } = this.#settings;
     if (this.#epoch !== undefined && clock.now() < this.#epoch.untilMs) return this.#epoch.stamp;
     const useMs = Math.ceil(Math.max(epochUseMsMin, ttlMs + staleWhileRevalidateMs));
-    const unique = `${Math.floor(this.#wallNow())}-${revision}`;
+    const unique = `${Math.floor(wallTime(this.#settings.clock))}-${revision}`;
     const stamp = this.#attempt('epoch', (call) => this.#log.beginEpoch(unique, 2 * useMs, call));
     const epoch = (this.#epoch = { stamp, untilMs: clock.now() + useMs });
     void stamp.then((begun) => {
@@ -79,10 +79,6 @@ export class LevelTwo {
   /** Call when the epoch may have been deleted. */
   endEpoch(): void {
     this.#epoch = undefined;
-  }
-
-  #wallNow(): number {
-    return this.#settings.clock.wallNow?.() ?? wallNow();
   }
 
   async #attempt<T>(operation: Operation, work: (call: Call) => T | Promise<T>): Promise<T | undefined> {

@@ -2,8 +2,9 @@ import { CoterieError } from '@coterie/errors';
 import { jsonText, type AnyKv, type CallOptions } from '@coterie/kv';
 import { inRootContext } from '@coterie/system';
 import { callOptions } from '../kernel/arguments.js';
-import { closedError } from '../kernel/background.js';
+import { backoffDelay } from '../kernel/backoff.js';
 import { Call } from '../kernel/call.js';
+import { closedError } from '../kernel/errors.js';
 import { report } from '../kernel/report.js';
 import { systemRandom } from '../kernel/system-random.js';
 import { placeIn } from '../kernel/unfenced.js';
@@ -253,8 +254,9 @@ export class TwoLevelCache {
     const entry = this.#l1.get(id)!;
     if (this.#flights.has(id) || load === undefined || clock.now() < (entry.backoff?.untilMs ?? -Infinity)) return;
     inRootContext(() => this.#fly(key, id, false)).result.catch((error: unknown) => {
-      const ms = entry.backoff === undefined ? backoffMs.first : Math.min(backoffMs.max, 2 * entry.backoff.ms);
-      entry.backoff = { ms, untilMs: clock.now() + ms };
+      const failures = entry.backoff?.failures ?? 0;
+      const untilMs = clock.now() + backoffDelay(backoffMs.first, backoffMs.max, failures);
+      entry.backoff = { failures: failures + 1, untilMs };
       report(logger, `the cache '${this.name}' failed to reload a stale value`, error);
     });
   }

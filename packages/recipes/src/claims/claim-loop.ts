@@ -1,7 +1,6 @@
 import { onceAborted } from '@coterie/kv';
 import { inRootContext } from '@coterie/system';
-import { closedError } from '../kernel/background.js';
-import { batchIsRefused } from './batch-refusal.js';
+import { batchIsRefused, closedError } from '../kernel/errors.js';
 import { forCalls, type RecipeClock } from '../kernel/system-clock.js';
 import { sleep } from '../kernel/waiting.js';
 

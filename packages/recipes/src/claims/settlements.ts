@@ -1,6 +1,6 @@
 import type { AnyOp, Kv, TxnOp } from '@coterie/kv';
 import { inRootContext } from '@coterie/system';
-import { batchIsRefused } from './batch-refusal.js';
+import { batchIsRefused } from '../kernel/errors.js';
 
 export type AnyTxnOp = TxnOp<readonly AnyOp[], readonly AnyOp[]>;
 

@@ -1,11 +1,12 @@
 import { CoterieError, invalidWrite } from '@coterie/errors';
 import type { EndlessOptions } from '@coterie/kv';
 import { checkFlag, endlessOptions } from '../kernel/arguments.js';
+import { checkInteger } from '../kernel/numbers.js';
 import type { Context } from './context.js';
 import { auditHashOf, decodeAuditEntry, type AuditEntry } from './storage/audit-entry.js';
 import { entriesOf } from './storage/pages.js';
 import type { Snapshot } from './storage/snapshot.js';
-import { checkInteger, sha256 } from './values.js';
+import { sha256 } from './values.js';
 
 /** Which audit entries to read. */
 export interface AuditOptions extends EndlessOptions {

@@ -1,11 +1,12 @@
 import { guardedLogger, type AnyKv, type CallOptions, type Kv } from '@coterie/kv';
-import { wallNow } from '@coterie/system';
 import { callOptions, checkFlag, checkFunction, endlessOptions, optionsOf } from '../kernel/arguments.js';
+import { Deadline } from '../kernel/call.js';
+import { checkInteger } from '../kernel/numbers.js';
 import { sessionsOf, type SessionOptions } from '../kernel/sessions.js';
-import type { RecipeClock } from '../kernel/system-clock.js';
+import { wallTime, type RecipeClock } from '../kernel/system-clock.js';
+import { systemRandomBytes } from '../kernel/system-random.js';
 import { placeIn } from '../kernel/unfenced.js';
 import type { AuditOptions } from './audit.js';
-import { Deadline } from './deadline.js';
 import { configLimits } from './limits.js';
 import { Namespace, type ConfigNamespace } from './namespace.js';
 import type { Authorize } from './policy.js';
@@ -14,8 +15,7 @@ import { checkSchema, type StandardSchema } from './schema.js';
 import { checkCipher, Secrets, type ConfigCipher } from './secrets.js';
 import type { AuditEntry } from './storage/audit-entry.js';
 import { configArea, keysOf, namespaceOf } from './storage/keys.js';
-import { systemRandomBytes } from '../kernel/system-random-bytes.js';
-import { checkInteger, checkName } from './values.js';
+import { checkName } from './values.js';
 
 /** Options that `createConfig()` sets for all namespaces, and that `namespace()` can override. */
 export interface ConfigPolicyOptions {
@@ -118,7 +118,7 @@ export function createConfig(kv: AnyKv, opts?: ConfigOptions): ConfigCentre {
     sessions,
     clock,
     randomBytes,
-    wallNow: () => Math.floor(clock.wallNow?.() ?? wallNow()),
+    wallNow: () => Math.floor(wallTime(clock)),
     logger: guardedLogger(logger),
   };
 

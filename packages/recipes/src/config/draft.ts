@@ -1,6 +1,7 @@
 import { invalidWrite } from '@coterie/errors';
 import { isPlainObject, kindOf, type CallOptions } from '@coterie/kv';
 import { callOptions } from '../kernel/arguments.js';
+import { Deadline } from '../kernel/call.js';
 import { wellFormed } from '../kernel/names.js';
 import {
   diffOf,
@@ -14,7 +15,6 @@ import {
   type Item,
 } from './content.js';
 import type { Context } from './context.js';
-import { Deadline } from './deadline.js';
 import { configLimits } from './limits.js';
 import {
   checkCurrent,

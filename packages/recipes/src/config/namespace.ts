@@ -1,6 +1,8 @@
 import { invalidWrite } from '@coterie/errors';
 import type { CallOptions, EndlessOptions } from '@coterie/kv';
 import { callOptions, checkFlag, endlessOptions } from '../kernel/arguments.js';
+import { Deadline } from '../kernel/call.js';
+import { checkInteger } from '../kernel/numbers.js';
 import { auditOf, verifyAudit, type AuditAnchor, type AuditOptions, type AuditVerification } from './audit.js';
 import type { ConfigClient } from './client/client.js';
 import { runningFeed, type Feed } from './client/feed.js';
@@ -10,7 +12,6 @@ import { openClient, type ConfigClientOptions } from './client/open-client.js';
 import { FeedView, type ConfigView } from './client/view.js';
 import { diffOf, noContent, type ConfigChange } from './content.js';
 import type { Context } from './context.js';
-import { Deadline } from './deadline.js';
 import { NamespaceDraft, originOf, type Draft } from './draft.js';
 import { graysOf, type Grays } from './gray/grays.js';
 import { select, targetOf, type ConfigTarget } from './gray/rules.js';
@@ -29,7 +30,7 @@ import { commit } from './storage/commit.js';
 import { entriesOf } from './storage/pages.js';
 import { decodeRelease, refOf } from './storage/records.js';
 import { withSnapshot, type Snapshot } from './storage/snapshot.js';
-import { checkInteger, checkName, commentOf } from './values.js';
+import { checkName, commentOf } from './values.js';
 
 /** Which releases `history()` returns. */
 export interface HistoryOptions extends EndlessOptions {

@@ -1,5 +1,5 @@
+import type { Deadline } from '../kernel/call.js';
 import type { Context } from './context.js';
-import type { Deadline } from './deadline.js';
 import { configLimits } from './limits.js';
 import { commit, type Authorship, type Plan } from './storage/commit.js';
 import { encodeRelease, refOf, type StoredRelease } from './storage/records.js';

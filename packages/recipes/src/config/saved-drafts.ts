@@ -1,8 +1,8 @@
 import { invalidWrite } from '@coterie/errors';
 import type { CallOptions } from '@coterie/kv';
 import { callOptions } from '../kernel/arguments.js';
+import { Deadline } from '../kernel/call.js';
 import type { Context } from './context.js';
-import { Deadline } from './deadline.js';
 import { NamespaceDraft, originOf, type Draft } from './draft.js';
 import type { ConfigItems } from './release.js';
 import { commit, type Plan } from './storage/commit.js';

@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto';
 import { CoterieError, invalidWrite } from '@coterie/errors';
 import { isPlainObject, kindOf } from '@coterie/kv';
+import { overLimit } from '../kernel/errors.js';
 import { wellFormed } from '../kernel/names.js';
 import { configLimits } from './limits.js';
 
@@ -17,22 +18,9 @@ export function commentOf(argument: string, comment: unknown): string {
   return comment;
 }
 
-/** @throws CoterieError ERR_INVALID_ARGUMENT */
-export function checkInteger(
-  argument: string,
-  value: unknown,
-  min: number,
-  max = Number.MAX_SAFE_INTEGER,
-): asserts value is number {
-  if (Number.isSafeInteger(value) && (value as number) >= min && (value as number) <= max) return;
-  const range = max === Number.MAX_SAFE_INTEGER ? `of at least ${min}` : `from ${min} to ${max}`;
-  throw invalidWrite(argument, `must be an integer ${range}`);
-}
-
 /** The error for input above one of `configLimits`. */
 export function tooLarge(what: string, limit: number, unit: string): CoterieError<'ERR_TOO_LARGE'> {
-  const message = `${what} exceeds the limit of ${limit} ${unit}`;
-  return new CoterieError('ERR_TOO_LARGE', { message, limit, outcome: 'not-applied' });
+  return overLimit(`${what} exceeds the limit of ${limit} ${unit}`, limit);
 }
 
 /**

@@ -83,10 +83,8 @@ class StoredCounter implements Counter {
     const max = given.max ?? Number.MAX_SAFE_INTEGER;
     const { ok, value } = await this.#kv.add(this.#key, asNumber(n), { ...given, max });
     if (ok) return value;
-    throw new CoterieError('ERR_CONFLICT', {
-      message: `'${this.name}' is ${value}: adding ${n} would exceed its bounds`,
-      outcome: 'not-applied',
-    });
+    const message = `'${this.name}' is ${value}: adding ${n} would exceed its bounds`;
+    throw new CoterieError('ERR_CONFLICT', { message, outcome: 'not-applied' });
   }
 
   async get(opts?: GetOptions): Promise<number> {

@@ -2,15 +2,15 @@ import type { AnyKv, CallOptions } from '@coterie/kv';
 import { callOptions, checkFunction } from '../kernel/arguments.js';
 import { Call } from '../kernel/call.js';
 import { keyOf } from '../kernel/names.js';
+import { paced, pauseOf } from '../kernel/pacing.js';
 import { report, warn } from '../kernel/report.js';
 import { sessionsOf, type SessionOptions } from '../kernel/sessions.js';
-import { paced, pauseOf } from '../kernel/pacing.js';
-import { wallNow } from '@coterie/system';
+import { wallTime } from '../kernel/system-clock.js';
 import { jobOptions, policyOf, type JobOptions } from './job-options.js';
 import { nextOrder, registerJob } from './local-jobs.js';
+import { removeJob } from './remove-job.js';
 import { RunHistory } from './run-history.js';
 import { ScheduledJob, type CronJob, type CronRun } from './scheduled-job.js';
-import { removeJob } from './remove-job.js';
 import { loadCroner, timesOf } from './times.js';
 
 /** A distributed cron scheduler. Each run of a job executes in one process. */
@@ -78,10 +78,15 @@ export function createCron<T extends AnyKv>(kv: T, opts?: SessionOptions): Cron<
       // Parsing an expression in a time zone is slow, and an application schedules all its jobs at once.
       await pauseOf(kv);
       const job = new ScheduledJob<T>({
-        ...{ kv, sessions, name, expression, tz, policy },
+        kv,
+        sessions,
+        name,
+        expression,
+        tz,
+        policy,
         times: await timesOf(expression, tz),
         history: new RunHistory(kv, name),
-        wallNow: () => clock.wallNow?.() ?? wallNow(),
+        wallNow: () => wallTime(clock),
         run: (run) => fn(run),
         report: (error) => report(opts?.logger, `job '${name}'`, error),
         warn: (message) => warn(opts?.logger, { job: name }, `job '${name}': ${message}`),

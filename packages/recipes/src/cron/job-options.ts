@@ -1,5 +1,5 @@
 import { invalidWrite } from '@coterie/errors';
-import { isDuration } from '../kernel/arguments.js';
+import { checkDuration } from '../kernel/arguments.js';
 
 /** Options of a cron job. */
 export interface JobOptions {
@@ -56,7 +56,7 @@ export function policyOf(opts: JobOptions = {}): JobPolicy {
   if (!['forbid', 'allow', 'replace'].includes(overlap))
     throw invalidWrite('overlap', "must be 'forbid', 'allow' or 'replace'");
   if (claim !== 'before' && claim !== 'after') throw invalidWrite('claim', "must be 'before' or 'after'");
-  if (!isDuration(startDeadlineMs)) throw invalidWrite('startDeadlineMs', 'must be a non-negative number');
+  checkDuration(startDeadlineMs, 'startDeadlineMs');
   return { catchUp: caughtUp(misfire), overlap, again: claim === 'after', startDeadlineMs };
 }
 

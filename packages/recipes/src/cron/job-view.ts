@@ -1,7 +1,7 @@
 import { CoterieError } from '@coterie/errors';
 import type { Entry, Kv } from '@coterie/kv';
-import { storeIsClosed } from '../kernel/lasting-faults.js';
 import { Backoff } from '../kernel/backoff.js';
+import { storeIsClosed } from '../kernel/errors.js';
 import { pauseOf } from '../kernel/pacing.js';
 import type { QueueEntry, Ticket } from '../kernel/queue.js';
 import { readRange, type RangeState } from '../kernel/read-range.js';
@@ -41,7 +41,7 @@ export interface FollowedJob {
 export async function followJob(
   { kv, place, clock, signal }: FollowedJob,
   revision: number,
-  see: (snapshot: JobSnapshot) => void,
+  onSnapshot: (snapshot: JobSnapshot) => void,
 ): Promise<void> {
   const ranges = [{ prefix: place.prefix }, { prefix: place.participants }];
   const backoff = new Backoff();
@@ -55,14 +55,14 @@ export async function followJob(
         for (const entry of read.entries) entries.set(entry.key, entry);
       }
       await pauseOf(kv);
-      see(snapshotOf(place, at!, entries));
+      onSnapshot(snapshotOf(place, at!, entries));
       for await (const batch of kv.watch({ anyOf: ranges }, { fromRevision: at! + 1, signal })) {
         for (const { type, entry } of batch.events) {
           if (type === 'put') entries.set(entry.key, entry);
           else entries.delete(entry.key);
         }
         at = batch.revision;
-        see(snapshotOf(place, at, entries));
+        onSnapshot(snapshotOf(place, at, entries));
         backoff.reset();
       }
       return;

@@ -1,13 +1,10 @@
 import type { Kv } from '@coterie/kv';
 import type { Call } from '../kernel/call.js';
-import { leaseIsGone, mayBeApplied } from '../kernel/lock-lost.js';
+import { leaseIsGone, mayBeApplied } from '../kernel/errors.js';
 import type { Session } from '../kernel/session.js';
-import type { Sessions } from '../kernel/sessions.js';
+import { sessionsMax, type Sessions } from '../kernel/sessions.js';
 import type { Schedule } from './job-state.js';
 import type { JobSnapshot, Participant } from './job-view.js';
-
-/** A call fails after this many sessions in a row turned out to have expired. */
-const sessionsMax = 3;
 
 interface Announced {
   readonly session: Session;
@@ -34,7 +31,7 @@ export class Participation {
   }
 
   /** `'pending'`: the snapshot is older than the key. `'leading'`: no live participant has scheduled the job later. */
-  standing({ revision, participants }: JobSnapshot): 'missing' | 'pending' | 'leading' | 'following' {
+  role({ revision, participants }: JobSnapshot): 'missing' | 'pending' | 'leading' | 'following' {
     const announced = this.#announced;
     if (announced?.session.held !== true) return 'missing';
     if (revision < announced.revision) return 'pending';

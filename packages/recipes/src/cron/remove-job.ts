@@ -1,6 +1,6 @@
 import type { AnyKv, CallOptions } from '@coterie/kv';
 import { Call } from '../kernel/call.js';
-import { storeIsFull } from '../kernel/lasting-faults.js';
+import { storeIsFull } from '../kernel/errors.js';
 import { readQueue, ticketsOf } from '../kernel/queue.js';
 import type { Sessions } from '../kernel/sessions.js';
 import { evict } from '../locks/release.js';

@@ -1,6 +1,5 @@
-import { invalidWrite } from '@coterie/errors';
 import type { AnyKv } from '@coterie/kv';
-import { isDuration } from '../kernel/arguments.js';
+import { checkDuration } from '../kernel/arguments.js';
 import { keyOf } from '../kernel/names.js';
 import { sessionsOf } from '../kernel/sessions.js';
 
@@ -10,9 +9,9 @@ export interface RunCoordinator {
 }
 
 /** The shortest claim. All processes must ask for a run within it, despite clock skew and delays. */
-const leastMs = 60_000;
+const claimMsMin = 60_000;
 /** The longest TTL of a lease, about 285 years. */
-const mostMs = 9_000_000_000_000;
+const claimMsMax = 9_000_000_000_000;
 
 /**
  * Makes each run of a `node-cron` task execute in one process: `setRunCoordinator(createRunCoordinator(peer))`.
@@ -27,8 +26,8 @@ export function createRunCoordinator(kv: AnyKv): RunCoordinator {
   const texts = kv.withEncoding({ key: 'utf8', value: 'utf8' });
   return {
     async shouldRun(key, ttlMs) {
-      if (!isDuration(ttlMs)) throw invalidWrite('ttlMs', 'must be a non-negative number');
-      const ttl = Math.min(mostMs, Math.max(leastMs, Math.ceil(ttlMs)));
+      checkDuration(ttlMs, 'ttlMs');
+      const ttl = Math.min(claimMsMax, Math.max(claimMsMin, Math.ceil(ttlMs)));
       const { ok } = await texts.put(keyOf('node-cron', key), member, { ifRevision: 0, ttlMs: ttl });
       return ok;
     },

@@ -1,6 +1,5 @@
-import { CoterieError } from '@coterie/errors';
 import type { AnyKv, CallOptions, Compare, Kv } from '@coterie/kv';
-import { revisionIsGone } from '../kernel/lasting-faults.js';
+import { revisionIsGone } from '../kernel/errors.js';
 import { keyOf } from '../kernel/names.js';
 
 /** A run that has completed or failed. */
@@ -65,7 +64,7 @@ export class RunHistory {
     try {
       return (await isEmpty()) && !(await isEmpty(revision));
     } catch (error) {
-      if (error instanceof CoterieError && ['ERR_COMPACTED', 'ERR_FUTURE_REVISION'].includes(error.code)) return false;
+      if (revisionIsGone(error)) return false;
       throw error;
     }
   }

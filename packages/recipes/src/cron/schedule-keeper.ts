@@ -1,9 +1,9 @@
 import { CoterieError } from '@coterie/errors';
-import { type Kv, onceAborted } from '@coterie/kv';
+import { onceAborted, type Kv } from '@coterie/kv';
 import { inRootContext } from '@coterie/system';
-import { Call } from '../kernel/call.js';
-import { storeIsClosed } from '../kernel/lasting-faults.js';
 import { Backoff } from '../kernel/backoff.js';
+import { Call } from '../kernel/call.js';
+import { storeIsClosed } from '../kernel/errors.js';
 import type { Sessions } from '../kernel/sessions.js';
 import { sleep } from '../kernel/waiting.js';
 import type { JobPlace } from './job-place.js';
@@ -32,7 +32,7 @@ export interface KeeperParts {
  */
 const settleMs = 2_000;
 /** The longest sleep: a deadline on the system clock moves when that clock is set. */
-const lookMs = 60_000;
+const sleepMsMax = 60_000;
 
 /** The job's state was deleted. */
 interface Deletion {
@@ -99,7 +99,7 @@ export class ScheduleKeeper {
       const { revision } = await kv.update(place.stateKey, stateOf, call.rest());
       const followed = { kv, place, clock: sessions.clock, signal: this.#closing.signal };
       void inRootContext(() =>
-        followJob(followed, revision, (snapshot) => this.#see(snapshot)).then(() => this.#closing.abort()),
+        followJob(followed, revision, (snapshot) => this.#onSnapshot(snapshot)).then(() => this.#closing.abort()),
       );
     } catch (error) {
       this.#participation.withdraw();
@@ -113,7 +113,7 @@ export class ScheduleKeeper {
     await this.#keeping;
   }
 
-  #see(snapshot: JobSnapshot): void {
+  #onSnapshot(snapshot: JobSnapshot): void {
     const { schedule, wallNow } = this.#parts;
     const { revision, state, participants } = snapshot;
     const before = this.#snapshot?.state;
@@ -145,7 +145,7 @@ export class ScheduleKeeper {
       try {
         const waitMs = await this.#reconcile(new Call({ signal }, sessions.clock));
         backoff.reset();
-        await sleep(Math.min(waitMs, lookMs), sessions.clock, changed.signal);
+        await sleep(Math.min(waitMs, sleepMsMax), sessions.clock, changed.signal);
       } catch (error) {
         if (storeIsClosed(error) || signal.aborted) break;
         if (!(error instanceof CoterieError && error.retryable)) report(error);
@@ -164,12 +164,12 @@ export class ScheduleKeeper {
       this.#participation.withdraw();
       return Infinity;
     }
-    const standing = this.#participation.standing(snapshot);
-    if (standing === 'missing') await this.#participation.announce(call);
+    const role = this.#participation.role(snapshot);
+    if (role === 'missing') await this.#participation.announce(call);
     // Once its new key is in the snapshot, this process has also seen any removal that came before.
-    if (standing === 'missing' || standing === 'pending') return Infinity;
-    if (this.#deletion !== undefined) return this.#restore(this.#deletion, standing === 'leading', call);
-    if (standing === 'leading' && !sameSchedule(snapshot.state!.value, this.#parts.schedule))
+    if (role === 'missing' || role === 'pending') return Infinity;
+    if (this.#deletion !== undefined) return this.#restore(this.#deletion, role === 'leading', call);
+    if (role === 'leading' && !sameSchedule(snapshot.state!.value, this.#parts.schedule))
       return this.#takeOver(snapshot, call);
     this.#differsSinceMs = undefined;
     return Infinity;

@@ -14,7 +14,7 @@ import type { Sessions } from '../kernel/sessions.js';
 import { startTimer } from '../kernel/system-clock.js';
 import { pauseOf } from '../kernel/pacing.js';
 import { sleep } from '../kernel/waiting.js';
-import { takeAway } from '../locks/release.js';
+import { removalOps } from '../locks/release.js';
 import type { JobPolicy } from './job-options.js';
 import { placeOfJob, type JobPlace } from './job-place.js';
 import { dueOf, type Due, type JobState, type RunningRun } from './job-state.js';
@@ -72,12 +72,12 @@ export interface JobParts<T extends AnyKv> {
 }
 
 /** The longest sleep, so that the wall clock is checked soon after a system suspend. */
-const lookMs = 60_000;
+const sleepMsMax = 60_000;
 /** How often a write is tried while other processes keep changing the job's state. */
 const writeAttempts = 32;
 
 /** An action, and the state on which it was decided. */
-interface Turn {
+interface Action {
   readonly due: Due;
   readonly state: JobState;
   readonly stateRevision: number;
@@ -92,7 +92,7 @@ export class ScheduledJob<T extends AnyKv> implements CronJob {
   readonly #keeper: ScheduleKeeper;
   readonly #closing = new AbortController();
   readonly #running = new Map<Holding, Promise<void>>();
-  #looking: Promise<void> | undefined;
+  #looping: Promise<void> | undefined;
   #wake: (() => void) | undefined;
 
   constructor(parts: JobParts<T>) {
@@ -116,7 +116,7 @@ export class ScheduledJob<T extends AnyKv> implements CronJob {
    */
   async begin(call: Call): Promise<void> {
     await this.#keeper.begin(call);
-    this.#looking = inRootContext(() => this.#look());
+    this.#looping = inRootContext(() => this.#loop());
   }
 
   onClose(fn: () => void): void {
@@ -138,7 +138,7 @@ export class ScheduledJob<T extends AnyKv> implements CronJob {
     return this.#parts.history.latest(callOptions(opts));
   }
 
-  async #look(): Promise<void> {
+  async #loop(): Promise<void> {
     const { kv, sessions, report } = this.#parts;
     const { signal } = this.#closing;
     const backoff = new Backoff();
@@ -148,8 +148,8 @@ export class ScheduledJob<T extends AnyKv> implements CronJob {
         await pauseOf(kv);
         const { snapshot } = this.#keeper;
         const nowMs = this.#parts.wallNow();
-        const turn = snapshot && this.#turnOf(snapshot, nowMs);
-        if (turn !== undefined) await this.#act(turn);
+        const action = snapshot && this.#actionOf(snapshot, nowMs);
+        if (action !== undefined) await this.#act(action);
         // An action changes the job, or fails because another process did. Either way a new snapshot follows.
         if (this.#keeper.snapshot === snapshot) await this.#sleep(nowMs);
         backoff.reset();
@@ -166,7 +166,7 @@ export class ScheduledJob<T extends AnyKv> implements CronJob {
   async #sleep(sinceMs: number): Promise<void> {
     if (this.#keeper.closed) return;
     const { times, wallNow, sessions } = this.#parts;
-    const waitMs = Math.max(1, Math.min(lookMs, (times.next(sinceMs) ?? Infinity) - wallNow()));
+    const waitMs = Math.max(1, Math.min(sleepMsMax, (times.next(sinceMs) ?? Infinity) - wallNow()));
     let timer: unknown;
     await new Promise<void>((resolve) => {
       this.#wake = resolve;
@@ -175,7 +175,7 @@ export class ScheduledJob<T extends AnyKv> implements CronJob {
     sessions.clock.clearInterval(timer);
   }
 
-  #turnOf({ state: entry, runs }: JobSnapshot, nowMs: number): Turn | undefined {
+  #actionOf({ state: entry, runs }: JobSnapshot, nowMs: number): Action | undefined {
     const { expression, tz, times, policy } = this.#parts;
     // Another process has set a different schedule, so this one stands by.
     if (this.#keeper.closed || entry?.value.expression !== expression || entry.value.tz !== tz) return undefined;
@@ -183,24 +183,24 @@ export class ScheduledJob<T extends AnyKv> implements CronJob {
     return due === undefined ? undefined : { due, state: entry.value, stateRevision: entry.modRevision, runs };
   }
 
-  async #act(turn: Turn): Promise<void> {
-    const { due, state } = turn;
+  async #act(action: Action): Promise<void> {
+    const { due, state } = action;
     const { member } = this.#parts.sessions;
     if (due.what === 'run') {
       const running = [...state.running, { at: due.at, by: member }];
-      await this.#claim(turn, due.at, { ...state, last: Math.max(state.last, due.at), running });
+      await this.#claim(action, due.at, { ...state, last: Math.max(state.last, due.at), running });
       return;
     }
     const rest = state.running.filter(({ at }) => at !== due.run.at);
     if (this.#parts.policy.again) {
-      await this.#claim(turn, due.run.at, { ...state, running: [...rest, { at: due.run.at, by: member }] });
+      await this.#claim(action, due.run.at, { ...state, running: [...rest, { at: due.run.at, by: member }] });
     } else {
-      await this.#bury(turn, due.run, { ...state, running: rest });
+      await this.#recordLost(action, due.run, { ...state, running: rest });
     }
   }
 
   /** Starts a run, unless another process is first. */
-  async #claim({ stateRevision, runs }: Turn, at: number, state: JobState): Promise<void> {
+  async #claim({ stateRevision, runs }: Action, at: number, state: JobState): Promise<void> {
     const { kv, sessions, policy, history } = this.#parts;
     const { op, cmp } = this.#kv;
     const replaced = policy.overlap === 'replace' ? runs : [];
@@ -217,11 +217,11 @@ export class ScheduledJob<T extends AnyKv> implements CronJob {
       queues: [this.#place.runs],
       ticket: { data: at },
       exclusive: policy.overlap === 'forbid',
-      beside: {
+      extra: {
         compare: [cmp.modRevision(this.#place.stateKey, '==', stateRevision)],
         success: [
           op.put(this.#place.stateKey, { ...state, running }),
-          ...replaced.flatMap((run) => takeAway(kv, this.#place.runs, run, why)),
+          ...replaced.flatMap((run) => removalOps(kv, this.#place.runs, run, why)),
           ...records,
         ],
       },
@@ -285,7 +285,7 @@ export class ScheduledJob<T extends AnyKv> implements CronJob {
   }
 
   /** Records a run whose process has died. */
-  async #bury({ stateRevision }: Turn, { at, by }: RunningRun, state: JobState): Promise<void> {
+  async #recordLost({ stateRevision }: Action, { at, by }: RunningRun, state: JobState): Promise<void> {
     const id = this.#idOf(at);
     const error = 'its process was gone before it had ended';
     await this.#kv.txn({
@@ -302,7 +302,7 @@ export class ScheduledJob<T extends AnyKv> implements CronJob {
     this.#closing.abort();
     const reason = new CoterieError('ERR_CLOSED', { message: `${this.#place.runs.name} is closed here` });
     for (const holding of this.#running.keys()) holding.stopWork(reason);
-    await Promise.allSettled([...this.#running.values(), this.#looking, this.#keeper.close()]);
+    await Promise.allSettled([...this.#running.values(), this.#looping, this.#keeper.close()]);
   }
 
   [Symbol.asyncDispose](): Promise<void> {

@@ -57,7 +57,7 @@ export function electionAt<T extends AnyKv, D>({ kv, sessions, queue, logger }: 
     const { value, ...call } = callOptions(opts, ['value']);
     if (value !== undefined) jsonText(value, 'value');
     const ticket = value === undefined ? {} : { data: value };
-    const wanted: Wanted = { kv: tickets, sessions, name: queue.name, queues: [queue], ticket, returns: true };
+    const wanted: Wanted = { kv: tickets, sessions, name: queue.name, queues: [queue], ticket, reenters: true };
     const holding = await acquire(wanted, new Call(call, sessions.clock));
     return new HeldLead<T, D>(kv, holding, { tickets, queue, sessions });
   };

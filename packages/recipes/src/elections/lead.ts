@@ -1,9 +1,9 @@
 import { CoterieError } from '@coterie/errors';
-import { type AnyKv, type CallOptions, jsonText, type Kv } from '@coterie/kv';
+import { jsonText, type AnyKv, type CallOptions, type Kv } from '@coterie/kv';
 import { callOptions, checkText } from '../kernel/arguments.js';
 import { Call } from '../kernel/call.js';
+import { finalConflict, lockLost } from '../kernel/errors.js';
 import type { Holding } from '../kernel/holding.js';
-import { lockLost } from '../kernel/lock-lost.js';
 import { readQueue, type Queue, type QueueEntry, type Ticket } from '../kernel/queue.js';
 import type { Sessions } from '../kernel/sessions.js';
 import { HeldLock, type Held } from '../locks/lock.js';
@@ -84,37 +84,36 @@ export class HeldLead<T extends AnyKv, D> extends HeldLock<T> implements Lead<T,
     this.#holding.assertHeld();
     if (this.#working) {
       const { entries } = await readQueue(tickets, queue, call.rest());
-      if (!this.#behind(entries).some(({ ticket }) => ticket.member === id)) throw this.#nobody(id);
+      if (!this.#behind(entries).some(({ ticket }) => ticket.member === id)) throw this.#notCandidate(id);
       this.#successor = id;
       this.#holding.stopWork(
         new CoterieError('ERR_LOCK_LOST', { message: `${queue.name}: leadership is being transferred to '${id}'` }),
       );
       return;
     }
-    await this.#handTo(id, call);
+    await this.#transfer(id, call);
   }
 
   #behind(entries: Iterable<QueueEntry>): QueueEntry[] {
     return [...entries].filter(({ revision }) => revision > this.token);
   }
 
-  #nobody(id: string): CoterieError<'ERR_CONFLICT'> {
-    const message = `${this.#parts.queue.name}: '${id}' is not a candidate`;
-    return new CoterieError('ERR_CONFLICT', { message, outcome: 'not-applied', retryable: false });
+  #notCandidate(id: string): CoterieError<'ERR_CONFLICT'> {
+    return finalConflict(`${this.#parts.queue.name}: '${id}' is not a candidate`);
   }
 
   /**
    * Moves the candidates ahead of the successor behind it, and resigns. They must enter the queue again, because a
    * token older than the next leader's must never lead after it.
    */
-  async #handTo(id: string, call: Call): Promise<void> {
+  async #transfer(id: string, call: Call): Promise<void> {
     const { queue, tickets } = this.#parts;
     const [own] = this.#holding.entries.keys;
     for (let attempt = 0; attempt < transferAttempts;) {
       const { entries } = await readQueue(tickets, queue, call.rest());
       const behind = this.#behind(entries);
       const at = behind.findIndex(({ ticket }) => ticket.member === id);
-      if (at < 0) throw this.#nobody(id);
+      if (at < 0) throw this.#notCandidate(id);
       const { key, revision } = behind[at]!;
       const before = behind.slice(0, Math.min(at, movedAtOnce));
       const last = before.length === at;
@@ -127,16 +126,14 @@ export class HeldLead<T extends AnyKv, D> extends HeldLock<T> implements Lead<T,
         ({ succeeded } = await tickets.txn(spec, call.rest()));
         if (succeeded && last) this.#holding.lost(`it went to '${id}'`);
       };
-      await (last ? this.#holding.giveAway(move) : move());
+      await (last ? this.#holding.handOver(move) : move());
       if (succeeded && last) return;
       // A batch was moved, the successor has left, or the leadership is lost. The next read shows which.
       if (!succeeded) attempt++;
       if (!this.#holding.held) throw this.#lost();
     }
-    throw new CoterieError('ERR_CONFLICT', {
-      message: `${queue.name}: the candidacy of '${id}' kept changing during the transfer`,
-      outcome: 'not-applied',
-    });
+    const message = `${queue.name}: the candidacy of '${id}' kept changing during the transfer`;
+    throw new CoterieError('ERR_CONFLICT', { message, outcome: 'not-applied' });
   }
 
   resign(opts?: CallOptions): Promise<boolean> {
@@ -159,7 +156,7 @@ export class HeldLead<T extends AnyKv, D> extends HeldLock<T> implements Lead<T,
     this.#working = false;
     if (this.#successor !== undefined && this.held) {
       const call = new Call({ timeoutMs: this.remainingMs() + 1 }, this.#parts.sessions.clock);
-      await this.#handTo(this.#successor, call).catch(() => undefined);
+      await this.#transfer(this.#successor, call).catch(() => undefined);
     }
     await this.close();
   }

@@ -17,13 +17,13 @@ export function observeLeader<D>(
   opts?: EndlessOptions,
 ): AsyncIterableIterator<Leader<D> | null> {
   /** The revision of the last reported leader, or 0 for none. */
-  let told: number | undefined;
+  let reported: number | undefined;
   return observing(election, opts, (entries) => {
     const [first] = entries.values();
     // Each `proclaim` has its own revision, so a repeated value is reported again.
     const revision = first?.modRevision ?? 0;
-    if (revision === told) return undefined;
-    told = revision;
+    if (revision === reported) return undefined;
+    reported = revision;
     return first === undefined ? null : leaderOf<D>(first);
   });
 }

@@ -1,7 +1,8 @@
 import { CoterieError, invalidWrite } from '@coterie/errors';
 import type { AnyKv, EndlessOptions } from '@coterie/kv';
-import { checkFunction, endlessOptions, isDuration } from '../kernel/arguments.js';
+import { checkDuration, checkFunction, endlessOptions } from '../kernel/arguments.js';
 import { Backoff } from '../kernel/backoff.js';
+import { storeIsClosed } from '../kernel/errors.js';
 import { forCalls, type RecipeClock } from '../kernel/system-clock.js';
 import { sleep } from '../kernel/waiting.js';
 import type { HeldLead, Lead } from './lead.js';
@@ -55,7 +56,7 @@ export async function runWhileLeader<T extends AnyKv, D, R>(
     drainMs = defaultDrainMs,
     onError = 'reject',
   } = endlessOptions(opts, ['value', 'drainMs', 'onError']);
-  if (!isDuration(drainMs)) throw invalidWrite('drainMs', 'must be a non-negative number');
+  checkDuration(drainMs, 'drainMs');
   if (onError !== 'reject' && onError !== 'retry') throw invalidWrite('onError', "must be 'reject' or 'retry'");
   const backoff = new Backoff();
   while (!signal.aborted) {
@@ -63,12 +64,12 @@ export async function runWhileLeader<T extends AnyKv, D, R>(
     try {
       lead = await parts.campaign({ signal, value });
     } catch (error) {
-      if (error instanceof CoterieError && error.code === 'ERR_CLOSED') return undefined;
-      if (!signal.aborted && !mayStandAgain(error)) throw error;
+      if (storeIsClosed(error)) return undefined;
+      if (!signal.aborted && !mayCampaignAgain(error)) throw error;
       await sleep(backoff.next(), forCalls(parts.clock), signal);
       continue;
     }
-    const end = await stretch(parts, lead, fn, signal, drainMs);
+    const end = await runTerm(parts, lead, fn, signal, drainMs);
     if (end.how === 'done') return end.value;
     if (end.how === 'over') continue;
     if (onError === 'reject') throw end.error;
@@ -80,7 +81,7 @@ export async function runWhileLeader<T extends AnyKv, D, R>(
 }
 
 /** Runs the work under one leadership, and resigns only after the work has ended. */
-async function stretch<T extends AnyKv, D, R>(
+async function runTerm<T extends AnyKv, D, R>(
   parts: WorkParts<T, D>,
   lead: HeldLead<T, D>,
   fn: (lead: Lead<T, D>) => R | PromiseLike<R>,
@@ -101,7 +102,7 @@ async function stretch<T extends AnyKv, D, R>(
     )
     .finally(() => settled.abort());
   try {
-    const end = await Promise.race([ended, overrun(signal, drainMs, parts.clock, settled.signal)]);
+    const end = await Promise.race([ended, drainTimeout(signal, drainMs, parts.clock, settled.signal)]);
     if (end !== undefined) {
       await lead.end();
       return end;
@@ -115,7 +116,7 @@ async function stretch<T extends AnyKv, D, R>(
 }
 
 /** Resolves `drainMs` after the signal aborts. Never resolves if `settled` aborts first. */
-async function overrun(
+async function drainTimeout(
   signal: AbortSignal,
   drainMs: number,
   clock: RecipeClock,
@@ -130,7 +131,7 @@ async function overrun(
 }
 
 /** A campaign with an unknown outcome can be repeated too, because its entry is always removed. */
-function mayStandAgain(error: unknown): boolean {
+function mayCampaignAgain(error: unknown): boolean {
   if (!(error instanceof CoterieError)) return false;
   const { code, outcome, retryable } = error;
   return retryable || code === 'ERR_LOCK_LOST' || outcome === 'unknown' || outcome === 'applied';

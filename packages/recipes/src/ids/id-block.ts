@@ -2,6 +2,7 @@ import { CoterieError, invalidWrite } from '@coterie/errors';
 import type { CallOptions, Closable, Kv } from '@coterie/kv';
 import { inRootContext } from '@coterie/system';
 import { lenientOptions } from '../kernel/arguments.js';
+import { checkInteger } from '../kernel/numbers.js';
 import type { RecipeClock } from '../kernel/system-clock.js';
 import { waitLimits, within } from '../kernel/waiting.js';
 
@@ -65,9 +66,7 @@ interface Settings {
 /** @throws CoterieError ERR_INVALID_ARGUMENT */
 export function idBlockSettings(name: string, key: string, opts?: IdBlockOptions): Settings {
   const { size = defaultSize, max = Number.MAX_SAFE_INTEGER } = lenientOptions(opts);
-  if (!Number.isSafeInteger(size) || size < 1 || size > sizeMax) {
-    throw invalidWrite('size', `must be an integer from 1 to ${sizeMax}`);
-  }
+  checkInteger('size', size, 1, sizeMax);
   if (!Number.isSafeInteger(max) || max < 1) throw invalidWrite('max', 'must be a positive safe integer');
   return { name, key, size, max };
 }

@@ -1,23 +1,21 @@
 import { CoterieError } from '@coterie/errors';
 import type { AnyOp, Compare, Entry, Kv, RangeResult } from '@coterie/kv';
-import { wallNow } from '@coterie/system';
 import type { Call } from './call.js';
+import { hasCode, leaseIsGone, lockLost, mayBeApplied } from './errors.js';
 import { Holding, type Entries } from './holding.js';
-import { leaseIsGone, lockLost, mayBeApplied } from './lock-lost.js';
 import { lockMeterOf } from './meters.js';
-import { limitKey, type Queue, type Ticket } from './queue.js';
-import { viewOf } from './queue-views.js';
-import type { Session, SessionDependent } from './session.js';
-import { sessionKeysMax, type Sessions } from './sessions.js';
 import { paced, pauseOf } from './pacing.js';
+import { viewOf } from './queue-view.js';
+import { limitKey, type Queue, type Ticket } from './queue.js';
+import { SessionWait, type Session } from './session.js';
+import { sessionKeysMax, sessionsMax, type Sessions } from './sessions.js';
+import { wallTime } from './system-clock.js';
 
-/** An acquisition fails after this many sessions in a row turned out to have expired. */
-const sessionsMax = 3;
 /** A session with less than this share of its TTL left is renewed first, or the lock would be lost at once. */
-const leastLeft = 1 / 4;
+const remainingShareMin = 1 / 4;
 
 /** Extra compares and operations for the transaction that enters the queues. */
-export interface Beside {
+export interface ExtraWrite {
   // eslint-disable-next-line @typescript-eslint/no-explicit-any -- of any view
   readonly compare: readonly Compare<any, any>[];
   readonly success: readonly AnyOp[];
@@ -34,15 +32,18 @@ export interface Wanted {
   readonly ticket: Omit<Ticket, 'member'>;
   /** There is one holder at a time, so `tryAcquire` need not enter a queue that has entries. */
   readonly exclusive?: boolean | undefined;
-  readonly beside?: Beside | undefined;
+  readonly extra?: ExtraWrite | undefined;
   /** Another process may move it to the end of the queue, where it keeps waiting. */
-  readonly returns?: boolean | undefined;
+  readonly reenters?: boolean | undefined;
   /**
    * Receives another entry of the queue and the stored limit.
    * @throws to refuse the wait
    */
-  readonly meet?: ((other: Ticket | undefined, limit: number | undefined) => void) | undefined;
+  readonly onEntered?: ((other: Ticket | undefined, limit: number | undefined) => void) | undefined;
 }
+
+/** `admittedAt` is the revision of the admission, if it had to wait. */
+type Waiting = SessionWait & { admittedAt?: number };
 
 interface Entered {
   readonly session: Session;
@@ -69,11 +70,11 @@ export async function acquire(wanted: Wanted, call: Call): Promise<Holding> {
   try {
     for (;;) {
       const entered = (await enter(wanted, call, false))!;
-      const ready = (waiting: Waiting) => entered.alone || turn(wanted, entered, waiting, call, false);
+      const ready = (waiting: Waiting) => entered.alone || admit(wanted, entered, waiting, call, false);
       holding = await occupy(wanted, entered, call, ready);
       if (holding !== undefined) return holding;
       // Each repetition means that another candidate has led, and has moved this entry.
-      if (wanted.returns !== true) throw lockLost(wanted.name, 'its entry in the queue was removed');
+      if (wanted.reenters !== true) throw lockLost(wanted.name, 'its entry in the queue was removed');
     }
   } finally {
     meter?.endWait(holding !== undefined, clock.now() - startedMs);
@@ -89,7 +90,7 @@ export async function acquire(wanted: Wanted, call: Call): Promise<Holding> {
 export async function tryAcquire(wanted: Wanted, call: Call): Promise<Holding | undefined> {
   const entered = await enter(wanted, call, wanted.exclusive === true);
   if (entered === undefined) return undefined;
-  return occupy(wanted, entered, call, (waiting) => entered.alone || turn(wanted, entered, waiting, call, true));
+  return occupy(wanted, entered, call, (waiting) => entered.alone || admit(wanted, entered, waiting, call, true));
 }
 
 /**
@@ -99,7 +100,7 @@ export async function tryAcquire(wanted: Wanted, call: Call): Promise<Holding | 
  *   or may be gone
  * @returns undefined if `ready` gave up
  */
-export async function stand(
+export async function enterUntil(
   wanted: Wanted,
   call: Call,
   ready: (entries: Entries, lost: Promise<never>) => Promise<boolean>,
@@ -119,34 +120,6 @@ function guardWait({ kv }: Wanted, { session, entries }: Entered): void {
 const closing = (name: string): CoterieError =>
   new CoterieError('ERR_CLOSED', { message: `${name}: the store is closing`, outcome: 'not-applied' });
 
-/** A waiter, as a dependent of its session. */
-class Waiting implements SessionDependent {
-  /** Rejects when the session ends the wait. */
-  readonly end: Promise<never>;
-  /** The revision at which it was admitted, if it had to wait. */
-  admittedAt: number | undefined;
-  /** Why the session ended the wait. */
-  lostBecause: string | undefined;
-  readonly #name: string;
-  #reject!: (error: CoterieError) => void;
-
-  constructor(name: string) {
-    this.#name = name;
-    this.end = new Promise((_resolve, reject) => (this.#reject = reject));
-    this.end.catch(() => undefined);
-  }
-
-  lost(why: string): void {
-    this.lostBecause = why;
-    this.#reject(lockLost(this.#name, why));
-  }
-
-  stop(): Promise<void> {
-    this.#reject(closing(this.#name));
-    return Promise.resolve();
-  }
-}
-
 /**
  * Turns entries into a holding, or removes them.
  * @param ready resolves with whether they are admitted
@@ -158,7 +131,7 @@ async function occupy(
   ready: (waiting: Waiting) => boolean | Promise<boolean>,
 ): Promise<Holding | undefined> {
   const { kv, name } = wanted;
-  const waiting = new Waiting(name);
+  const waiting: Waiting = new SessionWait((why) => (why === undefined ? closing(name) : lockLost(name, why)));
   session.enter(entries.id, waiting);
   try {
     if (await ready(waiting)) {
@@ -166,7 +139,7 @@ async function occupy(
       const pause = pauseOf(kv);
       if (pause !== undefined) await call.wait(Promise.race([waiting.end, pause]));
       const { lease } = session;
-      if (lease.remainingMs() < lease.ttlMs * leastLeft) {
+      if (lease.remainingMs() < lease.ttlMs * remainingShareMin) {
         const lost = () => lockLost(name, 'its session ended while it waited');
         const renewed = lease.renew().catch((error: unknown) => {
           throw leaseIsGone(error) ? lost() : error;
@@ -207,25 +180,24 @@ async function enter(wanted: Wanted, call: Call, ifFree: boolean): Promise<Enter
 
 /** Reads the head of each queue and writes the entries, in one revision. */
 async function enterWith(wanted: Wanted, session: Session, call: Call, ifFree: boolean): Promise<Entered | undefined> {
-  const { kv, queues, ticket, sessions, meet, beside } = wanted;
+  const { kv, queues, ticket, sessions, onEntered, extra } = wanted;
   if (session.closing) throw closing(wanted.name);
   const id = session.nextId();
   const keys = queues.map(({ prefix }) => prefix + id);
-  const requestedAt = Math.floor(sessions.clock.wallNow?.() ?? wallNow());
+  const requestedAt = Math.floor(wallTime(sessions.clock));
   const value: Ticket = { ...ticket, member: sessions.member, at: requestedAt };
   const first = queues.map(({ prefix }) => kv.op.range({ prefix }, { limit: 1 }));
-  const limits = meet === undefined ? [] : queues.map((queue) => kv.op.get(limitKey(queue)));
+  const limits = onEntered === undefined ? [] : queues.map((queue) => kv.op.get(limitKey(queue)));
   const puts = keys.map((key) => kv.op.put(key, value, { lease: session.lease }));
   const free = ifFree ? queues.map(({ prefix }) => kv.cmp.version({ prefix }, '==', 0)) : [];
-  const compare = [...free, ...(beside?.compare ?? [])];
+  const compare = [...free, ...(extra?.compare ?? [])];
   session.listen(kv);
   let done;
   try {
-    done = await kv.txn({ compare, success: [...first, ...limits, ...puts, ...(beside?.success ?? [])] }, call.rest());
+    done = await kv.txn({ compare, success: [...first, ...limits, ...puts, ...(extra?.success ?? [])] }, call.rest());
   } catch (error) {
     if (mayBeApplied(error)) session.remove(...keys.map((key) => kv.op.delete(key)));
-    if (!(error instanceof CoterieError && error.code === 'ERR_TOO_LARGE' && error.limit === sessionKeysMax))
-      throw error;
+    if (!(hasCode(error, 'ERR_TOO_LARGE') && error.limit === sessionKeysMax)) throw error;
     const message = `${wanted.name}: the session is full: its limit is ${error.limit} locks, waits and instances`;
     throw new CoterieError('ERR_TOO_LARGE', { message, limit: error.limit, outcome: 'not-applied', cause: error });
   }
@@ -238,7 +210,7 @@ async function enterWith(wanted: Wanted, session: Session, call: Call, ifFree: b
   // The limit's key sorts after all entries, so it comes first only in an empty queue.
   const others = found.flatMap((range, at) => range.entries.filter(({ key }) => key !== limitKey(queues[at]!)));
   try {
-    meet?.(others[0]?.value, set?.value.limit);
+    onEntered?.(others[0]?.value, set?.value.limit);
   } catch (error) {
     withdraw(wanted, session, entries);
     throw error;
@@ -251,7 +223,7 @@ async function enterWith(wanted: Wanted, session: Session, call: Call, ifFree: b
  *
  * @returns false if an entry is gone, or if `once` is set and it would have to wait
  */
-async function turn(wanted: Wanted, entered: Entered, waiting: Waiting, call: Call, once: boolean): Promise<boolean> {
+async function admit(wanted: Wanted, entered: Entered, waiting: Waiting, call: Call, once: boolean): Promise<boolean> {
   const { kv, queues } = wanted;
   const { session, entries } = entered;
   // A view stops reporting on an entry once it is admitted, while the wait for the other queues goes on.

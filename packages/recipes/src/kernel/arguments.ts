@@ -38,8 +38,7 @@ export function callOptions<T extends CallOptions>(
   const checked = optionsOf(opts, ['signal', 'timeoutMs', ...own]);
   const { timeoutMs } = checked;
   checkSignal(checked);
-  if (timeoutMs !== undefined && !isDuration(timeoutMs))
-    throw invalidWrite('timeoutMs', 'must be a non-negative number');
+  if (timeoutMs !== undefined) checkDuration(timeoutMs, 'timeoutMs');
   return checked;
 }
 
@@ -65,6 +64,11 @@ function checkSignal({ signal }: EndlessOptions): void {
 /** Whether a value is a time in ms, including `Infinity`. */
 export function isDuration(value: unknown): value is number {
   return typeof value === 'number' && value >= 0;
+}
+
+/** @throws CoterieError ERR_INVALID_ARGUMENT */
+export function checkDuration(value: unknown, argument: string): void {
+  if (!isDuration(value)) throw invalidWrite(argument, 'must be a non-negative number');
 }
 
 /** @throws CoterieError ERR_INVALID_ARGUMENT */

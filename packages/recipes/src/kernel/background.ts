@@ -1,8 +1,7 @@
-import { CoterieError } from '@coterie/errors';
 import type { AnyKv, Logger } from '@coterie/kv';
 import { inRootContext } from '@coterie/system';
 import { checkObject } from './arguments.js';
-import { startTimer, type RecipeClock } from './system-clock.js';
+import { startTimer, unref, type RecipeClock } from './system-clock.js';
 import { clockOf } from './unfenced.js';
 
 /** Options of recipes that work in the background without a session. */
@@ -28,12 +27,5 @@ export function backgroundOf(kv: AnyKv, { logger, clock = clockOf(kv) }: Backgro
 
 /** Starts an interval for housekeeping. It keeps neither the process nor the caller's async context alive. */
 export function startIdleTimer(clock: RecipeClock, fn: () => void, ms: number): unknown {
-  const timer = inRootContext(() => startTimer(clock, fn, ms));
-  (timer as { unref?: () => void } | undefined)?.unref?.();
-  return timer;
-}
-
-/** The error of a call on a closed recipe. */
-export function closedError(what: string): CoterieError {
-  return new CoterieError('ERR_CLOSED', { message: `${what} is closed`, outcome: 'not-applied' });
+  return unref(inRootContext(() => startTimer(clock, fn, ms)));
 }

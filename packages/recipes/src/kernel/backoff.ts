@@ -1,18 +1,18 @@
-const firstMs = 50;
-const longestMs = 2_000;
+/** An exponential delay that starts at `firstMs`. The exponent is bounded, because 0 times Infinity is NaN. */
+export function backoffDelay(firstMs: number, longestMs: number, doublings: number): number {
+  return Math.min(longestMs, firstMs * 2 ** Math.min(doublings, 64));
+}
 
 /** Exponential backoff for an operation that is retried until it succeeds. */
 export class Backoff {
-  #nextMs = firstMs;
+  #failures = 0;
 
   next(): number {
-    const ms = this.#nextMs;
-    this.#nextMs = Math.min(longestMs, ms * 2);
-    return ms;
+    return backoffDelay(50, 2_000, this.#failures++);
   }
 
   /** Call after a success. */
   reset(): void {
-    this.#nextMs = firstMs;
+    this.#failures = 0;
   }
 }

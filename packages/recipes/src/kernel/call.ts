@@ -1,6 +1,6 @@
 import type { CallOptions } from '@coterie/kv';
 import type { RecipeClock } from './system-clock.js';
-import { waitLimits, timedOut, within } from './waiting.js';
+import { timedOut, waitLimits, within } from './waiting.js';
 
 /**
  * The signal and timeout of an application's call, shared by all its steps.
@@ -43,5 +43,22 @@ export class Call {
     // If the call gives up, a later rejection must not be unhandled.
     work.catch(() => undefined);
     return within(work, waitLimits(this.rest()), this.#clock, this.#timeoutMs);
+  }
+}
+
+/**
+ * A call of several requests that waits for no other process. Without `timeoutMs` each request has the store's default
+ * timeout, so the call fails without a quorum instead of hanging.
+ */
+export class Deadline extends Call {
+  readonly #explicit: boolean;
+
+  constructor({ signal, timeoutMs }: CallOptions, clock: RecipeClock) {
+    super({ signal, timeoutMs }, clock);
+    this.#explicit = timeoutMs !== undefined;
+  }
+
+  override rest(): CallOptions {
+    return this.#explicit ? super.rest() : { signal: this.signal };
   }
 }

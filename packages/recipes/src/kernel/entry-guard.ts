@@ -1,5 +1,6 @@
 import type { AnyKv, Kv } from '@coterie/kv';
 import { EntryWatch, type EntryOwner, type Guarded } from './entry-watch.js';
+import { unref } from './system-clock.js';
 import { placeIn, unfenced } from './unfenced.js';
 
 /** An entry gets a watch after one to two of these intervals. */
@@ -46,8 +47,7 @@ export class EntryGuard {
     if (this.#unwatched.has(entry.id) || this.#watched.has(entry.id)) return;
     this.#unwatched.set(entry.id, { view, entry, aged: false });
     if (this.#timer !== undefined) return;
-    this.#timer = this.#owner.clock.setInterval(() => this.#sweep(), sweepMs);
-    (this.#timer as { unref?: () => void } | undefined)?.unref?.();
+    this.#timer = unref(this.#owner.clock.setInterval(() => this.#sweep(), sweepMs));
   }
 
   delete(id: string): void {

@@ -1,7 +1,7 @@
 import type { Kv, Range, WatchBatch } from '@coterie/kv';
 import { inRootContext } from '@coterie/system';
-import { isForbidden } from './lasting-faults.js';
 import { Backoff } from './backoff.js';
+import { isForbidden } from './errors.js';
 import type { RecipeClock } from './system-clock.js';
 import { sleep } from './waiting.js';
 

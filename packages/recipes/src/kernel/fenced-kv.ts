@@ -1,30 +1,30 @@
 /* eslint-disable @typescript-eslint/no-explicit-any -- the types of the view are those of the one that it stands on */
 import { CoterieError } from '@coterie/errors';
 import {
+  expireKey,
+  notSent,
+  op,
+  options,
+  updateChoice,
+  updateLoop,
   type AnyKv,
   type AnyOp,
   type CallOptions,
   type Entry,
-  expireKey,
   type ExpireOptions,
   type ExtendedKv,
   type Kv,
   type Lease,
-  notSent,
-  op,
   type OpAddOptions,
-  options,
   type PutOptions,
   type TxnSpec,
-  updateChoice,
   type UpdateFn,
-  updateLoop,
   type UpdateOptions,
   type UpdateSteps,
 } from '@coterie/kv';
-import { Call } from './call.js';
+import { Deadline } from './call.js';
+import { hasCode, lockLost } from './errors.js';
 import type { Hold } from './hold.js';
-import { lockLost } from './lock-lost.js';
 import { forCalls } from './system-clock.js';
 import { fencedOver } from './unfenced.js';
 import { sleep } from './waiting.js';
@@ -82,7 +82,7 @@ class Fenced {
       const compare = this.#holding.fence?.() ?? [this.#holding.cmp()];
       done = await this.#kv.txn({ compare, success: [op.txn(parts)] }, { signal, timeoutMs });
     } catch (error) {
-      throw asNamed(error, depth);
+      throw withCallerArgument(error, depth);
     }
     if (done.succeeded) return done.results[0] as Done;
     this.#holding.lost('it is no longer held in the store');
@@ -138,19 +138,18 @@ class Fenced {
     const { attempts, lease } = updateChoice(fn, opts, updateAttempts);
     const { signal, timeoutMs } = opts ?? {};
     const { clock } = this.#holding;
-    const call = new Call({ signal, timeoutMs }, clock);
-    const rest = () => (timeoutMs === undefined ? { signal } : call.rest());
+    const deadline = new Deadline({ signal, timeoutMs }, clock);
     const steps: UpdateSteps = {
       read: async () => {
         try {
-          const { revision, entries } = await this.#kv.range({ gte: key, lte: key }, { ...rest(), limit: 1 });
+          const { revision, entries } = await this.#kv.range({ gte: key, lte: key }, { ...deadline.rest(), limit: 1 });
           return { revision, entry: entries[0] };
         } catch (error) {
-          throw notSent(asNamed(error, 1));
+          throw notSent(withCallerArgument(error, 1));
         }
       },
       put: async (value, ifRevision) => {
-        const put = await this.put(key, value, { ...rest(), ...lease, ifRevision });
+        const put = await this.put(key, value, { ...deadline.rest(), ...lease, ifRevision });
         const { ok, revision, current } = put as { ok: boolean; revision: number; current?: Entry<unknown, unknown> };
         return ok ? { revision } : { revision, refused: () => ({ revision, entry: current }) };
       },
@@ -205,8 +204,8 @@ class Fenced {
 }
 
 /** Renames an invalid argument as the caller knows it: `key` instead of `success[0].success[0].key`. */
-function asNamed(error: unknown, depth: number): unknown {
-  if (!(error instanceof CoterieError) || error.code !== 'ERR_INVALID_ARGUMENT') return error;
+function withCallerArgument(error: unknown, depth: number): unknown {
+  if (!hasCode(error, 'ERR_INVALID_ARGUMENT')) return error;
   const { argument } = error;
   const own = argument.split('.').slice(depth).join('.').replace('modRevision', 'ifRevision').replace('gte', 'key');
   if (own === '') return error;

@@ -1,8 +1,8 @@
 import { CoterieError } from '@coterie/errors';
 import type { CallOptions, Compare, DeleteOp, Kv } from '@coterie/kv';
+import { lockLost, mayBeApplied, storeIsClosed } from './errors.js';
 import type { Hold } from './hold.js';
 import { LazySignal } from './lazy-signal.js';
-import { lockLost, mayBeApplied } from './lock-lost.js';
 import { lockMeterOf } from './meters.js';
 import type { Ticket } from './queue.js';
 import type { Session, SessionDependent } from './session.js';
@@ -30,9 +30,9 @@ export class Holding implements Hold, SessionDependent {
   readonly #seenAt: number;
   readonly #abort = new LazySignal();
   /** Why it has ended. */
-  #over: string | undefined;
+  #endReason: string | undefined;
   /** A handover is in flight. */
-  #giving = false;
+  #handingOver = false;
   #released: Promise<boolean> | undefined;
   #work: Promise<unknown> | undefined;
   #onOver: (() => void) | undefined;
@@ -51,7 +51,7 @@ export class Holding implements Hold, SessionDependent {
 
   #guard(): void {
     const { id, keys } = this.entries;
-    if (this.#over === undefined) this.session.guard(this.#kv, { id, keys, revision: this.#seenAt });
+    if (this.#endReason === undefined) this.session.guard(this.#kv, { id, keys, revision: this.#seenAt });
   }
 
   get clock(): RecipeClock {
@@ -64,12 +64,12 @@ export class Holding implements Hold, SessionDependent {
 
   /** Whether it is certainly held. The session reads the clock, so late timers do not matter. */
   get held(): boolean {
-    return !this.#giving && this.#kept;
+    return !this.#handingOver && this.#exists;
   }
 
   /** Whether its entries exist, as far as this process can know. */
-  get #kept(): boolean {
-    return this.#over === undefined && this.session.held;
+  get #exists(): boolean {
+    return this.#endReason === undefined && this.session.held;
   }
 
   get released(): boolean {
@@ -83,7 +83,8 @@ export class Holding implements Hold, SessionDependent {
   /** @throws CoterieError ERR_LOCK_LOST */
   assertHeld(): void {
     if (this.held) return;
-    const why = this.#over ?? (this.#giving ? 'it is being handed over' : 'its session was not renewed in time');
+    const why =
+      this.#endReason ?? (this.#handingOver ? 'it is being handed over' : 'its session was not renewed in time');
     throw lockLost(this.name, why);
   }
 
@@ -98,18 +99,18 @@ export class Holding implements Hold, SessionDependent {
 
   lost(why: string): void {
     // A handover and the store's closing end it on purpose.
-    if (this.#over === undefined && !this.#giving && !this.session.closing) {
+    if (this.#endReason === undefined && !this.#handingOver && !this.session.closing) {
       const meter = lockMeterOf(this.#kv, this.entries.keys[0]!);
       if (meter !== undefined) meter.lost++;
     }
     // If only some of its keys were deleted, the others would block their queues for as long as the session lives.
-    if (this.#over === undefined && this.entries.keys.length > 1) this.#giveUp(why);
+    if (this.#endReason === undefined && this.entries.keys.length > 1) this.#giveUp(why);
     else this.#end(why);
   }
 
   #end(why: string): void {
-    if (this.#over !== undefined) return;
-    this.#over = why;
+    if (this.#endReason !== undefined) return;
+    this.#endReason = why;
     this.session.leave(this.entries.id);
     this.#abort.abort(() => lockLost(this.name, why));
     this.#onOver?.();
@@ -117,7 +118,7 @@ export class Holding implements Hold, SessionDependent {
 
   /** Calls `fn` once when the hold ends, or at once if it has. */
   onOver(fn: () => void): void {
-    if (this.#over === undefined) this.#onOver = fn;
+    if (this.#endReason === undefined) this.#onOver = fn;
     else fn();
   }
 
@@ -141,8 +142,8 @@ export class Holding implements Hold, SessionDependent {
    *
    * @param ask must call `lost` if the write succeeds
    */
-  async giveAway(ask: () => Promise<void>): Promise<void> {
-    this.#giving = true;
+  async handOver(ask: () => Promise<void>): Promise<void> {
+    this.#handingOver = true;
     // The deletion that `ask` causes is not a loss.
     this.session.unguard(this.entries.id);
     try {
@@ -151,7 +152,7 @@ export class Holding implements Hold, SessionDependent {
       if (mayBeApplied(error)) this.#giveUp('it may have been handed over');
       throw error;
     } finally {
-      this.#giving = false;
+      this.#handingOver = false;
       this.#guard();
     }
   }
@@ -172,7 +173,7 @@ export class Holding implements Hold, SessionDependent {
   }
 
   async #release(opts: CallOptions | undefined): Promise<boolean> {
-    if (!this.#kept) {
+    if (!this.#exists) {
       this.lost('its session was not renewed in time');
       return false;
     }
@@ -183,7 +184,7 @@ export class Holding implements Hold, SessionDependent {
       return results.every(({ deleted }) => deleted > 0);
     } catch (error) {
       this.session.remove(...removals);
-      if (error instanceof CoterieError && error.code === 'ERR_CLOSED') return false;
+      if (storeIsClosed(error)) return false;
       throw error;
     }
   }

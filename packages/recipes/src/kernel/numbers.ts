@@ -1,6 +1,8 @@
 import { invalidWrite } from '@coterie/errors';
 import { kindOf } from '@coterie/kv';
 
+/** The shortest TTL that the store accepts. */
+export const ttlMsMin = 100;
 /** The longest TTL that a recipe accepts: a year. */
 export const yearMs = 365 * 86_400_000;
 
@@ -20,3 +22,15 @@ export function integerIn(value: unknown, argument: string, min: number, max: nu
 export const sortable = (n: number): string => String(n).padStart(16, '0');
 
 const shown = (value: unknown): string => (typeof value === 'number' ? String(value) : kindOf(value));
+
+/** @throws CoterieError ERR_INVALID_ARGUMENT */
+export function checkInteger(
+  argument: string,
+  value: unknown,
+  min: number,
+  max = Number.MAX_SAFE_INTEGER,
+): asserts value is number {
+  if (Number.isSafeInteger(value) && (value as number) >= min && (value as number) <= max) return;
+  const range = max === Number.MAX_SAFE_INTEGER ? `of at least ${min}` : `from ${min} to ${max}`;
+  throw invalidWrite(argument, `must be an integer ${range}`);
+}

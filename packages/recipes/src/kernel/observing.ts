@@ -1,8 +1,8 @@
 import { CoterieError } from '@coterie/errors';
-import { type EndlessOptions, type Kv, onceAborted } from '@coterie/kv';
+import { onceAborted, type EndlessOptions, type Kv } from '@coterie/kv';
 import { endlessOptions } from './arguments.js';
-import { revisionIsGone } from './lasting-faults.js';
 import { Backoff } from './backoff.js';
+import { revisionIsGone, storeIsClosed } from './errors.js';
 import { statesOf, type State } from './states.js';
 import type { RecipeClock } from './system-clock.js';
 import { sleep } from './waiting.js';
@@ -73,13 +73,13 @@ export function observing<V, S>(
       try {
         for await (const entries of statesOf(kv, { prefix }, 'now', signal)) {
           backoff.reset();
-          const told = look(entries);
-          if (told !== undefined) yield told;
+          const value = look(entries);
+          if (value !== undefined) yield value;
         }
         return undefined;
       } catch (error) {
-        if (signal.aborted || isCode(error, 'ERR_CLOSED')) return undefined;
-        if (!passes(error)) throw error;
+        if (signal.aborted || storeIsClosed(error)) return undefined;
+        if (!isTransient(error)) throw error;
       }
       await sleep(backoff.next(), clock, signal);
     }
@@ -88,10 +88,6 @@ export function observing<V, S>(
 }
 
 /** Whether reading the state again can help. */
-function passes(error: unknown): boolean {
+function isTransient(error: unknown): boolean {
   return revisionIsGone(error) || (error instanceof CoterieError && error.retryable);
-}
-
-function isCode(error: unknown, code: string): boolean {
-  return error instanceof CoterieError && error.code === code;
 }

@@ -1,12 +1,13 @@
 import { CoterieError } from '@coterie/errors';
 import { onceAborted, type Kv } from '@coterie/kv';
 import { inRootContext } from '@coterie/system';
-import { isForbidden } from './lasting-faults.js';
 import { Backoff } from './backoff.js';
-import { limitKey, type Queue, type Ticket } from './queue.js';
+import { isForbidden } from './errors.js';
 import { QueueOrder } from './queue-order.js';
+import { limitKey, type Queue, type Ticket } from './queue.js';
 import type { Session } from './session.js';
 import { statesOf } from './states.js';
+import { placeIn } from './unfenced.js';
 import { sleep } from './waiting.js';
 
 /** A queue with fewer entries is cheaper to read again than to follow while nobody waits. */
@@ -119,4 +120,20 @@ export class QueueView {
     else if (refusal !== undefined) waiter.reject(refusal);
     else if (waiter.once) waiter.resolve(undefined);
   }
+}
+
+/** The views of each store, by namespace and prefix. */
+const byStore = new WeakMap<object, Map<string, QueueView>>();
+
+/** The view of a queue that all waiters in this process share. */
+export function viewOf(kv: Kv<string, Ticket>, queue: Queue, session: Session): QueueView {
+  const { store, namespace } = placeIn(kv);
+  const views = byStore.get(store) ?? new Map<string, QueueView>();
+  byStore.set(store, views);
+  const place = namespace + queue.prefix;
+  const known = views.get(place);
+  if (known !== undefined) return known;
+  const view = new QueueView(kv, queue, session, () => views.delete(place));
+  views.set(place, view);
+  return view;
 }

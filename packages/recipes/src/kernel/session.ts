@@ -1,10 +1,10 @@
 import type { AnyKv, AnyOp, Kv, Lease } from '@coterie/kv';
 import { inRootContext } from '@coterie/system';
+import { Backoff } from './backoff.js';
 import { EntryGuard } from './entry-guard.js';
 import type { Guarded } from './entry-watch.js';
 import { keyOf } from './names.js';
-import { Backoff } from './backoff.js';
-import type { RecipeClock } from './system-clock.js';
+import { unref, type RecipeClock } from './system-clock.js';
 import { placeIn, unfenced } from './unfenced.js';
 import { sleep } from './waiting.js';
 
@@ -21,6 +21,30 @@ export interface SessionDependent {
   lost(why: string): void;
   /** Stops its work because the store is about to close. Resolves when it has stopped. */
   stop(): Promise<void>;
+}
+
+/** A wait that fails when its session is lost or its store closes. */
+export class SessionWait implements SessionDependent {
+  /** Rejects when the session ends the wait. */
+  readonly end: Promise<never>;
+  lostBecause: string | undefined;
+  #reject!: (why: string | undefined) => void;
+
+  /** @param errorOf receives the reason of a loss, or undefined if the store is closing */
+  constructor(errorOf: (why: string | undefined) => Error) {
+    this.end = new Promise((_resolve, reject) => (this.#reject = (why) => reject(errorOf(why))));
+    this.end.catch(() => undefined);
+  }
+
+  lost(why: string): void {
+    this.lostBecause = why;
+    this.#reject(why);
+  }
+
+  stop(): Promise<void> {
+    this.#reject(undefined);
+    return Promise.resolve();
+  }
 }
 
 /**
@@ -60,8 +84,7 @@ export class Session {
     });
     // First, because it throws if the store has closed, and nothing needs cleaning up yet.
     this.#onStoreClose = kv.onClose(() => this.#stop());
-    this.#timer = clock.setInterval(() => this.#closeIfIdle(), lease.ttlMs);
-    (this.#timer as { unref?: () => void } | undefined)?.unref?.();
+    this.#timer = unref(clock.setInterval(() => this.#closeIfIdle(), lease.ttlMs));
     lease.signal.addEventListener('abort', () => this.#end(), { once: true });
     if (lease.signal.aborted) this.#end();
   }
@@ -158,10 +181,10 @@ export class Session {
     const { namespace } = placeIn(view);
     if (this.#listened.has(namespace) || this.#listened.size >= listenedMax) return;
     this.#listened.add(namespace);
-    void inRootContext(() => this.#hear(unfenced(view).withEncoding({ key: 'utf8', value: 'utf8' })));
+    void inRootContext(() => this.#watchNotices(unfenced(view).withEncoding({ key: 'utf8', value: 'utf8' })));
   }
 
-  async #hear(kv: Kv): Promise<void> {
+  async #watchNotices(kv: Kv): Promise<void> {
     const { signal } = this.lease;
     const prefix = noticeKey(this.lease.id, '');
     const backoff = new Backoff();

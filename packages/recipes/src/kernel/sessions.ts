@@ -1,7 +1,8 @@
-import { CoterieError, invalidWrite } from '@coterie/errors';
+import { CoterieError } from '@coterie/errors';
 import type { AnyKv, CallOptions, Kv, Logger } from '@coterie/kv';
 import { inRootContext } from '@coterie/system';
 import { checkKv, checkObject, optionsOf } from './arguments.js';
+import { checkInteger } from './numbers.js';
 import { Session } from './session.js';
 import type { RecipeClock } from './system-clock.js';
 import { clockOf, placeIn, unfenced } from './unfenced.js';
@@ -24,6 +25,8 @@ const defaultTtlMs = 10_000;
 const ttlMsMax = 2 ** 31 - 1;
 /** A lease may have expired when its grant arrives. After this many grants, one is used anyway. */
 const grantsMax = 3;
+/** A call fails after this many sessions in a row turned out to have expired. */
+export const sessionsMax = 3;
 /** The most keys that one lease can have. */
 export const sessionKeysMax = 10_000;
 /** The sessions of each store, by TTL. */
@@ -95,8 +98,7 @@ export class Sessions {
 export function sessionsOf(kv: AnyKv, opts?: SessionOptions): Sessions {
   checkKv(kv);
   const { ttlMs = defaultTtlMs, clock = clockOf(kv), logger } = optionsOf(opts, ['ttlMs', 'logger', 'clock']);
-  if (!Number.isSafeInteger(ttlMs) || ttlMs < 100 || ttlMs > ttlMsMax)
-    throw invalidWrite('ttlMs', `must be an integer from 100 to ${ttlMsMax}`);
+  checkInteger('ttlMs', ttlMs, 100, ttlMsMax);
   checkObject(clock, 'clock', ['now', 'setInterval', 'clearInterval']);
   if (logger !== undefined) checkObject(logger, 'logger', ['warn', 'error']);
   const { store } = placeIn(kv);

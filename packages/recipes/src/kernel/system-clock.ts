@@ -1,4 +1,4 @@
-import { clearInterval, monotonicNow, setInterval, startInterval } from '@coterie/system';
+import { clearInterval, monotonicNow, setInterval, startInterval, wallNow } from '@coterie/system';
 
 /** A monotonic clock in ms, for the recipes' waits. It has the same shape as the Raft driver's clock. */
 export interface RecipeClock {
@@ -25,4 +25,13 @@ export const forCalls = (clock: RecipeClock): RecipeClock => clock.forCalls ?? c
 /** `clock.setInterval` for any duration, also on an application's own clock that is built on the timers of Node.js. */
 export function startTimer(clock: RecipeClock, fn: () => void, ms: number): unknown {
   return startInterval((step, stepMs) => clock.setInterval(step, stepMs), fn, ms);
+}
+
+/** The wall-clock time in ms. */
+export const wallTime = (clock: RecipeClock): number => clock.wallNow?.() ?? wallNow();
+
+/** Keeps a clock's timer from holding the process alive, if it is a timer of Node.js. */
+export function unref(timer: unknown): unknown {
+  (timer as { unref?: () => void } | undefined)?.unref?.();
+  return timer;
 }

@@ -1,8 +1,8 @@
 import { CoterieError } from '@coterie/errors';
 import type { Kv, Range } from '@coterie/kv';
-import type { Call } from './call.js';
-import { isForbidden, storeIsClosed } from './lasting-faults.js';
 import { Backoff } from './backoff.js';
+import type { Call } from './call.js';
+import { isForbidden, storeIsClosed } from './errors.js';
 import { statesOf, type Entries, type Since } from './states.js';
 import { forCalls, type RecipeClock } from './system-clock.js';
 import { sleep } from './waiting.js';

@@ -1,12 +1,13 @@
 import { CoterieError, invalidWrite } from '@coterie/errors';
-import { type CallOptions, onceAborted } from '@coterie/kv';
+import { onceAborted, type CallOptions } from '@coterie/kv';
+import { checkDuration } from './arguments.js';
 import { forCalls, startTimer, type RecipeClock } from './system-clock.js';
 
 /** The caller's limits on a wait. */
 export interface WaitLimits {
-  readonly signal: AbortSignal | undefined;
+  readonly signal?: AbortSignal | undefined;
   /** Undefined for no limit. */
-  readonly timeoutMs: number | undefined;
+  readonly timeoutMs?: number | undefined;
 }
 
 /** @throws CoterieError ERR_INVALID_ARGUMENT, or ERR_ABORTED for a signal that has fired */
@@ -15,9 +16,7 @@ export function waitLimits(opts: CallOptions = {}): WaitLimits {
   // Checked by shape, because test runners and workers have their own AbortSignal classes.
   if (signal !== undefined && typeof signal?.addEventListener !== 'function')
     throw invalidWrite('signal', 'must be an AbortSignal');
-  if (timeoutMs !== undefined && !(typeof timeoutMs === 'number' && timeoutMs >= 0)) {
-    throw invalidWrite('timeoutMs', 'must be a non-negative number');
-  }
+  if (timeoutMs !== undefined) checkDuration(timeoutMs, 'timeoutMs');
   if (signal?.aborted === true) throw aborted(signal);
   return { signal, timeoutMs: timeoutMs === Infinity ? undefined : timeoutMs };
 }

@@ -54,10 +54,9 @@ const permitsMax = 1e9;
 
 /** @throws CoterieError ERR_INVALID_ARGUMENT */
 export function limiterSettings(kv: AnyKv, opts: RateLimiterOptions): LimiterSettings {
-  const given = optionsOf(opts, [
-    ...(['name', 'rate', 'perMs', 'burst', 'mode', 'blockSize', 'leaseMs'] as const),
-    ...(['onUnavailable', 'localShare', 'timeoutMs', 'logger', 'clock'] as const),
-  ]);
+  const leased = ['blockSize', 'leaseMs'] as const;
+  const outage = ['onUnavailable', 'localShare', 'timeoutMs'] as const;
+  const given = optionsOf(opts, ['name', 'rate', 'perMs', 'burst', 'mode', ...leased, ...outage, 'logger', 'clock']);
   const prefix = `${keyOf('limiter', given.name!)}/`;
   const rate = numberIn(given.rate, 'rate', 1 / permitsMax, permitsMax);
   const { perMs = 1_000, burst = Math.ceil(rate), mode = 'exact', leaseMs = 250 } = given;
@@ -68,14 +67,19 @@ export function limiterSettings(kv: AnyKv, opts: RateLimiterOptions): LimiterSet
   if (!['exact', 'strict', 'leased'].includes(mode)) throw invalidWrite('mode', "must be 'exact' or 'leased'");
   if (!['deny', 'allow', 'local'].includes(onUnavailable))
     throw invalidWrite('onUnavailable', "must be 'deny', 'allow' or 'local'");
-  for (const option of ['blockSize', 'leaseMs'] as const)
+  for (const option of leased)
     if (mode !== 'leased' && given[option] !== undefined) throw invalidWrite(option, "requires mode: 'leased'");
   numberIn(leaseMs, 'leaseMs', 1, yearMs);
   numberIn(localShare, 'localShare', 1 / permitsMax, 1);
   const { blockSize = Math.max(1, Math.floor(Math.min(burst / 4, permitsPerMs * leaseMs))) } = given;
   return {
     ...backgroundOf(kv, given),
-    ...{ name: given.name!, prefix, permitsPerMs, burst, leaseMs, onUnavailable },
+    name: given.name!,
+    prefix,
+    permitsPerMs,
+    burst,
+    leaseMs,
+    onUnavailable,
     blockSize: mode === 'leased' ? integerIn(blockSize, 'blockSize', 1, burst) : 0,
     local: { permitsPerMs: permitsPerMs * localShare, burst: Math.max(1, burst * localShare) },
     timeoutMs: numberIn(timeoutMs, 'timeoutMs', 1, yearMs),

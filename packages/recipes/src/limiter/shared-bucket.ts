@@ -1,6 +1,6 @@
-import { CoterieError } from '@coterie/errors';
 import { leaseAgeMs, type Entry, type Kv } from '@coterie/kv';
 import type { Call } from '../kernel/call.js';
+import { leaseIsGone } from '../kernel/errors.js';
 import { Bucket } from './bucket.js';
 import type { LimiterSettings } from './limiter-options.js';
 
@@ -88,7 +88,7 @@ export class SharedBucket extends Bucket {
       this.raiseTo(record.level + leaseAgeMs(lease) * permitsPerMs);
       this.#unaged = undefined;
     } catch (error) {
-      if (!(error instanceof CoterieError) || error.code !== 'ERR_LEASE_NOT_FOUND') throw error;
+      if (!leaseIsGone(error)) throw error;
       // The record has just expired or been replaced.
       await this.read(call, 'linearizable');
       this.#busyAtMs = clock.now();

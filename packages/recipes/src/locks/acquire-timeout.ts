@@ -22,7 +22,7 @@ export class AcquireTimeout {
    *
    * @param heard whether the cluster has answered any write of this process since the wait began or this was last asked
    */
-  constructor(call: Call, { clock, ttlMs }: Sessions, heard: () => boolean) {
+  constructor(call: Call, { clock, ttlMs }: Sessions, wasAnswered: () => boolean) {
     const { signal, timeoutMs = Infinity } = call.rest();
     this.timeoutMs = timeoutMs;
     this.#clock = forCalls(clock);
@@ -34,7 +34,7 @@ export class AcquireTimeout {
     const step = (): void => {
       if (++steps % silentSteps > 0) return;
       // The call's own write may only be waiting behind others.
-      if (!heard()) this.#end('silent');
+      if (!wasAnswered()) this.#end('silent');
       else if (timeoutMs !== Infinity) this.#end('busy');
     };
     this.#timer = startTimer(this.#clock, step, (timeoutMs === Infinity ? ttlMs : timeoutMs) / silentSteps);

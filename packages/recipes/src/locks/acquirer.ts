@@ -1,10 +1,10 @@
-import { type AnyKv, type CallOptions, onceAborted } from '@coterie/kv';
-import { callOptions, checkFunction } from '../kernel/arguments.js';
+import { onceAborted, type AnyKv, type CallOptions } from '@coterie/kv';
 import { acquire, tryAcquire, type Wanted } from '../kernel/acquire.js';
+import { callOptions, checkFunction } from '../kernel/arguments.js';
 import { Call } from '../kernel/call.js';
+import { CriticalSection, deadlock } from '../kernel/critical-section.js';
+import { lockLost } from '../kernel/errors.js';
 import type { Hold } from '../kernel/hold.js';
-import { lockLost } from '../kernel/lock-lost.js';
-import { deadlock, CriticalSection } from '../kernel/critical-section.js';
 import { placeIn } from '../kernel/unfenced.js';
 import type { Degrading } from './degrading.js';
 import { InnerHold } from './inner-hold.js';
@@ -57,9 +57,9 @@ function take({ wanted, degrading }: Claim, call: Call): Promise<Hold> {
  * @throws CoterieError ERR_DEADLOCK while a nested handle is held. A function in `run` is recognized by its async
  *   context, but a handle's owner is not, and could wait for itself
  */
-async function goIn(section: CriticalSection, call: Call, isHandle: boolean): Promise<() => void> {
+async function reenter(section: CriticalSection, call: Call, isHandle: boolean): Promise<() => void> {
   section.holding.assertHeld();
-  if (section.hasHandle) throw deadlock(section.holding.name, handleIsOut);
+  if (section.hasHandle) throw deadlock(section.holding.name, handleIsHeld);
   const inside = section.stay(isHandle);
   let leave: () => void;
   try {
@@ -73,7 +73,7 @@ async function goIn(section: CriticalSection, call: Call, isHandle: boolean): Pr
   throw lockLost(section.holding.name, 'it was lost while waiting for another nested call');
 }
 
-const handleIsOut = 'has a nested handle from acquire() that is still held: release it first, or use run()';
+const handleIsHeld = 'has a nested handle from acquire() that is still held: release it first, or use run()';
 
 /** Acquires locks of one kind. */
 export class LockAcquirer<T extends AnyKv> {
@@ -99,7 +99,7 @@ export class LockAcquirer<T extends AnyKv> {
     const section = this.#sectionOf(claim);
     if (section === undefined) return new HeldLock(this.#kv, await take(claim, call));
     if (reentrant !== true) throw deadlock(wanted.name);
-    return new HeldLock(this.#kv, new InnerHold(section.holding, await goIn(section, call, true)));
+    return new HeldLock(this.#kv, new InnerHold(section.holding, await reenter(section, call, true)));
   }
 
   async tryAcquire(claim: Claim, opts?: CallOptions): Promise<Lock<T> | undefined> {
@@ -121,7 +121,7 @@ export class LockAcquirer<T extends AnyKv> {
     const checked = callOptions(opts);
     const section = this.#sectionOf(claim);
     if (section !== undefined && reentrant === true) {
-      const leave = await goIn(section, new Call(checked, wanted.sessions.clock), false);
+      const leave = await reenter(section, new Call(checked, wanted.sessions.clock), false);
       const inner = new InnerHold(section.holding);
       try {
         return await this.#within(section.holding, fn, new HeldLock(this.#kv, inner));

@@ -1,6 +1,6 @@
 import { onceAborted } from '@coterie/kv';
+import { lockLost } from '../kernel/errors.js';
 import type { Hold } from '../kernel/hold.js';
-import { lockLost } from '../kernel/lock-lost.js';
 import type { RecipeClock } from '../kernel/system-clock.js';
 
 /** A nested hold of a reentrant lock. Releasing it ends only this hold. It is lost together with the outer one. */

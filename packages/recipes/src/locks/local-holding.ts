@@ -1,7 +1,7 @@
 import { CoterieError } from '@coterie/errors';
 import type { AnyKv } from '@coterie/kv';
+import { lockLost } from '../kernel/errors.js';
 import type { Hold } from '../kernel/hold.js';
-import { lockLost } from '../kernel/lock-lost.js';
 import type { RecipeClock } from '../kernel/system-clock.js';
 
 /** A lock among the callers of this process, unknown to the store. */
@@ -14,7 +14,7 @@ export class LocalHolding implements Hold {
   readonly #leave: () => void;
   readonly #onStoreClose: Disposable;
   readonly #abort = new AbortController();
-  #over: string | undefined;
+  #endReason: string | undefined;
   #released = false;
   #work: Promise<unknown> | undefined;
 
@@ -31,7 +31,7 @@ export class LocalHolding implements Hold {
   }
 
   get held(): boolean {
-    return this.#over === undefined;
+    return this.#endReason === undefined;
   }
 
   get released(): boolean {
@@ -43,7 +43,7 @@ export class LocalHolding implements Hold {
   }
 
   assertHeld(): void {
-    if (this.#over !== undefined) throw lockLost(this.name, this.#over);
+    if (this.#endReason !== undefined) throw lockLost(this.name, this.#endReason);
   }
 
   cmp(): never {
@@ -52,8 +52,8 @@ export class LocalHolding implements Hold {
   }
 
   lost(why: string): void {
-    if (this.#over !== undefined) return;
-    this.#over = why;
+    if (this.#endReason !== undefined) return;
+    this.#endReason = why;
     this.#onStoreClose[Symbol.dispose]();
     this.#abort.abort(lockLost(this.name, why));
     this.#leave();

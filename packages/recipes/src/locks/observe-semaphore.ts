@@ -22,14 +22,15 @@ export function observeSemaphore(
   opts?: EndlessOptions,
 ): AsyncIterableIterator<SemaphoreState> {
   let order: QueueOrder | undefined;
-  let told: SemaphoreState | undefined;
+  let reported: SemaphoreState | undefined;
   return observing({ kv, prefix: queue.prefix, clock }, opts, (stored) => {
     if (order?.state !== stored) order = new QueueOrder(queue, stored);
     order.advance();
     const limit = stored.size === 0 ? ownLimit() : order.limit;
     const state = { limit, held: order.heldPermits, waiting: order.waiters.size };
-    if (told?.limit === state.limit && told.held === state.held && told.waiting === state.waiting) return undefined;
-    told = state;
+    if (reported?.limit === state.limit && reported.held === state.held && reported.waiting === state.waiting)
+      return undefined;
+    reported = state;
     return state;
   });
 }

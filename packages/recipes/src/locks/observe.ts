@@ -9,14 +9,14 @@ export interface LockState {
 }
 
 export function observeLock(lock: Observed<Ticket>, opts?: EndlessOptions): AsyncIterableIterator<LockState> {
-  let told: LockState | undefined;
+  let reported: LockState | undefined;
   return observing(lock, opts, (entries) => {
     const [first] = entries.values();
     const holder = first && { token: first.createRevision, member: first.value.member };
     const state: LockState = holder === undefined ? { waiters: 0 } : { holder, waiters: entries.size - 1 };
-    if (told !== undefined && state.waiters === told.waiters && state.holder?.token === told.holder?.token)
+    if (reported !== undefined && state.waiters === reported.waiters && state.holder?.token === reported.holder?.token)
       return undefined;
-    told = state;
+    reported = state;
     return state;
   });
 }

@@ -1,7 +1,7 @@
 import { invalidWrite } from '@coterie/errors';
 import type { AnyKv, AnyOp, CallOptions } from '@coterie/kv';
 import { Call } from '../kernel/call.js';
-import { storeIsFull } from '../kernel/lasting-faults.js';
+import { storeIsFull } from '../kernel/errors.js';
 import { readQueue, ticketsOf, type Queue, type QueueEntry } from '../kernel/queue.js';
 import { noticeKey } from '../kernel/session.js';
 import type { Sessions } from '../kernel/sessions.js';
@@ -53,7 +53,7 @@ export async function evict(kv: AnyKv, queue: Queue, entries: QueueEntry[], why:
   const tickets = ticketsOf(kv);
   const compare = entries.map(({ key, revision }) => tickets.cmp.createRevision(key, '==', revision));
   const send = async (notice: string | undefined): Promise<boolean> => {
-    const success = entries.flatMap((entry) => takeAway(kv, queue, entry, notice));
+    const success = entries.flatMap((entry) => removalOps(kv, queue, entry, notice));
     return (await tickets.txn({ compare, success }, call.rest())).succeeded;
   };
   return send(why).catch((error: unknown) => {
@@ -63,7 +63,7 @@ export async function evict(kv: AnyKv, queue: Queue, entries: QueueEntry[], why:
 }
 
 /** The operations that remove an entry. With `why`, they also leave a notice for its session. */
-export function takeAway(
+export function removalOps(
   kv: AnyKv,
   { prefix }: Queue,
   { key, ticket }: Pick<QueueEntry, 'key' | 'ticket'>,

@@ -1,13 +1,12 @@
 import type { AnyKv, CallOptions, Kv } from '@coterie/kv';
-import type { Wanted } from '../kernel/acquire.js';
+import { acquire, type Wanted } from '../kernel/acquire.js';
 import { callOptions } from '../kernel/arguments.js';
 import { Call } from '../kernel/call.js';
+import { lockLost } from '../kernel/errors.js';
 import { Holding } from '../kernel/holding.js';
-import { lockLost } from '../kernel/lock-lost.js';
 import { ticketsOf, type Ticket } from '../kernel/queue.js';
 import { readersOrWriter } from '../kernel/rules.js';
 import type { Sessions } from '../kernel/sessions.js';
-import { acquire } from '../kernel/acquire.js';
 import { HeldLock, type Lock } from './lock.js';
 
 /** The exclusive side of a read-write lock. */
@@ -72,7 +71,7 @@ class HeldWriteLock<T extends AnyKv> extends HeldLock<T> implements WriteLock<T>
     // The entry keeps its position, which is its create revision.
     const success = [kv.op.put(entries.keys[0]!, reads, { lease: 'keep' })];
     let seenAt = entries.token;
-    await this.#holding.giveAway(async () => {
+    await this.#holding.handOver(async () => {
       const { succeeded, revision } = await kv.txn({ compare: [this.#holding.cmp()], success }, call);
       if (succeeded) {
         seenAt = revision;

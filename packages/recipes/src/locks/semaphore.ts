@@ -1,10 +1,12 @@
-import { CoterieError, invalidWrite } from '@coterie/errors';
+import { CoterieError } from '@coterie/errors';
 import type { AnyKv, CallOptions, EndlessOptions } from '@coterie/kv';
 import type { Wanted } from '../kernel/acquire.js';
 import { callOptions } from '../kernel/arguments.js';
 import { Call } from '../kernel/call.js';
-import { limitKey, readQueue, ticketsOf, type Queue, type Ticket } from '../kernel/queue.js';
 import { deadlock } from '../kernel/critical-section.js';
+import { finalConflict } from '../kernel/errors.js';
+import { checkInteger } from '../kernel/numbers.js';
+import { limitKey, readQueue, ticketsOf, type Queue, type Ticket } from '../kernel/queue.js';
 import { permits as permitsRule } from '../kernel/rules.js';
 import type { Sessions } from '../kernel/sessions.js';
 import type { Acquirer, Claim, LockAcquirer } from './acquirer.js';
@@ -43,11 +45,11 @@ export interface Semaphore<T extends AnyKv> extends Omit<Acquirer<T>, 'acquire' 
 
 const limitMax = 1_000_000;
 /** How often `setLimit` is tried while other processes keep changing the limit. */
-const setAttempts = 16;
+const setLimitAttempts = 16;
 
 export class StoredSemaphore<T extends AnyKv> implements Semaphore<T> {
   readonly #acquirer: LockAcquirer<T>;
-  readonly #wanted: Omit<Wanted, 'ticket' | 'meet'>;
+  readonly #wanted: Omit<Wanted, 'ticket' | 'onEntered'>;
   readonly #queue: Queue;
   #limit: number;
   /** Once its limit has matched the cluster's, this process follows changes of the stored limit. */
@@ -88,7 +90,7 @@ export class StoredSemaphore<T extends AnyKv> implements Semaphore<T> {
   /** @param inside the permits that the caller holds in `run` while it waits */
   #claim(permits = 1, inside: number): Claim {
     const ticket = { permits: permitsOf(permits, 'permits'), limit: this.#limit };
-    const meet = (other: Ticket | undefined, set: number | undefined) => {
+    const onEntered = (other: Ticket | undefined, set: number | undefined) => {
       this.#agree(set ?? other?.limit ?? this.#limit, set !== undefined);
       const error = tooMany(this.#queue.name, ticket, this.#limit);
       if (error !== undefined) throw error;
@@ -97,7 +99,7 @@ export class StoredSemaphore<T extends AnyKv> implements Semaphore<T> {
         throw deadlock(this.#queue.name, why);
       }
     };
-    return { wanted: { ...this.#wanted, ticket, meet }, shared: true };
+    return { wanted: { ...this.#wanted, ticket, onEntered }, shared: true };
   }
 
   /**
@@ -107,7 +109,7 @@ export class StoredSemaphore<T extends AnyKv> implements Semaphore<T> {
   #agree(limit: number, set: boolean): void {
     if (limit !== this.#limit && !(this.#agreed && set)) {
       const message = `${this.#queue.name} has the limit ${limit} in the cluster and ${this.#limit} here; setLimit() changes it`;
-      throw new CoterieError('ERR_CONFLICT', { message, outcome: 'not-applied', retryable: false });
+      throw finalConflict(message);
     }
     this.#limit = limit;
     this.#agreed = true;
@@ -120,14 +122,13 @@ export class StoredSemaphore<T extends AnyKv> implements Semaphore<T> {
     const { kv, sessions } = this.#wanted;
     const call = new Call({ signal, timeoutMs }, sessions.clock);
     const key = limitKey(this.#queue);
-    for (let attempt = 0; attempt < setAttempts; attempt++) {
+    for (let attempt = 0; attempt < setLimitAttempts; attempt++) {
       const current = await kv.get(key, call.rest());
       const { entries } = await readQueue(kv, this.#queue, call.rest());
       const [first] = entries;
       const present = current?.value.limit ?? first?.ticket.limit ?? this.#limit;
       if (expect !== undefined && expect !== present) {
-        const message = `${this.#queue.name} has the limit ${present}, not ${expect}`;
-        throw new CoterieError('ERR_CONFLICT', { message, outcome: 'not-applied', retryable: false });
+        throw finalConflict(`${this.#queue.name} has the limit ${present}, not ${expect}`);
       }
       const value: Ticket = { member: sessions.member, limit };
       const { ok } = await kv.put(key, value, { ...call.rest(), ifRevision: current?.modRevision ?? 0 });
@@ -141,13 +142,12 @@ export class StoredSemaphore<T extends AnyKv> implements Semaphore<T> {
 }
 
 function permitsOf(value: unknown, argument: string): number {
-  if (typeof value === 'number' && Number.isSafeInteger(value) && value >= 1 && value <= limitMax) return value;
-  throw invalidWrite(argument, `must be an integer from 1 to ${limitMax}`);
+  checkInteger(argument, value, 1, limitMax);
+  return value;
 }
 
 /** A request for more than the limit would block all waiters behind it. */
 function tooMany(name: string, { permits = 1 }: Ticket | { permits: number }, limit: number): CoterieError | undefined {
   if (permits <= limit) return undefined;
-  const message = `${name} has ${limit} permits in total; ${permits} were requested`;
-  return new CoterieError('ERR_CONFLICT', { message, outcome: 'not-applied', retryable: false });
+  return finalConflict(`${name} has ${limit} permits in total; ${permits} were requested`);
 }

@@ -1,6 +1,7 @@
 import { CoterieError } from '@coterie/errors';
 import { callChannel, placeOf, traceCall, type AnyOp, type TxnResult, type TxnSpec } from '@coterie/kv';
 import { startIdleTimer } from '../kernel/background.js';
+import { backoffDelay } from '../kernel/backoff.js';
 import { warn } from '../kernel/report.js';
 import type { Claim, Failure } from './claim.js';
 import type { QueuePlace } from './job-record.js';
@@ -62,8 +63,7 @@ export async function attempt(place: QueuePlace, claim: Claim, handler: Handler,
     if (!claim.abort.aborted) warn(place.logger, { queue, id: claim.id, attempt: used, ...failure }, 'a job threw');
     // A closing store may be the cause, since it refuses locks and aborts their holders.
     if (placeOf(place.kv).closing?.aborted === true) void claim.release();
-    // The exponent is bounded, because 0 times Infinity is NaN.
-    else if (used < attempts) claim.retry(used, Math.min(backoffMs[1], backoffMs[0] * 2 ** Math.min(used - 1, 64)));
+    else if (used < attempts) claim.retry(used, backoffDelay(...backoffMs, used - 1));
     else claim.fail({ ...failure, used });
   }
   if (timer !== undefined) clock.clearInterval(timer);

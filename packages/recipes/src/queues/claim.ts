@@ -2,19 +2,18 @@ import { invalidWrite } from '@coterie/errors';
 import { enqueueOp, isPlainObject, kindOf, onceAborted, op } from '@coterie/kv';
 import type { AnyKv, AnyOp, Compare, Entry, Lease, PutOp, TxnResult, TxnSpec } from '@coterie/kv';
 import { jobKey, jobOrder, jobPriority, parseJobKey, type JobKey } from '@coterie/kv/commands';
-import { batchIsRefused } from '../claims/batch-refusal.js';
 import type { Settlements } from '../claims/settlements.js';
 import { Backoff } from '../kernel/backoff.js';
-import { storeIsClosed } from '../kernel/lasting-faults.js';
+import { batchIsRefused, lockLost, storeIsClosed } from '../kernel/errors.js';
 import { LazySignal } from '../kernel/lazy-signal.js';
-import { lockLost } from '../kernel/lock-lost.js';
 import { escaped, unescaped } from '../kernel/names.js';
+import { ttlMsMin } from '../kernel/numbers.js';
 import { warn } from '../kernel/report.js';
+import { wallTime } from '../kernel/system-clock.js';
 import { sleep } from '../kernel/waiting.js';
 import { decodeJob, encodeJob, failedKey, idKey, paddedLike, putId } from './job-record.js';
 import type { JobHead, QueuePlace } from './job-record.js';
 import { asSuccessor } from './producer.js';
-import { ttlMsMin } from './queue-options.js';
 
 /** What the claims of one worker share. */
 export interface ClaimContext {
@@ -122,7 +121,7 @@ export class Claim {
   fail(failure: Failure): void {
     const { place, failedRetentionMs: ttlMs } = this.#context;
     const key = failedKey(place, this.id, this.#parts.order);
-    const head = { ...this.head, ...failure, strikes: undefined, failedAt: Math.round(place.wallNow()) };
+    const head = { ...this.head, ...failure, strikes: undefined, failedAt: Math.round(wallTime(place.clock)) };
     let isStored = false;
     const operations = (refusals: number): AnyOp[] => {
       const value = refusals > 0 ? this.#shortened(head) : encodeJob({ head, text: this.text });

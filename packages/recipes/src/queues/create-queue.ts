@@ -1,21 +1,25 @@
 import type { AnyKv, AnyOp, CallOptions, Kv } from '@coterie/kv';
-import { wallNow } from '@coterie/system';
 import { Settlements } from '../claims/settlements.js';
 import { callOptions, checkFunction, checkKv, optionsOf } from '../kernel/arguments.js';
 import { backgroundOf } from '../kernel/background.js';
 import { meterOf } from '../kernel/meters.js';
 import { keyOf } from '../kernel/names.js';
-import { integerIn } from '../kernel/numbers.js';
-import { systemRandomBytes } from '../kernel/system-random-bytes.js';
+import { integerIn, ttlMsMin } from '../kernel/numbers.js';
+import { systemRandomBytes } from '../kernel/system-random.js';
 import { placeIn, unfenced } from '../kernel/unfenced.js';
 import type { Handler, QueueJob } from './attempt.js';
 import { cancelJob } from './cancel-job.js';
 import { listFailed, removeFailed, retryFailed, type FailedJob } from './failed-jobs.js';
 import { pausedKey, type QueuePlace } from './job-record.js';
 import { Producer, type AddedJob } from './producer.js';
-import { defaultRetries, delayMsMax, retriesOf, ttlMsMin, workerSettings } from './queue-options.js';
-import type { FailedJobOptions, FailedJobsOptions, QueueJobOptions } from './queue-options.js';
-import type { QueueOptions, QueueWorkerOptions } from './queue-options.js';
+import { defaultRetries, delayMsMax, retriesOf, workerSettings } from './queue-options.js';
+import type {
+  FailedJobOptions,
+  FailedJobsOptions,
+  QueueJobOptions,
+  QueueOptions,
+  QueueWorkerOptions,
+} from './queue-options.js';
 import { Worker, type QueueWorker } from './worker.js';
 
 /** The number of jobs in each state, at one revision. */
@@ -112,13 +116,10 @@ export function createQueue<T = unknown>(kv: AnyKv, opts: QueueOptions): Queue<T
   if (failedRetentionMs !== Infinity) integerIn(failedRetentionMs, 'failedRetentionMs', ttlMsMin, delayMsMax);
   checkFunction(randomBytes, 'randomBytes');
   const retries = retriesOf(given, defaultRetries);
-  const { logger, clock } = backgroundOf(kv, given);
+  const background = backgroundOf(kv, given);
   const { member, namespace } = placeIn(kv);
-  const place: QueuePlace = {
-    ...{ kv: textView(kv), name, prefix, logger, clock, member, namespace },
-    meter: meterOf(kv).queues.of(name),
-    wallNow: () => clock.wallNow?.() ?? wallNow(),
-  };
+  const meter = meterOf(kv).queues.of(name);
+  const place: QueuePlace = { ...background, kv: textView(kv), name, prefix, member, namespace, meter };
   const producer = new Producer(place, retries, Buffer.from(randomBytes(9)).toString('base64url'));
   return {
     name,

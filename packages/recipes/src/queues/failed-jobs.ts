@@ -42,10 +42,9 @@ export async function listFailed<T>(place: QueuePlace, opts: FailedJobsOptions |
   return entries.map(({ key, value }) => {
     const { head, text } = decodeJob(value);
     const cursor = key.slice(prefix.length);
-    return {
-      ...{ id: unescaped(cursor.split('/')[0]!), data: dataOf(text) as T, attempts: head.used ?? 0 },
-      ...{ failedAt: new Date(head.failedAt ?? 0), error: head.error ?? '', stack: head.stack, cursor },
-    };
+    const failure = { failedAt: new Date(head.failedAt ?? 0), error: head.error ?? '', stack: head.stack };
+    const id = unescaped(cursor.split('/')[0]!);
+    return { id, data: dataOf(text) as T, attempts: head.used ?? 0, ...failure, cursor };
   });
 }
 

@@ -28,7 +28,7 @@ class Turn {
     this.size = size;
     this.untilMs = clock.now() + limitMs;
     const ended = new Promise<void>((resolve) => (this.#end = resolve));
-    this.waited = within(ended, { signal: undefined, timeoutMs: longMs }, clock).catch(() => (this.isLong = true));
+    this.waited = within(ended, { timeoutMs: longMs }, clock).catch(() => (this.isLong = true));
   }
 
   join({ ended }: Claim): void {

@@ -1,10 +1,8 @@
-import { CoterieError } from '@coterie/errors';
 import { claimOp, placeOf, type Lease } from '@coterie/kv';
 import { ClaimLoop, type ClaimLayout } from '../claims/claim-loop.js';
 import { startIdleTimer } from '../kernel/background.js';
 import { Backoff } from '../kernel/backoff.js';
-import { isForbidden, storeIsClosed } from '../kernel/lasting-faults.js';
-import { leaseIsGone, mayBeApplied } from '../kernel/lock-lost.js';
+import { hasCode, isForbidden, leaseIsGone, mayBeApplied, storeIsClosed } from '../kernel/errors.js';
 import { warn } from '../kernel/report.js';
 import { sleep } from '../kernel/waiting.js';
 import { Arrivals } from './arrivals.js';
@@ -75,7 +73,7 @@ export class JobClaims implements ClaimLayout<Claim> {
     } catch (error) {
       // Jobs that were claimed without an answer return when the lease ends.
       if (limit > 0 && (mayBeApplied(error) || leaseIsGone(error))) void this.revoke();
-      const isTooLarge = error instanceof CoterieError && error.code === 'ERR_TOO_LARGE';
+      const isTooLarge = hasCode(error, 'ERR_TOO_LARGE');
       if (isForbidden(error) || storeIsClosed(error) || (isTooLarge && limit > 1)) throw error;
       // The lease is full. The slot of the next job that ends claims again.
       if (isTooLarge && this.uses > 1) return [];

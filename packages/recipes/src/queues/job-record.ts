@@ -21,7 +21,6 @@ export interface QueuePlace extends Background {
   readonly member: string | undefined;
   readonly namespace: string;
   readonly meter: QueueMeter;
-  wallNow(): number;
 }
 
 const priorityDigits = 6;

@@ -3,11 +3,13 @@ import { callChannel, enqueueOp, isPlainObject, jsonText, kindOf, op, traceCall 
 import type { AnyOp, CallOptions, TraceContext } from '@coterie/kv';
 import { jobKey, jobOrder } from '@coterie/kv/commands';
 import { callOptions, optionsOf } from '../kernel/arguments.js';
+import { overLimit } from '../kernel/errors.js';
 import { escaped } from '../kernel/names.js';
+import { ttlMsMin } from '../kernel/numbers.js';
 import { nextTurn } from '../kernel/pacing.js';
+import { wallTime } from '../kernel/system-clock.js';
 import { encodeNewJob, idKey, putId, type JobRecord, type QueuePlace } from './job-record.js';
-import { jobOptionNames, jobSettings, ttlMsMin } from './queue-options.js';
-import type { JobSettings, QueueJobOptions, Retries } from './queue-options.js';
+import { jobOptionNames, jobSettings, type JobSettings, type QueueJobOptions, type Retries } from './queue-options.js';
 
 /** The result of adding a job. */
 export interface AddedJob {
@@ -152,7 +154,7 @@ export class Producer {
 
   /** Starts with the time, so that failed jobs are listed in about the order in which they were added. */
   #nextId(): string {
-    const time = Math.round(this.#place.wallNow()).toString(36).padStart(9, '0');
+    const time = Math.round(wallTime(this.#place.clock)).toString(36).padStart(9, '0');
     return `${time}-${this.#unique}-${(this.#sequence++).toString(36).padStart(4, '0')}`;
   }
 
@@ -166,13 +168,7 @@ export class Producer {
   }
 }
 
-function tooLarge(what: string, limit: number): CoterieError {
-  return new CoterieError('ERR_TOO_LARGE', {
-    message: `${what}; the limit is ${limit}`,
-    limit,
-    outcome: 'not-applied',
-  });
-}
+const tooLarge = (what: string, limit: number): CoterieError => overLimit(`${what}; the limit is ${limit}`, limit);
 
 /** Earlier transactions of the bulk stay applied, so the call as a whole must not claim that nothing was. */
 function partly(error: unknown, done: readonly AddedJob[]): never {

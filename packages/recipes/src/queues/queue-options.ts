@@ -3,7 +3,7 @@ import { isPlainObject, kindOf, type CallOptions } from '@coterie/kv';
 import { optionsOf } from '../kernel/arguments.js';
 import type { BackgroundOptions } from '../kernel/background.js';
 import { wellFormed } from '../kernel/names.js';
-import { integerIn, numberIn, yearMs } from '../kernel/numbers.js';
+import { integerIn, numberIn, ttlMsMin, yearMs } from '../kernel/numbers.js';
 
 /** The wait before another attempt. A number is a fixed wait in ms. */
 export type QueueBackoff =
@@ -86,8 +86,6 @@ export interface JobSettings extends Retries {
 export const jobOptionNames = ['id', 'delayMs', 'priority', 'attempts', 'backoff'] as const;
 const hourMs = 3_600_000;
 export const defaultRetries: Retries = { attempts: 1, backoffMs: [1_000, hourMs] };
-/** The shortest TTL that the store accepts. */
-export const ttlMsMin = 100;
 export const delayMsMax = 10 * yearMs;
 const idBytesMax = 256;
 const priorityMax = 2 ** 21 - 1;

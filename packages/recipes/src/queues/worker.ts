@@ -2,8 +2,7 @@ import { AsyncResource } from 'node:async_hooks';
 import { isReloadable, onceAborted, placeOf, type CallOptions, type Closable } from '@coterie/kv';
 import { inRootContext } from '@coterie/system';
 import { callOptions } from '../kernel/arguments.js';
-import { closedError } from '../kernel/background.js';
-import { storeIsClosed } from '../kernel/lasting-faults.js';
+import { closedError, storeIsClosed } from '../kernel/errors.js';
 import { pauseIfBusy } from '../kernel/pacing.js';
 import { report, warn } from '../kernel/report.js';
 import { within } from '../kernel/waiting.js';
@@ -100,17 +99,16 @@ export class Worker implements QueueWorker {
     const settled = new Set<Promise<void>>();
     const slots = Array.from({ length: this.#settings.concurrency }, () => this.#work(settled));
     const drained = Promise.all(slots).then(() => Promise.all(settled));
-    await within(drained, { signal: this.#deadline.signal, timeoutMs: undefined }, clock).catch(() => undefined);
+    await within(drained, { signal: this.#deadline.signal }, clock).catch(() => undefined);
     for (const claim of this.#running) {
       settled.add(claim.release());
       claim.abort.abort(() => closedError('the worker'));
     }
     // Revoking the lease first would count as a loss for these jobs.
     const released = Promise.all([this.#claims.loop.close(), ...settled]).then(() => this.#claims.revoke());
-    const limits = { signal: undefined, timeoutMs: releaseTimeoutMs };
     for (let before = Infinity; this.#claims.uses < before;) {
       before = this.#claims.uses;
-      await within(released, limits, clock).catch(() => undefined);
+      await within(released, { timeoutMs: releaseTimeoutMs }, clock).catch(() => undefined);
     }
     this.#context.settlements.flush();
     void this.#claims.revoke();

@@ -1,22 +1,21 @@
 import { invalidWrite } from '@coterie/errors';
 import type { AnyKv, CallOptions, Kv } from '@coterie/kv';
-import { callOptions, checkObject, isDuration, optionsOf } from '../kernel/arguments.js';
+import { callOptions, checkDuration, checkObject, isDuration, optionsOf } from '../kernel/arguments.js';
 import { Call } from '../kernel/call.js';
+import { meterOf } from '../kernel/meters.js';
 import { keyOf, wellFormed } from '../kernel/names.js';
 import { sessionsOf, type SessionOptions, type Sessions } from '../kernel/sessions.js';
-import { meterOf } from '../kernel/meters.js';
 import { placeIn } from '../kernel/unfenced.js';
 import type { Balancer } from './balancers/balancer.js';
 import { leastPending } from './balancers/load.js';
 import { zoneAware } from './balancers/zone.js';
 import { checkResilience, resilience, type Resilience } from './calls/resilience.js';
 import { described, type InstanceDescription } from './description.js';
-import { takeOver } from './owners.js';
 import { Presence } from './presence.js';
 import { recordsOf, type RegistryRecord } from './records.js';
 import { StoredRegistration, type Registration } from './registration.js';
-import { PickedService, type Service } from './service.js';
 import { ServiceView } from './service-view.js';
+import { PickedService, type Service } from './service.js';
 
 /** Options of {@link Registry.service}. */
 export interface ServiceOptions {
@@ -156,9 +155,35 @@ function checked(opts?: ServiceOptions): ServiceOptions & { balancer: Balancer; 
   if (balancer !== undefined) checkObject(balancer, 'balancer', ['choose']);
   if (panicThreshold !== undefined && !(isDuration(panicThreshold) && panicThreshold <= 1))
     throw invalidWrite('panicThreshold', 'must be a number from 0 to 1');
-  if (maxStaleMs !== undefined && !isDuration(maxStaleMs))
-    throw invalidWrite('maxStaleMs', 'must be a non-negative number');
+  if (maxStaleMs !== undefined) checkDuration(maxStaleMs, 'maxStaleMs');
   checkResilience(settings);
   const chosen = balancer ?? (zone === undefined ? leastPending() : zoneAware(leastPending(), { zone }));
   return { ...options, balancer: chosen, resilience: settings };
+}
+
+/** The registrations of this process, by session and by namespace, service and id. */
+const owners = new WeakMap<Sessions, Map<string, StoredRegistration>>();
+
+/**
+ * Replaces this process's registration of an id. Both would write with the same lease, so the store could not tell them
+ * apart: the old one must stop first.
+ */
+async function takeOver(
+  sessions: Sessions,
+  key: string,
+  deadline: Call,
+  make: () => StoredRegistration,
+): Promise<StoredRegistration> {
+  const own = owners.get(sessions) ?? new Map<string, StoredRegistration>();
+  owners.set(sessions, own);
+  for (let last = own.get(key); last !== undefined; last = own.get(key)) {
+    await deadline.wait(last.replaced());
+    if (own.get(key) === last) own.delete(key);
+  }
+  const made = make();
+  own.set(key, made);
+  void made.gone.then(() => {
+    if (own.get(key) === made) own.delete(key);
+  });
+  return made;
 }

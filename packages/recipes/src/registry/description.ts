@@ -1,6 +1,8 @@
 import { invalidWrite } from '@coterie/errors';
 import { jsonText } from '@coterie/kv';
+import { checkDuration } from '../kernel/arguments.js';
 import { wellFormed } from '../kernel/names.js';
+import { checkInteger } from '../kernel/numbers.js';
 import { checksOf, type Check, type ReadyCheck } from './health/check.js';
 import { urlOf, type InstanceRecord } from './instance.js';
 
@@ -41,9 +43,8 @@ export interface ReadyDescription {
   readonly checks: readonly ReadyCheck[];
 }
 
-const known: ReadonlySet<string> = new Set([
-  ...['name', 'id', 'address', 'port', 'protocol', 'weight', 'zone', 'version', 'meta', 'checks', 'slowStartMs'],
-]);
+const endpoint = ['address', 'port', 'protocol'];
+const known = ['name', 'id', ...endpoint, 'weight', 'zone', 'version', 'meta', 'checks', 'slowStartMs'];
 const portMax = 65_535;
 /** Balancers sum the weights, so huge values would lose precision. */
 const weightMax = 1_000_000;
@@ -52,17 +53,15 @@ const weightMax = 1_000_000;
 export function described(what: InstanceDescription<object>): ReadyDescription {
   if (typeof what !== 'object' || what === null) throw invalidWrite('what', 'must be an object');
   for (const name in what)
-    if (!known.has(name)) throw invalidWrite(name, `is not an instance option: use ${[...known].join(', ')}`);
+    if (!known.includes(name)) throw invalidWrite(name, `is not an instance option: use ${known.join(', ')}`);
   const { name, id, port, protocol = 'http', weight = 1, zone, version, meta = {}, checks = [], slowStartMs } = what;
   const address = addressOf(what.address);
-  if (!Number.isInteger(port) || port < 1 || port > portMax)
-    throw invalidWrite('port', `must be an integer from 1 to ${portMax}`);
+  checkInteger('port', port, 1, portMax);
   if (typeof protocol !== 'string' || !/^[a-z][a-z0-9+.-]*$/i.test(protocol))
     throw invalidWrite('protocol', "must be a URL scheme, such as 'http'");
   if (!(typeof weight === 'number' && weight >= 0 && weight <= weightMax))
     throw invalidWrite('weight', `must be a number from 0 to ${weightMax}`);
-  if (slowStartMs !== undefined && !(typeof slowStartMs === 'number' && slowStartMs >= 0))
-    throw invalidWrite('slowStartMs', 'must be a non-negative number');
+  if (slowStartMs !== undefined) checkDuration(slowStartMs, 'slowStartMs');
   for (const [argument, text] of Object.entries({ id, zone, version }))
     if (text !== undefined) wellFormed(argument, text);
   if (typeof meta !== 'object' || meta === null || Array.isArray(meta)) throw invalidWrite('meta', 'must be an object');

@@ -73,10 +73,7 @@ export function urlOf({ protocol, address, port }: Pick<InstanceRecord, 'protoco
 /** The public, frozen form of a stored instance. */
 export function instanceOf(name: string, record: InstanceRecord): Instance {
   const { id, address, port, zone, version, weight, status, meta } = record;
-  return Object.freeze({
-    ...{ id, name, address, port, url: urlOf(record) },
-    ...(zone === undefined ? {} : { zone }),
-    ...(version === undefined ? {} : { version }),
-    ...{ weight, status, meta: Object.freeze(meta) as Readonly<Record<string, unknown>> },
-  });
+  const optional = { ...(zone !== undefined && { zone }), ...(version !== undefined && { version }) };
+  const frozenMeta = Object.freeze(meta) as Instance['meta'];
+  return Object.freeze({ id, name, address, port, url: urlOf(record), ...optional, weight, status, meta: frozenMeta });
 }

@@ -1,3 +1,5 @@
+import { backoffDelay } from '../kernel/backoff.js';
+
 /** This process's recent results for one instance. */
 interface Record {
   readonly incarnation: number | undefined;
@@ -26,24 +28,22 @@ export class Outliers {
    * @param mayEject whether enough other instances remain
    * @returns whether this result ejected the instance
    */
-  took(id: string, ok: boolean, now: number, mayLeaveOut: () => boolean): boolean {
+  report(id: string, ok: boolean, now: number, mayEject: () => boolean): boolean {
     const record = this.#recordOf(id);
     if (ok) {
       if (record === undefined) return false;
       record.failures = 0;
       // Its record is dropped once it has been back for as long as it was ejected.
-      if (now > record.untilMs + this.#awayMs(record)) this.#records.delete(id);
+      if (now > record.untilMs + this.#ejectionMs(record)) this.#records.delete(id);
       return false;
     }
-    const failing = record ?? {
-      ...{ incarnation: this.#incarnationOf(id), failures: 0, times: 0, untilMs: -Infinity },
-    };
+    const failing = record ?? { incarnation: this.#incarnationOf(id), failures: 0, times: 0, untilMs: -Infinity };
     this.#records.set(id, failing);
     // Calls that were in flight at the ejection do not count.
-    if (now < failing.untilMs || ++failing.failures < failuresMax || !mayLeaveOut()) return false;
+    if (now < failing.untilMs || ++failing.failures < failuresMax || !mayEject()) return false;
     failing.failures = 0;
     failing.times++;
-    failing.untilMs = now + this.#awayMs(failing);
+    failing.untilMs = now + this.#ejectionMs(failing);
     return true;
   }
 
@@ -53,7 +53,7 @@ export class Outliers {
   }
 
   /** Drops the records of removed instances. */
-  tidy(): void {
+  prune(): void {
     for (const id of this.#records.keys()) this.#recordOf(id);
   }
 
@@ -65,7 +65,7 @@ export class Outliers {
     return undefined;
   }
 
-  #awayMs({ times }: Record): number {
-    return times === 0 ? 0 : Math.min(longestMs, firstMs * 2 ** (times - 1));
+  #ejectionMs({ times }: Record): number {
+    return times === 0 ? 0 : backoffDelay(firstMs, longestMs, times - 1);
   }
 }

@@ -1,6 +1,6 @@
-import { type AnyOp, type Entry, type Kv, op } from '@coterie/kv';
-import { storeIsClosed } from '../kernel/lasting-faults.js';
+import { op, type AnyOp, type Entry, type Kv } from '@coterie/kv';
 import { Backoff } from '../kernel/backoff.js';
+import { storeIsClosed } from '../kernel/errors.js';
 import type { RecipeClock } from '../kernel/system-clock.js';
 import { sleep } from '../kernel/waiting.js';
 import type { InstanceKeys } from './keys.js';

@@ -1,11 +1,12 @@
 import type { CoterieError } from '@coterie/errors';
-import { type Kv, onceAborted } from '@coterie/kv';
+import { onceAborted, type Kv } from '@coterie/kv';
 import { inRootContext } from '@coterie/system';
-import { isForbidden, storeIsClosed } from '../kernel/lasting-faults.js';
-import { keyOf } from '../kernel/names.js';
 import { Backoff } from '../kernel/backoff.js';
+import { isForbidden, storeIsClosed } from '../kernel/errors.js';
+import { keyOf } from '../kernel/names.js';
 import type { Session, SessionDependent } from '../kernel/session.js';
 import type { Sessions } from '../kernel/sessions.js';
+import { unref } from '../kernel/system-clock.js';
 import { systemRandom } from '../kernel/system-random.js';
 import { sleep } from '../kernel/waiting.js';
 import { leavingArea } from './keys.js';
@@ -67,17 +68,17 @@ export class Presence implements SessionDependent {
     const name = member ?? `${sessions.member} ${systemRandom().toString(36).slice(2)}`;
     // `nth` keeps the pending removal of an earlier entry from deleting this one.
     this.key = keyOf('service-readers', `${name} ${sessions.ttlMs} ${nth}`);
-    void inRootContext(() => this.#be());
+    void inRootContext(() => this.#run());
   }
 
   /** An upper bound of the time without contact: 0 while the cluster responds, and `Infinity` before it first has. */
   staleMs(nowMs: number): number {
-    this.#listen(nowMs);
+    this.#sampleContact(nowMs);
     const silentMs = nowMs - this.#contactMs;
     return silentMs <= this.#sessions.ttlMs * quietShare ? 0 : silentMs;
   }
 
-  #listen(nowMs: number): void {
+  #sampleContact(nowMs: number): void {
     const lease = this.#present?.session.lease;
     if (lease?.held !== true) return;
     this.#contactMs = Math.max(this.#contactMs, nowMs - Math.max(0, lease.ttlMs * heldShare - lease.remainingMs()));
@@ -134,12 +135,11 @@ export class Presence implements SessionDependent {
     return Promise.resolve();
   }
 
-  async #be(): Promise<void> {
+  async #run(): Promise<void> {
     const { clock, ttlMs } = this.#sessions;
     const backoff = new Backoff();
     // Sampled periodically, because a lost lease no longer reports its last renewal.
-    const timer = clock.setInterval(() => this.#listen(clock.now()), ttlMs / 2);
-    (timer as { unref?: () => void } | undefined)?.unref?.();
+    const timer = unref(clock.setInterval(() => this.#sampleContact(clock.now()), ttlMs / 2));
     onceAborted(this.#over.signal, () => clock.clearInterval(timer));
     while (!this.#over.signal.aborted) {
       try {
@@ -173,7 +173,7 @@ export class Presence implements SessionDependent {
     const end = await this.#acknowledge(present, signal, backoff);
     if (end === 'deleted') {
       // An instance may have drained meanwhile, so `ready()` has to wait for the views again.
-      this.#listen(this.#sessions.clock.now());
+      this.#sampleContact(this.#sessions.clock.now());
       this.#present = undefined;
     }
     return end;

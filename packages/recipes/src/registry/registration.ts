@@ -1,23 +1,23 @@
 import { AsyncResource } from 'node:async_hooks';
 import { CoterieError, invalidWrite } from '@coterie/errors';
 import {
+  onceAborted,
+  op as nested,
   type CallOptions,
   type Closable,
   type Entry,
   type Kv,
   type Logger,
-  onceAborted,
-  op as nested,
 } from '@coterie/kv';
 import { inRootContext } from '@coterie/system';
-import { callOptions, checkFlag, isDuration } from '../kernel/arguments.js';
-import { Call } from '../kernel/call.js';
-import { storeIsFull } from '../kernel/lasting-faults.js';
-import { leaseIsGone } from '../kernel/lock-lost.js';
+import { callOptions, checkDuration, checkFlag } from '../kernel/arguments.js';
 import { Backoff } from '../kernel/backoff.js';
+import { Call } from '../kernel/call.js';
+import { hasCode, leaseIsGone, storeIsFull } from '../kernel/errors.js';
 import { report } from '../kernel/report.js';
 import type { Session, SessionDependent } from '../kernel/session.js';
 import type { Sessions } from '../kernel/sessions.js';
+import { forCalls } from '../kernel/system-clock.js';
 import { until } from '../kernel/until.js';
 import { sleep } from '../kernel/waiting.js';
 import type { ReadyDescription } from './description.js';
@@ -121,11 +121,11 @@ export class StoredRegistration implements Registration, SessionDependent {
   readonly gone: Promise<void>;
   #leave: () => void = () => undefined;
   /** The status set by the application, which overrides the checks. */
-  #said: 'maintenance' | 'draining' | undefined;
+  #override: 'maintenance' | 'draining' | undefined;
   /** Why an operator holds it in maintenance. `setStatus` does not end that, because it is also the heartbeat. */
   #held: string | undefined;
   /** A full quota has refused a write, so the reason is left out. */
-  #terse = false;
+  #omitsReason = false;
   /** The version of the desired state. */
   #want = 1;
   #wake: () => void = () => undefined;
@@ -164,7 +164,7 @@ export class StoredRegistration implements Registration, SessionDependent {
   }
 
   get #wanted(): InstanceStatus {
-    return this.#said ?? (this.#held === undefined ? this.#checks.verdict : 'maintenance');
+    return this.#override ?? (this.#held === undefined ? this.#checks.verdict : 'maintenance');
   }
 
   async setStatus(status: 'passing' | 'maintenance', opts?: CallOptions): Promise<void> {
@@ -172,9 +172,9 @@ export class StoredRegistration implements Registration, SessionDependent {
       throw invalidWrite('status', "must be 'passing' or 'maintenance'; other statuses are set by checks and drain()");
     const call = new Call(callOptions(opts), this.#sessions.clock);
     if (this.deregistered) return;
-    if (this.#replaced) throw this.#why();
-    if (this.#said === 'draining') throw this.#conflict('its status cannot be changed after drain()');
-    this.#said = status === 'maintenance' ? status : undefined;
+    if (this.#replaced) throw this.#endError();
+    if (this.#override === 'draining') throw this.#conflict('its status cannot be changed after drain()');
+    this.#override = status === 'maintenance' ? status : undefined;
     if (status === 'passing') this.#checks.alive();
     await call.wait(this.settled());
   }
@@ -182,11 +182,11 @@ export class StoredRegistration implements Registration, SessionDependent {
   async drain(opts?: DrainOptions): Promise<void> {
     const { awaitPeers = true, graceMs = 0, ...rest } = callOptions(opts, ['awaitPeers', 'graceMs']);
     checkFlag(awaitPeers, 'awaitPeers');
-    if (!isDuration(graceMs)) throw invalidWrite('graceMs', 'must be a non-negative number');
+    checkDuration(graceMs, 'graceMs');
     const { clock } = this.#sessions;
     const call = new Call(rest, clock);
-    if (this.#replaced) throw this.#why();
-    this.#said = 'draining';
+    if (this.#replaced) throw this.#endError();
+    this.#override = 'draining';
     if (!this.deregistered) await call.wait(this.settled());
     const { revision, status } = this.#written!;
     if (awaitPeers && status === 'draining' && !this.deregistered)
@@ -194,7 +194,7 @@ export class StoredRegistration implements Registration, SessionDependent {
     const grace = new AbortController();
     const unlisten = onceAborted(this.#over.signal, () => grace.abort());
     try {
-      if (!this.#over.signal.aborted) await call.wait(sleep(graceMs, clock.forCalls ?? clock, grace.signal));
+      if (!this.#over.signal.aborted) await call.wait(sleep(graceMs, forCalls(clock), grace.signal));
     } finally {
       // After a timeout or an abort, the timer would keep the process alive.
       grace.abort();
@@ -208,7 +208,7 @@ export class StoredRegistration implements Registration, SessionDependent {
     this.#change();
     return new Promise((resolve, reject) => {
       const settling = { want: this.#want, resolve, reject };
-      if (this.#over.signal.aborted) reject(this.#why());
+      if (this.#over.signal.aborted) reject(this.#endError());
       else this.#settling.add(settling);
     });
   }
@@ -228,7 +228,7 @@ export class StoredRegistration implements Registration, SessionDependent {
         await this.#write(await this.#sessions.open());
       } catch (error) {
         if (!this.#mayTryAgain(error)) {
-          if (error instanceof CoterieError && error.code === 'ERR_CONFLICT') void this.#giveWay();
+          if (hasCode(error, 'ERR_CONFLICT')) void this.#closeAsReplaced();
           else this.#end(error);
           return;
         }
@@ -258,9 +258,9 @@ export class StoredRegistration implements Registration, SessionDependent {
     const { hasPassed } = this.#checks;
     const same = written?.session === session;
     const deleted = same && this.#wasDeleted(written);
-    const why = this.#held ?? (this.#said === undefined ? this.#checks.reason : 'set by the application');
+    const why = this.#held ?? (this.#override === undefined ? this.#checks.reason : 'set by the application');
     const state = { status, hasPassed, held: this.#held !== undefined };
-    const reason = this.#terse || status === 'draining' ? undefined : why;
+    const reason = this.#omitsReason || status === 'draining' ? undefined : why;
     const text = JSON.stringify([state, why]);
     const unchanged = same && written.text === text;
     if (this.#superseded || (unchanged && !deleted && !this.#uncertain)) return;
@@ -282,10 +282,10 @@ export class StoredRegistration implements Registration, SessionDependent {
     this.#uncertain = false;
     try {
       revision = await putIfOwn(this.#kv, instance, own, puts);
-      this.#terse = false;
+      this.#omitsReason = false;
     } catch (error) {
       this.#uncertain = true;
-      this.#terse ||= storeIsFull(error);
+      this.#omitsReason ||= storeIsFull(error);
       // The store noticed the expiry before this process did.
       if (leaseIsGone(error)) session.expire();
       if (status !== 'draining' || !storeIsFull(error)) throw error;
@@ -320,20 +320,20 @@ export class StoredRegistration implements Registration, SessionDependent {
       this.#change();
     };
     const written = ({ value, modRevision }: Entry<string, RegistryRecord>): void => {
-      if (modRevision > this.#ordersAfter) this.#obey(value as Partial<InstanceRecord> | null);
+      if (modRevision > this.#ordersAfter) this.#applyOrder(value as Partial<InstanceRecord> | null);
     };
     const own = { kv: this.#kv, keys: this.#keys, clock: this.#sessions.clock, isForeign, written, missing };
     if (!(await watchUntilReplaced(own, this.#over.signal))) return;
-    if (this.#said !== 'draining') await this.#giveWay();
+    if (this.#override !== 'draining') await this.#closeAsReplaced();
     else if (this.#written!.status === 'draining') this.#superseded = true;
   }
 
   /** Carries out an operator's order, if the record has one. */
-  #obey(record: Partial<InstanceRecord> | null): void {
+  #applyOrder(record: Partial<InstanceRecord> | null): void {
     if (record?.order === undefined || this.#over.signal.aborted) return;
     if (record.order === 'deregister') {
       this.deregistered = true;
-      this.#said ??= 'maintenance';
+      this.#override ??= 'maintenance';
       for (const settling of this.#settling) settling.resolve();
       this.#log('was deregistered', 'an operator has removed it');
       void this.close();
@@ -345,13 +345,13 @@ export class StoredRegistration implements Registration, SessionDependent {
   }
 
   /** Ends this registration because a successor has its id. */
-  #giveWay(): Promise<void> {
-    this.#yield();
+  #closeAsReplaced(): Promise<void> {
+    this.#markReplaced();
     // One of its own writes may still have been in flight.
     return this.close();
   }
 
-  #yield(): void {
+  #markReplaced(): void {
     if (this.#over.signal.aborted) return;
     this.#replaced = true;
     const error = this.#conflict(taken);
@@ -376,21 +376,13 @@ export class StoredRegistration implements Registration, SessionDependent {
     return this.close();
   }
 
-  #why(): Error {
-    return (
-      this.#failure ??
-      new CoterieError('ERR_CLOSED', {
-        message: `${this.#label} is no longer registered`,
-        outcome: 'not-applied',
-      })
-    );
+  #endError(): Error {
+    const message = `${this.#label} is no longer registered`;
+    return this.#failure ?? new CoterieError('ERR_CLOSED', { message, outcome: 'not-applied' });
   }
 
   #conflict(why: string): CoterieError {
-    return new CoterieError('ERR_CONFLICT', {
-      message: `${this.#label}: ${why}`,
-      outcome: 'not-applied',
-    });
+    return new CoterieError('ERR_CONFLICT', { message: `${this.#label}: ${why}`, outcome: 'not-applied' });
   }
 
   #end(error?: unknown): void {
@@ -398,17 +390,17 @@ export class StoredRegistration implements Registration, SessionDependent {
     this.#over.abort();
     this.#wake();
     this.#checks.close();
-    for (const settling of this.#settling) settling.reject(this.#why());
+    for (const settling of this.#settling) settling.reject(this.#endError());
     this.#settling.clear();
   }
 
   /** Stops without deleting anything, because a successor in this process takes over the keys. */
   replaced(): Promise<void> {
-    return (this.#closed ??= this.#letGo());
+    return (this.#closed ??= this.#handOver());
   }
 
-  async #letGo(): Promise<void> {
-    this.#yield();
+  async #handOver(): Promise<void> {
+    this.#markReplaced();
     await this.#kept;
     this.#sessions.current?.leave(this.#dependentId);
     this.#leave();

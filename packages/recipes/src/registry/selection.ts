@@ -11,14 +11,14 @@ export interface Selection {
 }
 
 /** The input of a selection. */
-export interface Field {
+export interface InstancePool {
   readonly known: Iterable<Known>;
   readonly expired: Iterable<Known>;
   readonly outliers: Outliers;
 }
 
 /** Panic mode needs this many instances. With fewer, a failure is no evidence of wrong health reports. */
-const panicLeast = 3;
+const panicInstancesMin = 3;
 /** How long panic mode lasts. After that, the failures are believed. */
 export const panicMs = 60_000;
 /** Slow start raises an instance's weight in this many steps, of which the first applies at once. */
@@ -35,8 +35,8 @@ export class Selector {
     this.#threshold = threshold;
   }
 
-  select({ known, expired, outliers }: Field, now: number): Selection {
-    const well: Instance[] = [];
+  select({ known, expired, outliers }: InstancePool, now: number): Selection {
+    const healthy: Instance[] = [];
     const all: Instance[] = [];
     let untilMs = Infinity;
     for (const each of known) {
@@ -48,7 +48,7 @@ export class Selector {
       const outMs = outliers.untilMs(id);
       if (outMs > now) untilMs = Math.min(untilMs, outMs);
       else if (status !== 'critical') {
-        well.push(instance);
+        healthy.push(instance);
         untilMs = Math.min(untilMs, nextMs);
       }
     }
@@ -58,21 +58,21 @@ export class Selector {
       all.push(instance);
       untilMs = Math.min(untilMs, overMs);
     }
-    if (all.length < panicLeast || well.length >= all.length * this.#threshold) {
+    if (all.length < panicInstancesMin || healthy.length >= all.length * this.#threshold) {
       this.#panicSinceMs = undefined;
-      return { instances: weighty(well), panic: false, untilMs };
+      return { instances: withWeight(healthy), panic: false, untilMs };
     }
     this.#panicSinceMs ??= now;
     const overMs = this.#panicSinceMs + panicMs;
-    if (now >= overMs) return { instances: weighty(well), panic: false, untilMs };
+    if (now >= overMs) return { instances: withWeight(healthy), panic: false, untilMs };
     return { instances: all, panic: true, untilMs: Math.min(untilMs, overMs) };
   }
 }
 
 /** Instances with weight 0 are left out, unless there are no others. */
-function weighty(well: readonly Instance[]): readonly Instance[] {
-  const some = well.filter(({ weight }) => weight > 0);
-  return some.length === 0 ? well : some;
+function withWeight(healthy: readonly Instance[]): readonly Instance[] {
+  const some = healthy.filter(({ weight }) => weight > 0);
+  return some.length === 0 ? healthy : some;
 }
 
 /** The instance with its current weight. */

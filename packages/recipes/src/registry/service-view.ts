@@ -1,8 +1,8 @@
 import type { Entry, Kv, WatchBatch } from '@coterie/kv';
 import { inRootContext } from '@coterie/system';
-import { isForbidden, storeIsClosed } from '../kernel/lasting-faults.js';
-import { escaped } from '../kernel/names.js';
 import { Backoff } from '../kernel/backoff.js';
+import { isForbidden, storeIsClosed } from '../kernel/errors.js';
+import { escaped } from '../kernel/names.js';
 import { forCalls, type RecipeClock } from '../kernel/system-clock.js';
 import { sleep } from '../kernel/waiting.js';
 import { instanceOf, type InstanceRecord, type Known } from './instance.js';
@@ -119,8 +119,8 @@ export class ServiceView implements Follower {
   #end(): void {
     this.#closed = true;
     this.#presence.unfollow(this.name, this);
-    this.#come(Infinity);
-    this.#tell();
+    this.#advance(Infinity);
+    this.#notify();
   }
 
   async #follow(): Promise<void> {
@@ -174,8 +174,8 @@ export class ServiceView implements Follower {
     this.#inOrder = undefined;
     // Revisions start again in a cluster that was bootstrapped again.
     if (kind === 'synced') this.#revision = revision;
-    this.#come(revision);
-    if (isNew) this.#tell();
+    this.#advance(revision);
+    if (isNew) this.#notify();
   }
 
   #knownOf(entry: Entry<string, InstanceRecord>, last: Known | undefined, now: number): Known {
@@ -210,14 +210,14 @@ export class ServiceView implements Follower {
     if (this.#expired.size < expiredMax) this.#expired.set(key, { ...known, expiredAtMs: now });
   }
 
-  #come(revision: number): void {
+  #advance(revision: number): void {
     this.#revision = Math.max(this.#revision, revision);
-    const there = this.#awaited.filter((each) => each.revision <= this.#revision);
-    if (there.length > 0) this.#awaited = this.#awaited.filter((each) => each.revision > this.#revision);
-    for (const { resolve } of there) resolve();
+    const reached = this.#awaited.filter((each) => each.revision <= this.#revision);
+    if (reached.length > 0) this.#awaited = this.#awaited.filter((each) => each.revision > this.#revision);
+    for (const { resolve } of reached) resolve();
   }
 
-  #tell(): void {
+  #notify(): void {
     for (const listener of [...this.#listeners]) listener();
   }
 }

@@ -1,19 +1,19 @@
 import { CoterieError, invalidWrite } from '@coterie/errors';
 import {
+  onceAborted,
   type CallOptions,
   type Closable,
   type EndlessOptions,
   type Logger,
   type NamedMeters,
-  onceAborted,
 } from '@coterie/kv';
-import { callOptions, checkFlag, checkFunction, isDuration, optionsOf } from '../kernel/arguments.js';
+import { callOptions, checkDuration, checkFlag, checkFunction, optionsOf } from '../kernel/arguments.js';
 import { Call } from '../kernel/call.js';
 import { endless } from '../kernel/observing.js';
 import { report } from '../kernel/report.js';
 import type { RecipeClock } from '../kernel/system-clock.js';
 import { perList, unchanging, type Balancer } from './balancers/balancer.js';
-import { Caller, type CallAttempt, type Callable, type CallServiceOptions } from './calls/caller.js';
+import { Caller, type Callable, type CallAttempt, type CallServiceOptions } from './calls/caller.js';
 import type { Resilience } from './calls/resilience.js';
 import type { Instance } from './instance.js';
 import { Outliers } from './outliers.js';
@@ -87,7 +87,7 @@ export interface ServiceParts {
 }
 
 /** Outlier ejection needs at least this many instances. */
-const outliersOf = 2;
+const ejectionInstancesMin = 2;
 /** How many `exclude` lists a handle remembers the remaining instances for. */
 const exclusionsMax = 16;
 /** The text of frozen `exclude` lists that were checked, so that the list of open breakers is read only once. */
@@ -173,7 +173,7 @@ export class PickedService<M> implements Service<M>, Callable<M> {
     }
     if (ok === undefined) return;
     const now = this.clock.now();
-    if (this.#outliers.took(instance.id, ok, now, () => this.#mayLeaveOut(now))) this.#changed();
+    if (this.#outliers.report(instance.id, ok, now, () => this.#mayEject(now))) this.#changed();
   }
 
   async call<R>(
@@ -197,11 +197,11 @@ export class PickedService<M> implements Service<M>, Callable<M> {
     await beforeAbort(signal, view.usable());
     let changed = true;
     let wake: () => void = () => undefined;
-    const tell = () => {
+    const notify = () => {
       changed = true;
       wake();
     };
-    const ends = [view.listen(tell), onceAborted(signal, tell)];
+    const ends = [view.listen(notify), onceAborted(signal, notify)];
     try {
       while (!signal.aborted && !this.#closed) {
         if (changed) {
@@ -258,26 +258,23 @@ export class PickedService<M> implements Service<M>, Callable<M> {
 
   #select(now: number): void {
     const { view } = this.#parts;
-    this.#outliers.tidy();
-    const field = { known: view.known, expired: view.expired.values(), outliers: this.#outliers };
-    this.#selection = this.#selector.select(field, now);
+    this.#outliers.prune();
+    const pool = { known: view.known, expired: view.expired.values(), outliers: this.#outliers };
+    this.#selection = this.#selector.select(pool, now);
     unchanging(this.#selection.instances);
   }
 
   /** At most half of the instances may be ejected at a time. */
-  #mayLeaveOut(now: number): boolean {
+  #mayEject(now: number): boolean {
     if (this.#ejectionsFullIn === this.#selection && now < this.#selection.untilMs) return false;
     this.#ejectionsFullIn = this.#selection;
     const all = this.instances.filter(({ status }) => status === 'passing' || status === 'warning');
     const out = all.filter(({ id }) => this.#outliers.untilMs(id) > now).length;
-    return all.length >= outliersOf && out + 1 <= all.length / 2;
+    return all.length >= ejectionInstancesMin && out + 1 <= all.length / 2;
   }
 
   #none(why: string): CoterieError {
-    return new CoterieError('ERR_NO_INSTANCE', {
-      message: `service '${this.name}' ${why}`,
-      outcome: 'not-applied',
-    });
+    return new CoterieError('ERR_NO_INSTANCE', { message: `service '${this.name}' ${why}`, outcome: 'not-applied' });
   }
 }
 
@@ -328,8 +325,7 @@ class Picked<M> implements Pick<M> {
   done(outcome: { ok: boolean; latencyMs?: number | undefined }): void {
     const { ok, latencyMs } = optionsOf(outcome, ['ok', 'latencyMs']);
     if (typeof ok !== 'boolean') throw invalidWrite('ok', 'must be true or false');
-    if (latencyMs !== undefined && !isDuration(latencyMs))
-      throw invalidWrite('latencyMs', 'must be a non-negative number');
+    if (latencyMs !== undefined) checkDuration(latencyMs, 'latencyMs');
     this.#end(ok, latencyMs);
   }
 

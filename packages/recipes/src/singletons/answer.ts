@@ -1,6 +1,7 @@
 import { CoterieError, invalidWrite } from '@coterie/errors';
 import { jsonText } from '@coterie/kv';
 import { checkText } from '../kernel/arguments.js';
+import { overLimit } from '../kernel/errors.js';
 
 /** The limit of a call's arguments and of its result, as JSON. Both pass through the store. */
 export const jsonBytesMax = 256 * 1024;
@@ -38,8 +39,7 @@ export function sentArgs(args: unknown): unknown {
   const text = jsonText(args, 'args');
   const bytes = Buffer.byteLength(text);
   if (bytes <= jsonBytesMax) return JSON.parse(text) as unknown;
-  const message = `args have ${bytes} bytes as JSON; ${jsonBytesMax} are allowed`;
-  throw new CoterieError('ERR_TOO_LARGE', { message, limit: jsonBytesMax, outcome: 'not-applied' });
+  throw overLimit(`args have ${bytes} bytes as JSON; ${jsonBytesMax} are allowed`, jsonBytesMax);
 }
 
 /** The size of a call's arguments as JSON. */

@@ -1,39 +1,13 @@
 import { CoterieError } from '@coterie/errors';
 import { handOverTrace, type TraceContext } from '@coterie/kv';
 import type { Call } from '../kernel/call.js';
-import { leaseIsGone, mayBeApplied } from '../kernel/lock-lost.js';
-import type { Session, SessionDependent } from '../kernel/session.js';
+import { leaseIsGone, mayBeApplied } from '../kernel/errors.js';
 import { pauseOf } from '../kernel/pacing.js';
+import { SessionWait, type Session } from '../kernel/session.js';
+import { sessionsMax } from '../kernel/sessions.js';
 import { until, type Entries, type UntilOptions } from '../kernel/until.js';
 import type { Answer } from './answer.js';
 import { asUnknown, keysOf, leaderLost, type CallRecord, type Request, type Service } from './service.js';
-
-/** A call fails after this many sessions in a row turned out to have expired. */
-const sessionsMax = 3;
-
-/** A call that waits for its answer, as a dependent of its session. */
-class Waiting implements SessionDependent {
-  readonly end: Promise<never>;
-  #reject!: (error: CoterieError) => void;
-  readonly #what: string;
-
-  constructor(what: string) {
-    this.#what = what;
-    this.end = new Promise((_resolve, reject) => (this.#reject = reject));
-    this.end.catch(() => undefined);
-  }
-
-  lost(why: string): void {
-    this.#reject(new CoterieError('ERR_SESSION_EXPIRED', { message: `${this.#what}: ${why}`, outcome: 'unknown' }));
-  }
-
-  stop(): Promise<void> {
-    this.#reject(
-      new CoterieError('ERR_CLOSED', { message: `${this.#what}: the store is closing`, outcome: 'unknown' }),
-    );
-    return Promise.resolve();
-  }
-}
 
 /**
  * Calls a method through the store: writes a request, and waits for a leader's answer. The call's keys are removed
@@ -62,7 +36,11 @@ export async function callLeader(
       throw new CoterieError('ERR_SESSION_EXPIRED', { message, outcome: 'not-applied' });
     }
     const id = session.nextId();
-    const waiting = new Waiting(`${name}: '${request.method}'`);
+    const waiting = new SessionWait((why) => {
+      const message = `${name}: '${request.method}': ${why ?? 'the store is closing'}`;
+      const code = why === undefined ? 'ERR_CLOSED' : 'ERR_SESSION_EXPIRED';
+      return new CoterieError(code, { message, outcome: 'unknown' });
+    });
     session.enter(id, waiting);
     let sent = false;
     try {

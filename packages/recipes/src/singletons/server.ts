@@ -1,18 +1,18 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { CoterieError } from '@coterie/errors';
 import {
-  type AnyKv,
   callChannel,
-  type Entry,
   handedOverTrace,
   onceAborted,
   traceCall,
+  type AnyKv,
+  type Entry,
   type TraceContext,
   type WatchBatch,
 } from '@coterie/kv';
-import { Backoff } from '../kernel/backoff.js';
-import { sleep } from '../kernel/waiting.js';
 import type { Lead } from '../elections/lead.js';
+import { Backoff } from '../kernel/backoff.js';
+import { storeIsClosed } from '../kernel/errors.js';
+import { sleep } from '../kernel/waiting.js';
 import { answerOf, argsBytes, type Answer } from './answer.js';
 import { methodOf } from './methods.js';
 import { keysOf, leaderLost, type CallRecord, type Request, type Service } from './service.js';
@@ -50,12 +50,12 @@ export class Server<T extends AnyKv> {
   /** By id. */
   readonly #calls = new Map<string, Known>();
   /** The ids in the initial state of a new watch. */
-  readonly #there = new Set<string>();
+  readonly #initialIds = new Set<string>();
   #queue: Queued[] = [];
   #queuedBytes = 0;
   #running = 0;
   readonly #work = new Set<Promise<unknown>>();
-  #looking = new AbortController();
+  #watching = new AbortController();
 
   constructor(service: Service, lead: Lead<T>, methods: object, report: (error: unknown) => void) {
     this.#service = service;
@@ -69,12 +69,12 @@ export class Server<T extends AnyKv> {
     const { kv, prefix, sessions } = this.#service;
     const { signal } = this.#lead;
     const backoff = new Backoff();
-    const unlisten = onceAborted(signal, () => this.#looking.abort());
+    const unlisten = onceAborted(signal, () => this.#watching.abort());
     while (!signal.aborted) {
-      this.#looking = new AbortController();
+      this.#watching = new AbortController();
       try {
-        for await (const batch of kv.watch({ prefix }, { initial: true, signal: this.#looking.signal })) {
-          this.#see(batch);
+        for await (const batch of kv.watch({ prefix }, { initial: true, signal: this.#watching.signal })) {
+          this.#onBatch(batch);
           if (batch.kind === 'change') backoff.reset();
         }
       } catch {
@@ -86,12 +86,12 @@ export class Server<T extends AnyKv> {
     while (this.#work.size > 0) await Promise.allSettled(this.#work);
   }
 
-  #see({ kind, events, revision }: WatchBatch<string, CallRecord>): void {
+  #onBatch({ kind, events, revision }: WatchBatch<string, CallRecord>): void {
     for (const event of events) {
       const { key } = event.entry;
       if (!key.endsWith('/request')) continue;
       const id = this.#idOf(key);
-      if (kind === 'initial') this.#there.add(id);
+      if (kind === 'initial') this.#initialIds.add(id);
       if (event.type === 'delete') this.#calls.get(id)?.gone.abort();
       else if (!this.#calls.has(id)) this.#enter(id, event.entry as Entry<string, Request>);
     }
@@ -100,8 +100,9 @@ export class Server<T extends AnyKv> {
       // The initial state comes in the order of keys.
       this.#queue.sort((a, b) => a.entry.createRevision - b.entry.createRevision);
       // Aborts the calls whose caller gave up while no watch was running.
-      for (const [id, known] of this.#calls) if (known.revision <= revision && !this.#there.has(id)) known.gone.abort();
-      this.#there.clear();
+      for (const [id, known] of this.#calls)
+        if (known.revision <= revision && !this.#initialIds.has(id)) known.gone.abort();
+      this.#initialIds.clear();
     }
     this.#next();
   }
@@ -110,8 +111,8 @@ export class Server<T extends AnyKv> {
     if (entry.value.begun !== undefined) return;
     this.#calls.set(id, { revision: entry.modRevision, gone: new AbortController() });
     const bytes = argsBytes(entry.value.args);
-    const hasRoom = this.#queue.length < queuedMax && this.#queuedBytes + bytes <= queuedBytesMax;
-    if (!hasRoom) {
+    const fits = this.#queue.length < queuedMax && this.#queuedBytes + bytes <= queuedBytesMax;
+    if (!fits) {
       this.#track(id, this.#refuse(id, entry));
       return;
     }
@@ -135,12 +136,12 @@ export class Server<T extends AnyKv> {
   }
 
   #track(id: string, work: Promise<void>): void {
-    const told = work.catch((error: unknown) => {
-      if (!(error instanceof CoterieError && error.code === 'ERR_CLOSED')) this.#report(error);
+    const handled = work.catch((error: unknown) => {
+      if (!storeIsClosed(error)) this.#report(error);
       // A new watch finds the requests that still exist.
-      this.#looking.abort();
+      this.#watching.abort();
     });
-    const ended = told.finally(() => {
+    const ended = handled.finally(() => {
       this.#calls.delete(id);
       this.#next();
     });
@@ -157,11 +158,11 @@ export class Server<T extends AnyKv> {
   async #refuse(id: string, { key, modRevision }: Entry<string, Request>): Promise<void> {
     const { op, cmp } = this.#service.kv;
     const { answer } = keysOf(this.#service, id);
-    const said = { what: 'overloaded', waiting: this.#queue.length } as const;
+    const outcome = { what: 'overloaded', waiting: this.#queue.length } as const;
     await this.#service.kv.txn(
       {
         compare: [this.#lead.cmp(), cmp.modRevision(key, '==', modRevision)],
-        success: [op.delete(key), op.put(answer, said, { lease: callerOf(id) })],
+        success: [op.delete(key), op.put(answer, outcome, { lease: callerOf(id) })],
       },
       forever,
     );
@@ -188,12 +189,12 @@ export class Server<T extends AnyKv> {
       );
       if (!begun.succeeded) return;
       const parent = callChannel.hasSubscribers ? await handedOverTrace(kv, key) : undefined;
-      const said = await this.#answer(method, args, by, gone, parent);
+      const outcome = await this.#answer(method, args, by, gone, parent);
       // A replaced leader must not answer, because its result may be stale.
       await kv.txn(
         {
           compare: [this.#lead.cmp(), cmp.version(key, '>', 0)],
-          success: [op.delete(key), op.delete(serving), op.put(answer, said, { lease: callerOf(id) })],
+          success: [op.delete(key), op.delete(serving), op.put(answer, outcome, { lease: callerOf(id) })],
           failure: [op.delete(serving)],
         },
         forever,

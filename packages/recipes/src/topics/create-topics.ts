@@ -3,7 +3,7 @@ import { callOptions, checkFunction, checkKv, optionsOf } from '../kernel/argume
 import { backgroundOf, type BackgroundOptions } from '../kernel/background.js';
 import { Call } from '../kernel/call.js';
 import { keyOf } from '../kernel/names.js';
-import { systemRandomBytes } from '../kernel/system-random-bytes.js';
+import { systemRandomBytes } from '../kernel/system-random.js';
 import { BroadcastSource } from './broadcast-source.js';
 import { GroupSource } from './group-source.js';
 import type { TopicSubscription } from './message.js';

@@ -65,7 +65,10 @@ export class GroupSource implements MessageSource {
     const { position, text, attempts } = claim;
     this.#claims.set(position, claim);
     return {
-      ...{ data: JSON.parse(text) as unknown, id: position, revision: revisionAt(position), attempt: attempts },
+      data: JSON.parse(text) as unknown,
+      id: position,
+      revision: revisionAt(position),
+      attempt: attempts,
       ack: async (opts) => {
         await this.#settle(callOptions(opts), (limits) => group.ack(claim, limits));
         this.#claims.delete(position);
@@ -102,7 +105,6 @@ export class GroupSource implements MessageSource {
       this.#groups.delete(this.#id);
       ends.push(group.close());
     }
-    const limits = { signal: undefined, timeoutMs: releaseTimeoutMs };
-    await within(Promise.allSettled(ends), limits, this.#place.clock).catch(() => undefined);
+    await within(Promise.allSettled(ends), { timeoutMs: releaseTimeoutMs }, this.#place.clock).catch(() => undefined);
   }
 }

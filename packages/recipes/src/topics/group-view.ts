@@ -1,5 +1,5 @@
 import { inRootContext } from '@coterie/system';
-import { closedError } from '../kernel/background.js';
+import { closedError } from '../kernel/errors.js';
 import { warn } from '../kernel/report.js';
 import { MessageReader, type StoredMessage } from './message-reader.js';
 import { beginning, type GroupKeys, type Position } from './positions.js';

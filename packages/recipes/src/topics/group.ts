@@ -3,10 +3,11 @@ import { inRootContext } from '@coterie/system';
 import { ClaimLoop, type ClaimLayout } from '../claims/claim-loop.js';
 import { Settlements, type AnyTxnOp } from '../claims/settlements.js';
 import { startIdleTimer } from '../kernel/background.js';
+import { ttlMsMin } from '../kernel/numbers.js';
 import { warn } from '../kernel/report.js';
 import { GroupView } from './group-view.js';
 import type { GroupKeys, Position } from './positions.js';
-import { ttlMsMin, type SubscribeSettings, type TopicPlace } from './topic-options.js';
+import type { SubscribeSettings, TopicPlace } from './topic-options.js';
 
 /** The cursor's TTL is read this often per TTL, and renewed once less than `renewBelow` of it is left. */
 const checksPerTtl = 100;

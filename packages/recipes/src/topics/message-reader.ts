@@ -1,6 +1,5 @@
 import type { Watch } from '@coterie/kv';
-import { closedError } from '../kernel/background.js';
-import { revisionIsGone } from '../kernel/lasting-faults.js';
+import { closedError, revisionIsGone } from '../kernel/errors.js';
 import { beginning, listPositions, messageKeyAt, messagesOf, positionOf, revisionAt, trimmedOf } from './positions.js';
 import type { Position } from './positions.js';
 import type { TopicPlace } from './topic-options.js';

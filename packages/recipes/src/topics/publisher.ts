@@ -2,7 +2,7 @@ import { CoterieError } from '@coterie/errors';
 import { op, type AnyOp } from '@coterie/kv';
 import { inRootContext } from '@coterie/system';
 import { startIdleTimer } from '../kernel/background.js';
-import { storeIsClosed } from '../kernel/lasting-faults.js';
+import { storeIsClosed } from '../kernel/errors.js';
 import { sortable } from '../kernel/numbers.js';
 import { warn } from '../kernel/report.js';
 import { listPositions, messageKeyAt, messagesOf, trimmedOf } from './positions.js';

@@ -2,7 +2,7 @@ import { CoterieError, invalidWrite, type ErrorCode } from '@coterie/errors';
 import { onceAborted } from '@coterie/kv';
 import { inRootContext } from '@coterie/system';
 import { Backoff } from '../kernel/backoff.js';
-import { revisionIsGone, storeIsClosed } from '../kernel/lasting-faults.js';
+import { revisionIsGone, storeIsClosed } from '../kernel/errors.js';
 import { warn } from '../kernel/report.js';
 import { sleep } from '../kernel/waiting.js';
 import { SubscriptionFailure } from './broadcast-source.js';

@@ -3,7 +3,7 @@ import { isPlainObject, type EndlessOptions, type Kv } from '@coterie/kv';
 import { endlessOptions, optionsOf } from '../kernel/arguments.js';
 import type { Background } from '../kernel/background.js';
 import { escaped, wellFormed } from '../kernel/names.js';
-import { integerIn, yearMs } from '../kernel/numbers.js';
+import { integerIn, ttlMsMin, yearMs } from '../kernel/numbers.js';
 
 /** Options of a topic. Publishers apply them, so use the same ones in every process. */
 export interface TopicOptions {
@@ -53,8 +53,6 @@ export interface SubscribeSettings {
 /** Subscribers and trimming sort the keys of all retained messages in memory. */
 const retainedMax = 100_000;
 const inFlightMax = 100;
-/** The shortest TTL that the store accepts. */
-export const ttlMsMin = 100;
 
 /** @throws CoterieError ERR_INVALID_ARGUMENT */
 export function retentionOf(opts: TopicOptions | undefined): TopicPlace['retention'] {
@@ -89,7 +87,9 @@ export function subscribeSettings(opts: SubscribeOptions | undefined): Subscribe
   else if (!['earliest', 'latest', 'last-ack'].includes(from))
     throw invalidWrite('from', "must be 'earliest', 'latest', 'last-ack' or a revision");
   return {
-    ...{ signal, group, from: from === 'last-ack' ? 'earliest' : from },
+    signal,
+    group,
+    from: from === 'last-ack' ? 'earliest' : from,
     ackTimeoutMs: integerIn(ackTimeoutMs, 'ackTimeoutMs', ttlMsMin, 86_400_000),
     maxAttempts: integerIn(maxAttempts, 'maxAttempts', 1, Number.MAX_SAFE_INTEGER),
     maxInFlight: integerIn(maxInFlight, 'maxInFlight', 1, inFlightMax),

@@ -1,12 +1,13 @@
 import { CoterieError } from '@coterie/errors';
 import type { WatchEvent } from '@coterie/kv';
 import { inRootContext } from '@coterie/system';
-import { storeIsClosed } from '../../kernel/lasting-faults.js';
 import { Backoff } from '../../kernel/backoff.js';
+import { Deadline } from '../../kernel/call.js';
+import { storeIsClosed } from '../../kernel/errors.js';
+import { unref } from '../../kernel/system-clock.js';
 import { placeIn } from '../../kernel/unfenced.js';
 import { sleep, within } from '../../kernel/waiting.js';
 import type { Context } from '../context.js';
-import { Deadline } from '../deadline.js';
 import type { Release } from '../release.js';
 import { decodeHead, decodeRelease, type Head, type ReleaseRef } from '../storage/records.js';
 import { highestRemoved, withSnapshot } from '../storage/snapshot.js';
@@ -67,8 +68,7 @@ export class Feed {
 
   constructor(context: Context) {
     this.#context = context;
-    this.#timer = context.clock.setInterval(() => void this.#probe(), probeIntervalMs);
-    (this.#timer as { unref?: () => void } | undefined)?.unref?.();
+    this.#timer = unref(context.clock.setInterval(() => void this.#probe(), probeIntervalMs));
     void inRootContext(() => this.#run());
   }
 
@@ -116,7 +116,7 @@ export class Feed {
       this.#highestRemoved = undefined;
       return 0;
     });
-    const highest = within(this.#highestRemoved, { signal: undefined, timeoutMs: historyWaitMs }, this.#context.clock);
+    const highest = within(this.#highestRemoved, { timeoutMs: historyWaitMs }, this.#context.clock);
     return release.version <= (await highest.catch(() => 0));
   }
 

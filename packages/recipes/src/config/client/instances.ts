@@ -1,8 +1,8 @@
 import type { CallOptions, Kv } from '@coterie/kv';
 import { inRootContext } from '@coterie/system';
-import { isForbidden, storeIsClosed } from '../../kernel/lasting-faults.js';
 import { Backoff } from '../../kernel/backoff.js';
 import { Call } from '../../kernel/call.js';
+import { isForbidden, storeIsClosed } from '../../kernel/errors.js';
 import { paced } from '../../kernel/pacing.js';
 import { readRange } from '../../kernel/read-range.js';
 import type { Session } from '../../kernel/session.js';

@@ -1,14 +1,14 @@
 import { hostname } from 'node:os';
-import { CoterieError, invalidWrite } from '@coterie/errors';
+import { invalidWrite } from '@coterie/errors';
 import type { CallOptions } from '@coterie/kv';
 import { callOptions, checkFlag, isDuration } from '../../kernel/arguments.js';
-import { isForbidden, storeIsClosed } from '../../kernel/lasting-faults.js';
+import { Deadline } from '../../kernel/call.js';
+import { hasCode, isForbidden, storeIsClosed } from '../../kernel/errors.js';
 import { wellFormed } from '../../kernel/names.js';
 import { pauseOf } from '../../kernel/pacing.js';
 import { placeIn } from '../../kernel/unfenced.js';
 import { within } from '../../kernel/waiting.js';
 import type { Context } from '../context.js';
-import { Deadline } from '../deadline.js';
 import { targetOf } from '../gray/rules.js';
 import { FeedClient, type ConfigClient } from './client.js';
 import type { Feed } from './feed.js';
@@ -73,7 +73,7 @@ export async function openClient<C>(
     if (reported !== undefined && client.feed.connected) {
       const waitLimits = { signal, timeoutMs: Math.min(firstReportMs, timeoutMs ?? Infinity) };
       await within(reported, waitLimits, clock).catch((error: unknown) => {
-        if (!(error instanceof CoterieError && error.code === 'ERR_TIMEOUT')) throw error;
+        if (!hasCode(error, 'ERR_TIMEOUT')) throw error;
       });
     }
     await file?.flushed();

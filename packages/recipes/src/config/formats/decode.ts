@@ -1,6 +1,7 @@
 import { invalidWrite } from '@coterie/errors';
 import { kindOf } from '@coterie/kv';
-import { badLine, configFileLimits as limits, lineAt, overLimit, type Warn } from './document.js';
+import { overLimit } from '../../kernel/errors.js';
+import { badLine, configFileLimits as limits, lineAt, type Warn } from './document.js';
 
 /**
  * Decodes a file into text with `\n` line endings and without byte order marks.

@@ -1,4 +1,5 @@
 import { CoterieError } from '@coterie/errors';
+import { overLimit } from '../../kernel/errors.js';
 import { configLimits } from '../limits.js';
 
 /** The fixed limits of `parseConfig()`. */
@@ -50,11 +51,6 @@ export function lineAt(text: string, offset: number): number {
 
 /** The warning for a Windows path such as `C:\temp\new`. */
 export const lostBackslash = 'a backslash starts an escape, such as \\t for a tab: write \\\\ to keep it';
-
-/** The error for a file that exceeds a limit. */
-export function overLimit(message: string, limit: number): CoterieError {
-  return new CoterieError('ERR_TOO_LARGE', { message, limit, outcome: 'not-applied' });
-}
 
 /** The error for an item that exceeds the depth limit. */
 export function tooDeep(line: number): CoterieError {

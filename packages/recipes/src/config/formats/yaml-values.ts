@@ -1,9 +1,9 @@
 import type { Alias, ParsedNode, Scalar, YAMLMap } from 'yaml';
+import { overLimit } from '../../kernel/errors.js';
 import {
   badLine,
   configFileLimits as limits,
   Members,
-  overLimit,
   quoteKey,
   tooDeep,
   type Entries,

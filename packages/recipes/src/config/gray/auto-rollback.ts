@@ -1,11 +1,11 @@
-import { CoterieError, invalidWrite } from '@coterie/errors';
+import { invalidWrite } from '@coterie/errors';
 import type { Closable } from '@coterie/kv';
 import { checkFunction, optionsOf } from '../../kernel/arguments.js';
-import { isForbidden, storeIsClosed } from '../../kernel/lasting-faults.js';
+import { hasCode, isForbidden, storeIsClosed } from '../../kernel/errors.js';
+import { checkInteger } from '../../kernel/numbers.js';
 import { report } from '../../kernel/report.js';
 import { sleep, within } from '../../kernel/waiting.js';
 import type { Context } from '../context.js';
-import { checkInteger } from '../values.js';
 
 /** When to abandon a gray release automatically. */
 export interface AutoRollbackOptions {
@@ -96,7 +96,7 @@ async function monitor(
       if (!(await gray.running(signal))) return 'ended';
     } catch (error) {
       if (storeIsClosed(error)) break;
-      if (error instanceof CoterieError && error.code === 'ERR_CONFLICT' && !error.retryable) return 'ended';
+      if (hasCode(error, 'ERR_CONFLICT') && !error.retryable) return 'ended';
       failed(error);
       if (isForbidden(error)) return 'denied';
     }

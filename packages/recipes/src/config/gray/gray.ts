@@ -1,9 +1,9 @@
 import { invalidWrite } from '@coterie/errors';
 import type { CallOptions } from '@coterie/kv';
 import { callOptions } from '../../kernel/arguments.js';
+import { Deadline } from '../../kernel/call.js';
 import { diffOf, noContent, sameItem, withEdits } from '../content.js';
 import type { Context } from '../context.js';
-import { Deadline } from '../deadline.js';
 import {
   checkCurrent,
   conflict,

@@ -1,8 +1,8 @@
 import { invalidWrite } from '@coterie/errors';
 import type { CallOptions } from '@coterie/kv';
 import { callOptions } from '../../kernel/arguments.js';
+import { Deadline } from '../../kernel/call.js';
 import type { Context } from '../context.js';
-import { Deadline } from '../deadline.js';
 import { NamespaceDraft, type Draft, type PublishOptions } from '../draft.js';
 import { configLimits } from '../limits.js';
 import { conflict, expectedVersion, type ConfigItems } from '../release.js';

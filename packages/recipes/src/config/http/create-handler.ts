@@ -3,10 +3,10 @@ import { CoterieError, invalid } from '@coterie/errors';
 import { guardedLogger, type Closable, type Logger } from '@coterie/kv';
 import { discardBody, limitPipelining } from '@coterie/system';
 import { checkFlag, checkFunction, checkObject, optionsOf } from '../../kernel/arguments.js';
+import { checkInteger } from '../../kernel/numbers.js';
 import { report } from '../../kernel/report.js';
 import { systemClock, type RecipeClock } from '../../kernel/system-clock.js';
 import type { ConfigCentre } from '../create-config.js';
-import { checkInteger } from '../values.js';
 import { longPoll, streamEvents } from './delivery.js';
 import { Exchange } from './exchange.js';
 import { parseQuery, type ConfigQuery } from './query.js';
@@ -148,9 +148,7 @@ function settingsOf(opts: ConfigHandlerOptions | undefined) {
   if (allowSecrets !== false && authenticate === undefined) throw invalid('allowSecrets', 'requires authenticate');
   for (const name of limits) if (given[name] !== undefined) checkInteger(name, given[name], 1);
   checkObject(clock, 'clock', ['now', 'setInterval', 'clearInterval']);
-  return {
-    ...{ authenticate, allowSecrets, waitersMax, waitMsMax, namespacesMax, clock },
-    prefix: prefix.endsWith('/') ? prefix : `${prefix}/`,
-    logger: guardedLogger(given.logger),
-  };
+  const path = prefix.endsWith('/') ? prefix : `${prefix}/`;
+  const logger = guardedLogger(given.logger);
+  return { prefix: path, authenticate, allowSecrets, waitersMax, waitMsMax, namespacesMax, logger, clock };
 }

@@ -1,8 +1,8 @@
 import { CoterieError } from '@coterie/errors';
 import type { AnyOp } from '@coterie/kv';
+import type { Deadline } from '../../kernel/call.js';
 import type { ConfigChange } from '../content.js';
 import type { Context } from '../context.js';
-import type { Deadline } from '../deadline.js';
 import { configLimits } from '../limits.js';
 import { enforce } from '../policy.js';
 import { canonicalJson, deepFreeze, sha256 } from '../values.js';

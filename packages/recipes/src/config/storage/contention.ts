@@ -1,7 +1,7 @@
+import type { Deadline } from '../../kernel/call.js';
 import { forCalls } from '../../kernel/system-clock.js';
 import { sleep } from '../../kernel/waiting.js';
 import type { Context } from '../context.js';
-import type { Deadline } from '../deadline.js';
 
 /** The longest pause between two attempts of a change. */
 const backoffMsMax = 5_000;

@@ -1,7 +1,8 @@
-import { CoterieError, invalidWrite } from '@coterie/errors';
+import { invalidWrite } from '@coterie/errors';
 import type { GetOptions } from '@coterie/kv';
+import type { Deadline } from '../../kernel/call.js';
+import { hasCode } from '../../kernel/errors.js';
 import type { Context } from '../context.js';
-import type { Deadline } from '../deadline.js';
 import { configLimits } from '../limits.js';
 import { decodeAuditEntry } from './audit-entry.js';
 import { entriesOf } from './pages.js';
@@ -50,7 +51,7 @@ export class Snapshot {
   /** As `release`, with a damaged release treated as missing: a rollback has to get past it. */
   async intactRelease(version: number | undefined): Promise<StoredRelease | undefined> {
     return this.release(version).catch((error: unknown) => {
-      if (error instanceof CoterieError && error.code === 'ERR_CORRUPT') return undefined;
+      if (hasCode(error, 'ERR_CORRUPT')) return undefined;
       throw error;
     });
   }
@@ -120,7 +121,7 @@ export async function withSnapshot<T>(
       const { revision, entries } = await kv.range({ gte: keys.head, lte: keys.head }, deadline.rest());
       return await read(new Snapshot(context, deadline, revision, entries[0]?.value));
     } catch (error) {
-      const compacted = error instanceof CoterieError && error.code === 'ERR_COMPACTED';
+      const compacted = hasCode(error, 'ERR_COMPACTED');
       if (!compacted || attempt === configLimits.attempts) throw error;
     }
   }
@@ -140,7 +141,7 @@ export async function highestRemoved({ kv, keys }: Context, signal: AbortSignal)
       }
       break;
     } catch (error) {
-      if (!(error instanceof CoterieError && error.code === 'ERR_COMPACTED')) throw error;
+      if (!hasCode(error, 'ERR_COMPACTED')) throw error;
       fromRevision = Math.max(fromRevision, error.compactRevision);
     }
   }

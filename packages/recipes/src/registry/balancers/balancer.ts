@@ -31,13 +31,13 @@ export interface Balancer {
 }
 
 /** How many removed instances may stay in a balancer's state before it is pruned. */
-const goneMax = 1_000;
+const removedMax = 1_000;
 
 /** An instance with any metadata. */
 export type Candidate = Instance<unknown>;
 
 /** Returns a random number that is at least 0 and less than 1. */
-export type Chance = () => number;
+export type RandomSource = () => number;
 
 /** Wraps a balancer with another `choose`. The inner balancer is still notified of every pick. */
 export function before(inner: Balancer, choose: Balancer['choose']): Balancer {
@@ -100,16 +100,16 @@ const isSame = (a: readonly Candidate[], b: readonly Candidate[]): boolean =>
 
 /** Removes the entries of removed instances, once there are many of them. */
 export function forget<T>(map: Map<string, T>, instances: readonly Candidate[]): void {
-  if (map.size <= 2 * instances.length + goneMax) return;
-  const there = new Set(instances.map(({ id }) => id));
-  for (const id of map.keys()) if (!there.has(id)) map.delete(id);
+  if (map.size <= 2 * instances.length + removedMax) return;
+  const present = new Set(instances.map(({ id }) => id));
+  for (const id of map.keys()) if (!present.has(id)) map.delete(id);
 }
 
 /** Counts active requests per instance. Idle entries are kept, because deleting them costs more than counting. */
 export class Pending {
   readonly #counts = new Map<string, { count: number }>();
   /** Idle entries are pruned at this size. */
-  #lookAt = goneMax;
+  #pruneAt = removedMax;
   total = 0;
 
   of(id: string): number {
@@ -121,7 +121,7 @@ export class Pending {
     const pending = this.#counts.get(id);
     if (pending !== undefined) pending.count++;
     else {
-      if (this.#counts.size >= this.#lookAt) this.#forgetIdle();
+      if (this.#counts.size >= this.#pruneAt) this.#forgetIdle();
       this.#counts.set(id, { count: 1 });
     }
   }
@@ -134,6 +134,6 @@ export class Pending {
 
   #forgetIdle(): void {
     for (const [id, { count }] of this.#counts) if (count === 0) this.#counts.delete(id);
-    this.#lookAt = 2 * this.#counts.size + goneMax;
+    this.#pruneAt = 2 * this.#counts.size + removedMax;
   }
 }

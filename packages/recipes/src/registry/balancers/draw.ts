@@ -1,4 +1,4 @@
-import { perList, type Candidate, type Chance } from './balancer.js';
+import { perList, type Candidate, type RandomSource } from './balancer.js';
 
 interface Weighed {
   readonly list: readonly Candidate[];
@@ -13,16 +13,16 @@ export const weighed = perList((list): Weighed => {
 });
 
 /** Picks a random instance, in proportion to its weight. */
-export function drawByWeight(instances: readonly Candidate[], chance: Chance): Candidate | undefined {
+export function drawByWeight(instances: readonly Candidate[], rng: RandomSource): Candidate | undefined {
   if (instances.length < 2) return instances[0];
   const table = weighed(instances);
-  return table.list[placeByWeight(table, chance)];
+  return table.list[placeByWeight(table, rng)];
 }
 
 /** Picks a random position in a list that is not empty, in proportion to the weights. */
-export function placeByWeight({ list: { length }, sums }: Weighed, chance: Chance): number {
-  if (sums === 'alike') return Math.floor(chance() * length);
-  const drawn = chance() * sums[length - 1]!;
+export function placeByWeight({ list: { length }, sums }: Weighed, rng: RandomSource): number {
+  if (sums === 'alike') return Math.floor(rng() * length);
+  const drawn = rng() * sums[length - 1]!;
   let [low, high] = [0, length - 1];
   while (low < high) {
     const middle = (low + high) >>> 1;

@@ -2,11 +2,11 @@ import { invalidWrite } from '@coterie/errors';
 import { checkObject, optionsOf } from '../../kernel/arguments.js';
 import { wellFormed } from '../../kernel/names.js';
 import { systemRandom } from '../../kernel/system-random.js';
-import { before, Pending, perList, unchanging, type Balancer, type Candidate, type Chance } from './balancer.js';
+import { before, Pending, perList, unchanging, type Balancer, type Candidate, type RandomSource } from './balancer.js';
 import { drawByWeight } from './draw.js';
 
 /** `sticky` remembers at least this many keys, and at most twice as many. */
-const stickyLeast = 100_000;
+const stickyKeysMin = 100_000;
 
 /** For each list, `consistentHash` remembers this many choices in all, and up to `ranksMax` of them for one key. */
 const rememberedMax = 100_000;
@@ -87,7 +87,7 @@ function highest(
  * @param opts `load`: when an instance has this multiple of its fair share of active requests, the key's next instance
  *   takes over. At least 1. Default: 1.25.
  */
-export function consistentHash(opts: { load?: number | undefined } = {}, chance?: Chance): Balancer {
+export function consistentHash(opts: { load?: number | undefined } = {}, rng?: RandomSource): Balancer {
   const { load = 1.25 } = optionsOf(opts, ['load']);
   if (!(load >= 1)) throw invalidWrite('load', 'must be a number of at least 1');
   const pending = new Pending();
@@ -99,12 +99,12 @@ export function consistentHash(opts: { load?: number | undefined } = {}, chance?
   }));
   return {
     choose(instances, { hashKey }) {
-      if (hashKey === undefined) return drawByWeight(instances, chance ?? systemRandom);
+      if (hashKey === undefined) return drawByWeight(instances, rng ?? systemRandom);
       const { packed, weights, ranks } = tableOf(instances);
       const seed = seedOf(hashKey);
       const each = (load * (pending.total + 1)) / weights;
       // Negated, because the share is NaN if no instance has a weight.
-      const hasRoom = ({ id, weight }: Candidate): boolean => !(pending.of(id) >= Math.ceil(each * weight));
+      const hasCapacity = ({ id, weight }: Candidate): boolean => !(pending.of(id) >= Math.ceil(each * weight));
       const busy: Candidate[] = [];
       for (const rank of ranks) {
         let choice = rank.get(seed);
@@ -114,10 +114,10 @@ export function consistentHash(opts: { load?: number | undefined } = {}, chance?
           if (choice === undefined) break;
           rank.set(seed, choice);
         }
-        if (hasRoom(choice)) return choice;
+        if (hasCapacity(choice)) return choice;
         busy.push(choice);
       }
-      return highest(packed, seed, hasRoom);
+      return highest(packed, seed, hasCapacity);
     },
     began: ({ id }) => pending.began(id),
     ended: ({ id }) => pending.ended(id),
@@ -140,7 +140,7 @@ export function sticky(inner: Balancer): Balancer {
     const found = byId(instances).get(last) ?? inner.choose(instances, hints);
     if (found === undefined) return undefined;
     recent.set(key, found.id);
-    if (recent.size >= stickyLeast) [recent, older] = [new Map<string, string>(), recent];
+    if (recent.size >= stickyKeysMin) [recent, older] = [new Map<string, string>(), recent];
     return found;
   });
 }

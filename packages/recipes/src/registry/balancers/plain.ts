@@ -1,5 +1,5 @@
 import { systemRandom } from '../../kernel/system-random.js';
-import { perList, type Balancer, type Candidate, type Chance } from './balancer.js';
+import { perList, type Balancer, type Candidate, type RandomSource } from './balancer.js';
 import { drawByWeight } from './draw.js';
 import { seedOf } from './hash.js';
 
@@ -7,14 +7,14 @@ import { seedOf } from './hash.js';
 const positionsMax = 10_000;
 
 /** Picks each instance in turn and ignores weights. Each process starts at a random position. */
-export function roundRobin(chance: Chance = systemRandom): Balancer {
-  let next = Math.floor(chance() * 2 ** 31);
+export function roundRobin(rng: RandomSource = systemRandom): Balancer {
+  let next = Math.floor(rng() * 2 ** 31);
   return { choose: (instances) => instances[next++ % instances.length] };
 }
 
 /** Picks a random instance, in proportion to its weight. */
-export function random(chance: Chance = systemRandom): Balancer {
-  return { choose: (instances) => drawByWeight(instances, chance) };
+export function random(rng: RandomSource = systemRandom): Balancer {
+  return { choose: (instances) => drawByWeight(instances, rng) };
 }
 
 /**

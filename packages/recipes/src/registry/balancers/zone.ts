@@ -2,7 +2,7 @@ import { invalidWrite } from '@coterie/errors';
 import { checkObject, optionsOf } from '../../kernel/arguments.js';
 import { wellFormed } from '../../kernel/names.js';
 import { systemRandom } from '../../kernel/system-random.js';
-import { before, perList, unchanging, type Balancer, type Candidate, type Chance } from './balancer.js';
+import { before, perList, unchanging, type Balancer, type Candidate, type RandomSource } from './balancer.js';
 import { mixed, seedOf } from './hash.js';
 
 /** Options of {@link zoneAware}. */
@@ -24,7 +24,7 @@ interface Split {
 }
 
 /** Prefers instances in this process's zone while there are enough of them. `inner` chooses among the candidates. */
-export function zoneAware(inner: Balancer, opts: ZoneOptions, chance: Chance = systemRandom): Balancer {
+export function zoneAware(inner: Balancer, opts: ZoneOptions, rng: RandomSource = systemRandom): Balancer {
   checkObject(inner, 'inner', ['choose']);
   const { zone, minHealthyLocal = 0.5 } = optionsOf(opts, ['zone', 'minHealthyLocal']);
   wellFormed('zone', zone);
@@ -33,7 +33,7 @@ export function zoneAware(inner: Balancer, opts: ZoneOptions, chance: Chance = s
   return before(inner, (instances, hints) => {
     const { local, others, stay } = splitOf(instances);
     // A key always falls on the same side, so that `inner` can keep it on one instance.
-    const draw = (): number => (hints.hashKey === undefined ? chance() : mixed(seedOf(hints.hashKey)));
+    const draw = (): number => (hints.hashKey === undefined ? rng() : mixed(seedOf(hints.hashKey)));
     return inner.choose(others.length === 0 || draw() < stay ? local : others, hints);
   });
 }

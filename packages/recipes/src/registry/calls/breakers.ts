@@ -1,8 +1,16 @@
-import { RecentCalls } from './recent-calls.js';
 import type { Resilience } from './resilience.js';
 
 /** Reports how an attempt ended. `undefined`: its caller aborted it, which is neither a success nor a failure. */
 export type EndAttempt = (ok: boolean | undefined) => void;
+
+/** The window slides one bucket at a time. */
+const bucketCount = 10;
+
+interface Bucket {
+  readonly sinceMs: number;
+  calls: number;
+  failures: number;
+}
 
 /**
  * The circuit breaker of one instance. It opens when too many calls fail. After `restMs` it admits one trial call, and
@@ -14,8 +22,8 @@ class Breaker {
   readonly incarnation: number | undefined;
   readonly #settings: Resilience['breaker'];
   readonly #now: () => number;
-  /** Replaced when the breaker opens, so that calls which began earlier are not counted again. */
-  #recent: RecentCalls;
+  /** The calls within `windowMs`. Replaced when the breaker opens, so that calls which began earlier do not count. */
+  #recent: Bucket[] = [];
   /** `undefined` while the breaker is closed. */
   #openUntilMs: number | undefined;
   #inTrial = false;
@@ -24,7 +32,6 @@ class Breaker {
     this.#settings = settings;
     this.#now = now;
     this.incarnation = incarnation;
-    this.#recent = new RecentCalls(settings, now);
   }
 
   get closed(): boolean {
@@ -40,8 +47,8 @@ class Breaker {
     const recent = this.#recent;
     return (ok) => {
       if (ok === undefined || recent !== this.#recent) return;
-      recent.add(ok);
-      if (!ok && recent.tooManyFailed()) this.#open();
+      this.#count(ok);
+      if (!ok && this.#tooManyFailed()) this.#open();
     };
   }
 
@@ -56,12 +63,34 @@ class Breaker {
 
   #open(): void {
     this.#openUntilMs = this.#now() + this.#settings.restMs;
-    this.#recent = new RecentCalls(this.#settings, this.#now);
+    this.#recent = [];
+  }
+
+  #count(ok: boolean): void {
+    const now = this.#now();
+    const { windowMs } = this.#settings;
+    while (this.#recent.length > 0 && this.#recent[0]!.sinceMs <= now - windowMs) this.#recent.shift();
+    let bucket = this.#recent.at(-1);
+    if (bucket === undefined || now >= bucket.sinceMs + windowMs / bucketCount) {
+      bucket = { sinceMs: now, calls: 0, failures: 0 };
+      this.#recent.push(bucket);
+    }
+    bucket.calls++;
+    if (!ok) bucket.failures++;
+  }
+
+  #tooManyFailed(): boolean {
+    const { failing, windowMs, callsPerSecond } = this.#settings;
+    const calls = this.#recent.reduce((sum, bucket) => sum + bucket.calls, 0);
+    const failures = this.#recent.reduce((sum, bucket) => sum + bucket.failures, 0);
+    // With an infinite window, 0 * Infinity would be NaN.
+    const callsMin = callsPerSecond === 0 ? 0 : (callsPerSecond * windowMs) / 1_000;
+    return calls >= callsMin && failures >= calls * failing;
   }
 }
 
 /** What the breakers need from their service. */
-export interface BreakerWorld {
+export interface BreakerHost {
   readonly now: () => number;
   /** Changes when another process takes over the id; `undefined` if the id is not registered. */
   readonly incarnationOf: (id: string) => number | undefined;
@@ -70,7 +99,7 @@ export interface BreakerWorld {
 /** One circuit breaker per instance. */
 export class Breakers {
   readonly #settings: Resilience['breaker'];
-  readonly #world: BreakerWorld;
+  readonly #host: BreakerHost;
   readonly #breakers = new Map<string, Breaker>();
   /** The breakers that are not closed, so that a call does not look at every instance. */
   readonly #tripped = new Map<string, Breaker>();
@@ -79,9 +108,9 @@ export class Breakers {
   #blocked: readonly string[] = [];
   #blockedUntilMs = -Infinity;
 
-  constructor(settings: Resilience['breaker'], world: BreakerWorld) {
+  constructor(settings: Resilience['breaker'], host: BreakerHost) {
     this.#settings = settings;
-    this.#world = world;
+    this.#host = host;
   }
 
   /** Starts an attempt on an instance that is not `blocked()`. */
@@ -104,7 +133,7 @@ export class Breakers {
 
   /** Ids of the instances that must not be called now. The same frozen array is returned until they may differ. */
   blocked(): readonly string[] {
-    const nowMs = this.#world.now();
+    const nowMs = this.#host.now();
     if (nowMs < this.#blockedUntilMs) return this.#blocked;
     this.#blockedUntilMs = Infinity;
     const ids: string[] = [];
@@ -123,12 +152,12 @@ export class Breakers {
       for (const [other, breaker] of this.#breakers) if (!this.#isCurrent(other, breaker)) this.#breakers.delete(other);
       this.#pruneAt = 2 * this.#breakers.size;
     }
-    const breaker = new Breaker(this.#settings, this.#world.now, this.#world.incarnationOf(id));
+    const breaker = new Breaker(this.#settings, this.#host.now, this.#host.incarnationOf(id));
     this.#breakers.set(id, breaker);
     return breaker;
   }
 
   #isCurrent(id: string, { incarnation }: Breaker): boolean {
-    return incarnation === this.#world.incarnationOf(id);
+    return incarnation === this.#host.incarnationOf(id);
   }
 }

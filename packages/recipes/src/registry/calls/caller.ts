@@ -2,15 +2,15 @@ import { AsyncResource } from 'node:async_hooks';
 import { CoterieError } from '@coterie/errors';
 import type { CallOptions, NamedMeters } from '@coterie/kv';
 import { Call } from '../../kernel/call.js';
+import { hasCode } from '../../kernel/errors.js';
 import { forCalls, type RecipeClock } from '../../kernel/system-clock.js';
 import { sleep } from '../../kernel/waiting.js';
 import type { Instance } from '../instance.js';
 import type { Pick } from '../pick.js';
 import { Breakers } from './breakers.js';
-import { inTime, AttemptTimeout } from './in-time.js';
+import { AttemptTimeout, inTime } from './in-time.js';
 import { wasNotSent } from './not-sent.js';
 import type { Resilience } from './resilience.js';
-import { RetryBudget } from './retry-budget.js';
 
 type Library = typeof import('cockatiel');
 
@@ -69,13 +69,17 @@ interface Attempts {
 /** The caller stopped waiting. */
 class CallAborted extends Error {}
 
+/** The initial and maximum retry budget. This many calls may be in flight to an instance when it dies. */
+const budgetMax = 100;
+
 let library: Promise<Library> | undefined;
 
 /** Calls the instances of one service, with retries, circuit breakers and a concurrency limit. */
 export class Caller<M> {
   readonly #service: Callable<M>;
   readonly #settings: Resilience;
-  readonly #budget: RetryBudget;
+  /** Retries left. Each call earns a share of one, or every retrying layer would multiply a failing service's load. */
+  #budget: number;
   readonly breakers: Breakers;
   readonly #meters: NamedMeters | undefined;
   #policies: Policies | undefined;
@@ -84,7 +88,7 @@ export class Caller<M> {
     this.#meters = meters;
     this.#service = service;
     this.#settings = settings;
-    this.#budget = new RetryBudget(settings.retryShare);
+    this.#budget = settings.retryShare > 0 ? budgetMax : 0;
     this.breakers = new Breakers(settings.breaker, {
       now: () => service.clock.now(),
       incarnationOf: (id) => service.incarnationOf(id),
@@ -100,7 +104,7 @@ export class Caller<M> {
     try {
       await call.wait(this.#service.known());
       const { bulkhead, backoff } = await this.#load();
-      this.#budget.earn();
+      this.#budget = Math.min(budgetMax, this.#budget + this.#settings.retryShare);
       const attempts = { backoff, idempotent, hashKey, signal: opts.signal, over: gone.signal };
       // The bulkhead starts a queued call from the call that just ended, in that call's AsyncLocalStorage context.
       const context = new AsyncResource('coterie.call');
@@ -112,7 +116,7 @@ export class Caller<M> {
       // A call that its caller has cancelled says nothing about the service.
       if (opts.signal?.aborted !== true) meter?.record(false, clock.now() - startedMs);
       // Ends the attempt that may still be running.
-      gone.abort(isTimeout(error) ? new AttemptTimeout() : new CallAborted());
+      gone.abort(hasCode(error, 'ERR_TIMEOUT') ? new AttemptTimeout() : new CallAborted());
       const named = this.#named(error);
       if (fallback === undefined || opts.signal?.aborted === true) throw named;
       return await fallback(named);
@@ -136,7 +140,8 @@ export class Caller<M> {
       } catch (error) {
         if (attempt >= this.#settings.attempts || over.aborted) throw error;
         const notSent = instance !== undefined && (await wasNotSent(error, instance, clock));
-        if (!notSent && !(mayTryAgain(error, idempotent) && this.#budget.spend())) throw error;
+        if (!notSent && (!mayTryAgain(error, idempotent) || this.#budget < 1)) throw error;
+        if (!notSent) this.#budget--;
       }
       // The jitter multiplies the first pause, which gives NaN for 0 * Infinity.
       await sleep(Number.isNaN(pause.duration) ? Infinity : pause.duration, forCalls(clock), over);
@@ -182,7 +187,7 @@ export class Caller<M> {
     try {
       return this.#service.pick({ hashKey, exclude: tried.length === 0 ? blocked : [...blocked, ...tried] });
     } catch (error) {
-      if (tried.length === 0 || !isNone(error)) throw error;
+      if (tried.length === 0 || !hasCode(error, 'ERR_NO_INSTANCE')) throw error;
       return this.#service.pick({ hashKey, exclude: blocked });
     }
   }
@@ -204,10 +209,6 @@ export class Caller<M> {
     return error;
   }
 }
-
-const isTimeout = (error: unknown): boolean => error instanceof CoterieError && error.code === 'ERR_TIMEOUT';
-
-const isNone = (error: unknown): boolean => error instanceof CoterieError && error.code === 'ERR_NO_INSTANCE';
 
 function mayTryAgain(error: unknown, idempotent: boolean): boolean {
   if (!(error instanceof CoterieError)) return idempotent;

@@ -11,7 +11,13 @@ interface Target {
 
 /** Codes of errors that occur before a connection exists, for errors that have no `syscall`. */
 const connectCodes: ReadonlySet<unknown> = new Set([
-  ...['ECONNREFUSED', 'ENOTFOUND', 'EAI_AGAIN', 'EHOSTUNREACH', 'ENETUNREACH', 'EHOSTDOWN', 'UND_ERR_CONNECT_TIMEOUT'],
+  'ECONNREFUSED',
+  'ENOTFOUND',
+  'EAI_AGAIN',
+  'EHOSTUNREACH',
+  'ENETUNREACH',
+  'EHOSTDOWN',
+  'UND_ERR_CONNECT_TIMEOUT',
 ]);
 /** Time limit for resolving an instance's host name. After it, the request counts as possibly sent. */
 const lookupTimeoutMs = 1_000;
@@ -31,8 +37,7 @@ export async function wasNotSent(error: unknown, instance: Required<Target>, clo
   if (others.length === 0) return true;
   // Node.js reports the IP address that it dialed, not the host name.
   if (isIP(instance.address) !== 0 || others.some(({ address }) => isIP(address) === 0)) return false;
-  const limit = { signal: undefined, timeoutMs: lookupTimeoutMs };
-  const resolved = await within(lookup(host, { all: true }), limit, clock).catch(() => []);
+  const resolved = await within(lookup(host, { all: true }), { timeoutMs: lookupTimeoutMs }, clock).catch(() => []);
   const own = new Set(resolved.map(({ address }) => canonical(address)));
   return others.every(({ address }) => own.has(canonical(address)));
 }

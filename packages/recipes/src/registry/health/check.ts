@@ -1,5 +1,6 @@
 import { invalidWrite } from '@coterie/errors';
-import { type HttpTarget, httpTarget } from './http-check.js';
+import { checkInteger } from '../../kernel/numbers.js';
+import { httpTarget, type HttpTarget } from './http-check.js';
 
 /** Timing and thresholds of an `http`, `tcp` or `fn` check. A probe is one run of the check. */
 export interface ProbeOptions {
@@ -51,12 +52,12 @@ export interface Probe {
 }
 
 /** A check that expects heartbeats. */
-export interface SignOfLife {
+export interface HeartbeatCheck {
   readonly ttlMs: number;
 }
 
 /** A validated check with its defaults filled in. */
-export type ReadyCheck = Probe | SignOfLife;
+export type ReadyCheck = Probe | HeartbeatCheck;
 
 const probeNames = ['type', 'intervalMs', 'timeoutMs', 'rise', 'fall'];
 /** The options of each type of check. */
@@ -77,8 +78,8 @@ export function checksOf(checks: readonly Check[], base: string): readonly Ready
 
 function checkOf(check: Check, argument: string, base: string): ReadyCheck {
   const count = (name: string, value: number, most: number): number => {
-    if (Number.isInteger(value) && value >= 1 && value <= most) return value;
-    throw invalidWrite(`${argument}.${name}`, `must be an integer from 1 to ${most}`);
+    checkInteger(`${argument}.${name}`, value, 1, most);
+    return value;
   };
   const duration = (name: string, value: number): number => {
     if (value === Infinity || (Number.isInteger(value) && value >= 1)) return value;

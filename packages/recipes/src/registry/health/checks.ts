@@ -1,6 +1,6 @@
-import type { RecipeClock } from '../../kernel/system-clock.js';
+import { unref, type RecipeClock } from '../../kernel/system-clock.js';
 import { sleep } from '../../kernel/waiting.js';
-import type { Probe, ReadyCheck, SignOfLife, Verdict } from './check.js';
+import type { Probe, ReadyCheck, HeartbeatCheck, Verdict } from './check.js';
 import { Health, worst } from './health.js';
 import { probe } from './probe.js';
 
@@ -25,7 +25,7 @@ export class Checks {
   readonly #over = new AbortController();
   readonly #verdicts: Verdict[];
   readonly #reasons: string[];
-  readonly #signs: { readonly at: number; readonly check: SignOfLife; timer: unknown }[] = [];
+  readonly #heartbeats: { readonly at: number; readonly check: HeartbeatCheck; timer: unknown }[] = [];
   #verdict: Verdict;
   #reported: string | undefined;
   #hasPassed: boolean;
@@ -41,7 +41,7 @@ export class Checks {
     this.#reported = this.reason;
     this.#hasPassed = this.#verdict !== 'critical';
     for (const [at, check] of checks.entries()) {
-      if ('ttlMs' in check) this.#signs.push({ at, check, timer: undefined });
+      if ('ttlMs' in check) this.#heartbeats.push({ at, check, timer: undefined });
       else void this.#repeat(at, check);
     }
     this.alive();
@@ -64,21 +64,22 @@ export class Checks {
   /** Records a heartbeat for the `ttl` checks. */
   alive(): void {
     if (this.#over.signal.aborted) return;
-    for (const sign of this.#signs) {
-      this.#clock.clearInterval(sign.timer);
-      sign.timer = this.#clock.setInterval(() => {
-        this.#clock.clearInterval(sign.timer);
-        this.#fail(sign.at, 'ttl', 'critical', `setStatus('passing') was not called within ${sign.check.ttlMs} ms`);
-        this.#set(sign.at, 'critical');
-      }, sign.check.ttlMs);
-      (sign.timer as { unref?: () => void } | undefined)?.unref?.();
-      this.#set(sign.at, 'passing');
+    for (const heartbeat of this.#heartbeats) {
+      this.#clock.clearInterval(heartbeat.timer);
+      const { at, check } = heartbeat;
+      const expire = (): void => {
+        this.#clock.clearInterval(heartbeat.timer);
+        this.#fail(at, 'ttl', 'critical', `setStatus('passing') was not called within ${check.ttlMs} ms`);
+        this.#set(at, 'critical');
+      };
+      heartbeat.timer = unref(this.#clock.setInterval(expire, check.ttlMs));
+      this.#set(at, 'passing');
     }
   }
 
   close(): void {
     this.#over.abort();
-    for (const { timer } of this.#signs) this.#clock.clearInterval(timer);
+    for (const { timer } of this.#heartbeats) this.#clock.clearInterval(timer);
   }
 
   async #repeat(at: number, check: Probe): Promise<void> {

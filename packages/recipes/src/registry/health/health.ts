@@ -14,7 +14,7 @@ export class Health {
   readonly #limits: Pick<Probe, 'rise' | 'fall'>;
   #verdict: Verdict | undefined;
   /** Consecutive results that were better, or worse, than the status. */
-  #row: { readonly better: boolean; count: number } | undefined;
+  #streak: { readonly better: boolean; count: number } | undefined;
 
   constructor(limits: Pick<Probe, 'rise' | 'fall'>) {
     this.#limits = limits;
@@ -30,14 +30,14 @@ export class Health {
     if (this.#verdict === undefined || answer === this.#verdict) {
       const isNew = this.#verdict === undefined;
       this.#verdict = answer;
-      this.#row = undefined;
+      this.#streak = undefined;
       return isNew;
     }
     const better = order.indexOf(answer) < order.indexOf(this.#verdict);
-    if (this.#row?.better !== better) this.#row = { better, count: 0 };
-    if (++this.#row.count < (better ? this.#limits.rise : this.#limits.fall)) return false;
+    if (this.#streak?.better !== better) this.#streak = { better, count: 0 };
+    if (++this.#streak.count < (better ? this.#limits.rise : this.#limits.fall)) return false;
     this.#verdict = answer;
-    this.#row = undefined;
+    this.#streak = undefined;
     return true;
   }
 }

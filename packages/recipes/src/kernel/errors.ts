@@ -1,0 +1,53 @@
+import { CoterieError, type ErrorCode } from '@coterie/errors';
+
+/** Whether an error is a `CoterieError` with one of these codes. */
+export function hasCode<C extends ErrorCode>(error: unknown, ...codes: readonly C[]): error is CoterieError<C> {
+  return error instanceof CoterieError && codes.includes(error.code as C);
+}
+
+/** Whether this process lacks a permission, which a retry cannot fix. */
+export const isForbidden = (error: unknown): error is CoterieError => hasCode(error, 'ERR_PERMISSION');
+
+/** Whether a write was refused for lack of space. A full quota still accepts writes that add no bytes. */
+export const storeIsFull = (error: unknown): boolean => hasCode(error, 'ERR_NO_SPACE');
+
+/** Whether the store is closed, which is final. */
+export const storeIsClosed = (error: unknown): boolean => hasCode(error, 'ERR_CLOSED');
+
+/**
+ * Whether a watch ended because the cluster does not have its revision: the reader was too slow, or the cluster was
+ * restored, recovered or bootstrapped again. A new watch of the current state works.
+ */
+export const revisionIsGone = (error: unknown): boolean => hasCode(error, 'ERR_COMPACTED', 'ERR_FUTURE_REVISION');
+
+/** The error for a conflict that repeating the call cannot resolve. */
+export function finalConflict(message: string): CoterieError<'ERR_CONFLICT'> {
+  return new CoterieError('ERR_CONFLICT', { message, outcome: 'not-applied', retryable: false });
+}
+
+/** The error for using a lock or leadership that is no longer held. */
+export function lockLost(what: string, why: string): CoterieError<'ERR_LOCK_LOST'> {
+  return new CoterieError('ERR_LOCK_LOST', { message: `${what}: ${why}`, outcome: 'not-applied' });
+}
+
+/** Whether the store reports that a lease has ended, which it may notice before this process does. */
+export const leaseIsGone = (error: unknown): boolean => hasCode(error, 'ERR_LEASE_NOT_FOUND');
+
+/** Whether a failed write may have been applied, and so needs cleaning up. */
+export function mayBeApplied(error: unknown): boolean {
+  return !(error instanceof CoterieError) || error.outcome !== 'not-applied';
+}
+
+/** Whether a write was refused as a whole, although a part of it might fit. */
+export const batchIsRefused = (error: unknown): boolean =>
+  hasCode(error, 'ERR_TOO_LARGE', 'ERR_TOO_MANY_OPS', 'ERR_NO_SPACE');
+
+/** The error of a call on a closed recipe. */
+export function closedError(what: string): CoterieError {
+  return new CoterieError('ERR_CLOSED', { message: `${what} is closed`, outcome: 'not-applied' });
+}
+
+/** The error for input that exceeds a limit. */
+export function overLimit(message: string, limit: number): CoterieError<'ERR_TOO_LARGE'> {
+  return new CoterieError('ERR_TOO_LARGE', { message, limit, outcome: 'not-applied' });
+}
