@@ -1,4 +1,4 @@
-import { CoterieError } from '@coterie/errors';
+import type { CoterieError } from '@coterie/errors';
 import type { CallOptions, Kv } from '@coterie/kv';
 import { callOptions, checkText } from '../kernel/arguments.js';
 import { Call, Deadline } from '../kernel/call.js';
