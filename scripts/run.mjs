@@ -47,6 +47,7 @@ const tasks = {
     ),
   bench: program('benchmarks/dist/main.js'),
   outside: program('scripts/install/main.mjs'),
+  release: program('scripts/release/main.mjs'),
   platforms: program('scripts/platforms/main.mjs'),
   oracle: program('scripts/oracle.mjs'),
   fuzz: program('scripts/long-tests.mjs', 'fuzz'),

@@ -1,6 +1,6 @@
 // What `npm install git+URL` needs: npm takes only the root of a repository, so the root's `dist` is the package
 // `coterie` with all that it needs of the others. npm runs this (`prepare`) in its own clone before it packs, and after
-// an install in a checkout.
+// an install in a checkout. This file is shipped, because `npm pack` of an installed copy runs it too.
 import { spawnSync } from 'node:child_process';
 import fs from 'node:fs';
 import path from 'node:path';

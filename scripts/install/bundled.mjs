@@ -72,7 +72,7 @@ export function bundled(folder) {
   roll('three-peers.mjs', '--file', 'rolled.mjs');
   roll('thread.mjs', '--file', 'thread-rolled.mjs');
   roll('console.mjs', '--file', 'console-rolled.mjs', '--no-codeSplitting');
-  for (const name of ['coterie', '@coterie', 'ws', 'msgpackr', 'protobufjs', 'long'])
+  for (const name of ['coterie', 'ws', 'msgpackr', 'protobufjs', 'long'])
     fs.rmSync(path.join(folder.path, 'node_modules', name), { recursive: true });
   for (const [file, expected] of Object.entries({
     'bundle.mjs': 'hello\ntrue\n',

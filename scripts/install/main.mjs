@@ -1,16 +1,17 @@
 // `npm run outside`: what a stranger does. Installs the committed state into empty folders outside the checkout, once
-// from the git URL and once from packed tarballs, and runs the README's quick start and three processes there, with
+// from the git URL and once from the release tarball, and runs the README's quick start and three processes there, with
 // this Node and its npm and with the newest ones. Needs the registry. A git install builds for minutes, so `--quick`
-// does it only with the newest ones.
+// does it only with the newest ones, and tries the integrations only with the tarball.
+import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
+import { releaseTarball } from '../release/tarball.mjs';
 import { bundled } from './bundled.mjs';
 import { customTransport } from './custom-transport.mjs';
 import { entryPoints, loadedCode } from './entry-points.mjs';
 import { Folder, thisRuntime } from './folder.mjs';
 import { inJest, inNode, libraries } from './integrations.mjs';
-import { packTo } from './pack.mjs';
 import { gitFlags, readmeProgram, readmePrograms } from './readme.mjs';
 import { testRunners } from './test-runners.mjs';
 import { threeProcesses } from './three-processes.mjs';
@@ -56,6 +57,16 @@ console.log((await peer.put('k', 'v')).ok && peer.status().thread);
 await peer.close();
 `;
 
+/** The installed copy has the targets of its README's links, and packs again. @param {Folder} folder */
+function repack(folder) {
+  const installed = path.join(folder.path, 'node_modules', 'coterie');
+  const [{ files }] = Object.values(JSON.parse(folder.npm('pack', '--json', '--silent', installed)));
+  const packed = files.map((/** @type {{ path: string }} */ file) => file.path);
+  const links = fs.readFileSync(path.join(installed, 'README.md'), 'utf8').match(/(?<=\]\()[^):#]+(?=[)#])/g) ?? [];
+  for (const file of ['dist/index.js', ...links]) assert.ok(packed.includes(file), `the package lacks ${file}`);
+  return `npm pack of the installed copy has ${packed.length} files, with the README's ${links.length} link targets`;
+}
+
 /** @param {string} how @param {Folder} folder @param {string[]} specs */
 async function tryOut(how, folder, specs) {
   const { node } = folder.runtime;
@@ -64,6 +75,7 @@ async function tryOut(how, folder, specs) {
   const started = Date.now();
   folder.npm('install', '--no-audit', '--no-fund', ...specs);
   say(`installed in ${((Date.now() - started) / 1000).toFixed(0)} s`);
+  say(repack(folder));
   folder.npm('install', '--no-audit', '--no-fund', '--save-dev', '@types/node@20');
   await compile(folder);
   say('its types compile');
@@ -83,11 +95,11 @@ async function tryOut(how, folder, specs) {
   say(customTransport(folder, tsc));
 }
 
-/** scripts/test/installed.long.test.ts does the same for the tarballs. @param {Folder} folder */
-function tryIntegrations(folder) {
-  console.log(`git URL: ${entryPoints(folder)}`);
+/** @param {string} how @param {Folder} folder */
+function tryIntegrations(how, folder) {
+  console.log(`${how}: ${entryPoints(folder)}`);
   folder.npm('install', '--no-audit', '--no-fund', '--no-save', ...libraries);
-  for (const check of [loadedCode, inNode, inJest]) console.log(`git URL: ${check(folder)}`);
+  for (const check of [loadedCode, inNode, inJest]) console.log(`${how}: ${check(folder)}`);
 }
 
 /** Whether `npm ci` takes what the lock file has from git, with a line in `.npmrc`. @param {Folder} folder */
@@ -107,21 +119,24 @@ const folderFor = (/** @type {import('./folder.mjs').Runtime} */ runtime) => {
 };
 try {
   const newest = newestRuntime(folderFor(thisRuntime));
-  const tarballs = packTo(folderFor(thisRuntime));
+  const tarball = releaseTarball(folderFor(thisRuntime).path);
+  const quick = process.argv.includes('--quick');
   for (const runtime of newest === undefined ? [thisRuntime] : [thisRuntime, newest]) {
     const isLast = runtime === (newest ?? thisRuntime);
-    if (isLast || !process.argv.includes('--quick')) {
+    if (isLast || !quick) {
       const fromGit = folderFor(runtime);
       await tryOut('git URL', fromGit, [...gitFlags(), `git+${pathToFileURL(root).href.replace(/\/$/, '')}`]);
-      if (isLast) tryIntegrations(fromGit);
+      if (isLast && !quick) tryIntegrations('git URL', fromGit);
       installLocked(fromGit);
     }
-    const fromTarballs = folderFor(runtime);
-    await tryOut('tarballs', fromTarballs, tarballs);
-    console.log(`tarballs: ${bundled(fromTarballs)}`);
-    if (!isLast) continue;
-    fromTarballs.npm('install', '--no-audit', '--no-fund', '--save-dev', 'jest@30', 'vitest@4');
-    console.log(`tarballs: ${testRunners(fromTarballs, runtime.node)}`);
+    const fromTarball = folderFor(runtime);
+    await tryOut('tarball', fromTarball, [tarball]);
+    if (isLast) {
+      tryIntegrations('tarball', fromTarball);
+      fromTarball.npm('install', '--no-audit', '--no-fund', '--save-dev', 'jest@30', 'vitest@4');
+      console.log(`tarball: ${testRunners(fromTarball, runtime.node)}`);
+    }
+    console.log(`tarball: ${bundled(fromTarball)}`);
   }
 } finally {
   for (const folder of folders) folder.remove();

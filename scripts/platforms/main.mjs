@@ -3,12 +3,11 @@
 import { spawnSync } from 'node:child_process';
 import fs from 'node:fs';
 import path from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { Folder } from '../install/folder.mjs';
 import { readmeProgram, readmePrograms } from '../install/readme.mjs';
+import { releaseTarball } from '../release/tarball.mjs';
 import { platforms } from './platforms.mjs';
 
-const root = fileURLToPath(new URL('../..', import.meta.url));
 const programs = ['steps.mjs', 'windows-steps.mjs', 'processes.mjs'];
 const steps = [
   'kill and reopen',
@@ -81,9 +80,7 @@ let interrupted = false;
 process.on('SIGINT', () => (interrupted = true));
 const installed = new Folder();
 try {
-  installed.npm('pack', '--silent', root);
-  const tarballs = fs.readdirSync(installed.path).filter((file) => file.endsWith('.tgz'));
-  installed.npm('install', '--no-audit', '--no-fund', ...tarballs.map((file) => `./${file}`));
+  installed.npm('install', '--no-audit', '--no-fund', releaseTarball(installed.path));
   for (const file of programs) fs.copyFileSync(new URL(file, import.meta.url), path.join(installed.path, file));
   const results = [];
   for (const name of names) if (!interrupted) results.push(...(await check(name, installed)));

@@ -1,4 +1,4 @@
-// The tarballs of the last build, installed outside the checkout. `npm run outside` checks the git install.
+// The workspace's packages, packed and installed outside the checkout. `npm run outside` checks the release and git.
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { lacks } from '../../packages/system/test/requirements.js';
 import { entryPoints, loadedCode } from '../install/entry-points.mjs';

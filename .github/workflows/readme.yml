@@ -1,0 +1,32 @@
+# Runs the README's two commands in a fresh clone. This workflow has been checked with actionlint, but has not run yet.
+name: README commands
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  readme:
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [ubuntu-latest, macos-latest, windows-latest]
+        node: [20, 24]
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v5
+        with:
+          node-version: ${{ matrix.node }}
+      # There is no install step: each command installs and builds what it needs.
+      - run: npm run demo
+      - run: npm test
+        if: ${{ !cancelled() }}
