@@ -224,7 +224,7 @@ const state = [
     place: ['raft/node/log-time', 'LogTime.lead'],
     broken: (lead) =>
       function (term, stampMs) {
-        this.giveIn();
+        this.acceptLeaderTime();
         lead.call(this, term, stampMs);
       },
     why: 'a new leader goes on from the last stamp: keys outlive their time by the hours in which nobody wrote',

@@ -34,10 +34,15 @@ export type * from './ports/snapshot-store.js';
 export type * from './ports/state-machine.js';
 export type * from './ports/transport.js';
 export { SystemClock, systemRandom, systemTurns, systemWall } from '@coterie/system';
-export { MemoryLogStorage, type MemoryLogStorageOptions } from './memory/index.js';
-export { MemorySnapshotStore, type KeptSnapshot, type MemorySnapshotStoreOptions } from './memory/index.js';
-export { MemoryStateMachine, type MemoryStateMachineOptions } from './memory/index.js';
-export { MemoryNetwork, type MemoryNetworkOptions, type NetworkCounters, type NetworkFaults } from './memory/index.js';
+export { MemoryLogStorage, type MemoryLogStorageOptions } from './memory/memory-log-storage.js';
+export { MemoryNetwork, type MemoryNetworkOptions } from './memory/memory-network.js';
+export {
+  MemorySnapshotStore,
+  type KeptSnapshot,
+  type MemorySnapshotStoreOptions,
+} from './memory/memory-snapshot-store.js';
+export { MemoryStateMachine, type MemoryStateMachineOptions } from './memory/memory-state-machine.js';
+export type { NetworkCounters, NetworkFaults } from './memory/network-faults.js';
 export { foundingBatch } from './node/bootstrap.js';
 export { decodeEntryBatch, type EntryBatch } from './node/entry-batch.js';
 export { clusterAtEnd, everybodyIn, forcedBatch } from './node/forced-recovery.js';

@@ -1,7 +1,7 @@
 import type { Index, NodeId } from './messages.js';
 import type { CoreState } from './state.js';
 
-/** Says that everything up to `index` is here. It leaves when that is durable in its present form. */
+/** Acknowledges all entries up to `index`. The response is sent once they are durable. */
 export function acknowledge(s: CoreState, to: NodeId, index: Index): void {
   s.sendAfterDurable({
     type: 'appendResponse',
@@ -15,19 +15,19 @@ export function acknowledge(s: CoreState, to: NodeId, index: Index): void {
 }
 
 /**
- * A follower that is sent entries faster than its state machine takes them keeps its answer back. The leader's window
- * fills, and it sends no more until the answer comes; otherwise all that it has would gather in the follower's memory.
+ * Applies backpressure: a follower withholds its acknowledgement while its state machine lags. The leader's window then
+ * fills and it stops sending. Otherwise the leader's whole log would pile up in the follower's memory.
  *
- * Only committed entries count, for they are applied whatever is answered. Did others count, entries that commit with
- * this very answer would wait for ever.
+ * Only committed entries count, because they are applied even without the acknowledgement. Counting the others would
+ * deadlock entries that need this acknowledgement to commit.
  */
-export function acknowledgeInTime(s: CoreState, to: NodeId, index: Index): void {
+export function acknowledgeOrWithhold(s: CoreState, to: NodeId, index: Index): void {
   if (keepsPace(s)) acknowledge(s, to, index);
   else s.withheld = { to, index: Math.max(index, s.withheld?.index ?? 0) };
 }
 
-/** Entries were applied: what was kept back may leave. */
-export function releaseAnswer(s: CoreState): void {
+/** Sends the withheld acknowledgement once the state machine has caught up. */
+export function releaseWithheld(s: CoreState): void {
   const { withheld } = s;
   if (withheld === undefined || !keepsPace(s)) return;
   s.withheld = undefined;

@@ -1,5 +1,5 @@
 import { invariant } from '@coterie/errors';
-import { releaseAnswer } from './answers.js';
+import { releaseWithheld } from './answers.js';
 import { nextConf } from './membership.js';
 import type { ConfState, Index } from './messages.js';
 import { maybeProposeLeave, releaseQuota } from './proposals.js';
@@ -11,41 +11,41 @@ import type { CoreState } from './state.js';
 import { traceConf } from './trace.js';
 import { abortTransferToNonVoter } from './transfer.js';
 
-/** Of entries that nobody is known to lack: a new leader finds members that are a moment behind. */
+/** Bytes of entries kept although no member is known to need them: a new leader finds members slightly behind. */
 const tailBytes = 64 * 1024;
 
-/** The state machine has applied everything up to `index`. Late news of entries before a snapshot are no news. */
+/** Records that the state machine has applied up to `index`. Ignores a late report for entries before a snapshot. */
 export function applied(s: CoreState, index: Index): void {
   const { log } = s;
   invariant(index <= log.handed, 'only what was handed out is applied', { index, handed: log.handed });
   if (index > log.applied) {
     releaseQuota(s, log.applied + 1, index);
     log.applyTo(index);
-    releaseAnswer(s);
-    if (s.config.memoryBytes !== undefined) shorten(s, s.config.memoryBytes);
+    releaseWithheld(s);
+    if (s.config.memoryBytes !== undefined) evictApplied(s, s.config.memoryBytes);
   }
   maybeProposeLeave(s);
 }
 
 /**
- * Applied entries are only ever sent again, so they stay for members that follow this leader and lack them. Whoever is
- * away is served from the disk. Entries that go at once also die young, which costs a garbage collector nothing.
+ * Evicts applied entries from memory, except those that a replicating follower still needs. Other followers are served
+ * from disk. Entries that are evicted early also stay in the young generation, where garbage collection is cheap.
  */
-function shorten(s: CoreState, memoryBytes: number): void {
-  let unwanted = s.durability.index;
+function evictApplied(s: CoreState, memoryBytes: number): void {
+  let replicated = s.durability.index;
   if (s.role === 'leader') {
-    for (const { state, match } of s.members.all) if (state === 'replicate') unwanted = Math.min(unwanted, match);
+    for (const { state, match } of s.members.all) if (state === 'replicate') replicated = Math.min(replicated, match);
   }
-  s.log.shorten(tailBytes, unwanted);
-  s.log.shorten(memoryBytes, s.durability.index);
+  s.log.evict(tailBytes, replicated);
+  s.log.evict(memoryBytes, s.durability.index);
 }
 
 /**
- * Puts a committed membership change in force.
+ * Activates a committed membership change.
  *
- * It must come to the same on every member and can never be refused any more, so a change that makes no sense on top of
- * the present configuration changes nothing. One at or before `confIndex` is in force already, by the snapshot that
- * this member started from.
+ * Every member must get the same result, and a committed change cannot be refused, so one that is invalid for the
+ * current configuration is a no-op. One at or before `confIndex` is already part of the snapshot that this member
+ * started from.
  */
 export function applyConfChange(s: CoreState, change: ConfChange, at: Index): ConfState {
   const { members } = s;
@@ -55,20 +55,19 @@ export function applyConfChange(s: CoreState, change: ConfChange, at: Index): Co
   if (!next.ok) return members.conf;
   members.switchTo(next.conf, s.log.lastIndex);
   traceConf(s, change, next.conf, at);
-  if (s.role === 'leader') leadOn(s);
+  if (s.role === 'leader') onLeaderConfChange(s);
   return members.conf;
 }
 
-/** What a leader does about a new configuration. */
-function leadOn(s: CoreState): void {
+function onLeaderConfChange(s: CoreState): void {
   const self = s.members.get(s.id);
   if (self === undefined || self.learner) {
-    // It may still commit with the votes of others; without the option it does so until it is deposed.
+    // Without the option it leads until it is deposed, and commits with the other members' acknowledgements.
     if (s.config.stepDownOnRemoval) becomeFollower(s, s.term, 0);
     return;
   }
   if (maybeCommit(s)) {
-    // Fewer voters may make entries committed at once.
+    // A smaller quorum may commit entries immediately.
     broadcastAppend(s);
   } else {
     // New members need not wait for the next heartbeat.

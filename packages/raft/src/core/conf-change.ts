@@ -2,7 +2,7 @@ import { CoterieError } from '@coterie/errors';
 import type { ConfChange, ConfChangeStep } from './ready.js';
 
 const formatVersion = 1;
-/** More steps than any sensible change has; a bound for the decoder. */
+/** A bound for the decoder, far above any real change. */
 const stepsMax = 1024;
 /** A safe integer needs at most eight groups of seven bits. */
 const varintBytesMax = 8;
@@ -58,14 +58,13 @@ function check(argument: string, valid: boolean, message: string): void {
 }
 
 /**
- * The data of a `conf` entry.
+ * Encodes the data of a `conf` entry.
  *
- * Layout: version, transition, count of steps, then op and id of each step, then length and bytes of the context.
- * Numbers are base-128, low group first.
+ * Layout: version, transition, step count, op and id of each step, then length and bytes of the context. Numbers are
+ * base-128 varints, low group first.
  *
- * @param change its steps may name id 0: "the index of this entry"; whoever applies the entry puts the index in its
- *   place
- * @param context opaque bytes that travel with the change, for example the new member's record
+ * @param change a step's id may be 0, which is replaced by the entry's index when the entry is applied
+ * @param context opaque bytes stored with the change, for example the new member's record
  * @throws CoterieError ERR_INVALID_ARGUMENT
  */
 export function encodeConfChange(change: ConfChange, context: Uint8Array): Uint8Array {
@@ -89,7 +88,7 @@ export function encodeConfChange(change: ConfChange, context: Uint8Array): Uint8
 }
 
 /**
- * The opposite of {@link encodeConfChange}. `context` is a view of `data`.
+ * The inverse of {@link encodeConfChange}. `context` is a view of `data`.
  *
  * @throws CoterieError ERR_CORRUPT
  */
@@ -111,4 +110,12 @@ export function decodeConfChange(data: Uint8Array): { readonly change: ConfChang
 /** A change without steps leaves a joint configuration. */
 export function leavesJoint(change: ConfChange): boolean {
   return change.steps.length === 0;
+}
+
+/**
+ * Replaces id 0 with the index of the change's entry, so that ids are never reused. A wiped member that returned under
+ * its old id could vote twice in a term.
+ */
+export function resolveIds(change: ConfChange, index: number): ConfChange {
+  return { ...change, steps: change.steps.map((step) => (step.id === 0 ? { ...step, id: index } : step)) };
 }

@@ -1,17 +1,16 @@
 import { CoterieError } from '@coterie/errors';
 import type { CoreConfig } from './ready.js';
 
-/** Priorities are small numbers: they are compared, never counted. */
+/** Priorities are only compared, so a small range is enough. */
 export const leaderPriorityMax = 100;
 
-/** No more append messages than this may be in flight to one follower, whatever the configuration says. */
+/** The hard limit on append messages in flight to one follower. */
 const inflightMessagesMax = 2 ** 31 - 1;
 
 /**
- * The configuration a core runs with unless told otherwise: every protection on, limits that hold a peer under about
- * 100 MiB.
+ * The default configuration of a core: all protections on, and limits that keep a peer under about 100 MiB.
  *
- * Ticks have no length here; the driver decides it (100 ms a tick make an election timeout of 1 to 2 s).
+ * The driver decides the length of a tick. With 100 ms, the election timeout is 1 to 2 s.
  */
 export const defaultCoreConfig: CoreConfig = {
   electionTicks: 10,
@@ -20,8 +19,8 @@ export const defaultCoreConfig: CoreConfig = {
   checkQuorum: true,
   stepDownOnRemoval: true,
   maxAppendBytes: 256 * 1024,
-  // Deep pipelines only queue once batching fills the pipe (hashicorp/raft #541), so the window is by bytes first of
-  // all. It is well below what a link takes before it drops messages: those would be sent again, with all behind them.
+  // Once batching fills the pipe, a deeper pipeline only adds queueing (hashicorp/raft #541), so bytes are the main
+  // limit. It is well below the point where a link drops messages, which would force a resend of all later ones.
   maxInflightMessages: 256,
   maxInflightBytes: 4 * 1024 * 1024,
   maxUncommittedBytes: 64 * 1024 * 1024,
@@ -42,7 +41,7 @@ const positiveFields = [
   'maxCommittedBytes',
 ] as const;
 
-/** Typed by the interface, so that a field which is added there is not refused here. */
+/** Typed by the interface, so that a new field cannot be forgotten here. */
 const fields: Readonly<Record<keyof CoreConfig, true>> = {
   electionTicks: true,
   heartbeatTicks: true,
@@ -68,10 +67,10 @@ function refuse(argument: string, message: string): never {
 }
 
 /**
- * Checks a configuration.
+ * Validates a configuration.
  *
  * @returns the same configuration
- * @throws CoterieError ERR_INVALID_ARGUMENT that names the field: one that makes no sense, or is unknown
+ * @throws CoterieError ERR_INVALID_ARGUMENT naming the invalid or unknown field
  */
 export function validateCoreConfig(config: CoreConfig): CoreConfig {
   for (const field of Object.keys(config)) {

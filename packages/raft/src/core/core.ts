@@ -29,24 +29,22 @@ import { traceSnapshot } from './trace.js';
 import { transferLeadership } from './transfer.js';
 
 /**
- * Raft as a function of its inputs: no clock, no timer, no promise, no I/O, no chance but the one that is passed in.
+ * Raft as a deterministic function of its inputs: no clock, timer, promise or I/O, and only injected randomness.
  *
- * A driver feeds it messages, ticks, proposals and the news that a write is durable or an entry applied, and after each
- * turn drains
- * `ready()` and does what it says. Storage is asynchronous, always: entries leave for other members while they are
- * still on their way to the own disk, and a promise about the own disk (a vote, an acknowledgement) leaves only after
- * `appendDurable`.
+ * A driver feeds it messages, ticks and proposals, and reports durable writes and applied entries. After each
+ * event-loop iteration it drains `ready()` and performs the effects. Storage is always asynchronous: entries are sent
+ * to other members while the local write is pending, but a message that depends on the local disk (a vote, an
+ * acknowledgement) is sent only after `appendDurable`.
  *
- * Same inputs, same outputs: a simulator that owns the inputs owns every interleaving.
+ * A simulator that controls the inputs therefore controls every interleaving.
  */
 export class RaftCore {
   private readonly state: CoreState;
 
   /**
-   * @param init what was durable when the process ended, or an empty beginning
-   * @throws CoterieError ERR_INVALID_ARGUMENT for a configuration or an id that makes no sense; ERR_CORRUPT for durable
-   *   state that does not fit together (a gap in the log, a commit index beyond its end, an entry of a term that the
-   *   hard state does not know)
+   * @param init the durable state of the previous process, or an empty state
+   * @throws CoterieError ERR_INVALID_ARGUMENT for an invalid configuration or id; ERR_CORRUPT for inconsistent durable
+   *   state (a gap in the log, a commit index beyond its end, an entry with a later term than the hard state's)
    */
   constructor(init: CoreInit) {
     validateCoreConfig(init.config);
@@ -74,7 +72,7 @@ export class RaftCore {
     return this.state.term;
   }
 
-  /** The leader of the present term; 0 when it is not known. */
+  /** The leader of the current term, or 0 if unknown. */
   get leader(): NodeId {
     return this.state.leader;
   }
@@ -84,8 +82,8 @@ export class RaftCore {
   }
 
   /**
-   * The newest position (see `Ready.position`) on which a lease may stand: a quorum of the configuration in force has
-   * confirmed it in this term and promised to help nobody else. 0 where no lease may stand. It can go back.
+   * The newest position (see `Ready.position`) that a lease may be based on: a quorum of the active configuration has
+   * confirmed it in this term and promised to support no other candidate. 0 if there is none. It can decrease.
    */
   get leasePosition(): number {
     return leasePosition(this.state);
@@ -95,32 +93,32 @@ export class RaftCore {
     return this.state.log.commit;
   }
 
-  /** The highest entry that is known to be committed anywhere, whether it is here or not. */
+  /** The highest index known to be committed, even if the local log does not have it. */
   get heardCommit(): Index {
     return Math.max(this.state.heardCommit, this.state.log.commit);
   }
 
-  /** Somebody has a snapshot up to this entry, so it is committed. */
+  /** Records that `index` is committed, because another member has a snapshot up to it. */
   hearCommit(index: Index): void {
     this.state.heardCommit = Math.max(this.state.heardCommit, index);
   }
 
   /**
-   * Another member, which is in `senderTerm`, knows `entry` as committed. A driver should pass this on with vote
-   * requests and their answers: a member that missed the commit of a membership change may not be electable otherwise.
+   * Reports that another member, in `senderTerm`, has committed `entry`. A driver should send this along with vote
+   * requests and responses. Otherwise a member that missed the commit of a membership change may not be electable.
    *
-   * @returns whether that committed a membership change here. Nothing changes otherwise
+   * @returns whether that committed a membership change locally. If not, nothing changed
    */
   learnCommit(entry: LogPoint, senderTerm: Term): boolean {
     return learnCommit(this.state, entry, senderTerm);
   }
 
-  /** Up to where the own disk holds the log in its present form. Goes back when a new leader overwrites entries. */
+  /** The index up to which the current log is durable locally. It decreases when a new leader overwrites entries. */
   get durableIndex(): Index {
     return this.state.durability.index;
   }
 
-  /** The term that the own disk knows. */
+  /** The term that is durable locally. */
   get durableTerm(): Term {
     return this.state.durability.term;
   }
@@ -133,80 +131,79 @@ export class RaftCore {
     return this.state.log.lastIndex;
   }
 
-  /** The member that a leader hands over to; 0 for none. */
+  /** The target of the current leadership transfer, or 0. */
   get transferee(): NodeId {
     return this.state.transferee;
   }
 
-  /** On a leader: up to where a member's log is known to agree; undefined elsewhere and for others. */
+  /** A member's match index. Undefined for a non-member, and unless this member leads. */
   matchOf(id: NodeId): Index | undefined {
     return this.isLeader ? this.state.members.get(id)?.match : undefined;
   }
 
-  /** On a leader: calls `visit` for each member with how it is sent entries, without making anything. */
+  /** On a leader, calls `visit` with each member's replication state, without allocating. */
   visitProgress(visit: (id: NodeId, state: ProgressStatus['state'], match: Index) => void): void {
     if (!this.isLeader) return;
     for (const { id, state, match } of this.state.members.all) visit(id, state, match);
   }
 
-  /** Why a proposal of so many bytes would not be taken now; undefined: it would. */
+  /** Why a proposal of this size would be refused now, or undefined if it would be accepted. */
   whyNotPropose(bytes: number): RefusalReason | undefined {
     return whyNotPropose(this.state, bytes);
   }
 
-  /** The lowest index behind which at most `entries` entries up to `through` remain, and at most `bytes` of them. */
+  /** The lowest index that is followed by at most `entries` entries and `bytes` bytes, up to `through`. */
   windowBefore(through: Index, entries: number, bytes: number): Index {
     return this.state.log.windowBefore(through, entries, bytes);
   }
 
-  /** Bytes of data of the log, in memory or not. */
+  /** The log's data size in bytes, in memory and on disk. */
   get entriesBytes(): number {
     return this.state.log.bytes;
   }
 
-  /** Bytes of data of the entries after `from` up to `through`. Entries on the disk alone are weighed within 64 KiB. */
+  /**
+   * The data size of the entries after `from` up to `through`. Accurate to 64 KiB for entries that are only on disk.
+   */
   bytesBetween(from: Index, through: Index): number {
     return this.state.log.bytesBetween(from, through);
   }
 
-  /** The configuration in force: of the last applied change or snapshot. */
+  /** The active configuration: that of the last applied change or snapshot. */
   get conf(): ConfState {
     return this.state.members.conf;
   }
 
-  /** Whether nobody but this member could lead: see `isOnlyVoter` in election.ts. */
+  /** Whether no other member could lead. See `isOnlyVoter` in election.ts. */
   get isOnlyVoter(): boolean {
     return isOnlyVoter(this.state);
   }
 
-  /** The term of an entry; undefined when it is compacted or not there. */
+  /** The term of an entry, or undefined if it is compacted or missing. */
   termAt(index: Index): Term | undefined {
     return this.state.log.termAt(index);
   }
 
-  /** An entry that is still in memory: `termAt` says whether there is one at all. */
+  /** An entry that is still in memory. Use `termAt` to test whether an entry exists. */
   entryAt(index: Index): Entry | undefined {
     return this.state.log.entryAt(index);
   }
 
-  /**
-   * A message from the network. One that no correct peer sends, or that is not for us, is dropped; never throws on what
-   * it holds.
-   */
+  /** Handles a message from the network. Drops malformed and misaddressed messages without throwing. */
   step(message: Message): void {
     step(this.state, message);
   }
 
-  /** One unit of logical time. */
+  /** Advances logical time by one tick. */
   tick(): void {
     tick(this.state);
   }
 
   /**
-   * Proposes one normal entry for each of `data`, all or none.
+   * Proposes one normal entry for each item of `data`, all or none.
    *
-   * @returns term and index of the first; that it was taken says nothing of its commit
-   * @throws CoterieError ERR_INVALID_ARGUMENT for no data
+   * @returns the term and index of the first entry. An accepted entry may still never commit
+   * @throws CoterieError ERR_INVALID_ARGUMENT if `data` is empty
    */
   propose(data: readonly Uint8Array[]): ProposeResult {
     return propose(this.state, data);
@@ -216,86 +213,82 @@ export class RaftCore {
    * Proposes a membership change.
    *
    * @param data from `encodeConfChange`
-   * @throws CoterieError ERR_INVALID_ARGUMENT for what is no Uint8Array, ERR_CORRUPT for one that holds no change
+   * @throws CoterieError ERR_INVALID_ARGUMENT if `data` is not a Uint8Array, ERR_CORRUPT if it is not an encoded change
    */
   proposeConfChange(data: Uint8Array): ProposeResult {
     return proposeConfChange(this.state, data);
   }
 
   /**
-   * Puts the committed change of entry `at` in force, when that entry is applied and before `applied(at)`. The same
-   * change on the same configuration comes to the same on every member; one that makes no sense changes nothing.
+   * Activates the committed change of entry `at`. Call it when that entry is applied, before `applied(at)`. The result
+   * is the same on every member, and an invalid change is a no-op.
    *
-   * @param change with the ids that the entry stands for: no 0
+   * @param change with every id 0 replaced by the entry's index
    */
   applyConfChange(change: ConfChange, at: Index): ConfState {
     return applyConfChange(this.state, change, at);
   }
 
-  /** Everything up to `index` is applied. */
+  /** Reports that all entries up to `index` are applied. */
   applied(index: Index): void {
     applied(this.state, index);
   }
 
   /**
-   * The batch `seq` of `Ready.append`, and every one before it, is durable. For a batch with a snapshot: the state
-   * machine has been switched to it too, as the entries behind it are handed out from now on.
+   * Reports that the batch `seq` of `Ready.append` and all earlier ones are durable. If the batch has a snapshot,
+   * install it in the state machine first, because the entries after it are delivered from now on.
    */
   appendDurable(seq: number): void {
     onDurable(this.state, seq);
   }
 
   /**
-   * A snapshot has been received and is durable beside the running state. True: it becomes the start of the log, and
-   * the next `Ready.append` carries its mark. False: this member holds as much already. `from` is answered either way.
+   * Offers a received snapshot that is durable but not installed. `from` gets a response either way.
+   *
+   * @returns true if it becomes the start of the log, and the next `Ready.append` carries its mark; false if this
+   *   member already has that state
    */
   restoreSnapshot(meta: SnapshotMeta, from: NodeId): boolean {
     return restoreSnapshot(this.state, meta, from);
   }
 
-  /**
-   * Asks from which index on a linearizable read may be served; works on leaders and followers. Answered in
-   * `Ready.reads`.
-   */
+  /** Requests the index for a linearizable read, on a leader or a follower. The result arrives in `Ready.reads`. */
   readIndex(token: number): void {
     readIndex(this.state, token);
   }
 
   /**
-   * Hands the leadership to `to`, or with 0 to the voter that is best prepared. A follower passes the wish on to its
-   * leader, best effort: what comes of it shows in `leader`.
+   * Transfers leadership to `to`, or with 0 to the most suitable voter. A follower forwards the request to its leader,
+   * best effort. Watch `leader` for the outcome.
    *
-   * @returns whether a transfer is under way, or asked for; false for a target that cannot lead, or without a leader
+   * @returns whether a transfer was started or requested; false if the target cannot lead or there is no leader
    */
   transferLeadership(to: NodeId): boolean {
     return transferLeadership(this.state, to);
   }
 
-  /**
-   * Starts an election now, by way of a pre-vote where that is configured. No effect on a leader or a member that
-   * cannot lead.
-   */
+  /** Starts an election now, with a pre-vote if configured. No effect on a leader or a member that cannot lead. */
   campaign(): void {
     hup(this.state);
   }
 
   /**
-   * The application knows the leader to be gone: this follower no longer holds others back from electing another. No
-   * effect while it stands by a promise (lease reads).
+   * Reports that the leader is gone, so that this follower stops rejecting other candidates. No effect during a lease
+   * promise.
    */
   forgetLeader(): void {
     forgetLeader(this.state);
   }
 
   /**
-   * Whether this member may campaign; it may at first. One whose state machine stands still votes and acknowledges like
-   * any other, and does not ask to lead, nor take over when it is told to. A leader stays one: see `stepDown`.
+   * Sets whether this member may campaign (initially true). A member with a stalled state machine still votes and
+   * acknowledges, but neither campaigns nor accepts a leadership transfer. A leader keeps leading: see `stepDown`.
    */
   setFit(fit: boolean): void {
     this.state.fit = fit;
   }
 
-  /** A leader becomes a follower of nobody in its own term. */
+  /** Turns a leader into a follower without a leader, in the same term. */
   stepDown(): void {
     const s = this.state;
     if (s.role === 'leader') becomeFollower(s, s.term, 0);
@@ -307,24 +300,23 @@ export class RaftCore {
   }
 
   /**
-   * A snapshot that reaches to `index` begins to leave for `to`: for the trace alone, which has to name it before it
-   * arrives. To be called when nothing waits to be drained.
+   * Records in the trace that a snapshot up to `index` is being sent to `to`. The trace must have it before it arrives.
+   * Call it only when `ready()` has been drained.
    */
   snapshotLeaves(to: NodeId, index: Index): void {
     if (this.isLeader) traceSnapshot(this.state, 'Send', to, index);
   }
 
   /**
-   * The snapshot transfer that `Ready.snapshotsTo` asked for has ended. Every one must be reported, or `id` gets
-   * nothing more.
+   * Reports the end of a transfer requested by `Ready.snapshotsTo`. Until it is reported, `id` is sent nothing more.
    */
   reportSnapshot(id: NodeId, ok: boolean): void {
     reportSnapshot(this.state, id, ok);
   }
 
   /**
-   * What `Ready.fetches` asked for: entries of the log from `from` on, one at least, as they were read from the disk.
-   * No entries: they are not there any more, or cannot be read; whoever needs them gets a snapshot.
+   * Answers `Ready.fetches` with one or more entries read from disk, starting at `from`. Pass no entries if they were
+   * released or cannot be read. Members that need them then get a snapshot.
    */
   fetched(from: Index, entries: readonly Entry[]): void {
     onFetched(this.state, from, entries);
@@ -339,12 +331,12 @@ export class RaftCore {
     return hasEffects(this.state);
   }
 
-  /** Everything to be done, handed out once. */
+  /** Returns the pending effects. Each is returned only once. */
   ready(): Ready {
     return drain(this.state);
   }
 
-  /** A picture for people and metrics. */
+  /** A copy of the state, for diagnostics and metrics. */
   status(): CoreStatus {
     const s = this.state;
     return {

@@ -16,17 +16,17 @@ const noMembers: readonly NodeId[] = Object.freeze([]);
 const noEntries: readonly Entry[] = Object.freeze([]);
 
 function softChanged(s: CoreState): boolean {
-  const told = s.outbox.toldSoft;
-  return told.leader !== s.leader || told.role !== s.role || told.term !== s.term;
+  const reported = s.outbox.reportedSoft;
+  return reported.leader !== s.leader || reported.role !== s.role || reported.term !== s.term;
 }
 
 function voteChanged(s: CoreState): boolean {
-  const told = s.outbox.toldHardState;
-  return told.term !== s.term || told.vote !== s.vote;
+  const reported = s.outbox.reportedHardState;
+  return reported.term !== s.term || reported.vote !== s.vote;
 }
 
 function hardStateChanged(s: CoreState): boolean {
-  return voteChanged(s) || s.outbox.toldHardState.commit !== s.log.commit;
+  return voteChanged(s) || s.outbox.reportedHardState.commit !== s.log.commit;
 }
 
 function canApplyMore(s: CoreState): boolean {
@@ -52,17 +52,17 @@ export function hasEffects(s: CoreState): boolean {
   );
 }
 
-/** Takes every effect out, once. */
+/** Removes and returns all pending effects. */
 export function drain(s: CoreState): Ready {
   if (readRoundDue(s)) {
     broadcastHeartbeat(s, beginReadRound(s));
-    // A leader that is its own quorum has its proof already.
+    // A leader that is its own quorum needs no responses.
     maybeFinishReadRound(s);
   }
   const { outbox } = s;
   trace(s, 'Ready');
   const append = takeBatch(s);
-  placeAfter(s, append);
+  queueAfterSync(s, append);
   const ready: Mutable<Ready> = {
     send: outbox.send.length === 0 ? noMessages : outbox.send,
     committed: takeCommitted(s),
@@ -82,16 +82,15 @@ export function drain(s: CoreState): Ready {
   }
   if (append !== undefined) ready.append = append;
   if (softChanged(s)) {
-    outbox.toldSoft = { leader: s.leader, role: s.role, term: s.term };
-    ready.soft = outbox.toldSoft;
+    outbox.reportedSoft = { leader: s.leader, role: s.role, term: s.term };
+    ready.soft = outbox.reportedSoft;
   }
   return ready;
 }
 
 /**
- * One batch for everything that the storage must learn: term and vote never come after the entries that rely on them,
- * and a commit index never without the entries it speaks of (openraft's io_ordering.md shows the reordering that loses
- * a committed entry).
+ * Puts all pending writes in one batch. Term and vote are never written after the entries that depend on them, and a
+ * commit index never without its entries (openraft's io_ordering.md shows a reordering that loses a committed entry).
  */
 function takeBatch(s: CoreState): AppendBatch | undefined {
   const { outbox, log, durability } = s;
@@ -106,7 +105,7 @@ function takeBatch(s: CoreState): AppendBatch | undefined {
   const batch: Mutable<AppendBatch> = { seq, entries, mustSync };
   if (changed) {
     const hardState: HardState = { term: s.term, vote: s.vote, commit: log.commit };
-    outbox.toldHardState = hardState;
+    outbox.reportedHardState = hardState;
     batch.hardState = hardState;
   }
   if (snapshot !== undefined) batch.snapshot = snapshot;
@@ -126,23 +125,20 @@ function takeBatch(s: CoreState): AppendBatch | undefined {
 }
 
 /**
- * A commit index is found again by asking a quorum, so it is not synced for its own sake; but a member that forgets
- * that a change is committed may have to ask those whom the change has removed, and who are gone by then.
+ * A commit index can be recovered from a quorum, so it normally needs no sync. But a member that forgets that a change
+ * is committed may need votes from members that the change removed, which may be gone by then.
  */
 function commitsConfChange({ log, outbox }: CoreState): boolean {
-  return log.hasChange(outbox.toldHardState.commit, log.commit);
+  return log.hasChange(outbox.reportedHardState.commit, log.commit);
 }
 
-/**
- * Promises wait for the last sync on its way; with none on its way all that they speak of is durable, and they leave at
- * once.
- */
-function placeAfter(s: CoreState, append: AppendBatch | undefined): void {
+/** Queues messages that depend on the disk behind the last pending sync. Without one, they are sent immediately. */
+function queueAfterSync(s: CoreState, append: AppendBatch | undefined): void {
   const { outbox, durability } = s;
   if (outbox.after.length === 0) return;
   const sync = append?.mustSync === true ? durability.last() : durability.lastSync();
-  const place = sync === undefined ? outbox.send : sync.after;
-  for (const message of outbox.after) place.push(message);
+  const queue = sync === undefined ? outbox.send : sync.after;
+  for (const message of outbox.after) queue.push(message);
   outbox.after = [];
 }
 
@@ -152,7 +148,7 @@ function takeCommitted(s: CoreState): readonly Entry[] {
 }
 
 /**
- * The storage has finished every batch up to `seq`: what waited for them leaves, and the own vote and entries count.
+ * Handles the completion of all batches up to `seq`: sends the waiting messages and counts the local vote and entries.
  */
 export function onDurable(s: CoreState, seq: number): void {
   const { durability, outbox } = s;

@@ -1,41 +1,41 @@
 import { invariant } from '@coterie/errors';
 import type { Index, Message, NodeId, SnapshotMeta, Term } from './messages.js';
 
-/** A batch that the storage has been given and has not finished yet. */
+/** A batch that was submitted to the storage and has not completed. */
 export interface OutstandingBatch {
   readonly seq: number;
-  /** Entries of it that are still in the log in the form in which it writes them; none when first > last. */
+  /** The range of its entries that have not been overwritten since. Empty if first > last. */
   readonly first: Index;
   last: Index;
   readonly term: Term;
   readonly vote: NodeId;
   readonly mustSync: boolean;
-  /** The snapshot whose mark is in it. */
+  /** The snapshot whose mark it writes. */
   readonly snapshot: SnapshotMeta | undefined;
-  /** What may be said once it is durable. */
+  /** Messages to send once it is durable. */
   readonly after: Message[];
 }
 
 /**
- * What the own disk holds, in the form in which the log holds it now.
+ * Tracks how much of the current log is durable locally.
  *
- * The storage finishes batches in order, so a finished batch vouches for its entries unless a later write overwrote
- * them. That is why a truncation lowers the marker *and* cuts the batches still on their way. Without the second half
- * (the ABA case of asynchronous appends, etcd's rawnode.go):
+ * The storage completes batches in order, so a completed batch proves that its entries are durable, unless a later
+ * write overwrote them. A truncation therefore lowers the index *and* trims the pending batches. Without the trimming,
+ * asynchronous appends have an ABA problem (etcd's rawnode.go):
  *
  * ```
  *   batch 1 writes 12@term 1      leader of term 1
  *   batch 2 writes 12@term 2      leader of term 2 overwrites it
- *   batch 3 writes 12@term 1      leader of term 3 brings the first form back
+ *   batch 3 writes 12@term 1      leader of term 3 restores the first entry
  *   batch 1 finishes              12@term 1 looks durable, yet after batch 2 the disk holds 12@term 2
  * ```
  *
  * An acknowledgement of entry 12 after batch 1 could be lost by a crash after batch 2.
  */
 export class Durability {
-  /** Everything up to here is durable in its present form. */
+  /** The current log is durable up to this index. */
   index: Index;
-  /** Term and vote that are durable. */
+  /** The durable term and vote. */
   term: Term;
   vote: NodeId;
   private readonly outstanding: OutstandingBatch[] = [];
@@ -60,7 +60,7 @@ export class Durability {
     return this.outstanding[this.outstanding.length - 1];
   }
 
-  /** The last batch on its way that ends in a sync: what must wait for the disk waits for it. */
+  /** The last pending batch that ends in a sync. Messages that depend on the disk wait for it. */
   lastSync(): OutstandingBatch | undefined {
     for (let i = this.outstanding.length - 1; i >= this.head; i--) {
       const batch = this.outstanding[i] as OutstandingBatch;
@@ -69,9 +69,7 @@ export class Durability {
     return undefined;
   }
 
-  /**
-   * Entries from `first` on are about to be replaced: neither disk nor batches on their way vouch for them any longer.
-   */
+  /** Entries from `first` on are about to be replaced, so neither the disk nor pending batches count for them. */
   truncated(first: Index): void {
     if (this.index >= first) this.index = first - 1;
     for (let i = this.head; i < this.outstanding.length; i++) {
@@ -80,13 +78,13 @@ export class Durability {
     }
   }
 
-  /** A snapshot takes the place of the whole log: nothing before its mark vouches for anything. */
+  /** A snapshot replaces the whole log, so no write before its mark counts. */
   replaced(): void {
     this.truncated(0);
     this.index = 0;
   }
 
-  /** Takes out the oldest batch if it is at or before `seq`. */
+  /** Removes and returns the oldest batch if it is at or before `seq`. */
   finish(seq: number): OutstandingBatch | undefined {
     invariant(seq <= this.issued, 'only batches that were handed out become durable', { seq, issued: this.issued });
     const batch = this.outstanding[this.head];

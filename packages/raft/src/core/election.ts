@@ -8,58 +8,48 @@ import type { CoreState } from './state.js';
 import { traceOwnVote } from './trace.js';
 
 /**
- * `pre`: only ask first; `real`: a new term; `transfer`: a new term at the leader's own wish, which overrides
- * stickiness.
+ * `pre`: a pre-vote; `real`: a new term; `transfer`: a new term at the leader's request, which overrides stickiness.
  */
 export type CampaignKind = 'pre' | 'real' | 'transfer';
 
 type VoteRequest = Message & { readonly type: 'vote' | 'preVote' };
 type VoteResponse = Message & { readonly type: 'voteResponse' | 'preVoteResponse' };
 
-/**
- * Starts an election unless this member must not, for whatever reason it was asked to.
- *
- * @returns whether it was started
- */
+/** Starts an election if this member may campaign. @returns whether it was started */
 export function campaign(s: CoreState, kind: CampaignKind): boolean {
-  // A committed membership change that is not applied yet forbids it, in every way: with it unapplied, two changes
-  // could be in force on others, and our majority need not meet theirs (dragonboat raft.go, raft-rs #221).
+  // No campaign of any kind while a committed membership change is unapplied: other members could be two changes ahead,
+  // and our majority need not intersect theirs (dragonboat raft.go, raft-rs #221).
   if (s.role === 'leader' || !s.promotable || hasUnappliedConfChange(s, s.log.commit)) return false;
   if (kind !== 'transfer' && isPromised(s)) return false;
   if (kind === 'pre') {
     becomePreCandidate(s);
     requestVotes(s, 'preVote', s.term + 1, false);
-    // The own yes to a question promises nothing, so it needs no disk.
+    // A pre-vote promises nothing, so it need not be durable.
     recordVote(s, s.id, true);
   } else {
     becomeCandidate(s);
     requestVotes(s, 'vote', s.term, kind === 'transfer');
-    // The own vote counts once it is durable: see selfVoteDurable.
+    // The self-vote counts once it is durable: see selfVoteDurable.
     traceOwnVote(s, 'Send');
   }
   return true;
 }
 
-/**
- * The election that ticks and applications start.
- *
- * @returns whether it was started
- */
+/** Starts an election on a timeout or the application's request (etcd's MsgHup). @returns whether it was started */
 export function hup(s: CoreState): boolean {
   return campaign(s, s.config.preVote ? 'pre' : 'real');
 }
 
-/** Whether there is a membership change that is not applied yet, up to an entry. */
 function hasUnappliedConfChange({ log }: CoreState, last: number): boolean {
   return log.hasChange(log.applied, last);
 }
 
 /**
- * Commits up to an entry that another member knows as committed, if that puts a membership change in force.
+ * Commits up to an entry that another member has committed, if that commits a membership change.
  *
- * Without it an election can be stuck. Voters 1 to 4 demote 2, and leader 1 dies after only 2 has seen the commit and
+ * Without it an election can get stuck. Voters 1 to 4 demote 2, and leader 1 dies after only 2 has seen the commit and
  * one more entry. 3 and 4 still need three of four votes. 2 refuses, as its log is longer, and as a learner it never
- * campaigns. Once 3 knows the commit, two of three votes are enough.
+ * campaigns. Once 3 learns of the commit, two of three votes are enough.
  *
  * The same index and term imply the same log up to there (Raft §5.3). The sender's term must not be above ours: every
  * leader that we can still follow then has the entry (§5.4), as `onAppend` assumes of committed entries.
@@ -81,9 +71,9 @@ export function commitWithoutAppend(s: CoreState, index: Index): void {
 }
 
 /**
- * Whether this member is the only voter, and its log knows of no change of that: waiting for a leader to speak is then
- * waiting for nobody. A change that is not applied yet counts, committed or not: those whom it adds may have a leader
- * by now, and a campaign out of turn would only disturb them.
+ * Whether this member is the only voter and has no pending membership change, so that there can be no other leader to
+ * wait for. An unapplied change counts even if it is uncommitted: the members that it adds may have a leader by now,
+ * and an early campaign would disrupt them.
  */
 export function isOnlyVoter(s: CoreState): boolean {
   const { log, members } = s;
@@ -110,38 +100,38 @@ function requestVotes(s: CoreState, type: 'vote' | 'preVote', term: number, tran
 }
 
 /**
- * Whether a vote request of a higher term is to be ignored: this member hears a live leader, so the sender is out of
- * date or cut off, and must not disturb it (thesis §4.2.3). A transfer is the leader's own wish.
+ * Whether to ignore a vote request of a higher term. While this member has a live leader, the sender is outdated or
+ * partitioned and must not disrupt it (thesis §4.2.3). A leadership transfer is exempt.
  */
 export function isSticky(s: CoreState, message: VoteRequest): boolean {
-  if (isLeadersWish(message)) return false;
+  if (isTransferVote(message)) return false;
   return isPromised(s) || (s.config.checkQuorum && s.leader !== 0 && s.electionElapsed < s.config.electionTicks);
 }
 
 /**
- * Whether a message that does nothing here would do something in the published specification, which knows neither
- * promises nor that a member which follows a leader has no vote left in its term. To its trace such a message is lost,
- * and so is a refusal that may answer one: who was refused waits for others.
+ * Whether a message is ignored here but would have an effect in the TLA+ specification, which has no lease promises and
+ * lets a follower vote in its leader's term. The trace treats such a message as lost, and likewise a rejection that may
+ * answer one, because the rejected candidate keeps waiting for other votes.
  */
 export function isLostToTrace(s: CoreState, message: Message): boolean {
   if (message.type === 'voteResponse') return message.reject && message.term <= s.term;
   if (message.type !== 'vote') return false;
   if (message.term > s.term) return isSticky(s, message);
-  return message.term === s.term && s.vote === 0 && (s.leader !== 0 || (isPromised(s) && !isLeadersWish(message)));
+  return message.term === s.term && s.vote === 0 && (s.leader !== 0 || (isPromised(s) && !isTransferVote(message)));
 }
 
-function isLeadersWish(message: VoteRequest): boolean {
+function isTransferVote(message: VoteRequest): boolean {
   return message.type === 'vote' && message.transfer === true;
 }
 
 /**
- * Votes. Learners and members that do not know the candidate vote too: a promotion or an addition may be committed that
- * they have not seen yet, and refusing could leave the cluster without a leader for ever (etcd PR #10998).
+ * Learners and members that do not know the candidate vote too. They may not have seen a committed promotion or
+ * addition yet, and refusing could leave the cluster without a leader forever (etcd PR #10998).
  */
 export function onVoteRequest(s: CoreState, message: VoteRequest): void {
   const pre = message.type === 'preVote';
   const canVote = s.vote === message.from || (s.vote === 0 && s.leader === 0) || (pre && message.term > s.term);
-  const free = isLeadersWish(message) || !isPromised(s);
+  const free = isTransferVote(message) || !isPromised(s);
   const granted = canVote && free && s.log.isUpToDate(message.lastIndex, message.lastTerm);
   if (granted && !pre) {
     s.electionElapsed = 0;
@@ -152,8 +142,7 @@ export function onVoteRequest(s: CoreState, message: VoteRequest): void {
     group: s.config.group,
     from: s.id,
     to: message.from,
-    // A granted pre-vote speaks of the term asked about; a refusal tells our own, so that the asker can catch up with
-    // it.
+    // A granted pre-vote carries the requested term. A rejection carries ours, so that the candidate can catch up.
     term: granted ? message.term : s.term,
     reject: !granted,
   });
@@ -167,7 +156,7 @@ export function onVoteResponse(s: CoreState, message: VoteResponse): void {
   }
 }
 
-/** Term and vote have become durable. A vote for ourselves in the present term counts from now on. */
+/** Counts the self-vote of the current term once it is durable. */
 export function selfVoteDurable(s: CoreState): void {
   if (s.role !== 'candidate') return;
   if (s.durability.term !== s.term || s.durability.vote !== s.id) return;
@@ -177,7 +166,7 @@ export function selfVoteDurable(s: CoreState): void {
 
 function recordVote(s: CoreState, from: NodeId, granted: boolean): void {
   const progress = s.members.get(from);
-  // The first answer of a member holds.
+  // Only a member's first response counts.
   if (progress === undefined || progress.vote !== 0) return;
   progress.vote = granted ? 1 : 2;
   const result = s.members.voteResult();
@@ -187,8 +176,8 @@ function recordVote(s: CoreState, from: NodeId, granted: boolean): void {
     if (s.role === 'preCandidate') {
       campaign(s, 'real');
     } else if (s.members.get(s.id)?.vote === 1) {
-      // Not before the own disk has the term, however many have voted: a leader that lost it with its power could win
-      // it again and write other entries in it, which nobody can tell from the first ones.
+      // A candidate must not lead before its term is durable. After a power loss it could win the same term again and
+      // write different entries, which would be indistinguishable from the first ones.
       invariant(!hasUnappliedConfChange(s, s.log.commit), 'an election is won in the newest committed configuration', {
         applied: s.log.applied,
         commit: s.log.commit,

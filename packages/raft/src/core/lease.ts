@@ -2,28 +2,27 @@ import type { Progress } from './progress.js';
 import type { CoreState } from './state.js';
 
 /**
- * Leases (thesis §6.4.1): while a quorum has promised to help no other leader, the leader may answer reads without a
- * round. The core has no clock: it counts who has confirmed which *position*, and the driver knows when that position
- * was sent. A lease counts from there, which is before any promise that answers it began.
+ * Leases (thesis §6.4.1): while a quorum has promised to support no other candidate, the leader may serve reads without
+ * a round trip. The core has no clock. It tracks which *position* each member has confirmed, and the driver records
+ * when that position was sent. A lease starts at that time, which is before any of its promises began.
  *
- * A promise holds for one election timeout of ticks and outlives what the follower knows of its leader: a later term
- * from a stray answer, an unreachable leader or a restart must not end it, because the leader counts on it. Only its
- * own wish does (a transfer), so it takes no lease while it may be handing over.
+ * A promise lasts for one election timeout of ticks, even if the follower forgets its leader. A later term from a stray
+ * response, an unreachable leader or a restart must not end it, because the leader relies on it. Only a leadership
+ * transfer does, so a leader takes no lease while it may be transferring.
  *
- * It is enough to ask the quorum of the configuration that the leader has applied. Others are ahead of it by one change
- * at most, since none is proposed before the last is applied, and the quorums of neighbouring configurations meet.
+ * A quorum of the leader's applied configuration is enough. Other members are at most one change ahead, since none is
+ * proposed before the last is applied, and the quorums of consecutive configurations intersect.
  */
 export function leasePosition(s: CoreState): number {
   if (s.role !== 'leader' || !s.takesLeases) return 0;
   // Without an entry of our own term the commit index may lag behind what was acknowledged (Raft §8).
   if (s.log.commit < s.termStart) return 0;
-  // A member that was told to campaign may be slow to do so, or get the message late; until the term ends a lease could
-  // overlap with its election, whatever has been confirmed since.
-  if (s.transferee !== 0 || s.toldToCampaign) return 0;
+  // A member may act on a `timeoutNow` late. Until the term ends, any lease could overlap with its election.
+  if (s.transferee !== 0 || s.sentTimeoutNow) return 0;
   return s.members.promisedPosition();
 }
 
-/** Begins a promise to the leader just heard of. @returns what the answer says of it */
+/** Starts a promise to the current leader. @returns the fields for the heartbeat response */
 export function promise(s: CoreState): { readonly promiseMs?: number } {
   const { leasePromiseMs = 0 } = s.config;
   if (leasePromiseMs === 0) return {};
@@ -31,14 +30,14 @@ export function promise(s: CoreState): { readonly promiseMs?: number } {
   return { promiseMs: leasePromiseMs };
 }
 
-/** Whether this member stands by a promise, or may have forgotten one that it made before it was started. */
+/** Whether this member is bound by a promise, including one that it may have made before a restart. */
 export function isPromised(s: CoreState): boolean {
   return s.promiseElapsed < s.config.electionTicks;
 }
 
 /**
- * A member has confirmed the position in its `readAck`. It counts for the lease if it promised for as long as the lease
- * may last: one with lease reads off, or with a shorter election timeout, does not.
+ * Counts a member's `readAck` for the lease if its promise lasts as long as the lease. That is not so with lease reads
+ * off or a shorter election timeout.
  */
 export function countPromise(s: CoreState, progress: Progress, promiseMs: number | undefined): void {
   if (s.takesLeases && promiseMs !== undefined && promiseMs >= (s.config.leasePromiseMs ?? 0)) {

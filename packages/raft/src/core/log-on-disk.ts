@@ -22,26 +22,25 @@ export interface LogFront {
   readonly weights: readonly Mark[];
 }
 
-/** Bytes of data from one mark to the next, at the least: how exactly a weight is known. */
+/** The minimum bytes of data between two marks, and so the accuracy of size estimates. */
 const markBytes = 64 * 1024;
 
-/** Marks that are dropped are cut off once there are this many and they are the greater part. */
+/** Dropped marks are removed from the array once there are this many and they are the majority. */
 const trimMarksMin = 64;
 
 /**
- * The front of a log that only the disk holds: which terms it has and what it weighs, without an entry of it.
+ * The terms and sizes of the log's prefix whose entries are only on disk.
  *
  * All of it is applied and durable, so nothing in it is ever replaced.
  */
 export class LogOnDisk {
-  /** Entries before it are gone from here, up to it they are on the disk alone. */
+  /** The last entry that is only on disk. */
   last: Index = 0;
   private runs: Run[] = [];
   private marks: Mark[] = [];
   private firstMark = 0;
   private total = 0;
 
-  /** What a log begins with. */
   load({ last, terms, weights }: LogFront): void {
     this.last = last;
     this.runs = terms.filter(({ from }) => from <= last);
@@ -49,7 +48,7 @@ export class LogOnDisk {
     this.total = this.marks.at(-1)?.bytes ?? 0;
   }
 
-  /** The next entry leaves the memory. */
+  /** Records the next entry, which is being evicted from memory. */
   take({ index, term, data }: Entry): void {
     if (this.runs.at(-1)?.term !== term) this.runs.push({ from: index, term });
     this.last = index;
@@ -57,13 +56,13 @@ export class LogOnDisk {
     if (this.total - (this.marks.at(-1)?.bytes ?? 0) >= markBytes) this.marks.push({ index, bytes: this.total });
   }
 
-  /** Of an entry that is here. */
+  /** `index` must be in this prefix. */
   termAt(index: Index): Term {
     return this.runs.findLast(({ from }) => from <= index)!.term;
   }
 
-  /** Bytes of data from behind `index` to the end; up to `markBytes` too many. */
-  bytesBehind(index: Index): number {
+  /** The data size after `index`, overestimated by up to `markBytes`. */
+  bytesAfter(index: Index): number {
     if (index >= this.last) return 0;
     let [low, high] = [this.firstMark, this.marks.length];
     while (low < high) {
@@ -74,7 +73,7 @@ export class LogOnDisk {
     return this.total - (this.marks[low - 1]?.bytes ?? 0);
   }
 
-  /** The lowest index behind which, up to `to`, there are at most so many bytes of data; 0: behind any. */
+  /** The lowest index that is followed by at most `bytes` of data up to `to`; 0 if the whole prefix fits. */
   reach(to: Index, bytes: number): Index {
     const marks = this.marks.slice(this.firstMark);
     const whole = marks.find(({ index }) => index >= to)?.bytes ?? this.total;
@@ -82,7 +81,7 @@ export class LogOnDisk {
     return Math.min(to, marks.find((mark) => whole - mark.bytes <= bytes)?.index ?? to);
   }
 
-  /** The log begins behind `through` now. */
+  /** Drops the entries up to `through`. */
   drop(through: Index): void {
     if (through >= this.last) {
       this.clear();

@@ -3,17 +3,16 @@ import { LogOnDisk, type LogFront } from './log-on-disk.js';
 import type { Entry, Index, Term } from './messages.js';
 
 /**
- * What an entry takes beside its data, in bytes: in memory while it is held, and of the time of whoever is sent it.
- * Small ones are mostly that.
+ * The cost of an entry besides its data, in bytes: its memory, and the receiver's CPU time. It dominates small entries.
  */
 const entryOverheadBytes = 256;
 
-/** Freed slots in front of the log are cut off once there are this many and they are the greater part. */
+/** Freed leading slots are removed from the array once there are this many and they are the majority. */
 const trimSlotsMin = 1024;
 
 const none: readonly Entry[] = Object.freeze([]);
 
-/** Where two logs may still agree: an index, and the term there (0 when it is not known). */
+/** A position where two logs may match: an index and its term (0 if unknown). */
 export interface LogPoint {
   readonly index: Index;
   readonly term: Term;
@@ -24,19 +23,19 @@ function corrupt(message: string): never {
 }
 
 /**
- * The log behind `start`, and how far its entries have got.
+ * The log after `start`, and the progress of its entries.
  *
  * ```
  *   start   disk.last < applied <= handed <= commit   last
  *     |         |          |          |        |        |
  *     +---------+----------+----------+--------+--------+
- *      on the disk alone             staged: first entry that the storage has not been given yet
+ *      only on disk                  staged: first entry not yet submitted to the storage
  * ```
  *
- * `applied`: the state machine holds it. `handed`: given out to be applied. Commit and storage are independent of each
+ * `applied`: in the state machine. `handed`: delivered to be applied. Commit and storage are independent of each
  * other: a quorum without us may commit what our own disk does not hold yet (thesis §10.2.1).
  *
- * What only the disk holds is no missing entry: it has a term here, and it is read back for whoever lacks it.
+ * Entries that are only on disk are still part of the log: their terms are known, and they are read back on demand.
  */
 export class RaftLog {
   startIndex: Index;
@@ -45,43 +44,44 @@ export class RaftLog {
   handed: Index;
   applied: Index;
   staged: Index;
-  /** The front of it that is not in memory any more; its `last` is 0 while all of the log is. */
+  /** The prefix that was evicted from memory. Its `last` is 0 while the whole log is in memory. */
   readonly disk = new LogOnDisk();
-  /** Bytes of entries that are handed out and not applied, with what they take beside their data. */
+  /** Bytes of entries that are delivered but not applied, including their overhead. */
   unapplied = 0;
   /** Bytes of data in memory. */
-  private held = 0;
+  private memoryBytes = 0;
 
-  // Entry i stands in slot head + i - heldBehind - 1. Slots before `head` are compacted: emptied at once, cut off now
-  // and then, so that compaction costs what it drops and never the length of the log.
+  // Entry i is in slot head + i - lastEvicted - 1. Slots before `head` are cleared immediately and removed in batches,
+  // so that the cost of compaction depends on what it drops, not on the length of the log.
   private slots: (Entry | undefined)[] = [];
   private head = 0;
 
-  // Followers that keep pace are sent the same entries, so they share one array; a transport can see that by identity.
+  // Followers that keep up are sent the same entries, so they share one array, which a transport can detect by
+  // identity.
   private sharedFrom: Index = 0;
   private sharedLast: Index = 0;
   private sharedMax = 0;
   private shared: readonly Entry[] = none;
 
-  /** @param front what is between `start` and the entries, and stayed on the disk */
+  /** @param front the part between `start` and `entries` that stayed on disk */
   constructor(start: LogPoint, entries: readonly Entry[], commit: Index, applied: Index, front?: LogFront) {
     this.startIndex = start.index;
     this.startTerm = start.term;
     if (front !== undefined && front.last > start.index) this.disk.load(front);
-    let term = this.termAt(this.heldBehind)!;
+    let term = this.termAt(this.lastEvicted)!;
     for (const entry of entries) {
       const expected = this.lastIndex + 1;
       if (entry.index !== expected) corrupt(`the log holds entry ${entry.index} where ${expected} belongs`);
       if (entry.term < term) corrupt(`the term falls from ${term} to ${entry.term} at entry ${entry.index}`);
       term = entry.term;
       this.slots.push(entry);
-      this.held += entry.data.length;
+      this.memoryBytes += entry.data.length;
     }
-    if (applied < this.heldBehind)
-      corrupt(`the log starts behind ${this.heldBehind}, the state machine ends at ${applied}`);
+    if (applied < this.lastEvicted)
+      corrupt(`the log starts behind ${this.lastEvicted}, the state machine ends at ${applied}`);
     if (applied > this.lastIndex) corrupt(`the state machine is at ${applied}, the log ends at ${this.lastIndex}`);
     if (commit > this.lastIndex) corrupt(`entry ${commit} is committed, the log ends at ${this.lastIndex}`);
-    // The commit index alone is never synced, so the state machine may know better (etcd's MustSync rule).
+    // The commit index alone is never synced, so the state machine may be ahead of it (etcd's MustSync rule).
     this.commit = Math.max(commit, applied);
     this.applied = applied;
     this.handed = applied;
@@ -93,26 +93,26 @@ export class RaftLog {
   }
 
   /** The last entry before those in memory. */
-  get heldBehind(): Index {
+  get lastEvicted(): Index {
     return Math.max(this.startIndex, this.disk.last);
   }
 
   get lastIndex(): Index {
-    return this.heldBehind + this.slots.length - this.head;
+    return this.lastEvicted + this.slots.length - this.head;
   }
 
-  /** Bytes of data in the log, for limits and metrics; of what is on the disk alone, about. */
+  /** The log's data size, for limits and metrics. Approximate for entries that are only on disk. */
   get bytes(): number {
-    return this.held + this.disk.bytesBehind(this.startIndex);
+    return this.memoryBytes + this.disk.bytesAfter(this.startIndex);
   }
 
-  /** Bytes of data after `from` up to `through`, as far as the log has them. Approximate for entries on the disk. */
+  /** The data size of the log's entries after `from` up to `through`. Approximate for entries that are only on disk. */
   bytesBetween(from: Index, through: Index): number {
     const after = Math.max(from, this.startIndex);
     if (through <= after) return 0;
-    let bytes = this.disk.bytesBehind(after) - this.disk.bytesBehind(through);
+    let bytes = this.disk.bytesAfter(after) - this.disk.bytesAfter(through);
     const last = Math.min(through, this.lastIndex);
-    for (let at = Math.max(after, this.heldBehind) + 1; at <= last; at++) bytes += this.entryAt(at)!.data.length;
+    for (let at = Math.max(after, this.lastEvicted) + 1; at <= last; at++) bytes += this.entryAt(at)!.data.length;
     return bytes;
   }
 
@@ -129,12 +129,12 @@ export class RaftLog {
     return this.entryAt(index)?.term;
   }
 
-  /** An entry that is in memory, as all are that are not applied. Whether there is one at all says {@link termAt}. */
+  /** An entry in memory, which includes all unapplied ones. Use {@link termAt} to test whether an entry exists. */
   entryAt(index: Index): Entry | undefined {
-    return index <= this.heldBehind ? undefined : this.slots[this.head + index - this.heldBehind - 1];
+    return index <= this.lastEvicted ? undefined : this.slots[this.head + index - this.lastEvicted - 1];
   }
 
-  /** Whether there is a membership change behind `from`, up to `through`: among entries that are in memory. */
+  /** Whether there is a membership change after `from` up to `through`. The range must be in memory. */
   hasChange(from: Index, through: Index): boolean {
     for (let index = Math.max(from, this.startIndex) + 1; index <= through; index++) {
       const entry = this.entryAt(index);
@@ -156,11 +156,11 @@ export class RaftLog {
 
   /**
    * The last index at or before `index` whose term does not exceed `term`: the highest at which a log with that term
-   * there can still agree with ours. Both sides skip whole terms this way, so divergent tails cost one probe a term and
-   * not one an entry.
+   * can still match ours. Both sides skip whole terms this way, so divergent tails cost one probe per term, not per
+   * entry.
    *
-   * Worked case: a follower with terms 1 1 3 3 3 3 refuses a probe at index 6 with term 2. Nothing of term 3 can match,
-   * so it answers with index 2, term 1, and the leader skips its own terms above 1 the same way.
+   * Example: a follower with terms 1 1 3 3 3 3 rejects a probe at index 6 with term 2. No entry of term 3 can match, so
+   * it responds with index 2, term 1, and the leader skips its own terms above 1 the same way.
    */
   findConflict(index: Index, term: Term): LogPoint {
     for (let at = index; at > 0; at--) {
@@ -171,7 +171,7 @@ export class RaftLog {
     return { index: 0, term: 0 };
   }
 
-  /** Puts `entries` at the end, replacing everything from the first of them on. */
+  /** Appends `entries`, replacing everything from the first of them on. */
   append(entries: readonly Entry[], from = 0): void {
     const first = (entries[from] as Entry).index;
     const last = this.lastIndex;
@@ -186,16 +186,16 @@ export class RaftLog {
       const entry = entries[i] as Entry;
       invariant(entry.index === first + i - from, 'appended entries are contiguous', { at: entry.index, first });
       this.slots.push(entry);
-      this.held += entry.data.length;
+      this.memoryBytes += entry.data.length;
     }
   }
 
-  /** The snapshot takes the place of everything: the log is empty behind it. */
+  /** Replaces the whole log with a snapshot. */
   restore(index: Index, term: Term): void {
     invariant(index > this.commit, 'a snapshot only moves forward', { index, commit: this.commit });
     this.slots = [];
     this.head = 0;
-    this.held = 0;
+    this.memoryBytes = 0;
     this.disk.clear();
     this.startIndex = index;
     this.startTerm = term;
@@ -213,7 +213,7 @@ export class RaftLog {
     this.commit = index;
   }
 
-  /** The next committed entries to apply, as many as `maxBytes` takes and one at least. */
+  /** The next committed entries to apply: up to `maxBytes`, but at least one. */
   handOut(maxBytes: number): readonly Entry[] {
     const committed = this.page(this.handed + 1, this.commit, maxBytes);
     this.handed += committed.length;
@@ -221,11 +221,10 @@ export class RaftLog {
     return committed;
   }
 
-  /** What was handed out up to `index` is applied. */
   applyTo(index: Index): void {
     for (let at = this.applied + 1; at <= index; at++) {
       const entry = this.entryAt(at);
-      // Those before a snapshot are gone, and do not count any more.
+      // Entries before a snapshot are gone and no longer count.
       if (entry !== undefined) this.unapplied -= entry.data.length + entryOverheadBytes;
     }
     this.applied = index;
@@ -247,12 +246,15 @@ export class RaftLog {
   }
 
   /**
-   * Leaves applied entries to the disk, which holds them up to `durable`, as long as those in memory take more than
-   * `bytes`. The last applied one always stays: what comes next refers to it.
+   * Evicts applied entries up to `durable` while those in memory exceed `bytes`. The last applied entry always stays,
+   * because the next append refers to it.
    */
-  shorten(bytes: number, durable: Index): void {
+  evict(bytes: number, durable: Index): void {
     const through = Math.min(this.applied - 1, durable);
-    while (this.heldBehind < through && this.held + entryOverheadBytes * (this.slots.length - this.head) > bytes) {
+    while (
+      this.lastEvicted < through &&
+      this.memoryBytes + entryOverheadBytes * (this.slots.length - this.head) > bytes
+    ) {
       const entry = this.slots[this.head] as Entry;
       this.free(entry.index);
       this.disk.take(entry);
@@ -260,8 +262,8 @@ export class RaftLog {
   }
 
   /**
-   * The lowest index behind which at most `entries` entries up to `through` remain, with at most `bytes` of data; not
-   * before the start of the log.
+   * The lowest index that is followed by at most `entries` entries and `bytes` of data, up to `through`. Never before
+   * the start of the log.
    */
   windowBefore(through: Index, entries: number, bytes: number): Index {
     const lowest = Math.max(this.startIndex, through - entries);
@@ -275,15 +277,15 @@ export class RaftLog {
   }
 
   /**
-   * Of entries that were read back from `from` on: those that are the log's. Index and term name an entry; a disk also
-   * has what another leader has replaced.
+   * The prefix of entries read from disk that matches the log by index and term. The disk also holds entries that
+   * another leader has replaced.
    */
-  soundPart(from: Index, entries: readonly Entry[]): readonly Entry[] {
+  matchingPrefix(from: Index, entries: readonly Entry[]): readonly Entry[] {
     const wrong = entries.findIndex(({ index, term }, i) => index !== from + i || !this.matches(index, term));
     return wrong < 0 ? entries : entries.slice(0, wrong);
   }
 
-  /** Entries from `from` to `to`, as many as `maxBytes` takes and one at least. */
+  /** Entries from `from` to `to`: up to `maxBytes`, but at least one. */
   page(from: Index, to: Index, maxBytes: number): readonly Entry[] {
     if (from > to) return none;
     const page: Entry[] = [];
@@ -302,7 +304,7 @@ export class RaftLog {
     return page;
   }
 
-  /** As `page` to the end of the log, but the array is the same for everybody who asks for the same entries. */
+  /** Like `page` to the end of the log, but returns the same array for the same request. */
   sharedPage(from: Index, maxBytes: number): readonly Entry[] {
     const last = this.lastIndex;
     if (from > last) return none;
@@ -315,11 +317,11 @@ export class RaftLog {
     return this.shared;
   }
 
-  /** Empties the slots up to `through`; the caller says where the others begin now. */
+  /** Clears the slots up to `through`. The caller must update the index of the first entry in memory. */
   private free(through: Index): void {
-    const keep = this.head + Math.max(0, through - this.heldBehind);
+    const keep = this.head + Math.max(0, through - this.lastEvicted);
     for (; this.head < keep; this.head++) {
-      this.held -= (this.slots[this.head] as Entry).data.length;
+      this.memoryBytes -= (this.slots[this.head] as Entry).data.length;
       this.slots[this.head] = undefined;
     }
     if (this.head >= trimSlotsMin && this.head * 2 >= this.slots.length) {
@@ -329,15 +331,15 @@ export class RaftLog {
   }
 
   private truncateFrom(first: Index): void {
-    const length = this.head + first - this.heldBehind - 1;
-    for (let slot = length; slot < this.slots.length; slot++) this.held -= (this.slots[slot] as Entry).data.length;
+    const length = this.head + first - this.lastEvicted - 1;
+    for (let slot = length; slot < this.slots.length; slot++)
+      this.memoryBytes -= (this.slots[slot] as Entry).data.length;
     this.slots.length = length;
     this.shared = none;
     this.sharedFrom = 0;
   }
 }
 
-/** Bytes of data in `entries`. */
 export function dataBytes(entries: readonly Entry[]): number {
   let bytes = 0;
   for (const entry of entries) bytes += entry.data.length;

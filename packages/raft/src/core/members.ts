@@ -4,10 +4,10 @@ import { emptyConf, isJoint, memberIds } from './membership.js';
 import type { ConfState, Index, NodeId } from './messages.js';
 import type { CoreConfig } from './ready.js';
 
-/** The configuration in force, with what is known of each member. */
+/** The active configuration, and each member's progress. */
 export class Members {
   conf: ConfState = emptyConf;
-  /** Everybody, ascending by id: the order in which messages go out. */
+  /** All members, ascending by id, which is the order in which messages are sent. */
   all: readonly Progress[] = [];
   private readonly byId = new Map<NodeId, Progress>();
   private incoming: readonly Progress[] = [];
@@ -30,9 +30,9 @@ export class Members {
   }
 
   /**
-   * Puts another configuration in force. What is known of members that stay is kept.
+   * Activates a configuration, and keeps the progress of remaining members.
    *
-   * @param next where to start with new members
+   * @param next the next index of new members
    */
   switchTo(conf: ConfState, next: Index): void {
     const all: Progress[] = [];
@@ -43,7 +43,7 @@ export class Members {
       if (progress === undefined) {
         progress = new Progress(id, this.config);
         progress.reset(0, Math.max(next, 1));
-        // As if just heard of, so that adding a member never makes a leader miss its quorum at once.
+        // So that adding a member never makes the leader fail its next quorum check.
         progress.recentActive = true;
         this.byId.set(id, progress);
       }
@@ -68,7 +68,7 @@ export class Members {
     return this.ask((progress) => progress.vote);
   }
 
-  /** Whether a quorum has been heard of since the last check. */
+  /** Whether a quorum has been active since the last check. */
   quorumActive(): boolean {
     return this.ask((progress) => (progress.recentActive ? 1 : 0)) === 'won';
   }
@@ -104,9 +104,9 @@ function tally(voters: readonly Progress[], answer: (progress: Progress) => 0 | 
   let granted = 0;
   let rejected = 0;
   for (const voter of voters) {
-    const said = answer(voter);
-    if (said === 1) granted++;
-    else if (said === 2) rejected++;
+    const vote = answer(voter);
+    if (vote === 1) granted++;
+    else if (vote === 2) rejected++;
   }
   return majorityVote(granted, rejected, voters.length);
 }

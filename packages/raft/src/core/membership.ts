@@ -1,7 +1,7 @@
 import type { ConfState, NodeId } from './messages.js';
 import type { ConfChange, ConfChangeStep } from './ready.js';
 
-/** Why a change cannot be made on top of a configuration. */
+/** Why a change is invalid for a configuration. */
 export type ConfProblem =
   'noVoters' | 'severalVoters' | 'alreadyJoint' | 'nothingToLeave' | 'simpleInJoint' | 'jointFromNothing';
 
@@ -9,7 +9,7 @@ export type ConfProblem =
 export type ConfResult =
   { readonly ok: true; readonly conf: ConfState } | { readonly ok: false; readonly problem: ConfProblem };
 
-/** A configuration of nobody: what a new member starts from. */
+/** The configuration that a new member starts from. */
 export const emptyConf: ConfState = Object.freeze({
   voters: Object.freeze([]),
   votersOutgoing: Object.freeze([]),
@@ -22,7 +22,7 @@ export function isJoint(conf: ConfState): boolean {
   return conf.votersOutgoing.length > 0;
 }
 
-/** Everybody in a configuration, ascending. */
+/** All members of a configuration, ascending. */
 export function memberIds(conf: ConfState): NodeId[] {
   return sorted(new Set([...conf.voters, ...conf.votersOutgoing, ...conf.learners]));
 }
@@ -31,7 +31,7 @@ function sorted(ids: Iterable<NodeId>): NodeId[] {
   return [...ids].sort((a, b) => a - b);
 }
 
-/** A configuration taken apart into sets, while steps are made on it. */
+/** A mutable configuration, to which steps are applied. */
 class Draft {
   readonly voters: Set<NodeId>;
   readonly outgoing: Set<NodeId>;
@@ -50,7 +50,7 @@ class Draft {
 
   make(steps: readonly ConfChangeStep[]): void {
     for (const { op, id } of steps) {
-      // Id 0 is nobody; a step whose placeholder nobody resolved must not add one.
+      // An unresolved placeholder must not add a member 0.
       if (id === 0) continue;
       if (op === 'addVoter') this.addVoter(id);
       else if (op === 'addLearner') this.addLearner(id);
@@ -75,7 +75,7 @@ class Draft {
 
   private addLearner(id: NodeId): void {
     this.remove(id);
-    // As long as the outgoing half counts its vote it is no learner: a member is never both.
+    // While the outgoing half counts its vote, it cannot be a learner: a member is never both.
     if (this.outgoing.has(id)) this.learnersNext.add(id);
     else this.learners.add(id);
   }
@@ -87,7 +87,7 @@ class Draft {
   }
 }
 
-/** How many members are a voter in one of the two and not in the other. */
+/** The size of the symmetric difference of two voter sets. */
 function votersMoved(before: readonly NodeId[], after: readonly NodeId[]): number {
   const old = new Set(before);
   let kept = 0;
@@ -96,8 +96,7 @@ function votersMoved(before: readonly NodeId[], after: readonly NodeId[]): numbe
 }
 
 /**
- * Makes the steps at once. Safe without a joint configuration only while at most one voter moves: old and new
- * majorities meet.
+ * Applies the steps directly. That is safe only if at most one voter changes, so that old and new majorities intersect.
  */
 export function changeSimple(conf: ConfState, steps: readonly ConfChangeStep[]): ConfResult {
   if (isJoint(conf)) return { ok: false, problem: 'simpleInJoint' };
@@ -109,7 +108,7 @@ export function changeSimple(conf: ConfState, steps: readonly ConfChangeStep[]):
   return { ok: true, conf: after };
 }
 
-/** Enters the joint configuration of the present one and the one that the steps make (thesis §4.3). */
+/** Enters the joint configuration of the current one and the result of the steps (thesis §4.3). */
 export function enterJoint(conf: ConfState, steps: readonly ConfChangeStep[], autoLeave: boolean): ConfResult {
   if (isJoint(conf)) return { ok: false, problem: 'alreadyJoint' };
   if (conf.voters.length === 0) return { ok: false, problem: 'jointFromNothing' };
@@ -130,8 +129,8 @@ export function leaveJoint(conf: ConfState): ConfResult {
 }
 
 /**
- * The voters that the steps add, alone. What the old configuration was plays no part: its quorum is lost, and whoever
- * of it comes back is kept out by the cluster's new identity.
+ * A configuration of only the voters that the steps add. The old one is ignored: its quorum is lost, and the cluster's
+ * new identity keeps out any of its members that return.
  */
 function forceConf(steps: readonly ConfChangeStep[]): ConfResult {
   const draft = new Draft(emptyConf, false);
@@ -139,7 +138,7 @@ function forceConf(steps: readonly ConfChangeStep[]): ConfResult {
   return draft.voters.size === 0 ? { ok: false, problem: 'noVoters' } : { ok: true, conf: draft.freeze() };
 }
 
-/** The configuration after `change`. Depends on nothing but its arguments, so every member comes to the same one. */
+/** The configuration after `change`. A pure function, so every member gets the same result. */
 export function nextConf(conf: ConfState, change: ConfChange): ConfResult {
   if (change.transition === 'forced') return forceConf(change.steps);
   if (change.steps.length === 0) return leaveJoint(conf);

@@ -1,7 +1,7 @@
 import { leaderPriorityMax } from './config.js';
 import type { Entry, Index, Message, Term } from './messages.js';
 
-/** No term is beyond this: a peer with a broken counter must not use up the terms of a whole cluster. */
+/** The largest valid term, so that a peer with a broken counter cannot exhaust the cluster's terms. */
 const termMax = 2 ** 48;
 
 function isIndex(value: unknown): value is Index {
@@ -24,10 +24,10 @@ function isEntry(value: unknown): value is Entry {
 }
 
 /**
- * Entries that follow (index, term) without a gap, with terms that never fall and never exceed the sender's (LogCabin
+ * Whether entries follow (index, term) without a gap, with terms that never decrease or exceed the sender's (LogCabin
  * #160).
  */
-function follow(entries: unknown, index: Index, term: Term, maxTerm: Term): boolean {
+function areConsecutive(entries: unknown, index: Index, term: Term, maxTerm: Term): boolean {
   if (!Array.isArray(entries)) return false;
   let last = term;
   for (let i = 0; i < entries.length; i++) {
@@ -39,10 +39,7 @@ function follow(entries: unknown, index: Index, term: Term, maxTerm: Term): bool
   return true;
 }
 
-/**
- * Whether a message that came from outside is one that a correct peer can send. Anything else is dropped, and never
- * throws.
- */
+/** Whether a correct peer could have sent this message. Never throws. */
 export function isWellFormed(message: Message): boolean {
   if (!isTerm(message.term) || !Number.isSafeInteger(message.from) || message.from <= 0) return false;
   switch (message.type) {
@@ -51,7 +48,7 @@ export function isWellFormed(message: Message): boolean {
         isIndex(message.prevIndex) &&
         isTerm(message.prevTerm) &&
         isIndex(message.commit) &&
-        follow(message.entries, message.prevIndex, message.prevTerm, message.term)
+        areConsecutive(message.entries, message.prevIndex, message.prevTerm, message.term)
       );
     case 'appendResponse':
       return (

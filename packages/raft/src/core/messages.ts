@@ -68,7 +68,7 @@ export type Message = Head &
         readonly rejectHint?: Index;
         readonly logTerm?: Term;
       }
-    /** `context`: a position of reads or leases that only grows, 0 for none; the answer gives it back. */
+    /** `context` is an increasing position for reads or leases, or 0. The response echoes it. */
     | { readonly type: 'heartbeat'; readonly commit: Index; readonly context: number }
     | {
         readonly type: 'heartbeatResponse';
@@ -89,12 +89,12 @@ export type Message = Head &
         readonly transfer?: boolean;
       }
     | { readonly type: 'voteResponse' | 'preVoteResponse'; readonly reject: boolean }
-    /** Entries for the leader to append; their terms and indexes are its to give. */
+    /** Entries for the leader to append. It assigns their terms and indexes. */
     | { readonly type: 'propose'; readonly entries: readonly Entry[] }
-    /** A read passed on to the leader, and its answer: no `index` means refused, ask again. */
+    /** A read forwarded to the leader, and its response. Without `index`, it was refused and may be retried. */
     | { readonly type: 'readIndex' | 'readIndexResponse'; readonly context: number; readonly index?: Index }
-    /** Campaign at once: the leader hands over. */
+    /** Tells the target of a leadership transfer to campaign immediately. */
     | { readonly type: 'timeoutNow' }
-    /** Asks the leader to hand over to `target`; 0: to whom it likes. */
+    /** Asks the leader to transfer leadership to `target`, or with 0 to a voter of its choice. */
     | { readonly type: 'transferLeader'; readonly target: NodeId }
   );

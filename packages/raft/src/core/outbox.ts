@@ -2,39 +2,39 @@ import type { LogPoint } from './log.js';
 import type { Message, NodeId, SnapshotMeta } from './messages.js';
 import type { HardState, ReadState, Ready, Role } from './ready.js';
 
-/** Effects that wait to be drained, and what was told last, to tell differences only. */
+/** Effects that wait to be drained, and the state last reported, so that only changes are reported. */
 export class Outbox {
   send: Message[] = [];
   after: Message[] = [];
   reads: ReadState[] = [];
   snapshotsTo: NodeId[] = [];
   fetches: LogPoint[] = [];
-  /** The newest position given to heartbeats since the last drain; 0 for none. */
+  /** The newest position assigned to heartbeats since the last drain, or 0. */
   position = 0;
-  /** A received snapshot whose mark the storage has not been given yet. */
+  /** A received snapshot whose mark has not been submitted to the storage yet. */
   snapshot: SnapshotMeta | undefined;
-  /** Snapshot marks that are not durable yet, the one above included. Until then nothing behind them is applied. */
+  /** Snapshot marks that are not durable yet, including the one above. No later entry is applied until they are. */
   private undurableSnapshots = 0;
 
-  toldHardState: HardState;
-  toldSoft: NonNullable<Ready['soft']>;
+  reportedHardState: HardState;
+  reportedSoft: NonNullable<Ready['soft']>;
 
   constructor(hardState: HardState) {
-    this.toldHardState = hardState;
-    this.toldSoft = { leader: 0, role: 'follower' satisfies Role, term: hardState.term };
+    this.reportedHardState = hardState;
+    this.reportedSoft = { leader: 0, role: 'follower' satisfies Role, term: hardState.term };
   }
 
   get snapshotPending(): boolean {
     return this.undurableSnapshots > 0;
   }
 
-  /** Once, however many members wait for it. */
+  /** Requests a read once, however many members need it. */
   fetch(at: LogPoint): void {
     if (!this.fetches.some(({ index }) => index === at.index)) this.fetches.push(at);
   }
 
   stageSnapshot(meta: SnapshotMeta): void {
-    // A newer one takes the place of one that was not even given to the storage.
+    // A newer snapshot replaces one that was never submitted to the storage.
     if (this.snapshot === undefined) this.undurableSnapshots++;
     this.snapshot = meta;
   }

@@ -23,20 +23,20 @@ import type { CoreConfig, ProgressStatus } from './ready.js';
  * Invariant: 0 <= match < next.
  */
 export class Progress {
-  /** The highest entry that the member is known to hold durably, in the form in which we hold it. */
+  /** The highest index up to which the member's durable log is known to match ours. */
   match: Index = 0;
   /** The next entry to send. */
   next: Index = 1;
   state: 'probe' | 'replicate' | 'snapshot' = 'probe';
-  /** Nothing more may be sent until something is heard. */
+  /** Nothing more may be sent until the member responds. */
   private flowPaused = false;
-  /** While in `snapshot`: how far the snapshot that is on its way may reach; 0 when there is none. */
+  /** In `snapshot`: the highest index that the snapshot in flight may have. Otherwise 0. */
   pendingSnapshot: Index = 0;
-  /** The entry from which on the disk is being read for it; 0: it is not. */
+  /** The index from which entries are being read from disk for it, or 0. */
   fetching: Index = 0;
-  /** The highest commit index told. Lowered when what carried it may be lost. */
+  /** The highest commit index sent. Lowered when its message may be lost. */
   private sentCommit: Index = 0;
-  /** Something was heard since the last check of the quorum. */
+  /** The member has responded since the last quorum check. */
   recentActive = false;
   learner = false;
   /** Its answer to our candidacy: 0 none, 1 granted, 2 rejected. */
@@ -45,7 +45,7 @@ export class Progress {
   readAck = 0;
   /** The highest position that it confirmed with a promise long enough for our lease. */
   promiseAck = 0;
-  /** How much it is preferred as leader, as far as it has said. */
+  /** The leader priority that it reported. */
   priority = 0;
   readonly inflights: Inflights;
 
@@ -56,7 +56,6 @@ export class Progress {
     this.inflights = new Inflights(config.maxInflightMessages, config.maxInflightBytes);
   }
 
-  /** What is known at the beginning of a term: nothing. */
   reset(match: Index, next: Index): void {
     this.become('probe');
     this.match = match;
@@ -75,7 +74,7 @@ export class Progress {
   }
 
   becomeProbe(): void {
-    // After a snapshot its index is the best guess; a wrong one costs a rejection, whose hint puts it right.
+    // After a snapshot, its index is the best guess. A wrong guess costs one rejection, whose hint corrects it.
     const next = Math.max(this.match, this.pendingSnapshot) + 1;
     this.become('probe');
     this.next = next;
@@ -85,7 +84,7 @@ export class Progress {
   becomeReplicate(): void {
     this.become('replicate');
     this.next = this.match + 1;
-    // A snapshot that did not get as far as was promised did not carry the commit index there either.
+    // A snapshot with a lower index than expected also carried a lower commit index.
     this.sentCommit = Math.min(this.sentCommit, this.match);
   }
 
@@ -96,7 +95,7 @@ export class Progress {
     this.sentCommit = index;
   }
 
-  /** An append with `count` entries of `bytes` and this commit index is on its way. */
+  /** Records that an append was sent. */
   sent(count: number, bytes: number, commit: Index): void {
     invariant(this.state !== 'snapshot', 'nothing is appended while a snapshot is on its way', { id: this.id });
     if (this.state === 'probe') {
@@ -111,21 +110,19 @@ export class Progress {
     this.sentCommit = commit;
   }
 
-  /** A heartbeat told this commit index. It may be lower than what an append told, when that may be lost. */
+  /** Records a heartbeat's commit index. It may be lower than that of an append, which may have been lost. */
   sentHeartbeat(commit: Index): void {
     this.sentCommit = commit;
   }
 
-  /** Whether telling `commit` now may move the member's commit index: nothing told yet covers all that it was sent. */
+  /**
+   * Whether sending `commit` may advance the member's commit index: the last one sent does not cover all its entries.
+   */
   canBumpCommit(commit: Index): boolean {
     return commit > this.sentCommit && this.sentCommit < this.next - 1;
   }
 
-  /**
-   * The member holds everything up to `index`.
-   *
-   * @returns whether that is news
-   */
+  /** Records that the member has all entries up to `index`. @returns whether `match` advanced */
   maybeUpdate(index: Index): boolean {
     if (index <= this.match) return false;
     this.match = index;
@@ -135,18 +132,18 @@ export class Progress {
   }
 
   /**
-   * The member refused an append whose previous entry was `rejected`, and the two logs can agree at most at `hint`.
+   * Handles a rejected append whose previous index was `rejected`. The logs can match at most at `hint`.
    *
-   * @returns whether `next` went back; false for a refusal that is out of date
+   * @returns whether `next` decreased; false for a stale rejection
    */
   maybeDecrease(rejected: Index, hint: Index): boolean {
     if (this.state === 'replicate') {
-      // A refusal at or below what it has acknowledged since was overtaken: `next` never goes back to `match`.
+      // A rejection at or below `match` is stale.
       if (rejected <= this.match) return false;
       this.next = this.match + 1;
     } else {
-      // One probe at a time is on its way, so an answer to any other is late. One that refuses what it acknowledged has
-      // lost it: the same probe again at once would be refused again, for ever, as fast as the network is.
+      // Only one probe is in flight, so a response to any other is stale. A member that rejects what it acknowledged
+      // has lost it, and repeating the probe immediately would loop at network speed.
       if (this.next - 1 !== rejected || rejected <= this.match) return false;
       this.next = Math.max(Math.min(rejected, hint + 1), this.match + 1);
       this.flowPaused = false;

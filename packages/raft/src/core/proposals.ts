@@ -1,5 +1,5 @@
 import { CoterieError } from '@coterie/errors';
-import { decodeConfChange, encodeConfChange, leavesJoint } from './conf-change.js';
+import { decodeConfChange, encodeConfChange, leavesJoint, resolveIds } from './conf-change.js';
 import { nextConf } from './membership.js';
 import type { Entry, Message } from './messages.js';
 import type { ConfChange, ProposeResult, RefusalReason } from './ready.js';
@@ -22,14 +22,14 @@ export function propose(s: CoreState, data: readonly Uint8Array[]): ProposeResul
 /**
  * Appends a membership change on a leader.
  *
- * At most one may be unapplied at a time: then any two configurations in force at once differ by one change, and their
- * quorums meet.
+ * At most one may be unapplied at a time. Any two active configurations then differ by one change, and their quorums
+ * intersect.
  *
- * @throws CoterieError ERR_INVALID_ARGUMENT when `data` is no Uint8Array, ERR_CORRUPT when it is not from
+ * @throws CoterieError ERR_INVALID_ARGUMENT if `data` is not a Uint8Array, ERR_CORRUPT if it is not from
  *   `encodeConfChange`
  */
 export function proposeConfChange(s: CoreState, data: Uint8Array): ProposeResult {
-  // By shape, not by `instanceof`: bytes of another realm (a worker, a test runner) are bytes.
+  // Not `instanceof`, which fails for arrays from another realm (a worker, a test runner).
   if (!ArrayBuffer.isView(data) || (data as Partial<Uint8Array>).BYTES_PER_ELEMENT !== 1) {
     const message = 'a membership change is a Uint8Array: take encodeConfChange';
     throw new CoterieError('ERR_INVALID_ARGUMENT', { message, argument: 'data' });
@@ -40,26 +40,25 @@ export function proposeConfChange(s: CoreState, data: Uint8Array): ProposeResult
   return acceptConfChange(s, data);
 }
 
-/** Why normal entries of so many bytes would not be taken now. */
+/** Why normal entries of this size would be refused now. */
 export function whyNotPropose(s: CoreState, bytes: number): RefusalReason | undefined {
   return whyNotNow(s) ?? whileLeaving(s) ?? overQuota(s, bytes);
 }
 
-/** A proposal that another member sent on. Nobody waits for a result here: it looks for its entry in the log. */
+/** Handles a forwarded proposal. It gets no response: the sender looks for its entry in the log. */
 export function onPropose(s: CoreState, message: Message & { readonly type: 'propose' }): void {
   const data = message.entries.map((entry) => entry.data);
   if (whyNotPropose(s, dataLength(data)) !== undefined) return;
   for (const entry of message.entries) {
     if (entry.kind === 'conf' && mayChange(s, entry)) acceptConfChange(s, entry.data);
-    // Only a leader opens terms, so what is not a change is a normal entry; a refused change leaves its place empty, as
-    // in etcd.
+    // Only a leader creates `empty` entries. A refused change becomes a normal entry without data, as in etcd.
     else accept(s, 'normal', [entry.kind === 'conf' ? noData : entry.data]);
   }
 }
 
 /**
- * Leaves an automatic joint configuration once it is applied. It may have to wait for a transfer, so it is tried again
- * with every applied entry and once an election timeout, until the change is in the log (etcd #12137).
+ * Leaves an automatic joint configuration once it is applied. A transfer may block that, so it is retried on every
+ * applied entry and once per election timeout, until the change is in the log (etcd #12137).
  */
 export function maybeProposeLeave(s: CoreState): void {
   if (s.role !== 'leader' || !s.members.conf.autoLeave || !s.members.joint) return;
@@ -68,7 +67,7 @@ export function maybeProposeLeave(s: CoreState): void {
   acceptConfChange(s, leaveJointData);
 }
 
-/** Applied entries of this term no longer weigh on the quota. */
+/** Applied entries of this term no longer count against the quota. */
 export function releaseQuota(s: CoreState, from: number, through: number): void {
   if (s.role !== 'leader') return;
   for (let index = Math.max(from, s.termStart); index <= through; index++) {
@@ -84,7 +83,7 @@ function dataLength(data: readonly Uint8Array[]): number {
 
 function whyNotNow(s: CoreState): RefusalReason | undefined {
   if (s.role !== 'leader') return s.leader === 0 ? 'noLeader' : 'notLeader';
-  // Removed, and not stepped down: what it appends would never count for itself.
+  // It was removed but has not stepped down, so its own log no longer counts.
   if (s.members.get(s.id) === undefined) return 'removed';
   return s.transferee === 0 ? undefined : 'transferring';
 }
@@ -100,7 +99,7 @@ function whileLeaving(s: CoreState): RefusalReason | undefined {
   return leaving ? 'transferring' : undefined;
 }
 
-/** The first proposal and empty ones always pass, so that nothing is ever too large to be proposed at all. */
+/** The first proposal and empty ones always pass, so that no proposal is too large to ever be accepted. */
 function overQuota(s: CoreState, bytes: number): RefusalReason | undefined {
   if (bytes === 0 || s.uncommittedBytes === 0) return undefined;
   return s.uncommittedBytes + bytes > s.config.maxUncommittedBytes ? 'quota' : undefined;
@@ -110,13 +109,11 @@ function whyNotChange(s: CoreState, change: ConfChange): RefusalReason | undefin
   if (change.transition === 'forced') return 'forced';
   if (s.config.trustConfChanges === true) return undefined;
   if (s.pendingConfIndex > s.log.applied) {
-    // What the leader found in its log when it was elected may be a change, and is not settled before this term is.
+    // Entries from earlier terms may include a change, and are not settled until an entry of this term is.
     return s.pendingConfIndex < s.termStart ? 'notCurrentTerm' : 'pending';
   }
   if (s.members.joint !== leavesJoint(change)) return s.members.joint ? 'inJoint' : 'notInJoint';
-  const at = s.log.lastIndex + 1;
-  const steps = change.steps.map((step) => (step.id === 0 ? { ...step, id: at } : step));
-  const next = nextConf(s.members.conf, { ...change, steps });
+  const next = nextConf(s.members.conf, resolveIds(change, s.log.lastIndex + 1));
   return !next.ok && next.problem === 'noVoters' ? 'noVoters' : undefined;
 }
 

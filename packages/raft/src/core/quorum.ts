@@ -1,16 +1,15 @@
 import type { Index } from './messages.js';
 
-/** How an election, or any question put to a quorum, stands. */
+/** The state of an election or another quorum decision. */
 export type VoteResult = 'won' | 'lost' | 'pending';
 
 /**
  * The highest index that a majority has reached.
  *
- * Sorts the first `count` numbers in place by insertion: configurations have at most a handful of voters, where this
- * beats every general sort and allocates nothing. An empty majority has reached everything, so that it never holds back
- * the other half of a joint configuration.
+ * Sorts the first `count` numbers in place. For a handful of voters, insertion sort beats a general sort and allocates
+ * nothing. An empty voter set returns Infinity, so that it never holds back the other half of a joint configuration.
  *
- * @param matches what each voter has acknowledged; 0 for one that is not heard of yet
+ * @param matches each voter's match index, or 0 if unknown
  */
 export function majorityIndex(matches: number[], count: number): Index {
   if (count === 0) return Number.POSITIVE_INFINITY;
@@ -23,10 +22,7 @@ export function majorityIndex(matches: number[], count: number): Index {
   return matches[count - (count >> 1) - 1] as number;
 }
 
-/**
- * How a majority of `total` voters has decided when `granted` said yes and `rejected` said no. An empty one has always
- * won.
- */
+/** The result of a vote among `total` voters. An empty voter set always wins. */
 export function majorityVote(granted: number, rejected: number, total: number): VoteResult {
   if (total === 0) return 'won';
   const quorum = (total >> 1) + 1;
@@ -34,10 +30,7 @@ export function majorityVote(granted: number, rejected: number, total: number): 
   return total - rejected < quorum ? 'lost' : 'pending';
 }
 
-/**
- * A joint configuration decides only when both of its halves do, and refuses as soon as one of them refuses (thesis
- * §4.3).
- */
+/** A joint vote is won only if both halves grant it, and lost as soon as one rejects it (thesis §4.3). */
 export function jointVote(incoming: VoteResult, outgoing: VoteResult): VoteResult {
   if (incoming === outgoing) return incoming;
   return incoming === 'lost' || outgoing === 'lost' ? 'lost' : 'pending';

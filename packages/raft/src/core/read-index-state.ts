@@ -5,7 +5,7 @@ import type { Random } from './ready.js';
  * After a restart, contexts begin at a random multiple of this, so that responses to the earlier process do not match.
  */
 const contextSpan = 2 ** 32;
-const contextLives = 2 ** 20;
+const contextSpanCount = 2 ** 20;
 
 /** A pending read: a local one (`to` is 0) with its token, or a member's with its context. */
 interface Waiter {
@@ -39,7 +39,7 @@ export class ReadIndexState {
   private nextContext: number;
 
   constructor(random: Random) {
-    this.nextContext = random.nextInt(contextLives) * contextSpan;
+    this.nextContext = random.nextInt(contextSpanCount) * contextSpan;
   }
 
   get count(): number {

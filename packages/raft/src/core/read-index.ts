@@ -2,14 +2,14 @@ import type { Index, NodeId } from './messages.js';
 import type { ReadState } from './ready.js';
 import type { CoreState } from './state.js';
 
-/** More reads than this may not wait at once on one member, forwarded ones included; beyond it they are refused. */
+/** The limit on pending reads per member, including forwarded ones. */
 export const pendingReadsMax = 65_536;
 
 function refused(token: number): ReadState {
   return { token };
 }
 
-/** Takes a read of this process. The answer comes with a Ready; one without an index is a refusal. */
+/** Queues a local read. The result comes in a Ready, without an index if the read was refused. */
 export function readIndex(s: CoreState, token: number): void {
   const { reads, outbox } = s;
   if (reads.count >= pendingReadsMax) {
@@ -25,15 +25,15 @@ export function readIndex(s: CoreState, token: number): void {
   }
 }
 
-/** A member asks for a read index. Its term does not matter: what counts is that we lead now. */
+/** Queues a forwarded read. The sender's term does not matter, only that this member leads now. */
 export function onReadIndex(s: CoreState, from: NodeId, context: number): void {
   if (s.role === 'leader' && s.reads.count < pendingReadsMax) s.reads.waiting.push({ to: from, token: context });
   else respond(s, from, context, undefined);
 }
 
 /**
- * The leader's answer. Only one from the leader of our present term counts, and only to what was asked in this term:
- * `dropReads` refuses everything that was forwarded as soon as the term or the leader changes.
+ * Accepts a response only from the current leader, and only for a request of this term: `dropReads` refuses all
+ * forwarded reads as soon as the term or the leader changes.
  */
 export function onReadIndexResponse(s: CoreState, from: NodeId, context: number, index: Index | undefined): void {
   if (from !== s.leader || s.role !== 'follower') return;
@@ -45,7 +45,7 @@ export function onReadIndexResponse(s: CoreState, from: NodeId, context: number,
   s.outbox.reads.push(index === undefined ? refused(token) : { token, index });
 }
 
-/** Whether a round can begin: called when a turn is drained, so that all reads of the turn share one. */
+/** Whether a round can begin. Called on drain, so that all reads of an event-loop iteration share one round. */
 export function readRoundDue(s: CoreState): boolean {
   const { reads } = s;
   return reads.waiting.length > 0 && reads.inRound.length === 0 && s.role === 'leader' && s.log.commit >= s.termStart;
@@ -62,9 +62,9 @@ export function beginReadRound(s: CoreState): number {
 }
 
 /**
- * What the heartbeats of a tick carry. They repeat the position of the round in flight, so that a lost one delays its
- * reads and never loses them. A lease is renewed by each tick, and needs a new position for that: its answer confirms
- * the round too, since it was sent later.
+ * The context of a tick's heartbeats. They repeat the position of the round in flight, so that a lost heartbeat only
+ * delays its reads. Renewing a lease needs a new position on each tick. Its response also confirms the round, because
+ * it was sent later.
  */
 export function heartbeatContext(s: CoreState): number {
   if (s.takesLeases) return nextPosition(s);
@@ -96,7 +96,7 @@ export function maybeFinishReadRound(s: CoreState): void {
 }
 
 /**
- * Refuses every read that waits: the leader or the term they rely on is gone. Members that asked us find out by
+ * Refuses all pending reads, because the leader or the term changed. Members that forwarded reads detect that
  * themselves.
  */
 export function dropReads(s: CoreState): void {
@@ -110,7 +110,7 @@ export function dropReads(s: CoreState): void {
   reads.forwardedElapsed = 0;
 }
 
-/** A request or its answer can be lost. What a leader has not answered for an election timeout or two is refused. */
+/** Refuses forwarded reads after one to two election timeouts, because the request or its response may be lost. */
 export function tickForwardedReads(s: CoreState): void {
   const { reads } = s;
   if (reads.forwarded.size === 0 && reads.forwardedBefore.size === 0) return;

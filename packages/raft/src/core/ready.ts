@@ -2,7 +2,7 @@ import type { LogFront } from './log-on-disk.js';
 import type { ConfState, Entry, Index, Message, NodeId, SnapshotMeta, Term } from './messages.js';
 import type { Trace } from './trace-event.js';
 
-/** What a member is in its term. A pre-candidate asks whether it could win before it raises the term (thesis §9.6). */
+/** A member's role in its term. A pre-candidate checks that it could win before it raises the term (thesis §9.6). */
 export type Role = 'follower' | 'preCandidate' | 'candidate' | 'leader';
 
 /** The state that must survive a crash, besides the log. A `vote` of 0 means no vote in this term. */
@@ -31,33 +31,33 @@ export interface AppendBatch {
   readonly mustSync: boolean;
 }
 
-/** A read that may be served once the state machine has applied `index`; no `index`: refused, ask again. */
+/** A read that may be served once the state machine has applied `index`. Without `index`, it was refused: retry it. */
 export interface ReadState {
-  /** What `RaftCore.readIndex` was given. */
+  /** The token passed to `RaftCore.readIndex`. */
   readonly token: number;
   readonly index?: Index;
 }
 
-/** Everything the core wants done, drained once by `RaftCore.ready()`. */
+/** The effects that the driver must perform, returned once by `RaftCore.ready()`. */
 export interface Ready {
   /** Present when the leader, the role or the term changed. */
   readonly soft?: { readonly leader: NodeId; readonly role: Role; readonly term: Term };
-  /** Safe to send at once, in parallel with the own disk (thesis §10.2.1). In order of recipient within a turn. */
+  /** May be sent immediately, in parallel with the local write (thesis §10.2.1). Ordered by recipient. */
   readonly send: readonly Message[];
   readonly append?: AppendBatch;
-  /** Committed entries in order, each handed out exactly once. */
+  /** Committed entries in order, each delivered exactly once. */
   readonly committed: readonly Entry[];
   readonly reads: readonly ReadState[];
   /**
-   * Present when heartbeats of a new position are among `send`: whoever takes leases notes the time before they leave.
-   * What a quorum has answered of them is `RaftCore.leasePosition`.
+   * Present when `send` has heartbeats with a new position. A driver that uses leases records the time before it sends
+   * them. `RaftCore.leasePosition` is the newest position that a quorum has confirmed.
    */
   readonly position?: number;
   /** Members that need a snapshot: the driver starts a transfer and answers with `reportSnapshot`. */
   readonly snapshotsTo: readonly NodeId[];
   /**
-   * Entries from which on the log is to be read back from the disk, for members that lack them: each is answered with
-   * `RaftCore.fetched`. Only where `CoreConfig.memoryBytes` is set.
+   * Positions from which to read the log back from disk, for lagging members. Answer each with `RaftCore.fetched`. Only
+   * used if `CoreConfig.memoryBytes` is set.
    */
   readonly fetches?: readonly { readonly index: Index; readonly term: Term }[];
 }
@@ -72,25 +72,28 @@ export interface ConfChangeStep {
 }
 
 /**
- * A membership change (thesis §4.3). `auto`: a joint configuration only where more than one voter moves, left by the
- * leader itself; `implicit`: always joint, left by the leader itself; `explicit`: always joint, left by another change
- * with no steps. `forced`: the voters that its steps add and nobody else, whatever was before; no quorum of the old
- * configuration has agreed, so it is never proposed: only the offline recovery of a lost quorum writes one.
+ * A membership change (thesis §4.3).
+ *
+ * - `auto`: joint only if more than one voter changes. The leader leaves the joint configuration automatically.
+ * - `implicit`: always joint, and left automatically.
+ * - `explicit`: always joint, and left by another change without steps.
+ * - `forced`: the new configuration has only the voters that the steps add. No quorum of the old one has agreed, so it
+ *   is never proposed. Only the offline recovery from a lost quorum writes one.
  */
 export interface ConfChange {
   readonly transition: 'auto' | 'implicit' | 'explicit' | 'forced';
   readonly steps: readonly ConfChangeStep[];
 }
 
-/** Why a proposal was not taken: nothing of it is in the log. */
+/** Why a proposal was refused. No part of it is in the log. */
 export type RefusalReason =
-  /** Another member leads: `leader` of the result. */
+  /** Another member leads. The result's `leader` names it. */
   | 'notLeader'
-  /** Nobody is known to lead. */
+  /** No leader is known. */
   | 'noLeader'
-  /** Leadership is being handed over: for an election timeout at the most. */
+  /** A leadership transfer is in progress, for at most one election timeout. */
   | 'transferring'
-  /** As many bytes are uncommitted as `maxUncommittedBytes` allows. */
+  /** The uncommitted entries have reached `maxUncommittedBytes`. */
   | 'quota'
   /** This member is no longer part of the configuration. */
   | 'removed'
@@ -100,14 +103,14 @@ export type RefusalReason =
   | 'inJoint'
   /** There is no joint configuration to leave. */
   | 'notInJoint'
-  /** A new leader has not applied all that it found in its log, and a change may be among it. */
+  /** A new leader has not yet applied the entries of earlier terms, which may include a change. */
   | 'notCurrentTerm'
   /** The change would leave no voter. */
   | 'noVoters'
-  /** A forced change is an offline act: a running cluster takes none. */
+  /** A forced change can only be made offline. */
   | 'forced';
 
-/** Whether a proposal was taken into the log of a leader; taken is not committed. */
+/** Whether a leader appended a proposal to its log. An appended entry may still never commit. */
 export type ProposeResult =
   | { readonly ok: true; readonly term: Term; readonly index: Index }
   | { readonly ok: false; readonly reason: RefusalReason; readonly leader?: NodeId };
@@ -120,16 +123,16 @@ export interface ProgressStatus {
   readonly next: Index;
   readonly recentActive: boolean;
   readonly learner: boolean;
-  /** Nothing more is sent until something is heard from it. */
+  /** Nothing more is sent until the follower responds. */
   readonly paused: boolean;
   readonly inflightMessages: number;
   readonly inflightBytes: number;
   readonly inflightFull: boolean;
-  /** While `state` is `snapshot`: how far the snapshot on its way may reach; else 0. */
+  /** While `state` is `snapshot`: the highest index that the snapshot in flight may have. Otherwise 0. */
   readonly pendingSnapshot: Index;
 }
 
-/** A copy of what the core holds, for status and metrics. */
+/** A copy of the core's state, for status and metrics. */
 export interface CoreStatus {
   readonly id: NodeId;
   readonly role: Role;
@@ -142,7 +145,7 @@ export interface CoreStatus {
   readonly firstIndex: Index;
   readonly transferee: NodeId;
   readonly conf: ConfState;
-  /** Of the leader only. */
+  /** Empty unless this member leads. */
   readonly progress: readonly ProgressStatus[];
 }
 
@@ -151,17 +154,17 @@ export interface Random {
   nextInt(n: number): number;
 }
 
-/** Timing in ticks, and limits. `defaultCoreConfig` has values that protect. */
+/** Timing in ticks, and limits. `defaultCoreConfig` has safe values. */
 export interface CoreConfig {
-  /** Ticks without a leader before a follower campaigns; the real one is drawn from [n, 2n). Default 10. */
+  /** Ticks without a leader before a follower campaigns. The actual timeout is random in [n, 2n). Default 10. */
   readonly electionTicks: number;
   /** Ticks between two heartbeats of a leader; fewer than `electionTicks`. Default 1. */
   readonly heartbeatTicks: number;
-  /** Asks whether it could win before it raises the term (thesis §9.6). Default true. */
+  /** A member checks that it could win before it raises the term (thesis §9.6). Default true. */
   readonly preVote: boolean;
   /**
-   * A leader that hears no quorum for an election timeout steps down, and members that hear a leader help no other
-   * (thesis §6.2, §4.2.3). Default true.
+   * A leader steps down after an election timeout without an active quorum, and members with a live leader ignore other
+   * candidates (thesis §6.2, §4.2.3). Default true.
    */
   readonly checkQuorum: boolean;
   /** A leader that is removed or demoted steps down when it applies that. Default true. */
@@ -173,45 +176,42 @@ export interface CoreConfig {
   /** Bytes in flight to one follower. Default 4 MiB. */
   readonly maxInflightBytes: number;
   /**
-   * Bytes proposed and not yet applied on a leader; beyond it proposals are refused with `quota` (the first is always
-   * taken). Default 64 MiB.
+   * Bytes proposed and not yet applied on a leader. Beyond it, proposals are refused with `quota`, but the first one is
+   * always accepted. Default 64 MiB.
    */
   readonly maxUncommittedBytes: number;
   /** Bytes of committed entries in one Ready; one entry always fits. Default 4 MiB. */
   readonly maxCommittedBytes: number;
   /**
-   * Bytes of committed entries that wait for the state machine of a follower, an entry counting 256 more than its data;
-   * beyond it the follower answers no append until fewer wait. Default 192 MiB.
+   * Bytes of committed entries that may wait for a follower's state machine, counting 256 extra per entry. Beyond it,
+   * the follower withholds its acknowledgements. Default 192 MiB.
    */
   readonly maxUnappliedBytes?: number;
-  /** The Raft group that every message of this core belongs to; those of another one are dropped. Default 0. */
+  /** The Raft group of this core. Messages of other groups are dropped. Default 0. */
   readonly group: number;
   /**
-   * Lease reads: how long, in ms of its own clock, this member keeps faith with a leader it has just heard, and how
-   * long a promise it asks of others to count them for its own lease. It must not exceed what `electionTicks` ticks
-   * surely take. 0, the default: it promises nothing and no lease stands.
+   * For lease reads: how long, in ms of its own clock, this member supports no other candidate after a heartbeat. As a
+   * leader it requires promises of the same length. It must not exceed the minimum duration of `electionTicks` ticks.
+   * Default 0: no promises and no leases.
    */
   readonly leasePromiseMs?: number;
   /** How much this member is preferred as leader: 0, the default, to 100. Takes effect where `checkQuorum` is on. */
   readonly leaderPriority?: number;
   /**
-   * Bytes of applied entries that stay in memory at most, an entry counting 256 more than its data; the others are read
-   * back for members that lag. Left out: all stay, to the last snapshot, and nothing is ever read back.
+   * The most bytes of applied entries kept in memory, counting 256 extra per entry. Others are read back from disk for
+   * lagging members. By default, all entries since the last snapshot stay in memory.
    */
   readonly memoryBytes?: number;
-  /**
-   * Members that will get a snapshot are sent an empty append first, so that they know how far they are behind. Default
-   * false.
-   */
+  /** Sends an empty append before a snapshot, so that the receiver learns how far behind it is. Default false. */
   readonly tellsOfSnapshots?: boolean;
   /**
-   * Take membership changes into the log without checking them against the configuration in force. Only for a host that
-   * makes sure itself that one change is applied before it proposes the next; default false.
+   * Appends membership changes without checking them against the active configuration. Only for a host that itself
+   * ensures that one change is applied before it proposes the next. Default false.
    */
   readonly trustConfChanges?: boolean;
 }
 
-/** What the core starts from: exactly what was durable. */
+/** The durable state that the core starts from. */
 export interface CoreInit {
   readonly id: NodeId;
   readonly config: CoreConfig;
@@ -221,12 +221,12 @@ export interface CoreInit {
   readonly conf: ConfState;
   /** Index and term of the last entry that is no longer in the log (0, 0 for a log that starts at 1). */
   readonly start: { readonly index: Index; readonly term: Term };
-  /** The durable log behind `start`, contiguous; with `front`, behind that. */
+  /** The durable entries after `start`, or after `front` if it is set, without gaps. */
   readonly entries: readonly Entry[];
-  /** The part of the log before `entries` that stayed on the disk. All of it is applied, and the entry behind it. */
+  /** The part of the log before `entries` that stayed on disk. It and the entry after it must be applied. */
   readonly front?: LogFront;
-  /** Last entry the state machine holds; committed entries are handed out from the next one on. */
+  /** The last entry that the state machine has applied. Delivery of committed entries starts after it. */
   readonly applied: Index;
-  /** Told what happens, for validation against the published TLA+ specification; left out, nothing is made for it. */
+  /** Receives events for validation against the TLA+ specification. Without it, no events are created. */
   readonly trace?: Trace;
 }

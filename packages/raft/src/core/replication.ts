@@ -9,10 +9,10 @@ type AppendResponse = Message & { readonly type: 'appendResponse' };
 const noEntries: readonly Entry[] = Object.freeze([]);
 
 /**
- * Puts entries of the leader's own term at the end of its log. They leave for others at once; the own disk counts like
- * any other, when it is done.
+ * Appends entries of the leader's term. They can be replicated immediately, and the local copy counts toward the quorum
+ * once it is durable.
  *
- * @returns the index of the first
+ * @returns the index of the first entry
  */
 export function appendOwn(s: CoreState, kind: Entry['kind'], data: readonly Uint8Array[]): Index {
   const first = s.log.lastIndex + 1;
@@ -29,9 +29,9 @@ export function broadcastAppend(s: CoreState): void {
 }
 
 /**
- * Sends the next entries to a member, as far as its flow allows.
+ * Sends the next entries to a member, as far as flow control allows.
  *
- * @param evenEmpty whether an append without entries is worth sending: it carries the commit index, or probes
+ * @param evenEmpty whether to send an append without entries, to carry the commit index or to probe
  * @returns whether something was sent
  */
 export function sendAppend(s: CoreState, progress: Progress, evenEmpty: boolean): boolean {
@@ -43,12 +43,11 @@ export function sendAppend(s: CoreState, progress: Progress, evenEmpty: boolean)
   return true;
 }
 
-/** What may leave now; what is on the disk alone is asked for and leaves when it has been read. */
+/** The entries that may be sent now. Entries that are only on disk are requested, and sent once they are read. */
 function nextEntries(s: CoreState, progress: Progress): readonly Entry[] {
-  // With a full window only an empty append may leave: were all that is in flight lost, its answer gets replication
-  // going again.
+  // A full window allows only an empty append. If everything in flight is lost, its response restarts replication.
   if (progress.state === 'replicate' && progress.inflights.full) return noEntries;
-  if (progress.next > s.log.heldBehind) return s.log.sharedPage(progress.next, s.config.maxAppendBytes);
+  if (progress.next > s.log.lastEvicted) return s.log.sharedPage(progress.next, s.config.maxAppendBytes);
   if (progress.fetching !== progress.next) {
     progress.fetching = progress.next;
     s.outbox.fetch({ index: progress.next, term: s.log.termAt(progress.next)! });
@@ -56,13 +55,13 @@ function nextEntries(s: CoreState, progress: Progress): readonly Entry[] {
   return noEntries;
 }
 
-/** To a member that has what is before them, as far as is known. */
+/** `entries` must start at `progress.next`. */
 export function sendEntries(s: CoreState, progress: Progress, entries: readonly Entry[]): void {
-  tell(s, progress, entries);
+  sendAppendMessage(s, progress, entries);
   progress.sent(entries.length, dataBytes(entries), s.log.commit);
 }
 
-function tell(s: CoreState, progress: Progress, entries: readonly Entry[]): void {
+function sendAppendMessage(s: CoreState, progress: Progress, entries: readonly Entry[]): void {
   const prevIndex = progress.next - 1;
   s.send({
     type: 'append',
@@ -77,16 +76,13 @@ function tell(s: CoreState, progress: Progress, entries: readonly Entry[]): void
   });
 }
 
-/**
- * The entry before the next one is compacted, or cannot be read: only a snapshot helps. A member that does not answer
- * gets none.
- */
+/** Requests a snapshot, because the entry before `next` is compacted or unreadable. An inactive member gets none. */
 export function sendSnapshot(s: CoreState, progress: Progress): boolean {
   if (!progress.recentActive) return false;
   progress.becomeSnapshot(s.log.applied);
   s.outbox.snapshotsTo.push(progress.id);
-  // It refuses that, and knows from it how far it is behind: a snapshot may take a minute to come.
-  if (s.config.tellsOfSnapshots === true) tell(s, progress, noEntries);
+  // The member rejects this append, but learns how far behind it is. The snapshot may take a minute to arrive.
+  if (s.config.tellsOfSnapshots === true) sendAppendMessage(s, progress, noEntries);
   return true;
 }
 
@@ -94,9 +90,8 @@ export function sendSnapshot(s: CoreState, progress: Progress): boolean {
  * Moves the commit index to the highest index that a quorum holds durably, if that entry is of the leader's own term.
  *
  * An entry of an older term is never committed by counting copies (Raft §5.4.2): with terms 1 2 on a leader of term 4
- * and 1 3 elsewhere, index 2 of term 2 could stand on a majority and still be overwritten. It commits with the first
- * entry of our term. From
- * `termStart` on every entry of a leader's log is of its own term.
+ * and 1 3 elsewhere, index 2 of term 2 could be on a majority and still be overwritten. It commits with the first entry
+ * of our term. From `termStart` on, every entry of a leader's log is of its own term.
  *
  * @returns whether the commit index moved
  */
@@ -108,17 +103,17 @@ export function maybeCommit(s: CoreState): boolean {
   return true;
 }
 
-/** Own entries have become durable. */
+/** Counts the leader's own entries once they are durable. */
 export function selfAppendDurable(s: CoreState): void {
   if (s.role !== 'leader') return;
   const self = s.members.get(s.id);
   const { index } = s.durability;
-  // What it held before it led counts in the specification from the beginning.
+  // The specification counts entries from before this term from the start.
   if (self !== undefined && index > self.match && index >= s.termStart) traceOwnAppend(s, 'Receive', index);
   if (self?.maybeUpdate(index) === true && maybeCommit(s)) broadcastAppend(s);
 }
 
-/** @returns whether the member has got further */
+/** @returns whether the member made progress */
 export function onAppendResponse(s: CoreState, progress: Progress, message: AppendResponse): boolean {
   progress.recentActive = true;
   if (!message.reject) return onAppended(s, progress, message.index);
@@ -127,12 +122,12 @@ export function onAppendResponse(s: CoreState, progress: Progress, message: Appe
 }
 
 /**
- * The member's log does not continue where the append began. Its hint is the last point where the logs may agree, seen
- * from its side; terms of ours above the hinted one cannot match either.
+ * Handles a log mismatch. The member's hint is the last point where the logs may match, and our entries with a term
+ * above the hinted one cannot match either.
  *
- * Worked case: ours has terms 1 1 1 5 5 5 5, the member's 1 1 1 2 2 2. A probe at index 7 (term 5) is refused with hint
- * index 6, term 2: we skip all of term 5 and probe at index 3, which matches. Without the hints that takes a round trip
- * an entry.
+ * Example: our terms are 1 1 1 5 5 5 5, the member's 1 1 1 2 2 2. A probe at index 7 (term 5) is rejected with hint
+ * index 6, term 2. We skip all of term 5 and probe at index 3, which matches. Without hints, that takes one round trip
+ * per entry.
  */
 function onRejected(s: CoreState, progress: Progress, message: AppendResponse): void {
   if (progress.state === 'snapshot') return;
@@ -145,17 +140,15 @@ function onRejected(s: CoreState, progress: Progress, message: AppendResponse): 
 }
 
 function onAppended(s: CoreState, progress: Progress, index: Index): boolean {
-  // Nobody holds more of our log than we do. A peer that says so has another log under our term: not one of ours to
-  // count.
+  // A peer that acknowledges more than our log holds has a different log under our term, and must not count.
   if (index > s.log.lastIndex) return false;
-  const news = progress.maybeUpdate(index);
-  // An answer that is no news still ends a probe, so that a member that is all caught up does not stay in that state.
-  if (!news && !(progress.match === index && progress.state === 'probe')) return false;
+  const advanced = progress.maybeUpdate(index);
+  // A response without progress still ends a probe, or a caught-up member would stay in that state.
+  if (!advanced && !(progress.match === index && progress.state === 'probe')) return false;
   if (progress.state === 'probe') {
     progress.becomeReplicate();
   } else if (progress.state === 'snapshot') {
-    // Whichever snapshot it was that got the member here: once the log reaches it, replication goes on (etcd raft
-    // #110).
+    // Replication resumes once the log reaches the member, whichever snapshot got it there (etcd raft #110).
     if (progress.match + 1 >= s.log.firstIndex) progress.becomeReplicate();
   } else {
     progress.inflights.freeUpTo(index);

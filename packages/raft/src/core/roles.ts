@@ -5,7 +5,7 @@ import { dropReads } from './read-index.js';
 import type { CoreState } from './state.js';
 import { trace, traceCandidate, traceFollower } from './trace.js';
 
-/** What begins anew with every change of role: nothing that was known of other members holds any longer. */
+/** Discards all state that depends on the role, including the other members' progress. */
 function reset(s: CoreState, term: Term): void {
   if (s.term !== term) {
     invariant(term > s.term, 'terms only grow', { from: s.term, to: term });
@@ -17,11 +17,10 @@ function reset(s: CoreState, term: Term): void {
   s.electionElapsed = 0;
   s.heartbeatElapsed = 0;
   s.drawElectionTimeout();
-  // A transfer dies with the leadership it was to end (hashicorp/raft #696: a flag that survived blocked proposals for
-  // ever).
+  // A transfer ends with the leadership (hashicorp/raft #696: a leftover flag blocked proposals forever).
   s.transferee = 0;
   s.transferElapsed = 0;
-  s.toldToCampaign = false;
+  s.sentTimeoutNow = false;
   resetPreference(s);
   s.pendingConfIndex = 0;
   s.termStart = 0;
@@ -40,7 +39,7 @@ export function becomeFollower(s: CoreState, term: Term, leader: NodeId): void {
   traceFollower(s, was);
 }
 
-/** Asks whether an election could be won, without a new term: term and vote stay as they are (thesis §9.6). */
+/** A pre-vote changes neither term nor vote (thesis §9.6). */
 export function becomePreCandidate(s: CoreState): void {
   invariant(s.role !== 'leader', 'a leader does not campaign', { term: s.term });
   const was = s.role;
@@ -66,12 +65,11 @@ export function becomeLeader(s: CoreState): void {
   s.role = 'leader';
   s.leader = s.id;
   s.termStart = s.log.lastIndex + 1;
-  // The last entry may be a membership change that is not applied yet; at most one may be on its way (dragonboat
-  // raft.go).
+  // The last entry may be an unapplied membership change, and only one may be pending (dragonboat raft.go).
   s.pendingConfIndex = s.log.lastIndex;
   const self = s.members.get(s.id);
   invariant(self !== undefined && !self.learner, 'a leader votes', { id: s.id });
-  // Only what the own disk holds counts, as with everybody else (openraft a9f696a9).
+  // Only durable entries count, as for every other member (openraft a9f696a9).
   self.maybeUpdate(s.durability.index);
   self.becomeReplicate();
   self.recentActive = true;

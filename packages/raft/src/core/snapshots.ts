@@ -6,17 +6,17 @@ import type { CoreState } from './state.js';
 import { traceRestored, traceSnapshot } from './trace.js';
 
 /**
- * Makes a snapshot that has been received, and is durable beside the running state, the beginning of the log.
+ * Makes a received snapshot, which is durable but not installed, the start of the log.
  *
- * Nothing behind it is handed out to be applied before its mark is durable: a state machine at the snapshot with a log
- * that does not know of it could not start again (etcd #10219). A snapshot whose configuration does not name this
- * member is taken all the same: its index is that of a checkpoint, and the entry that added us may come after it.
+ * No later entry is applied before its mark is durable: a member whose state machine is at the snapshot, but whose log
+ * has no mark, could not restart (etcd #10219). A snapshot whose configuration lacks this member is accepted too,
+ * because it is taken at a checkpoint, and the entry that added this member may come later.
  *
- * @returns false when the log holds as much already
+ * @returns false if the log already has that state
  */
 export function restoreSnapshot(s: CoreState, meta: SnapshotMeta, from: NodeId): boolean {
   const { log } = s;
-  // What a leader's log holds is never behind anybody's snapshot.
+  // A leader's log is never behind another member's snapshot.
   if (s.role === 'leader') return false;
   traceSnapshot(s, 'Receive', from, meta.index);
   if (meta.index <= log.commit) {
@@ -24,7 +24,7 @@ export function restoreSnapshot(s: CoreState, meta: SnapshotMeta, from: NodeId):
     return false;
   }
   if (log.matches(meta.index, meta.term)) {
-    // The entries are here; only the commit index was behind. Restoring would throw away the tail behind the snapshot.
+    // The log has the entries, and only the commit index was behind. Restoring would discard the entries after them.
     commitWithoutAppend(s, meta.index);
     acknowledge(s, from, log.commit);
     return false;
@@ -40,9 +40,8 @@ export function restoreSnapshot(s: CoreState, meta: SnapshotMeta, from: NodeId):
 }
 
 /**
- * The mark of a snapshot is durable, and the state machine has been switched to it. Only now its configuration is in
- * force: until here the machine may still have applied changes from before the snapshot, on top of the configuration
- * that they belong to.
+ * Activates a snapshot's configuration once its mark is durable and it is installed. Until then, the state machine may
+ * still apply earlier changes, which need the earlier configuration.
  */
 export function snapshotDurable(s: CoreState, meta: SnapshotMeta): void {
   s.outbox.snapshotDurable();

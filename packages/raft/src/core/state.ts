@@ -10,13 +10,13 @@ import type { Trace } from './trace-event.js';
 import { viewOf, type TraceView } from './trace-view.js';
 import type { CoreConfig, CoreInit, Random, Role } from './ready.js';
 
-/** Everything a core knows. The modules beside this one are functions over it, one concern each. */
+/** The whole state of a core. The other modules in this folder are functions over it. */
 export class CoreState {
   readonly id: NodeId;
   readonly config: CoreConfig;
   readonly random: Random;
   readonly trace: Trace | undefined;
-  /** Where the reader of the trace is; undefined without one. */
+  /** The state as the trace's reader sees it. Undefined without a trace. */
   readonly view: TraceView | undefined;
 
   term: Term;
@@ -30,43 +30,40 @@ export class CoreState {
   readonly outbox: Outbox;
   readonly reads: ReadIndexState;
 
-  /** The highest entry that a leader has said to be committed, whether it is here or not. */
+  /** The highest commit index that a leader has reported, even if the local log does not have that entry. */
   heardCommit: Index = 0;
 
-  /** The answer to the leader that waits for the state machine: see answers.ts. */
+  /** The acknowledgement that is withheld until the state machine catches up. See answers.ts. */
   withheld: { readonly to: NodeId; readonly index: Index } | undefined;
 
-  /** Ticks since the leader was heard of, or on a leader since it last checked its quorum. */
+  /** Ticks since the leader's last message or, on a leader, since its last quorum check. */
   electionElapsed = 0;
   heartbeatElapsed = 0;
-  /**
-   * Ticks without a leader before this member campaigns: drawn anew for every term from [electionTicks, 2
-   * electionTicks).
-   */
+  /** Ticks without a leader before this member campaigns. Drawn for each term from [electionTicks, 2 electionTicks). */
   electionTimeout = 0;
 
-  /** The entry that made `members.conf`: earlier changes are in it. */
+  /** The index of the entry that produced `members.conf`. */
   confIndex: Index;
-  /** On a leader: no membership change is taken before the state machine is here (etcd's pendingConfIndex). */
+  /** On a leader: no membership change is accepted until this index is applied (etcd's pendingConfIndex). */
   pendingConfIndex: Index = 0;
   /** On a leader: the first entry of its term. It commits by counting copies from here on only (Raft §5.4.2). */
   termStart: Index = 0;
   /** On a leader: bytes proposed in this term and not yet applied. */
   uncommittedBytes = 0;
-  /** On a leader: the member that is to take over; 0 for none. */
+  /** On a leader: the target of a leadership transfer, or 0. */
   transferee: NodeId = 0;
   /** Ticks since the transfer to `transferee` began. */
   transferElapsed = 0;
-  /** On a leader: somebody was told in this term to campaign past everybody's stickiness. See lease.ts. */
-  toldToCampaign = false;
-  /** On a leader: election timeouts until it may hand over to a preferred member, and what the next wait is. */
+  /** On a leader: a `timeoutNow` was sent in this term, which overrides stickiness. See lease.ts. */
+  sentTimeoutNow = false;
+  /** On a leader: election timeouts until it may transfer to a preferred member, and the length of the next wait. */
   preferenceWait = 0;
   preferenceBackoff = 0;
 
-  /** Whether the state machine would serve a leader. One that is unfit does not campaign, not even when told to. */
+  /** Whether the state machine is fit for leading. An unfit member never campaigns, not even in a transfer. */
   fit = true;
 
-  /** Ticks since this member last promised to help no other leader; Infinity when it never did. See lease.ts. */
+  /** Ticks since this member's last lease promise, or Infinity if it made none. See lease.ts. */
   promiseElapsed: number;
 
   constructor(init: CoreInit) {
@@ -83,9 +80,9 @@ export class CoreState {
     this.members.switchTo(init.conf, this.log.lastIndex);
     this.confIndex = init.applied;
     this.outbox = new Outbox({ term: this.term, vote: this.vote, commit: this.log.commit });
-    // Contexts of an earlier life must not be answered to this one: see ReadIndexState.
+    // Responses to the previous process's reads must not match new ones: see ReadIndexState.
     this.reads = new ReadIndexState(init.random);
-    // An earlier life may have promised something just before it ended.
+    // The previous process may have made a promise just before it ended.
     this.promiseElapsed = this.takesLeases ? 0 : Infinity;
     this.drawElectionTimeout();
     this.view = this.trace === undefined ? undefined : viewOf(this);
@@ -105,7 +102,7 @@ export class CoreState {
     this.electionTimeout = this.config.electionTicks + drawn;
   }
 
-  /** A member can lead if it votes, its log is all there, and its state machine keeps up. */
+  /** A member can lead if it is a voter, has no pending snapshot, and its state machine keeps up. */
   get promotable(): boolean {
     const self = this.members.get(this.id);
     return self !== undefined && !self.learner && !this.outbox.snapshotPending && this.fit;
@@ -116,9 +113,7 @@ export class CoreState {
     this.outbox.send.push(message);
   }
 
-  /**
-   * For messages that promise something about this member's disk: they leave once all of what they speak of is durable.
-   */
+  /** Sends a message that depends on the local disk, once all writes before it are durable. */
   sendAfterDurable(message: Message): void {
     if (this.trace !== undefined) traceSent(this, message);
     this.outbox.after.push(message);

@@ -12,12 +12,11 @@ import type { CoreState } from './state.js';
 import { traceReceived } from './trace.js';
 import { maybeHandOver, onTransferLeader } from './transfer.js';
 
-/** A message from the network: dropped, or held against our term, or handled. */
 export function step(s: CoreState, message: Message): void {
   if (message.to !== s.id || message.from === s.id || message.group !== s.config.group || !isWellFormed(message))
     return;
   switch (message.type) {
-    // Questions to whoever leads: the asker's term plays no part in the answer.
+    // The sender's term does not matter for forwarded requests.
     case 'propose':
       onPropose(s, message);
       return;
@@ -28,7 +27,7 @@ export function step(s: CoreState, message: Message): void {
     case 'heartbeatResponse':
     case 'voteResponse':
     case 'preVoteResponse':
-      // Late answers of a member that was removed must not move anything, not even the term.
+      // A late response from a removed member must not change anything, not even the term.
       if (s.members.get(message.from) === undefined) return;
       break;
     default:
@@ -38,7 +37,6 @@ export function step(s: CoreState, message: Message): void {
   else if (message.term === s.term || enterTerm(s, message)) dispatch(s, message);
 }
 
-/** One unit of logical time. */
 export function tick(s: CoreState): void {
   s.promiseElapsed++;
   if (s.role === 'leader') {
@@ -49,57 +47,52 @@ export function tick(s: CoreState): void {
   s.electionElapsed++;
   if (s.electionElapsed < s.electionTimeout) return;
   if (!s.promotable) {
-    // One that may not lead does not campaign, but a leader that is silent for so long is none it could count on: it
-    // may have been removed without being told.
+    // A member that cannot campaign still forgets a silent leader: it may have been removed without being notified.
     forgetLeader(s);
     return;
   }
-  const silent = s.electionElapsed;
+  const elapsed = s.electionElapsed;
   s.electionElapsed = 0;
-  // One that must not campaign yet goes on counting: starting anew it would look as if it had just heard its leader,
-  // and refuse its vote to others in the name of one that is dead.
-  if (!hup(s)) s.electionElapsed = silent;
+  // If it may not campaign yet, keep counting. A reset would look like a recent heartbeat, and make it reject other
+  // candidates on behalf of a dead leader.
+  if (!hup(s)) s.electionElapsed = elapsed;
 }
 
-/**
- * A message of a later term.
- *
- * @returns whether it is to be handled
- */
+/** Moves to the later term of a message, if appropriate. @returns whether to dispatch the message */
 function enterTerm(s: CoreState, message: Message): boolean {
   switch (message.type) {
     case 'preVote':
-      // A question changes nothing here, not even the term.
+      // A pre-vote never changes the term.
       return !isSticky(s, message);
     case 'vote':
       if (isSticky(s, message)) return false;
       break;
     case 'preVoteResponse':
-      // Granted, it speaks of the term we asked about. Refused, the term is the sender's own.
+      // A granted pre-vote carries the term we asked about. A rejection carries the sender's own.
       if (!message.reject) return true;
       break;
     default:
   }
-  // A later term in an answer raises ours and nothing else: it is never a vote (openraft b06cbb37).
+  // A later term in a response only raises ours. It never counts as a vote (openraft b06cbb37).
   const leads = message.type === 'append' || message.type === 'heartbeat';
   becomeFollower(s, message.term, leads ? message.from : 0);
   return true;
 }
 
-/** A message of an earlier term. Its sender may have to be told, or it never gets on. */
+/** Responds to a message of an earlier term, if its sender would otherwise stay stuck in that term. */
 function answerStale(s: CoreState, message: Message): void {
   const { type, from } = message;
   const head = { group: s.config.group, from: s.id, to: from, term: s.term };
   if (type === 'preVote') {
     s.sendAfterDurable({ ...head, type: 'preVoteResponse', reject: true });
   } else if ((type === 'append' || type === 'heartbeat') && (s.config.checkQuorum || s.config.preVote)) {
-    // With these a member that campaigned alone cannot raise others' terms by a vote request. Its answer deposes the
-    // old leader, so that it takes part again (etcd #8243).
+    // With these options, a member that campaigned alone cannot raise other terms by a vote request. This response
+    // deposes the old leader, so that the member can rejoin (etcd #8243).
     s.sendAfterDurable({ ...head, type: 'appendResponse', index: 0, reject: false });
   }
 }
 
-/** A message of the present term, or a pre-vote about a later one. */
+/** Handles a message of the current term, or a pre-vote for a later one. */
 function dispatch(s: CoreState, message: Message): void {
   switch (message.type) {
     case 'vote':
@@ -112,7 +105,7 @@ function dispatch(s: CoreState, message: Message): void {
       return;
     case 'append':
     case 'heartbeat':
-      // A second leader in one term: Raft excludes it, so the sender is no correct peer.
+      // Raft rules out two leaders in one term, so the sender is faulty.
       if (s.role === 'leader') return;
       if (s.role !== 'follower') becomeFollower(s, s.term, message.from);
       hearLeader(s, message.from);

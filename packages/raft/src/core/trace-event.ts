@@ -64,5 +64,5 @@ export interface TraceEvent {
 /** Named event properties. All are numbers except `cc`. */
 export type TraceProperties = Readonly<Record<string, number>> & { readonly cc?: Partial<TraceConfChange> };
 
-/** Takes the events of one core, in order. It must not call back into the core, and changes nothing. */
+/** Receives the events of one core, in order. It must not call back into the core. */
 export type Trace = (event: TraceEvent) => void;

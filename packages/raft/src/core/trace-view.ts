@@ -1,9 +1,9 @@
-import { decodeConfChange } from './conf-change.js';
+import { decodeConfChange, resolveIds } from './conf-change.js';
 import type { RaftLog } from './log.js';
 import type { Members } from './members.js';
 import { nextConf } from './membership.js';
 import type { ConfState, Index, NodeId, Term } from './messages.js';
-import type { ConfChange, Role } from './ready.js';
+import type { Role } from './ready.js';
 import type { Trace } from './trace-event.js';
 
 /** The part of the core's state that tracing reads. */
@@ -20,28 +20,28 @@ export interface TracedState {
 }
 
 /**
- * Where the specification stands while the core is elsewhere.
+ * The specification's state, where it differs from the core's.
  *
- * It knows no pre-votes, so nothing in it explains a term that was learned by one: it gets there with the next message
- * of that term, or by campaigns that nobody heard. And what is committed when a member starts counts in it already,
- * though the state machine has yet to apply it.
+ * The specification has no pre-votes, so it cannot explain a term learned from one. It reaches that term with the next
+ * message of the term, or by campaigns whose messages are lost. It also treats changes that are committed at startup as
+ * active, although the state machine has yet to apply them.
  */
 export interface TraceView {
   term: Term;
-  /** In `term`, as it was last told. */
+  /** The last traced vote in `term`. */
   vote: NodeId;
-  /** Of the last message that was told as received. */
+  /** The term of the last message traced as received. */
   heard: Term;
   /** The configuration until the entry `confThrough` is applied. */
   conf: ConfState;
   confThrough: Index;
-  /** Changes up to here were told in an earlier life. */
-  readonly toldThrough: Index;
-  /** Of a founder that starts for the first time: the configurations that its log begins with. */
+  /** Changes up to this index were traced by an earlier process. */
+  readonly tracedThrough: Index;
+  /** On the first start of a bootstrapping member: the configurations that its log begins with. */
   readonly founding: readonly ConfState[];
 }
 
-/** Where the specification has a member that starts. */
+/** The specification's state of a starting member. */
 export function viewOf({ log, members, term, vote }: TracedState): TraceView {
   const steps: ConfState[] = [];
   let { conf } = members;
@@ -49,26 +49,21 @@ export function viewOf({ log, members, term, vote }: TracedState): TraceView {
   for (let index = log.applied + 1; index <= log.commit; index++) {
     const entry = log.entryAt(index);
     if (entry?.kind !== 'conf') continue;
-    const next = nextConf(conf, resolved(decodeConfChange(entry.data).change, index));
+    const next = nextConf(conf, resolveIds(decodeConfChange(entry.data).change, index));
     if (!next.ok) continue;
     ({ conf } = next);
     steps.push(conf);
     confThrough = index;
   }
-  // Nothing but the founding is in its log, and it has not voted yet.
-  const founds = log.applied === 0 && vote === 0 && steps.length === log.lastIndex;
+  // The log has only the bootstrap entries, and the member has not voted yet.
+  const bootstraps = log.applied === 0 && vote === 0 && steps.length === log.lastIndex;
   return {
     term,
     vote,
     heard: 0,
     conf,
     confThrough,
-    toldThrough: founds ? 0 : confThrough,
-    founding: founds ? steps : [],
+    tracedThrough: bootstraps ? 0 : confThrough,
+    founding: bootstraps ? steps : [],
   };
-}
-
-/** With ids in the place of 0, which stands for the index of the entry. */
-export function resolved(change: ConfChange, index: Index): ConfChange {
-  return { ...change, steps: change.steps.map((step) => (step.id === 0 ? { ...step, id: index } : step)) };
 }

@@ -6,17 +6,17 @@ import type { CoreState } from './state.js';
 type TransferLeader = Message & { readonly type: 'transferLeader' };
 
 /**
- * Begins to hand the leadership over (thesis §3.10): `to` is brought up to date first, and meanwhile nothing is
- * proposed. It has one election timeout for it; after that the leader goes on. On a follower: asks the leader for it.
+ * Starts a leadership transfer (thesis §3.10). `to` is brought up to date first, and proposals are refused meanwhile.
+ * The transfer is aborted after one election timeout. A follower forwards the request to its leader.
  *
- * @param to 0: the voter that is best prepared
- * @returns whether a transfer is under way, or asked for
+ * @param to 0 for the most suitable voter
+ * @returns whether a transfer was started or requested
  */
 export function transferLeadership(s: CoreState, to: NodeId): boolean {
   if (s.role !== 'leader') return askLeader(s, to);
-  const progress = to === 0 ? bestPrepared(s) : s.members.get(to);
+  const progress = to === 0 ? bestSuccessor(s) : s.members.get(to);
   if (progress === undefined || progress.learner || progress.id === s.id) return false;
-  // Asking again does not extend the deadline; asking for another takes the place of the first.
+  // Repeating a request does not extend the deadline. A request for another target replaces the first.
   if (s.transferee === progress.id) return true;
   s.transferee = progress.id;
   s.transferElapsed = 0;
@@ -25,7 +25,7 @@ export function transferLeadership(s: CoreState, to: NodeId): boolean {
   return true;
 }
 
-/** Best effort, like every message: the leader may know better, or be gone. */
+/** Best effort: the leader may refuse, or be gone. */
 function askLeader(s: CoreState, target: NodeId): boolean {
   if (s.role !== 'follower' || s.leader === 0 || target === s.leader) return false;
   if (target !== 0 && !s.members.isVoter(target)) return false;
@@ -34,16 +34,16 @@ function askLeader(s: CoreState, target: NodeId): boolean {
 }
 
 /**
- * A member asks the leader of its term to hand over. Not while that does: several may ask at once, for themselves, and
- * were all told to campaign, none would win. Whoever still wishes it asks again.
+ * Ignores requests during a transfer. Several members may request leadership at once, and if all campaigned, none would
+ * win. They can retry.
  */
 export function onTransferLeader(s: CoreState, message: TransferLeader): void {
   if (s.role === 'leader' && s.transferee === 0 && s.members.get(message.from) !== undefined)
     transferLeadership(s, message.target);
 }
 
-/** One that is alive before one that is not, one that holds all that is committed, then by preference, then by log. */
-function bestPrepared(s: CoreState): Progress | undefined {
+/** Prefers active voters, then those with all committed entries, then a higher priority, then a longer log. */
+function bestSuccessor(s: CoreState): Progress | undefined {
   const before = (a: Progress, b: Progress): boolean => {
     if (a.recentActive !== b.recentActive) return a.recentActive;
     const [aCaughtUp, bCaughtUp] = [a.match >= s.log.commit, b.match >= s.log.commit];
@@ -59,17 +59,17 @@ function bestPrepared(s: CoreState): Progress | undefined {
 }
 
 /**
- * A leader that votes in the outgoing half alone hands over before the joint configuration is left. It would be the
- * first to know that the end is committed, and step down; were its word lost and it as well, those who stay would still
- * need votes of the outgoing half, which may have no majority without it (etcd issue 10563).
+ * A leader that votes only in the outgoing half transfers leadership before the joint configuration ends. Otherwise it
+ * would be the first to learn of the commit, and step down. If it then crashed before the others learned of it, they
+ * would still need the outgoing half, which may have no majority without it (etcd issue 10563).
  *
- * Where nobody can take over at once, or whoever was told to did not, the end is proposed all the same.
+ * If no voter can take over immediately, or a transfer has already failed, the change is proposed anyway.
  *
  * @returns whether a transfer has begun
  */
 export function handOverBeforeLeaving(s: CoreState): boolean {
   const { conf } = s.members;
-  if (s.toldToCampaign || !conf.votersOutgoing.includes(s.id) || conf.voters.includes(s.id)) return false;
+  if (s.sentTimeoutNow || !conf.votersOutgoing.includes(s.id) || conf.voters.includes(s.id)) return false;
   let best: Progress | undefined;
   for (const progress of s.members.all) {
     if (!conf.voters.includes(progress.id) || !progress.recentActive || progress.match < s.log.commit) continue;
@@ -78,24 +78,21 @@ export function handOverBeforeLeaving(s: CoreState): boolean {
   return best !== undefined && transferLeadership(s, best.id);
 }
 
-/**
- * The deadline has a clock of its own: one transfer asked for after the other must not put off the check of the quorum.
- */
+/** The deadline has its own counter, so that repeated transfers cannot postpone the quorum check. */
 export function tickTransfer(s: CoreState): void {
   if (s.transferee !== 0 && ++s.transferElapsed >= s.config.electionTicks) s.transferee = 0;
 }
 
-/** The transferee has answered an append: once it holds everything it is told to campaign at once. */
+/** Tells the transferee to campaign once it has the whole log. */
 export function maybeHandOver(s: CoreState, progress: Progress): void {
   if (progress.id === s.transferee && progress.match === s.log.lastIndex) sendTimeoutNow(s, progress.id);
 }
 
-/** A transferee that is no voter any longer cannot take over. */
 export function abortTransferToNonVoter(s: CoreState): void {
   if (s.transferee !== 0 && !s.members.isVoter(s.transferee)) s.transferee = 0;
 }
 
 function sendTimeoutNow(s: CoreState, to: NodeId): void {
-  s.toldToCampaign = true;
+  s.sentTimeoutNow = true;
   s.send({ type: 'timeoutNow', group: s.config.group, from: s.id, to, term: s.term });
 }

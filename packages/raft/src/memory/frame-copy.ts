@@ -1,9 +1,9 @@
 import type { Message } from '../core/messages.js';
 
-/** What one call of `send` or `sendBytes` puts on the way. */
+/** The payload of one call of `send` or `sendBytes`. */
 export type Frame = { readonly messages: readonly Message[] } | { readonly bytes: Uint8Array };
 
-/** Messages in a frame; a piece of bytes counts as one. */
+/** The number of messages in a frame. A `sendBytes` payload counts as one. */
 export function frameSize(frame: Frame): number {
   return 'bytes' in frame ? 1 : frame.messages.length;
 }

@@ -1,32 +1,28 @@
 import type { Random } from '../core/ready.js';
 import { copyFrame, frameSize, type Frame } from './frame-copy.js';
-import { MemoryConnection } from './memory-connection.js';
 import type { NetworkCounters, NetworkFaults } from './network-faults.js';
 
-/** What a link needs of its network. */
 export interface LinkHost {
   faults(): NetworkFaults;
   readonly counters: NetworkCounters;
   readonly random: Random;
-  /** Frames on the way on one link; more are dropped. */
+  /** The limit on frames in flight on one link. */
   readonly maxFrames: number;
   schedule(delayMs: number, fn: () => void): void;
-  /** Called when a frame's time on the way is over: now, or when the way is no longer clogged. */
+  /** Calls `arrive` now, or once the link is no longer clogged. */
   pass(arrive: () => void): void;
 }
 
-/**
- * A chance with a resolution of one in a million; nothing is drawn for 0, so that a fault switched off leaves no trace.
- */
+/** True with this probability, to one in a million. A probability of 0 draws nothing, so it does not affect a seed. */
 export function happens(random: Random, chance: number): boolean {
   return chance > 0 && random.nextInt(1_000_000) < chance * 1_000_000;
 }
 
 const drawSteps = 1_000_000;
-/** How much longer than others a frame of the tail takes. */
+/** How many times longer a frame with tail latency takes. */
 const tailFactor = 20;
 
-/** A time on the way: whole ms above the shortest, and what the faults put on top. */
+/** The minimum latency plus a random whole number of ms, plus the delays that the faults add. */
 export function drawLatency(random: Random, faults: NetworkFaults): number {
   const spread = Math.floor(faults.maxLatencyMs - faults.minLatencyMs);
   let ms = faults.minLatencyMs + (spread > 0 ? random.nextInt(spread + 1) : 0);
@@ -34,26 +30,57 @@ export function drawLatency(random: Random, faults: NetworkFaults): number {
   return happens(random, faults.tail) ? ms * tailFactor : ms;
 }
 
-/** All connections from one member to another, one of them the present one. */
+interface InFlight {
+  readonly deliver: () => void;
+  arrived: boolean;
+}
+
+/**
+ * One direction of one connection. It delivers in the order of sending, whatever the scheduler does.
+ *
+ * A frame that is due waits for older ones, as in a TCP stream. There is no order across connections.
+ */
+class MemoryConnection {
+  #inFlight: InFlight[] = [];
+
+  /** @returns the function to call when the frame's latency has elapsed */
+  put(deliver: () => void): () => void {
+    const frame: InFlight = { deliver, arrived: false };
+    this.#inFlight.push(frame);
+    return () => {
+      frame.arrived = true;
+      while (this.#inFlight[0]?.arrived === true) this.#inFlight.shift()?.deliver();
+    };
+  }
+
+  /** Drops the frames in flight. @returns their number */
+  break(): number {
+    const lost = this.#inFlight.length;
+    this.#inFlight = [];
+    return lost;
+  }
+}
+
+/** All connections from one member to another. New frames use the current one. */
 export class MemoryLink {
   readonly #host: LinkHost;
   readonly #deliver: (frame: Frame) => void;
   #current = new MemoryConnection();
-  #onTheWay = 0;
+  #inFlight = 0;
   #lastSent = 0;
   #newestDelivered = 0;
 
-  /** @param deliver the far end, which decides whether it takes the frame */
+  /** @param deliver the receiving end, which may drop the frame */
   constructor(host: LinkHost, deliver: (frame: Frame) => void) {
     this.#host = host;
     this.#deliver = deliver;
   }
 
-  /** @returns false when too much is on the way already and the frame was dropped for that */
+  /** @returns false if the frame was dropped because too many are in flight */
   send(frame: Frame): boolean {
     const { counters, random } = this.#host;
     const faults = this.#host.faults();
-    if (this.#onTheWay >= this.#host.maxFrames) {
+    if (this.#inFlight >= this.#host.maxFrames) {
       counters.overflow += frameSize(frame);
       return false;
     }
@@ -64,18 +91,18 @@ export class MemoryLink {
       this.#current = new MemoryConnection();
     }
     const sequence = ++this.#lastSent;
-    this.#travel(this.#current, sequence, copyFrame(survivors));
+    this.#transmit(this.#current, sequence, copyFrame(survivors));
     if (happens(random, faults.duplicate)) {
       counters.duplicated += frameSize(survivors);
-      this.#travel(new MemoryConnection(), sequence, copyFrame(survivors));
+      this.#transmit(new MemoryConnection(), sequence, copyFrame(survivors));
     }
     return true;
   }
 
-  #travel(connection: MemoryConnection, sequence: number, frame: Frame): void {
-    this.#onTheWay++;
+  #transmit(connection: MemoryConnection, sequence: number, frame: Frame): void {
+    this.#inFlight++;
     const arrive = connection.put(() => {
-      this.#onTheWay--;
+      this.#inFlight--;
       if (sequence < this.#newestDelivered) this.#host.counters.overtaken++;
       else this.#newestDelivered = sequence;
       this.#deliver(frame);
@@ -83,15 +110,15 @@ export class MemoryLink {
     this.#host.schedule(drawLatency(this.#host.random, this.#host.faults()), () => this.#host.pass(arrive));
   }
 
-  /** The present connection breaks in the middle of what it carries; the next frame opens a new one. */
+  /** Breaks the current connection mid-transfer. The next frame opens a new one. */
   reset(): void {
     const lost = this.#current.break();
-    this.#onTheWay -= lost;
+    this.#inFlight -= lost;
     this.#host.counters.reset += lost;
     this.#current = new MemoryConnection();
   }
 
-  /** Single messages are lost, not whole frames: a gap inside a turn is the harder case for Raft. */
+  /** Drops single messages, not whole frames, because a gap inside a frame is the harder case for Raft. */
   #lose(frame: Frame): Frame | undefined {
     const { counters, random } = this.#host;
     const faults = this.#host.faults();

@@ -33,7 +33,7 @@ export class MemoryLogStorage implements LogStorage {
   #backlogBytes = 0;
   #syncCount = 0;
   #open = false;
-  #life = 0;
+  #generation = 0;
 
   constructor({ defer }: MemoryLogStorageOptions) {
     this.#defer = defer;
@@ -70,9 +70,9 @@ export class MemoryLogStorage implements LogStorage {
     this.#backlogBytes += bytes;
     this.#pending.push({ batch, bytes, done });
     if (this.#pending.length > 1) return;
-    const life = this.#life;
+    const generation = this.#generation;
     this.#defer(() => {
-      if (life === this.#life) this.#flush();
+      if (generation === this.#generation) this.#flush();
     });
   }
 
@@ -99,7 +99,7 @@ export class MemoryLogStorage implements LogStorage {
   close(): Promise<void> {
     this.#flush();
     this.#open = false;
-    this.#life++;
+    this.#generation++;
     return Promise.resolve();
   }
 
@@ -108,7 +108,7 @@ export class MemoryLogStorage implements LogStorage {
     this.#pending = [];
     this.#backlogBytes = 0;
     this.#open = false;
-    this.#life++;
+    this.#generation++;
   }
 
   #flush(): void {

@@ -30,7 +30,7 @@ export interface MemoryNetworkOptions {
   readonly snapshotChunkBytes?: number | undefined;
 }
 
-/** Frames that are held back to come a second time; more are not. */
+/** The limit on frames held back for replay. */
 const staleFramesMax = 1000;
 
 interface Transfer {
@@ -55,11 +55,11 @@ export class MemoryNetwork {
   readonly #snapshotChunkBytes: number;
   readonly #cuts = new DirectionSet();
   readonly #clogs = new DirectionSet();
-  /** What waits on a clogged way, in order. */
+  /** The deliveries waiting on each clogged link, in order. */
   readonly #clogged = new Map<string, (() => void)[]>();
   #staleFrames = 0;
   readonly #notices = new Set<string>();
-  /** Transfers on the way, by their direction. */
+  /** Transfers in progress, by direction. */
   readonly #snapshots = new Map<string, Transfer>();
 
   /** @throws CoterieError ERR_INVALID_ARGUMENT */
@@ -118,7 +118,7 @@ export class MemoryNetwork {
     if (from === undefined || to === undefined) this.#clogs.clear();
     else this.#clogs.delete(from, to);
     for (const [key, waiting] of [...this.#clogged]) {
-      if (from !== undefined && to !== undefined && key !== way(from, to)) continue;
+      if (from !== undefined && to !== undefined && key !== directionKey(from, to)) continue;
       this.#clogged.delete(key);
       for (const arrive of waiting) this.#schedule(0, arrive);
     }
@@ -135,7 +135,7 @@ export class MemoryNetwork {
     ] as const) {
       const sender = this.#nodes.get(from);
       sender?.links.get(to)?.link.reset();
-      this.#snapshots.get(way(from, to))?.lost.abort();
+      this.#snapshots.get(directionKey(from, to))?.lost.abort();
       if (sender?.lists(to) === true) this.#notify(sender, to, 'lost');
     }
   }
@@ -154,12 +154,12 @@ export class MemoryNetwork {
     this.#nodes.set(id, node);
   }
 
-  /** @internal Others learn that their connection broke and that nobody listens any more, as from a killed process. */
+  /** @internal As with a killed process, the others see a broken connection and then a refused one. */
   leave(node: MemoryNode): void {
     const id = node.handler.self.id;
     if (this.#nodes.get(id) !== node) return;
     this.#nodes.delete(id);
-    // What the dead receiver was doing with a transfer never ends; its sender sees a connection that broke.
+    // The dead receiver never finishes a transfer. Its sender sees a broken connection.
     for (const { receiver, lost } of this.#snapshots.values()) if (receiver === node) lost.abort();
     for (const other of this.#nodes.values()) {
       if (!other.lists(id) || !node.lists(other.handler.self.id)) continue;
@@ -175,7 +175,7 @@ export class MemoryNetwork {
     const receiver = this.#nodes.get(to);
     if (this.#cuts.has(from, to)) {
       this.counters.cut += frameSize(frame);
-    } else if (receiver === undefined || !meet(node, receiver)) {
+    } else if (receiver === undefined || !canConnect(node, receiver)) {
       this.counters.refused += frameSize(frame);
       this.#notify(node, to, 'refused');
     } else {
@@ -194,8 +194,8 @@ export class MemoryNetwork {
   ): Promise<'ok' | 'failed'> {
     const from = node.handler.self.id;
     const receiver = this.#nodes.get(to);
-    const key = way(from, to);
-    if (receiver === undefined || !meet(node, receiver) || this.#snapshots.has(key)) return 'failed';
+    const key = directionKey(from, to);
+    if (receiver === undefined || !canConnect(node, receiver) || this.#snapshots.has(key)) return 'failed';
     const lost = new AbortController();
     this.#snapshots.set(key, { from, to, receiver, lost });
     try {
@@ -223,28 +223,28 @@ export class MemoryNetwork {
     if (receiver === undefined) throw new Error('nothing listens there');
     const { self, clusterId } = node.handler;
     if (receiver.handler.clusterId !== clusterId) throw new Error('it belongs to another cluster');
-    await this.#travel(node, receiver, signal);
+    await this.#transmit(node, receiver, signal);
     const response = receiver.handler.onRequest?.({ name: self.name, credential: 'cluster' }, bytes.slice());
     if (response === undefined) throw new Error('it does not answer requests');
-    await this.#travel(receiver, node, signal);
+    await this.#transmit(receiver, node, signal);
     return response.slice();
   }
 
   /** One direction of a request. @throws Error if it does not arrive */
-  async #travel(sender: MemoryNode, receiver: MemoryNode, signal: AbortSignal): Promise<void> {
+  async #transmit(sender: MemoryNode, receiver: MemoryNode, signal: AbortSignal): Promise<void> {
     const [from, to] = [sender.handler.self.id, receiver.handler.self.id];
     const open = (): boolean => !signal.aborted && !this.#cuts.has(from, to) && this.#nodes.get(to) === receiver;
     if (open()) await new Promise<void>((resolve) => this.#schedule(drawLatency(this.#random, this.#faults), resolve));
     if (!open()) throw new Error('there is no answer');
   }
 
-  /** One step of a transfer. @returns whether both ends and both ways still stand */
+  /** One step of a transfer. @returns whether both ends are still up and connected in both directions */
   #hop(sender: MemoryNode, receiver: MemoryNode): Promise<boolean> {
     const [from, to] = [sender.handler.self.id, receiver.handler.self.id];
     return new Promise((resolve) => {
       this.#schedule(drawLatency(this.#random, this.#faults), () => {
-        const standing = this.#nodes.get(from) === sender && this.#nodes.get(to) === receiver && meet(sender, receiver);
-        resolve(standing && !this.#cuts.has(from, to) && !this.#cuts.has(to, from));
+        const up = this.#nodes.get(from) === sender && this.#nodes.get(to) === receiver && canConnect(sender, receiver);
+        resolve(up && !this.#cuts.has(from, to) && !this.#cuts.has(to, from));
       });
     });
   }
@@ -276,12 +276,12 @@ export class MemoryNetwork {
       return;
     }
     this.counters.clogged++;
-    const waiting = this.#clogged.get(way(from, to));
-    if (waiting === undefined) this.#clogged.set(way(from, to), [arrive]);
+    const waiting = this.#clogged.get(directionKey(from, to));
+    if (waiting === undefined) this.#clogged.set(directionKey(from, to), [arrive]);
     else waiting.push(arrive);
   }
 
-  /** Perhaps this frame comes again, when its sender and its receiver may be other processes. */
+  /** May replay this frame later, possibly after its sender or receiver has restarted. */
   #holdBack(from: NodeId, to: NodeId, frame: Frame): void {
     if (!happens(this.#random, this.#faults.stale) || this.#staleFrames >= staleFramesMax) return;
     const copy = copyFrame(frame);
@@ -289,7 +289,7 @@ export class MemoryNetwork {
     this.#schedule(this.#random.nextInt(Math.max(1, Math.ceil(this.#faults.staleMs))), () => {
       this.#staleFrames--;
       const receiver = this.#nodes.get(to);
-      // While the fault is off nothing of it comes: a network that is healed is healed at once.
+      // Turning the fault off takes effect immediately, also for frames that were held back.
       if (receiver === undefined || this.#faults.stale === 0) return;
       this.counters.stale++;
       this.#deliver(from, receiver, copy);
@@ -309,12 +309,9 @@ export class MemoryNetwork {
     }
   }
 
-  /**
-   * Not inside the sender's call, and one at a time for each pair and reason: a busy sender is told once, not once a
-   * message.
-   */
+  /** Notifies asynchronously, and coalesces notices for the same pair and reason, so a busy sender gets only one. */
   #notify(node: MemoryNode, id: NodeId, reason: UnreachableReason): void {
-    const key = `${way(node.handler.self.id, id)} ${reason}`;
+    const key = `${directionKey(node.handler.self.id, id)} ${reason}`;
     if (this.#notices.has(key)) return;
     this.#notices.add(key);
     this.#schedule(drawLatency(this.#random, this.#faults), () => {
@@ -324,32 +321,32 @@ export class MemoryNetwork {
   }
 }
 
-/** Both list each other and belong to one cluster. */
-function meet(a: MemoryNode, b: MemoryNode): boolean {
+/** Whether both list each other and belong to one cluster. */
+function canConnect(a: MemoryNode, b: MemoryNode): boolean {
   return a.handler.clusterId === b.handler.clusterId && a.lists(b.handler.self.id) && b.lists(a.handler.self.id);
 }
 
-function way(from: NodeId, to: NodeId): string {
+function directionKey(from: NodeId, to: NodeId): string {
   return `${from} ${to}`;
 }
 
-/** A set of directions; asked for every frame, and nearly always empty. */
+/** Queried for every frame, and nearly always empty. */
 class DirectionSet {
-  readonly #ways = new Set<string>();
+  readonly #keys = new Set<string>();
 
   add(from: NodeId, to: NodeId): void {
-    this.#ways.add(way(from, to));
+    this.#keys.add(directionKey(from, to));
   }
 
   delete(from: NodeId, to: NodeId): void {
-    this.#ways.delete(way(from, to));
+    this.#keys.delete(directionKey(from, to));
   }
 
   clear(): void {
-    this.#ways.clear();
+    this.#keys.clear();
   }
 
   has(from: NodeId, to: NodeId): boolean {
-    return this.#ways.size > 0 && this.#ways.has(way(from, to));
+    return this.#keys.size > 0 && this.#keys.has(directionKey(from, to));
   }
 }

@@ -1,7 +1,6 @@
 import { CoterieError, invariant } from '@coterie/errors';
 import type { ConfState, Index, SnapshotMeta, Term } from '../core/messages.js';
 import type { SnapshotSink, SnapshotSource, SnapshotStore } from '../ports/snapshot-store.js';
-import { checksum } from './checksum.js';
 
 /** Limits of a {@link MemorySnapshotStore}. */
 export interface MemorySnapshotStoreOptions {
@@ -18,13 +17,13 @@ export interface KeptSnapshot {
   readonly state: Uint8Array;
 }
 
-/** A snapshot with its image: the state and behind it four bytes of checksum. */
-interface Held {
+/** A snapshot and its image: the state followed by a four-byte checksum. */
+interface Stored {
   readonly meta: SnapshotMeta;
   readonly image: Uint8Array;
 }
 
-/** What has come of a snapshot so far. */
+/** A partly received snapshot. */
 interface Part {
   readonly meta: SnapshotMeta;
   readonly image: Uint8Array;
@@ -41,10 +40,10 @@ const checksumBytes = 4;
  */
 export class MemorySnapshotStore implements SnapshotStore {
   readonly #bytesMax: number;
-  #newest: Held | undefined;
+  #newest: Stored | undefined;
   #part: Part | undefined;
-  #committed: Held | undefined;
-  #uses = 0;
+  #committed: Stored | undefined;
+  #generation = 0;
   #restore: ((snapshot: KeptSnapshot) => void) | undefined;
 
   constructor(options: MemorySnapshotStoreOptions = {}) {
@@ -61,7 +60,7 @@ export class MemorySnapshotStore implements SnapshotStore {
    */
   open(logStart: Index, restore: (snapshot: KeptSnapshot) => void): KeptSnapshot | undefined {
     this.#restore = restore;
-    this.#uses++;
+    this.#generation++;
     if (this.#committed?.meta.index === logStart) this.#newest = this.#committed;
     this.#committed = undefined;
     const index = this.#newest?.meta.index ?? 0;
@@ -86,7 +85,7 @@ export class MemorySnapshotStore implements SnapshotStore {
     this.#newest = { meta: { index, term, conf, size }, image };
   }
 
-  /** @throws CoterieError ERR_STORAGE while there is none */
+  /** @throws CoterieError ERR_STORAGE if there is no snapshot yet */
   openSnapshot(): Promise<{ readonly meta: SnapshotMeta; readonly source: SnapshotSource }> {
     const newest = this.#newest;
     if (newest === undefined) {
@@ -101,9 +100,9 @@ export class MemorySnapshotStore implements SnapshotStore {
     const known = this.#part?.meta;
     if (known?.index !== meta.index || known.term !== meta.term || known.size !== meta.size) this.#part = undefined;
     const part = (this.#part ??= { meta, image: new Uint8Array(meta.size), filled: 0 });
-    const use = ++this.#uses;
+    const generation = ++this.#generation;
     const check = (): void => {
-      if (use !== this.#uses) throw new CoterieError('ERR_CLOSED', { message: 'this transfer is over' });
+      if (generation !== this.#generation) throw new CoterieError('ERR_CLOSED', { message: 'this transfer is over' });
     };
     return {
       offset: part.filled,
@@ -116,13 +115,13 @@ export class MemorySnapshotStore implements SnapshotStore {
       commit: async () => {
         check();
         if (part.filled !== part.image.length) this.#refuse(`${part.image.length - part.filled} bytes are missing`);
-        if (!isWhole(part.image)) this.#refuse('its checksum does not fit');
+        if (!isIntact(part.image)) this.#refuse('its checksum does not fit');
         this.#committed = part;
         this.#part = undefined;
-        this.#uses++;
+        this.#generation++;
       },
       abort: async () => {
-        if (use === this.#uses) this.#uses++;
+        if (generation === this.#generation) this.#generation++;
       },
     };
   }
@@ -141,22 +140,22 @@ export class MemorySnapshotStore implements SnapshotStore {
     throw new CoterieError('ERR_TOO_LARGE', { message, limit: this.#bytesMax });
   }
 
-  /** What is damaged is of no use to the next transfer either. */
+  /** Discards the damaged data, so that the next transfer does not resume from it. */
   #refuse(why: string): never {
     this.#part = undefined;
-    this.#uses++;
+    this.#generation++;
     throw new CoterieError('ERR_CORRUPT', { message: `the received snapshot is refused: ${why}` });
   }
 }
 
-function isWhole(image: Uint8Array): boolean {
+function isIntact(image: Uint8Array): boolean {
   const at = image.length - checksumBytes;
   return (
     at >= 0 && new DataView(image.buffer, image.byteOffset).getUint32(at, true) === checksum(image.subarray(0, at))
   );
 }
 
-function open({ meta, image }: Held): KeptSnapshot {
+function open({ meta, image }: Stored): KeptSnapshot {
   const { index, term, conf } = meta;
   return { index, term, conf, state: image.subarray(0, image.length - checksumBytes) };
 }
@@ -182,4 +181,14 @@ class ImageSource implements SnapshotSource {
     this.#closed = true;
     return Promise.resolve();
   }
+}
+
+/**
+ * 32-bit FNV-1a (Fowler, Noll, Vo). Each step is a bijection, so a single changed byte is always detected. It does not
+ * protect against tampering.
+ */
+function checksum(bytes: Uint8Array): number {
+  let hash = 0x811c9dc5;
+  for (const byte of bytes) hash = Math.imul(hash ^ byte, 0x01000193);
+  return hash >>> 0;
 }

@@ -61,7 +61,7 @@ export class MemoryStateMachine<S> implements StateMachine {
   #checkpointedIndex: Index = 0;
   #durable: Index = 0;
   #frozen: KeptSnapshot | undefined;
-  #telling = false;
+  #checkpointScheduled = false;
   #host: StateMachineHost | undefined;
   #closed = false;
 
@@ -122,7 +122,7 @@ export class MemoryStateMachine<S> implements StateMachine {
 
   logDurable(index: Index): void {
     this.#durable = index;
-    this.#tellLater();
+    this.#scheduleCheckpoint();
   }
 
   close(): Promise<void> {
@@ -137,31 +137,29 @@ export class MemoryStateMachine<S> implements StateMachine {
     this.#at = { index, term };
   }
 
-  /** The state as it is now becomes a checkpoint as soon as the log is durable up to here. */
+  /** Captures the current state, which becomes a checkpoint once the log is durable up to here. */
   #freeze(): void {
     if (this.#frozen !== undefined || this.#cluster === undefined) return;
     if (this.#at.index - this.#checkpointedIndex < this.#checkpointEntries) return;
     const { members, conf } = this.#cluster;
     const state = encodeImage(members, this.#logTimeMs, this.#options.encode(this.#state));
     this.#frozen = { ...this.#at, conf, state };
-    this.#tellLater();
+    this.#scheduleCheckpoint();
   }
 
-  /**
-   * Later, because the driver must not hear of a checkpoint from inside an apply: it would shorten the log it reads.
-   */
-  #tellLater(): void {
-    if (this.#telling || this.#frozen === undefined || this.#frozen.index > this.#durable) return;
-    this.#telling = true;
+  /** Deferred, because a checkpoint reported from inside an apply would truncate the log that the driver is reading. */
+  #scheduleCheckpoint(): void {
+    if (this.#checkpointScheduled || this.#frozen === undefined || this.#frozen.index > this.#durable) return;
+    this.#checkpointScheduled = true;
     this.#options.defer(() => {
-      this.#telling = false;
+      this.#checkpointScheduled = false;
       this.#checkpoint();
     });
   }
 
   #checkpoint(): void {
     const frozen = this.#frozen;
-    // A new leader may have taken back what was durable a moment ago, and a snapshot may have replaced everything.
+    // Meanwhile, a new leader may have overwritten durable entries, or a snapshot may have replaced the state.
     if (this.#closed || frozen === undefined || frozen.index > this.#durable) return;
     this.#frozen = undefined;
     try {

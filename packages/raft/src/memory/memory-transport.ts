@@ -9,7 +9,7 @@ import type { MemoryLink } from './memory-link.js';
 export interface MemoryNode {
   readonly handler: TransportHandler;
   lists(id: NodeId): boolean;
-  /** What it has on the way to others. */
+  /** Its outgoing links. */
   readonly links: Map<NodeId, NetworkLink>;
 }
 
@@ -19,7 +19,6 @@ export interface NetworkLink {
   readonly link: MemoryLink;
 }
 
-/** What a transport needs from its network. */
 interface Network {
   join(node: MemoryNode): void;
   leave(node: MemoryNode): void;
@@ -66,17 +65,17 @@ export class MemoryTransport implements Transport {
 
   /** @throws CoterieError ERR_LISTEN when another transport holds the id */
   setSelf(self: TransportPeer): void {
-    const past = this.#node;
-    if (past === undefined) return;
+    const previous = this.#node;
+    if (previous === undefined) return;
     // The methods of the original handler stay reachable, whatever its class.
-    const handler = new Proxy(past.handler, {
+    const handler = new Proxy(previous.handler, {
       get: (target, key): unknown => {
         const value: unknown = key === 'self' ? self : Reflect.get(target, key);
         return typeof value === 'function' ? value.bind(target) : value;
       },
     });
     const node: MemoryNode = { handler, lists: (id) => this.#peers.has(id), links: new Map() };
-    this.#network.leave(past);
+    this.#network.leave(previous);
     this.#network.join(node);
     this.#node = node;
   }

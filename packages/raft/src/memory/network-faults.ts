@@ -69,7 +69,7 @@ const noFaults: NetworkFaults = {
   staleMs: 10_000,
 };
 
-/** Changes some faults and checks all. @throws CoterieError ERR_INVALID_ARGUMENT */
+/** Merges and validates a change of the faults. @throws CoterieError ERR_INVALID_ARGUMENT */
 export function changeFaults(change: Partial<NetworkFaults>, from: NetworkFaults = noFaults): NetworkFaults {
   const next = { ...from, ...change };
   for (const name of ['loss', 'duplicate', 'reconnect', 'tail', 'stale'] as const) {

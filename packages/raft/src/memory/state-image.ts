@@ -1,7 +1,7 @@
 import { CoterieError } from '@coterie/errors';
 import type { MemberRecord } from '../ports/state-machine.js';
 
-/** What a snapshot in memory holds besides its meta. */
+/** The content of an in-memory snapshot, without its metadata. */
 export interface StateImage {
   readonly members: readonly MemberRecord[];
   readonly logTimeMs: number;

@@ -8,36 +8,37 @@ import { decodeEntryBatch } from './entry-batch.js';
 import { decodeMemberChange, nextMembers } from './member-records.js';
 
 const noCommands: readonly Uint8Array[] = [];
-/** How far behind the last applied entry the machine is told of entries; further ones it hears of later. */
-const foreseenMax = 64;
-/** Bytes of waiting entries whose keys are loaded together, lest they drive each other out of the machine's memory. */
-const aheadBytesMax = 256 * 1024;
+/** How many entries after the last applied one are prefetched. */
+const prefetchEntriesMax = 64;
+/**
+ * Bytes of waiting entries that are prefetched together. More would evict each other's keys from the machine's cache.
+ */
+const prefetchBytesMax = 256 * 1024;
 
 /**
- * Bytes of entries that are applied at a stretch, with {@link commandWeight} more for each command and each entry: some
- * milliseconds. A member that comes back has many of them to apply, and an application beside it.
+ * Bytes of entries applied in one time slice, counting {@link commandWeight} extra per command and entry. That takes a
+ * few milliseconds. A returning member has a large backlog, and shares the event loop with the application.
  */
-const stretchBytes = 1024 * 1024;
+const sliceBytes = 1024 * 1024;
 /**
- * Time for them, since code that has just been loaded takes ten times as long: no entry is begun after it. A leader
- * gets at least `leaderStretchMs`: its clients are answered together and write together again, in one append.
+ * The time limit of a slice, because code that is not optimized yet takes ten times as long. A leader gets at least
+ * `leaderSliceMs`, so that its clients are answered together and their next writes share one append.
  */
-const stretchMs = 4;
-const leaderStretchMs = 50;
+const sliceMs = 4;
+const leaderSliceMs = 50;
 /**
- * Beside an application with long turns such stretches would be too few to keep up. So a stretch grows to this part of
- * the time for which entries have waited for it, up to `stretchMsMax`.
+ * If the application blocks the event loop for long, slices would be too rare to keep up. So a slice grows to this
+ * share of the time that entries have waited for it, up to `sliceMsMax`.
  */
 const waitedShare = 1 / 4;
-const stretchMsMax = 250;
-/** What a command costs beside its bytes. */
+const sliceMsMax = 250;
+/** The cost of a command besides its bytes. */
 const commandWeight = 512;
 
 /**
- * Hands committed entries to the state machine, one after the other, in order.
+ * Applies committed entries to the state machine, in order.
  *
- * An entry whose keys are still being loaded stops the queue, never the event loop; what is committed meanwhile queues
- * up behind it.
+ * An entry whose keys are still loading blocks the queue, but never the event loop.
  */
 export class Applier {
   readonly #core: RaftCore;
@@ -45,22 +46,22 @@ export class Applier {
   readonly #observer: Observer;
   readonly #clock: Clock;
   readonly #resume: () => void;
-  /** Empty before `#head`: under steady writes the queue of a slow member may never run out. */
+  /** Cleared before `#head`, because under steady writes a slow member's queue may never drain. */
   #queue: (Entry | undefined)[] = [];
   #head = 0;
   #decoded: CommittedEntry | undefined;
-  /** Ascending by index. Among them may be entries that another leader has replaced. */
-  #foreseen: CommittedEntry[] = [];
+  /** Prefetched entries, ascending by index. Some may have been replaced by another leader. */
+  #prefetched: CommittedEntry[] = [];
   #preparing = false;
   #prepared = 0;
-  #stretch = stretchBytes;
-  #stretchLeftMs = stretchMs;
-  /** When the last stretch ended, if it left entries waiting. */
+  #sliceLeftBytes = sliceBytes;
+  #sliceLeftMs = sliceMs;
+  /** When the last slice ended, if it left entries waiting. */
   #pausedAtMs: number | undefined;
   #applied: Index;
   #cluster: ClusterState;
 
-  /** @param resume called when a load that stopped the queue has ended */
+  /** @param resume called when a load that blocked the queue has ended */
   constructor(core: RaftCore, machine: StateMachine, observer: Observer, clock: Clock, resume: () => void) {
     this.#core = core;
     this.#machine = machine;
@@ -79,59 +80,57 @@ export class Applier {
     return this.#cluster;
   }
 
-  /** Entries that wait for the state machine. */
+  /** The number of entries waiting for the state machine. */
   get backlog(): number {
     return this.#queue.length - this.#head;
   }
 
-  /**
-   * How often the machine was asked to load something, while it is loading; undefined while nothing waits for that.
-   */
+  /** While the machine is loading: the number of loads started so far. Otherwise undefined. */
   get loading(): number | undefined {
     return this.#preparing ? this.#prepared : undefined;
   }
 
-  /** More could be applied, and waits for the next stretch. */
+  /** Whether more entries are ready and wait for the next slice. */
   get paused(): boolean {
-    return this.#stretchIsOver && this.backlog > 0 && !this.#preparing;
+    return this.#sliceIsOver && this.backlog > 0 && !this.#preparing;
   }
 
-  /** Others have had the event loop. */
-  beginStretch(): void {
+  /** Call it after yielding to the event loop. */
+  beginSlice(): void {
     const waitedMs = this.#pausedAtMs === undefined ? 0 : this.#clock.now() - this.#pausedAtMs;
     this.#pausedAtMs = undefined;
-    this.#stretchLeftMs = Math.min(stretchMsMax, Math.max(stretchMs, waitedMs * waitedShare));
-    this.#stretch = (stretchBytes * this.#stretchLeftMs) / stretchMs;
-    if (this.#core.isLeader) this.#stretchLeftMs = Math.max(this.#stretchLeftMs, leaderStretchMs);
+    this.#sliceLeftMs = Math.min(sliceMsMax, Math.max(sliceMs, waitedMs * waitedShare));
+    this.#sliceLeftBytes = (sliceBytes * this.#sliceLeftMs) / sliceMs;
+    if (this.#core.isLeader) this.#sliceLeftMs = Math.max(this.#sliceLeftMs, leaderSliceMs);
   }
 
   push(entries: readonly Entry[]): void {
     for (const entry of entries) this.#queue.push(entry);
   }
 
-  /** Entries that are on their way into the log: the machine may load what they will read while they are synced. */
+  /** Lets the machine prefetch what entries will read, while they are being synced. */
   foresee(entries: readonly Entry[]): void {
     if (this.#machine.foresee === undefined) return;
-    const endMs = this.#clock.now() + stretchMs;
+    const endMs = this.#clock.now() + sliceMs;
     for (const entry of entries) {
-      // One that was committed first is being loaded by now, and nobody would take it out again.
+      // An entry that was committed first is already loading, and would never be removed from the list.
       if (entry.kind !== 'normal' || entry.index <= (this.#decoded?.index ?? this.#applied)) continue;
-      if (entry.index > this.#applied + foreseenMax) return;
-      if (this.#foreseen.some(({ index, term }) => index === entry.index && term === entry.term)) continue;
-      while ((this.#foreseen.at(-1)?.index ?? 0) >= entry.index) this.#foreseen.pop();
+      if (entry.index > this.#applied + prefetchEntriesMax) return;
+      if (this.#prefetched.some(({ index, term }) => index === entry.index && term === entry.term)) continue;
+      while ((this.#prefetched.at(-1)?.index ?? 0) >= entry.index) this.#prefetched.pop();
       const decoded = decode(entry);
-      this.#foreseen.push(decoded);
+      this.#prefetched.push(decoded);
       this.#machine.foresee(decoded);
       if (this.#clock.now() >= endMs) return;
     }
   }
 
-  /** Applies what is ready, to the end of the stretch. @returns whether anything was applied */
+  /** Applies ready entries until the slice ends. @returns whether anything was applied */
   run(): boolean {
     if (this.backlog === 0) return false;
     const before = this.#applied;
     let fromMs = this.#clock.now();
-    while (this.#head < this.#queue.length && !this.#preparing && !this.#stretchIsOver) {
+    while (this.#head < this.#queue.length && !this.#preparing && !this.#sliceIsOver) {
       const entry = this.#queue[this.#head]!;
       invariant(entry.index === this.#applied + 1, 'entries apply without a gap', {
         index: entry.index,
@@ -142,11 +141,11 @@ export class Applier {
         break;
       }
       this.#queue[this.#head++] = undefined;
-      this.#stretch -= entry.data.length + commandWeight * (1 + (this.#decoded?.commands.length ?? 0));
+      this.#sliceLeftBytes -= entry.data.length + commandWeight * (1 + (this.#decoded?.commands.length ?? 0));
       this.#decoded = undefined;
       this.#applied = entry.index;
       const now = this.#clock.now();
-      this.#stretchLeftMs -= now - fromMs;
+      this.#sliceLeftMs -= now - fromMs;
       fromMs = now;
     }
     if (this.#head >= this.backlog) {
@@ -160,12 +159,12 @@ export class Applier {
     return true;
   }
 
-  /** A snapshot has become the state: what was queued before it is in it. */
+  /** Drops the queue, because the installed snapshot includes its entries. */
   installed(index: Index): void {
     this.#queue = [];
     this.#head = 0;
     this.#decoded = undefined;
-    this.#foreseen = [];
+    this.#prefetched = [];
     this.#preparing = false;
     this.#applied = index;
     const cluster = this.#machine.cluster();
@@ -174,19 +173,19 @@ export class Applier {
     this.#observer({ type: 'conf', index, conf: cluster.conf });
   }
 
-  get #stretchIsOver(): boolean {
-    return this.#stretch <= 0 || this.#stretchLeftMs <= 0;
+  get #sliceIsOver(): boolean {
+    return this.#sliceLeftBytes <= 0 || this.#sliceLeftMs <= 0;
   }
 
   #applyOne(entry: Entry): boolean {
     if (entry.kind === 'conf') {
-      this.#takeForeseen(entry);
+      this.#takePrefetched(entry);
       this.#applyConf(entry);
       return true;
     }
-    this.#decoded ??= this.#takeForeseen(entry) ?? decode(entry);
+    this.#decoded ??= this.#takePrefetched(entry) ?? decode(entry);
     const decoded = this.#decoded;
-    // The callback may come after a snapshot has replaced the queue: it then speaks of an entry that no longer waits.
+    // The callback may come after a snapshot has replaced the queue.
     const ready = this.#machine.prepare(decoded, () => {
       if (this.#decoded !== decoded) return;
       this.#preparing = false;
@@ -201,19 +200,23 @@ export class Applier {
     return true;
   }
 
-  /** An entry waits for the disk. In a member that was just started, each one behind it would do so in its turn. */
+  /**
+   * Prefetches behind an entry that waits for the disk. After a restart, each later entry would otherwise wait in turn.
+   */
   #loadAhead(): void {
-    const told = this.#foreseen.at(-1)?.index ?? 0;
-    const waiting = this.#queue.slice(this.#head + 1, this.#head + foreseenMax) as Entry[];
+    const lastPrefetched = this.#prefetched.at(-1)?.index ?? 0;
+    const waiting = this.#queue.slice(this.#head + 1, this.#head + prefetchEntriesMax) as Entry[];
     let bytes = 0;
-    this.foresee(waiting.filter(({ index, data }) => (bytes += data.length) <= aheadBytesMax && index > told));
+    this.foresee(
+      waiting.filter(({ index, data }) => (bytes += data.length) <= prefetchBytesMax && index > lastPrefetched),
+    );
   }
 
-  #takeForeseen({ index, term }: Entry): CommittedEntry | undefined {
-    if (this.#foreseen[0]?.index !== index) return undefined;
-    const foreseen = this.#foreseen.shift()!;
-    // Index and term name an entry: one of another term has been replaced by another leader's.
-    return foreseen.term === term ? foreseen : undefined;
+  #takePrefetched({ index, term }: Entry): CommittedEntry | undefined {
+    if (this.#prefetched[0]?.index !== index) return undefined;
+    const prefetched = this.#prefetched.shift()!;
+    // An entry of another term was replaced by a later leader.
+    return prefetched.term === term ? prefetched : undefined;
   }
 
   #applyConf(entry: Entry): void {

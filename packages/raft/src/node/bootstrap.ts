@@ -3,9 +3,10 @@ import type { AppendBatch } from '../core/ready.js';
 import { encodeMemberChange } from './member-records.js';
 
 /**
- * The first entries of a new cluster: one membership change a member, committed by definition, equal on every founder.
+ * The first entries of a new cluster: one membership change per member. They are committed by definition, and identical
+ * on every initial member.
  *
- * The id of a member is the index of the entry that adds it, so founders are 1, 2, 3 … in the order given.
+ * A member's id is the index of the entry that adds it, so the initial members are 1, 2, 3 … in the order given.
  */
 export function foundingBatch(records: readonly Uint8Array[]): AppendBatch {
   const entries = records.map((record, i): Entry => ({

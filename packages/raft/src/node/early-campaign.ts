@@ -1,14 +1,14 @@
 import type { Random } from '../core/ready.js';
 import type { Clock } from '../ports/clock.js';
 
-/** Shortest wait, in ms: the links of the others to the dead leader break at about the same time as ours. */
-const leastMs = 5;
-/** An election takes two syncs, one after the other: on a disk that is busy, hundreds of milliseconds. */
+/** The shortest wait, in ms. The other members' links to the dead leader break at about the same time as ours. */
+const waitMsMin = 5;
+/** An election takes two consecutive syncs, which is hundreds of milliseconds on a busy disk. */
 const electionHeartbeats = 4;
 
 /**
- * A campaign a moment from now. The moment is drawn, so that two followers that noticed together seldom ask for votes
- * together; who of them was first is given the time that an election takes.
+ * Starts a campaign after a short random delay, so that two followers that notice a failure together rarely split the
+ * vote. The one that campaigns first gets time to finish its election.
  */
 export class EarlyCampaign {
   readonly #clock: Clock;
@@ -19,7 +19,7 @@ export class EarlyCampaign {
   #timer: unknown;
   #notBeforeMs = -Infinity;
 
-  /** @param heartbeatMs short against an election timeout, and long against a vote on its way */
+  /** @param heartbeatMs short compared to an election timeout, and long compared to a vote's latency */
   constructor(clock: Clock, random: Random, heartbeatMs: number, campaign: () => void) {
     this.#clock = clock;
     this.#random = random;
@@ -29,27 +29,26 @@ export class EarlyCampaign {
   }
 
   /**
-   * One at a time: a second call changes nothing.
+   * Schedules a campaign, unless one is already scheduled.
    *
-   * @param started this member was started a moment ago. Those who go on from before ask first: they have counted the
-   *   time since the last entry, which a leader that was killed and is back at once would take back with its next one
+   * @param started whether this member has just started. Members that kept running then campaign first. They have
+   *   counted log time since the last entry, which a quickly restarted leader would undo with its next entry
    */
   soon(started = false): void {
-    const heldMs = Math.max(started ? this.#spreadMs : 0, Math.ceil(this.#notBeforeMs - this.#clock.now()));
+    const delayMs = Math.max(started ? this.#spreadMs : 0, Math.ceil(this.#notBeforeMs - this.#clock.now()));
     this.#timer ??= this.#clock.setInterval(
       () => {
         this.cancel();
         this.#campaign();
       },
-      heldMs + leastMs + this.#random.nextInt(this.#spreadMs),
+      delayMs + waitMsMin + this.#random.nextInt(this.#spreadMs),
     );
   }
 
   /**
-   * Another member stands for election. A campaign of ours would raise the term once more and cost it the votes that
-   * are on their way to it; if nothing comes of it, ours follows.
+   * Postpones our campaign while another member campaigns. Ours would raise the term again and void its pending votes.
    */
-  giveWay(): void {
+  postpone(): void {
     this.#notBeforeMs = this.#clock.now() + this.#electionMs;
     if (this.#timer === undefined) return;
     this.cancel();

@@ -5,7 +5,7 @@ import type { Index, Message, NodeId, Term } from '../core/messages.js';
 import type { LogTime, LogTimeReport } from './log-time.js';
 import type { NodeParts } from './node-parts.js';
 
-/** What a member knows that its log does not show, and that an election may depend on. */
+/** State that a member's log does not show, and that an election may depend on. */
 export interface ElectionHint extends LogTimeReport {
   /** The sender's term. */
   readonly term: Term;
@@ -13,7 +13,7 @@ export interface ElectionHint extends LogTimeReport {
   readonly commit: LogPoint;
 }
 
-/** In the place of a command list's count. No list is that long, so releases up to 0.3.0 drop the item. */
+/** Replaces the count of a command list. No list is that long, so releases up to 0.3.0 drop the item. */
 const marker = 0xffff_ffff;
 const markerBytes = 4;
 const fieldCount = 6;

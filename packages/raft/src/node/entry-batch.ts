@@ -1,11 +1,10 @@
 import { CoterieError } from '@coterie/errors';
 
 /**
- * The data of one normal entry: all commands that a leader gathered in one turn of its event loop, with the turn's
- * stamp.
+ * The data of one normal entry: the commands that a leader batched in one event-loop iteration, and their timestamp.
  *
- * Layout, little-endian: u8 version, f64 stampMs, f64 wallMs, u32 count, then count times u32 length and the bytes. The
- * commands of a decoded batch are views into the entry's data, so nothing is copied between the wire and apply.
+ * Layout, little-endian: u8 version, f64 stampMs, f64 wallMs, u32 count, then for each command a u32 length and its
+ * bytes. Decoded commands are views of the entry's data, so nothing is copied between the wire and apply.
  */
 export interface EntryBatch {
   readonly stampMs: number;
@@ -14,16 +13,17 @@ export interface EntryBatch {
 }
 
 const version = 1;
-/** What a batch costs besides its commands. */
+/** The size of a batch without its commands. */
 export const batchHeadBytes = 1 + 8 + 8 + 4;
 
-/** What a command costs inside a batch besides its own bytes. */
+/** The size of a command's length prefix. */
 export const commandOverheadBytes = 4;
 
 export function encodeEntryBatch(batch: EntryBatch): Uint8Array {
   let size = batchHeadBytes;
   for (const command of batch.commands) size += commandOverheadBytes + command.length;
-  // Small ones share a piece of Node's pool: a buffer of its own costs as much as the entry has, and they go together.
+  // Small entries share Node's buffer pool. A separate buffer costs as much as such an entry, and neighbours are freed
+  // together.
   const { buffer, byteOffset } = Buffer.allocUnsafe(size);
   const bytes = new Uint8Array(buffer, byteOffset, size);
   const view = new DataView(buffer, byteOffset, size);
@@ -47,7 +47,7 @@ export function decodeEntryBatch(data: Uint8Array): EntryBatch {
   return { stampMs: view.getFloat64(1, true), wallMs: view.getFloat64(9, true), commands };
 }
 
-/** Commands on their way from a follower to the leader: u32 count, then as in a batch. */
+/** Encodes commands that a follower forwards to the leader: u32 count, then as in a batch. */
 export function encodeCommandList(commands: readonly Uint8Array[]): Uint8Array {
   let size = 4;
   for (const command of commands) size += commandOverheadBytes + command.length;

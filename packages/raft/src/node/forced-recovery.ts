@@ -7,10 +7,10 @@ import { encodeEntryBatch } from './entry-batch.js';
 import { decodeMemberChange, encodeMemberChange, nextMembers } from './member-records.js';
 
 /**
- * The cluster as it stands when everything of a log is applied, on top of what the state machine holds.
+ * The cluster state after applying the whole log on top of the state machine's.
  *
- * @param applied the machine's: changes up to there are in its cluster already
- * @throws CoterieError ERR_CORRUPT for a membership change that cannot be read
+ * @param applied the machine's applied index. `cluster` already includes the changes up to it
+ * @throws CoterieError ERR_CORRUPT for an unreadable membership change
  */
 export function clusterAtEnd(loaded: LoadedLog, cluster: ClusterState | undefined, applied: number): ClusterState {
   let state: ClusterState = cluster ?? { conf: loaded.conf ?? emptyConf, members: [] };
@@ -18,26 +18,26 @@ export function clusterAtEnd(loaded: LoadedLog, cluster: ClusterState | undefine
     if (entry.kind !== 'conf' || entry.index <= applied) continue;
     const { change, context } = decodeMemberChange(entry);
     const next = nextConf(state.conf, change);
-    // As in apply: a change that makes no sense on top of the configuration changes nothing.
+    // As in apply, a change that is invalid for the configuration is a no-op.
     const conf = next.ok ? next.conf : state.conf;
     state = { conf, members: nextMembers(state.members, change, context, conf) };
   }
   return state;
 }
 
-/** Everybody in a configuration, voters and learners, ascending. */
+/** The ids of all voters and learners, ascending. */
 export function everybodyIn(cluster: ClusterState): readonly NodeId[] {
   return memberIds(cluster.conf);
 }
 
 /**
- * What ends a log that is recovered by force: a later term, everything before committed, and a configuration of one.
+ * The batch that ends a forced recovery: a later term, all earlier entries committed, and a single-voter configuration.
  *
- * Committing the whole tail is safe and loses nothing: an entry that this log knows not to be committed may have been
- * acknowledged by the majority that is lost, and one that was not had an unknown outcome. (hashicorp/raft's
- * RecoverCluster decides likewise; etcd's force-new-cluster drops the tail.)
+ * Committing the whole tail is safe and loses nothing. An entry that is uncommitted in this log may have been
+ * acknowledged by the lost majority, and otherwise its outcome was unknown. (hashicorp/raft's RecoverCluster does the
+ * same; etcd's force-new-cluster drops the tail.)
  *
- * @param commands for the state machine, in an entry behind the configuration; left out: no such entry
+ * @param commands for the state machine, in an entry after the configuration. Without any, there is no such entry
  */
 export function forcedBatch(
   loaded: LoadedLog,
@@ -48,7 +48,7 @@ export function forcedBatch(
   const term = loaded.hardState.term + 1;
   const change = { transition: 'forced', steps: [{ op: 'addVoter', id: survivor }] } as const;
   const conf: Entry = { term, index, kind: 'conf', data: encodeMemberChange(change, []) };
-  // No time has passed for the state: log time stays where it is.
+  // A timestamp of 0 leaves log time unchanged.
   const data = encodeEntryBatch({ stampMs: 0, wallMs: 0, commands });
   const more: Entry[] = commands.length === 0 ? [] : [{ term, index: index + 1, kind: 'normal', data }];
   const hardState = { term, vote: survivor, commit: index + more.length };

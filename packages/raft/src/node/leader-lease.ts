@@ -2,23 +2,22 @@ import type { RaftCore } from '../core/core.js';
 import type { Clock } from '../ports/clock.js';
 import type { NodeOptions } from './options.js';
 
-/** Times of sending that are kept; they are at least this part of a lease apart. */
+/** Send times are recorded at most this many times per lease length. */
 const timesKept = 64;
 
 /**
- * How long, in ms, a member surely keeps a promise that lasts `ticks` ticks: the tick that comes next, and one whose
- * timer had fired before the promise was made, may both follow at once.
+ * The minimum duration, in ms, of a promise of `ticks` ticks. Two ticks may follow immediately: the next one, and one
+ * whose timer fired before the promise was made.
  */
 export function promiseMs(ticks: number, heartbeatMs: number): number {
   return Math.max(0, ticks - 2) * heartbeatMs;
 }
 
 /**
- * Whether this leader may answer reads without asking: from the moment at which it sent what a quorum has promised on,
- * for as long as the promises last, less what clocks may differ (thesis §6.4.1). See `core/lease.ts` for the promises.
+ * Whether this leader may serve reads locally. The lease starts when it sent the heartbeats that a quorum confirmed,
+ * and lasts as long as their promises, minus the allowed clock drift (thesis §6.4.1). See `core/lease.ts`.
  *
- * The clock is compared when a read is served, never by a timer: a process that was stopped in between finds its lease
- * run out before it does anything else.
+ * The clock is checked on each read, not by a timer, so a process that was paused never serves on an expired lease.
  */
 export class LeaderLease {
   readonly #core: RaftCore;
@@ -37,7 +36,7 @@ export class LeaderLease {
   sent(position: number): void {
     const now = this.#clock.now();
     const last = this.#times.at(-1);
-    // One that is not kept counts from the one before it: a little less than it could.
+    // A position that is not recorded counts from the previous one, which shortens the lease slightly.
     if (last !== undefined && now - last < this.#lengthMs / timesKept) return;
     this.#positions.push(position);
     this.#times.push(now);

@@ -4,10 +4,10 @@ import type { NodeId } from '../core/messages.js';
 import type { ConfChange, CoreStatus, ProposeResult } from '../core/ready.js';
 
 /**
- * Proposes a membership change, unless it would take the leadership from this member: then it hands over first, and
- * refuses with `transferring`. Whoever leads next can be asked again.
+ * Proposes a membership change. If it would remove or demote this leader, transfers leadership instead and refuses with
+ * `transferring`. The caller can retry with the next leader.
  *
- * @param data `change` as the entry carries it
+ * @param data the encoded `change`
  */
 export function proposeChange(core: RaftCore, change: ConfChange, data: Uint8Array): ProposeResult {
   const successor = successorBefore(change, core.status());
@@ -16,14 +16,13 @@ export function proposeChange(core: RaftCore, change: ConfChange, data: Uint8Arr
 }
 
 /**
- * Who has to take over before this change may be proposed: the change removes or demotes the leader itself, and this is
- * the member that leads best afterwards.
+ * The best successor, if the change removes or demotes the leader and must wait for a transfer.
  *
- * A change takes effect where it is applied, and the one who knows first that it is committed is the leader that
- * leaves. If it then stops, those who stay may still count its vote for a quorum: of two members the other one could
- * never be elected again (etcd issue 10563). A leader that stays tells everybody.
+ * A change takes effect when it is applied, and the departing leader is the first to learn of its commit. If it then
+ * stops, the others may still need its vote: of two members, the remaining one could never be elected (etcd issue
+ * 10563). A leader that stays replicates the commit to all.
  *
- * @returns undefined when the leader stays, when the change makes no sense, or when nobody who stays votes already
+ * @returns undefined if the leader stays, the change is invalid, or no current voter remains
  */
 export function successorBefore(change: ConfChange, status: CoreStatus): NodeId | undefined {
   const { id, conf, progress, role } = status;

@@ -5,8 +5,8 @@ import type { LogStorage } from '../ports/log-storage.js';
 import type { NodeOptions } from './options.js';
 import type { SnapshotHolds } from './snapshot-holds.js';
 
-/** How much larger the window is for a member that lags: minutes of ordinary work, seconds of the most there can be. */
-const laggingTimes = { entries: 20, bytes: 8 } as const;
+/** How much larger the window is for a lagging member: minutes of normal load, or seconds of peak load. */
+const laggingFactor = { entries: 20, bytes: 8 } as const;
 
 interface Checkpoint {
   readonly index: Index;
@@ -14,13 +14,13 @@ interface Checkpoint {
 }
 
 /**
- * Lets the log go behind the *previous* checkpoint: if the newest one turns out damaged, the older one and the log
- * still make the state.
+ * Releases the log up to the *previous* checkpoint. If the newest one turns out to be damaged, the older one and the
+ * log can still rebuild the state.
  *
- * Behind that a window stays for members that are a little slow, so that they need no snapshot: `trailingEntries`
- * entries, as far as `trailingBytes` go; on a leader a larger one, as long as somebody lacks just that: entries are
- * less than a snapshot, which has all of the history as well. That larger window is given up once the log exceeds
- * `heldLogBytes`. What a member needs after its snapshot is retained within the limits of {@link SnapshotHolds}.
+ * A window before that is retained, so that slightly slow members need no snapshot: `trailingEntries` entries, up to
+ * `trailingBytes`. A leader retains a larger window while a member needs it, because entries are smaller than a
+ * snapshot, which includes the whole history. That larger window is given up once the log exceeds `heldLogBytes`. What
+ * a member needs after its snapshot is retained within the limits of {@link SnapshotHolds}.
  */
 export class LogRelease {
   readonly #core: RaftCore;
@@ -31,7 +31,7 @@ export class LogRelease {
   #last: Checkpoint | undefined;
   #held = false;
 
-  /** @param found the checkpoint that this life began with: a short one makes no more than one of its own */
+  /** @param found the checkpoint loaded at startup. A short-lived process may create only one of its own */
   constructor(core: RaftCore, storage: LogStorage, holds: SnapshotHolds, options: NodeOptions, found: Checkpoint) {
     this.#core = core;
     this.#storage = storage;
@@ -47,20 +47,20 @@ export class LogRelease {
     this.#release();
   }
 
-  /** Once a tick: what was held may have been passed. */
+  /** Call it on every tick, because members may have moved past the retained entries. */
   sweep(): void {
     this.#holds.sweep();
     if (this.#held) this.#release();
   }
 
-  /** How far those have got who are before `window` and within the larger one, the slowest first. */
+  /** The match indexes that are before `window` but within the larger one, ascending. */
   #lagging(through: Index, window: Index): Index[] {
     const { trailingEntries, trailingBytes } = this.#options;
-    const [entries, bytes] = [laggingTimes.entries * trailingEntries, laggingTimes.bytes * trailingBytes];
+    const [entries, bytes] = [laggingFactor.entries * trailingEntries, laggingFactor.bytes * trailingBytes];
     const larger = this.#core.windowBefore(through, entries, bytes);
     const lagging: Index[] = [];
     this.#core.visitProgress((_id, _state, match) => {
-      // 0: it has been away since before this leader, as the last leader often has. It may lack any of the window.
+      // 0 means down since before this leader's term, as the previous leader often is. It may need the whole window.
       const reached = match === 0 ? larger : match;
       if (reached >= larger && reached < window) lagging.push(reached);
     });

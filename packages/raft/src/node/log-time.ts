@@ -1,61 +1,60 @@
 import type { Clock } from '../ports/clock.js';
 import type { NodeOptions } from './options.js';
 
-/** Log time, as far as one member knows it, at a moment of its own clock. */
-interface Known {
+/** A member's estimate of log time, at a reading of its own clock. */
+interface Estimate {
   readonly logTimeMs: number;
   readonly atMs: number;
 }
 
-/** Log time as a member knew it: for its next process. */
+/** A member's estimate of log time, saved for its next process. */
 export interface LogTimeNote {
-  /** The newest stamp that it had taken into account. */
+  /** The newest stamp that the estimate includes. */
   readonly stampMs: number;
   readonly logTimeMs: number;
 }
 
 /** Log time as a member reports it in an election. */
 export interface LogTimeReport extends LogTimeNote {
-  /** The member has followed a leader ever since a stamp of which it knows the age. */
+  /** The member has followed a leader continuously since a stamp of known age. */
   readonly sure: boolean;
 }
 
 type LogTimeOptions = Pick<NodeOptions, 'electionTimeoutMs' | 'heartbeatMs'>;
 
-/** Silence of its leaders, in election timeouts, after which a member may have missed stamps, and gets old ones. */
-const silentTimeouts = 3;
 /**
- * Heartbeats by which two members that know log time may differ: the last one that each heard, and the way of stamps.
+ * After this many election timeouts without a leader's message, a member may have missed stamps and receive old ones.
  */
-const apartHeartbeats = 3;
+const silentTimeouts = 3;
+/** Heartbeats by which two good estimates may differ, from each member's last heartbeat and the latency of stamps. */
+const toleranceHeartbeats = 3;
 /**
- * Heartbeats after which a leader that has log time from its last process stamps it all the same: whoever knows it
- * better has asked to lead by then.
+ * Heartbeats after which a leader stamps the log time from its previous process anyway. A member with a better estimate
+ * has requested leadership by then.
  */
 const unopposedHeartbeats = 30;
 
 /**
- * The stamps of a leader: log time as it stood when it began to lead, plus the monotonic time since.
+ * Provides a leader's stamps: log time at the start of its term, plus the monotonic time since.
  *
- * Log time is kept by entries, and a quiet leader writes none: a successor that went on from the last stamp would take
- * back all the time since, and what was to live for a minute would live for as long as leaders change. So every member
- * counts on from the newest stamp for as long as it hears its leader. A leader of one term leads without a break, so
- * what passed between two of its messages counts too; what passed between two leaders does not. Each new stamp is
- * believed more than what was counted: a clock that is a little fast must not add up over months, and end every lease
- * at once when its member leads.
+ * Entries record log time, but an idle leader writes none. A successor that continued from the last stamp would undo
+ * all the time since, and a one-minute TTL would never expire while leaders keep changing. So every member counts on
+ * from the newest stamp while it receives its leader's messages. A term's leadership is continuous, so the time between
+ * two messages of one leader counts, but the time between two leaders does not. A new stamp overrides the count.
+ * Otherwise a slightly fast clock would gain time over months, and expire every lease at once when its member leads.
  *
- * So log time never goes back, needs no agreement between clocks, and stands still while there is no leader: nothing
- * expires during an outage.
+ * Log time therefore never decreases, needs no synchronized clocks, and pauses without a leader: nothing expires during
+ * an outage.
  */
 export class LogTime {
   readonly #clock: Clock;
   readonly #silentMs: number;
-  readonly #apartMs: number;
+  readonly #toleranceMs: number;
   readonly #unopposedMs: number;
-  #known: Known = { logTimeMs: 0, atMs: 0 };
-  /** The newest stamp that is taken into account. */
+  #estimate: Estimate = { logTimeMs: 0, atMs: 0 };
+  /** The newest stamp that the estimate includes. */
   #stampMs = 0;
-  /** The term that is counted; 0: nobody has been heard of since this member started. */
+  /** The term being counted, or 0 if no leader has been seen since startup. */
   #term = 0;
   /** This member leads that term. */
   #leads = false;
@@ -63,43 +62,43 @@ export class LogTime {
   #stamping = 0;
   #stampingSinceMs = 0;
   #last = 0;
-  /** Log time comes from the last process's note, or from a stamp of unknown age. Others may know it better. */
+  /** Log time comes from the previous process's note, or from a stamp of unknown age. Other estimates may be better. */
   #unsure = false;
   /** The latest log time that other members have reported. */
   #reported: LogTimeReport | undefined;
   #behind = true;
-  /** Log time when the leader before was heard last, until the present one has shown that it knows it. */
-  #beforeMs = 0;
+  /** Log time at the previous leader's last message. Reset once the current leader has stamped. */
+  #previousLeaderMs = 0;
 
-  /** @param note of the last process: newer stamps than it knew are believed more */
+  /** @param note saved by the previous process. Newer stamps override it */
   constructor(clock: Clock, { electionTimeoutMs, heartbeatMs }: LogTimeOptions, note?: LogTimeNote) {
     this.#clock = clock;
     if (note !== undefined) {
       this.#unsure = true;
-      this.#known = { logTimeMs: note.logTimeMs, atMs: clock.now() };
+      this.#estimate = { logTimeMs: note.logTimeMs, atMs: clock.now() };
       this.#stampMs = note.stampMs;
     }
     this.#silentMs = silentTimeouts * electionTimeoutMs;
-    this.#apartMs = apartHeartbeats * heartbeatMs;
+    this.#toleranceMs = toleranceHeartbeats * heartbeatMs;
     this.#unopposedMs = unopposedHeartbeats * heartbeatMs;
   }
 
   /**
-   * The leader of a term, another member, has said something.
+   * Call it for each message from the leader.
    *
-   * @param stampMs the newest stamp that was applied here
+   * @param stampMs the newest stamp applied locally
    */
   heard(term: number, stampMs: number): void {
     this.#count(term, stampMs);
   }
 
-  /** This member leads from now on. */
+  /** Call it when this member becomes leader. */
   lead(term: number, stampMs: number): void {
     this.#count(term, stampMs);
     this.#leads = true;
   }
 
-  /** Another member has reported its log time in an election. */
+  /** Records the log time that another member reported in an election. */
   reported(report: LogTimeReport): void {
     const { stampMs = -1, logTimeMs = 0 } = this.#reported ?? {};
     if (report.stampMs > stampMs || (report.stampMs === stampMs && report.logTimeMs >= logTimeMs))
@@ -107,10 +106,10 @@ export class LogTime {
   }
 
   /**
-   * A new leader that was away continues from what its voters have counted. Its first write would otherwise take that
-   * time back on all members. Call it before {@link begin}.
+   * A new leader that was down continues from what its voters have counted. Its first write would otherwise undo that
+   * time on all members. Call it before {@link begin}.
    *
-   * @param stampMs the newest stamp of earlier leaders. Time that was counted from an older one is void
+   * @param stampMs the newest stamp of earlier leaders. Time that was counted from an older one is ignored
    * @returns whether log time moved forward
    */
   adopt(term: number, stampMs: number): boolean {
@@ -119,36 +118,36 @@ export class LogTime {
     this.#reported = undefined;
     if (report?.stampMs !== stampMs || !(this.#behind || this.#unsure)) return false;
     if (report.sure) this.#unsure = false;
-    if (report.logTimeMs - this.#known.logTimeMs <= this.#apartMs) return false;
-    this.#known = { logTimeMs: report.logTimeMs, atMs: this.#known.atMs };
+    if (report.logTimeMs - this.#estimate.logTimeMs <= this.#toleranceMs) return false;
+    this.#estimate = { logTimeMs: report.logTimeMs, atMs: this.#estimate.atMs };
     return true;
   }
 
   /**
-   * This leader has applied an entry of its own term, and with it everything that earlier leaders stamped.
+   * Starts stamping. Call it once this leader has applied an entry of its own term, and so all earlier stamps.
    *
-   * @returns whether it knows log time as well as anybody does. One that is not {@link sure} does not: its stamp would
-   *   take back what others have counted, and they lead in its place if it leaves them the time
+   * @returns whether its estimate is {@link sure}. If not, its stamp would undo what other members have counted, and it
+   *   should wait for them to request leadership
    */
   begin(term: number, stampMs: number, resume?: (term: number, logTimeMs: number) => number): boolean {
     const { sure } = this;
     if (this.ready(term)) return sure;
     this.#count(term, stampMs);
-    // Above all others' stamps, so that everybody sees that this one has stamped.
-    const [logTimeMs, atMs] = [Math.max(this.#known.logTimeMs, stampMs + 1), this.#known.atMs];
-    this.#known = { logTimeMs: resume?.(term, logTimeMs) ?? logTimeMs, atMs };
+    // Above all earlier stamps, so that every member can tell that this leader has stamped.
+    const [logTimeMs, atMs] = [Math.max(this.#estimate.logTimeMs, stampMs + 1), this.#estimate.atMs];
+    this.#estimate = { logTimeMs: resume?.(term, logTimeMs) ?? logTimeMs, atMs };
     this.#stamping = term;
     this.#stampingSinceMs = atMs;
     this.#behind = false;
-    this.#beforeMs = 0;
+    this.#previousLeaderMs = 0;
     this.#last = 0;
     return sure;
   }
 
   /**
-   * Whether it is time, once, for a leader that was not sure to stamp log time, so that all go on from there.
+   * Returns true once, when a leader that was not sure should stamp its log time for all members to continue from.
    *
-   * @param stampMs the newest stamp that was applied here. One of this leader's own is enough
+   * @param stampMs the newest stamp applied locally. If this leader has already stamped, no other stamp is needed
    */
   unopposed(stampMs: number): boolean {
     if (!this.#unsure || this.#stamping === 0) return false;
@@ -157,7 +156,7 @@ export class LogTime {
     return stampMs <= this.#stampMs;
   }
 
-  /** Another leader, role or term: a leader's own time has counted until now. */
+  /** Call it when the leader, role or term changes. A leader's own time counts until now. */
   end(stampMs: number): void {
     if (this.#leads) this.#count(this.#term, stampMs);
     this.#leads = false;
@@ -166,17 +165,17 @@ export class LogTime {
 
   #count(term: number, stampMs: number): void {
     const atMs = this.#clock.now();
-    const passedMs = Math.max(0, atMs - this.#known.atMs);
+    const passedMs = Math.max(0, atMs - this.#estimate.atMs);
     if (!this.#leads && passedMs > this.#silentMs) this.#behind = true;
-    if (term !== this.#term) this.#beforeMs = Math.max(this.#beforeMs, this.#known.logTimeMs);
+    if (term !== this.#term) this.#previousLeaderMs = Math.max(this.#previousLeaderMs, this.#estimate.logTimeMs);
     const countedMs = term === this.#term ? passedMs : 0;
-    const logTimeMs = Math.max(this.#known.logTimeMs + countedMs, stampMs);
-    // Leases may have been renewed at a stamp: whoever went on from more than that would end them early.
-    const isOthers = stampMs > this.#stampMs && this.#stamping === 0;
-    this.#known = { logTimeMs: isOthers ? stampMs : logTimeMs, atMs };
-    if (isOthers) this.#beforeMs = 0;
+    const logTimeMs = Math.max(this.#estimate.logTimeMs + countedMs, stampMs);
+    // Leases may have been renewed at a stamp, so continuing from a later time would expire them early.
+    const fromOtherLeader = stampMs > this.#stampMs && this.#stamping === 0;
+    this.#estimate = { logTimeMs: fromOtherLeader ? stampMs : logTimeMs, atMs };
+    if (fromOtherLeader) this.#previousLeaderMs = 0;
     if (stampMs > this.#stampMs) {
-      // A stamp that a member finds when it returns, in its own log for example, may be hours old.
+      // A stamp that a restarted member finds, in its own log for example, may be hours old.
       const arrived = term === this.#term && (!this.#leads || this.#stamping !== 0);
       this.#unsure = !arrived && this.#behind;
     }
@@ -184,14 +183,14 @@ export class LogTime {
     this.#stampMs = Math.max(this.#stampMs, stampMs);
   }
 
-  /** What this member knows, for its next process. @param stampMs the newest stamp that was applied here */
+  /** The estimate to save for the next process. @param stampMs the newest stamp applied locally */
   note(stampMs: number): LogTimeNote {
     const newer = stampMs > this.#stampMs && this.#stamping === 0;
-    const logTimeMs = this.now() ?? (newer ? stampMs : this.#known.logTimeMs);
+    const logTimeMs = this.now() ?? (newer ? stampMs : this.#estimate.logTimeMs);
     return { stampMs: Math.max(stampMs, this.#stampMs), logTimeMs };
   }
 
-  /** What this member knows, for a candidate. @param stampMs the newest stamp that was applied here */
+  /** The estimate to send to a candidate. @param stampMs the newest stamp applied locally */
   report(stampMs: number): LogTimeReport {
     return { ...this.note(stampMs), sure: !this.#unsure && !this.#behind };
   }
@@ -204,28 +203,28 @@ export class LogTime {
   /** Log time now; undefined when this member may not stamp. */
   now(): number | undefined {
     if (this.#stamping === 0) return undefined;
-    const { logTimeMs, atMs } = this.#known;
-    // A clock that steps back (it should not: it is monotonic) must not take log time with it.
+    const { logTimeMs, atMs } = this.#estimate;
+    // The clock should be monotonic, but log time must not decrease even if it steps back.
     this.#last = Math.max(this.#last, Math.floor(logTimeMs + (this.#clock.now() - atMs)));
     return this.#last;
   }
 
   /**
-   * Whether this member was away, so that it knows log time only as of the newest entry with a stamp: that may be hours
-   * old. One more entry, made by any command, puts it right.
+   * Whether this member was down or partitioned, so that its estimate is only the newest stamp, which may be hours old.
+   * The next entry with any command fixes that.
    */
   get behind(): boolean {
     return this.#behind;
   }
 
   /**
-   * Whether this member knows of more log time than was stamped, and the leader has not stamped yet: that one was away.
-   * One that knows the time stamps as soon as it leads.
+   * Whether this member has counted more log time than was stamped, and the leader has not stamped yet. That leader
+   * must have been down, because one with a good estimate stamps as soon as it leads.
    *
-   * @param stampMs the newest stamp that was applied here; it may have come since the leader was heard last
+   * @param stampMs the newest stamp applied locally, which may be newer than the leader's last message
    */
   ahead(stampMs: number): boolean {
-    return !this.#leads && this.#beforeMs - Math.max(this.#stampMs, stampMs) > this.#apartMs;
+    return !this.#leads && this.#previousLeaderMs - Math.max(this.#stampMs, stampMs) > this.#toleranceMs;
   }
 
   /** False while log time comes from the last process's note, or from a stamp of unknown age. */
@@ -233,18 +232,18 @@ export class LogTime {
     return !this.#unsure;
   }
 
-  /** Nobody who is more sure of it has asked to lead for it: this member stamps as soon as it leads. */
+  /** No member with a better estimate has requested leadership, so this member stamps as soon as it leads. */
   claim(): void {
     this.#unsure = false;
   }
 
-  /** The leader's time is believed, whatever this member knows. */
-  giveIn(): void {
-    this.#beforeMs = 0;
-    this.#known = { logTimeMs: this.#stampMs, atMs: this.#clock.now() };
+  /** Discards this member's estimate in favour of the leader's. */
+  acceptLeaderTime(): void {
+    this.#previousLeaderMs = 0;
+    this.#estimate = { logTimeMs: this.#stampMs, atMs: this.#clock.now() };
   }
 
-  /** An entry that was stamped since this member is back has been applied. */
+  /** Call it when an entry that was stamped after this member's return has been applied. */
   caughtUp(): void {
     this.#behind = false;
   }

@@ -9,7 +9,7 @@ interface Started {
   readonly atMs: number;
 }
 
-/** Batches on their way to the log, oldest first, and how long the oldest has been. */
+/** Submits batches to the log, and tracks the pending ones to detect a stalled disk. */
 export class LogWriter {
   readonly #core: RaftCore;
   readonly #storage: LogStorage;
@@ -18,7 +18,7 @@ export class LogWriter {
   readonly #stalledMs: number;
   readonly #started: Started[] = [];
 
-  /** @param stalledMs a batch that takes longer is a disk that stands still */
+  /** @param stalledMs a batch that takes longer means that the disk is stalled */
   constructor(core: RaftCore, storage: LogStorage, clock: Clock, observer: Observer, stalledMs: number) {
     this.#core = core;
     this.#storage = storage;
@@ -27,29 +27,29 @@ export class LogWriter {
     this.#stalledMs = stalledMs;
   }
 
-  /** A log may take its time with a batch that nobody waits for, and while this loop stood still it did not see it. */
+  /** Ignores batches that nothing waits for: a log may delay those, and misses them while the event loop is blocked. */
   get stalled(): boolean {
     const oldest = this.#started.find(({ batch }) => batch.mustSync || batch.entries.length > 0);
     return oldest !== undefined && this.#clock.now() - oldest.atMs > this.#stalledMs;
   }
 
-  /** @param done as in the port: in order, once, never from inside this call */
+  /** @param done as in `LogStorage.append`: called once, in order, and never synchronously */
   append(batch: AppendBatch, done: (error?: Error) => void): void {
     this.#started.push({ batch, atMs: this.#clock.now() });
-    this.#tell('started', batch);
+    this.#emit('started', batch);
     this.#storage.append(batch, done);
   }
 
-  /** The oldest batch is durable, and the core knows. */
+  /** Call it when the oldest batch is durable, after the core has been notified. */
   durable(): void {
     const batch = this.#started.shift()?.batch;
     if (batch === undefined) return;
-    this.#tell('durable', batch);
+    this.#emit('durable', batch);
     if (batch.hardState !== undefined) this.#observer({ type: 'hardState', ...batch.hardState });
     this.#observer({ type: 'durable', index: this.#core.durableIndex });
   }
 
-  #tell(action: 'started' | 'durable', { seq, entries, mustSync }: AppendBatch): void {
+  #emit(action: 'started' | 'durable', { seq, entries, mustSync }: AppendBatch): void {
     const [first, last] = [entries[0]?.index ?? 0, entries.at(-1)];
     const range = { first, last: last?.index ?? 0, term: last?.term ?? 0 };
     this.#observer({ type: 'append', action, seq, ...range, mustSync });

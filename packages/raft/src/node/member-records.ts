@@ -1,18 +1,18 @@
 import { CoterieError } from '@coterie/errors';
-import { decodeConfChange, encodeConfChange } from '../core/conf-change.js';
+import { decodeConfChange, encodeConfChange, resolveIds } from '../core/conf-change.js';
 import type { ConfState, Entry, NodeId } from '../core/messages.js';
 import type { ConfChange } from '../core/ready.js';
 import type { MemberRecord } from '../ports/state-machine.js';
 import { decodeCommandList, encodeCommandList } from './entry-batch.js';
 
-/** The context of a membership change: for each of its steps the record of the member it adds, or nothing. */
+/** The context of a membership change: for each step, the record of the member that it adds, if any. */
 function encodeMemberContext(records: readonly (Uint8Array | undefined)[]): Uint8Array {
   return encodeCommandList(records.map((record) => record ?? new Uint8Array(0)));
 }
 
 /**
- * The data of an entry that changes the membership. What is refused here could not be applied: every member would stop
- * at that entry, again and again.
+ * Encodes a membership change. It rejects changes that could not be applied, because every member would stop at that
+ * entry on every start.
  *
  * @throws CoterieError ERR_INVALID_ARGUMENT
  */
@@ -28,27 +28,13 @@ export function encodeMemberChange(change: ConfChange, records: readonly (Uint8A
   return encodeConfChange(change, encodeMemberContext(records));
 }
 
-/**
- * What an entry changes, with the ids that it stands for.
- *
- * @throws CoterieError ERR_CORRUPT
- */
+/** Decodes a membership change and resolves id 0. @throws CoterieError ERR_CORRUPT */
 export function decodeMemberChange(entry: Entry): { readonly change: ConfChange; readonly context: Uint8Array } {
   const { change, context } = decodeConfChange(entry.data);
   return { change: resolveIds(change, entry.index), context };
 }
 
-/**
- * A step with id 0 adds a member whose id is the index of this very entry: ids grow and are never used twice, because
- * indexes are not (a wiped member that came back under its old id could vote twice in a term).
- */
-function resolveIds(change: ConfChange, index: number): ConfChange {
-  return { transition: change.transition, steps: change.steps.map((s) => (s.id === 0 ? { op: s.op, id: index } : s)) };
-}
-
-/**
- * The members' records after a change: added ones with their record, and nobody who is in no half of the configuration.
- */
+/** The member records after a change, with those of added members and without those of removed ones. */
 export function nextMembers(
   members: readonly MemberRecord[],
   change: ConfChange,

@@ -11,7 +11,7 @@ import type { StateMachine } from '../ports/state-machine.js';
 import type { Transport } from '../ports/transport.js';
 import type { NodeOptions } from './options.js';
 
-/** Everything a `RaftNode` stands on. All of it comes in through small interfaces; nothing else is read. */
+/** All dependencies of a `RaftNode`. It accesses nothing else. */
 export interface NodeParts {
   readonly id: NodeId;
   readonly options: NodeOptions;
@@ -19,7 +19,7 @@ export interface NodeParts {
   readonly core?: Partial<CoreConfig>;
   /** The node keeps this object, and reads `entries` only while it is constructed: empty them then to save memory. */
   readonly loaded: LoadedLog;
-  /** What {@link RaftNode.logTimeNote} said last in the process before, if somebody kept it. */
+  /** The last {@link RaftNode.logTimeNote} of the previous process, if it was saved. */
   readonly logTime?: LogTimeNote | undefined;
   /**
    * Called before a leader's first stamp. It may return a later log time, to count time that passed without a leader.
@@ -38,17 +38,15 @@ export interface NodeParts {
   /** Like `observer`, for notices. */
   readonly notices?: (notice: RaftNotice) => void;
   /**
-   * Told when the log cannot be read back from an entry on. Whoever lacks it gets a snapshot, and the member goes on;
-   * it would not start again with this log until that part of it has been released. Only a snapshot beyond the
-   * damage helps: where `snapshots` has none of everything applied, have one made.
+   * Called when the log cannot be read back from an index. Members that need it get a snapshot, and this one keeps
+   * running, but could not restart until that part of the log is released. Only a snapshot after the damage helps, so
+   * create one if `snapshots` has none that covers all applied entries.
    */
   readonly unreadable?: (index: number, error: Error) => void;
-  /** Told what happens in the core: see `CoreInit.trace`. */
+  /** Receives the core's trace events. See `CoreInit.trace`. */
   readonly trace?: Trace;
-  /**
-   * Whether log or state machine do not keep up: no command is taken then, own or forwarded. Default: they always do.
-   */
+  /** Whether the log or state machine is overloaded. Local and forwarded commands are then refused. Default: never. */
   readonly overloaded?: () => boolean;
-  /** Knows commands that are sent again while this member leads. Default: a leader takes every copy. */
+  /** Detects resent commands while this member leads. Default: a leader accepts every copy. */
   readonly filter?: CommandFilter;
 }

@@ -3,31 +3,32 @@ import { leaderPriorityMax } from '../core/config.js';
 
 /** Timing and limits of a {@link RaftNode}. Every limit is local: nothing that apply decides depends on one. */
 export interface NodeOptions {
-  /** A follower that hears nothing for one to two of these campaigns. Default 1000 ms. */
+  /** A follower campaigns after one to two of these without a message from its leader. Default 1000 ms. */
   readonly electionTimeoutMs: number;
-  /** How often a leader speaks when it has nothing to say. Default: a tenth of the election timeout. */
+  /** The interval of a leader's heartbeats. Default: a tenth of the election timeout. */
   readonly heartbeatMs: number;
   /** Bytes of commands in one entry. Default 1 MiB. */
   readonly entryBytes: number;
   /** Commands in one entry, which a member applies without a pause. Default 128. */
   readonly entryCommands: number;
-  /** Bytes of commands that wait for a turn; beyond it a submission is not taken. Default 16 MiB. */
+  /**
+   * Bytes of commands that may wait to be proposed or forwarded. Beyond it, submissions are refused. Default 16 MiB.
+   */
   readonly queueBytes: number;
-  /** Reads that wait for a leader's word. Default 100,000; beyond it ERR_OVERLOADED. */
+  /** Reads that may wait for a leader's confirmation. Beyond it, they fail with ERR_OVERLOADED. Default 100,000. */
   readonly reads: number;
   /**
    * Longest time for one snapshot transfer, and again for catching up after it. A member slows the writes for at most
    * this time within six times as long. Default 600,000 ms.
    */
   readonly snapshotTransferMs: number;
-  /** Entries that stay in the log behind the checkpoint it could be cut at, for slow members. Default 5,000. */
+  /** Entries retained for slow members, before the checkpoint at which the log could be truncated. Default 5,000. */
   readonly trailingEntries: number;
-  /** Bytes that those entries may take; beyond it fewer stay. Default 16 MiB. */
+  /** The size limit of those entries, in bytes. Default 16 MiB. */
   readonly trailingBytes: number;
   /**
-   * Bytes of applied entries that stay in memory at most, an entry counting 256 more than its data. Others are read
-   * back from a log that can do that, for members that lag further. Default 4 MiB; where nobody has filled in defaults,
-   * all stay.
+   * The most bytes of applied entries kept in memory, counting 256 extra per entry. Others are read back for lagging
+   * members, if the log supports that. Default 4 MiB. If defaults were not filled in, all entries stay.
    */
   readonly logMemoryBytes?: number;
   /**
@@ -37,9 +38,8 @@ export interface NodeOptions {
    */
   readonly heldLogBytes: number;
   /**
-   * Takes part in lease reads: as a follower it promises a leader it has heard to help no other for about an election
-   * timeout, as a leader it serves reads by lease on such promises. Default false. See `docs/adr/0005` for what it
-   * trusts in.
+   * Enables lease reads. A follower promises its leader to support no other candidate for about an election timeout,
+   * and a leader serves reads locally during such promises. Default false. See `docs/adr/0005` for the assumptions.
    */
   readonly leaseReads: boolean;
   /** By how much, in percent, the clocks of two members may differ in rate. Default 10; 1 to 90. */
@@ -48,7 +48,7 @@ export interface NodeOptions {
   readonly leaderPriority: number;
 }
 
-/** The options of a node that sets none. */
+/** The default options of a node. */
 export const defaultNodeOptions: NodeOptions = {
   electionTimeoutMs: 1000,
   heartbeatMs: 100,
@@ -66,10 +66,10 @@ export const defaultNodeOptions: NodeOptions = {
   leaderPriority: 0,
 };
 
-/** The longest that a timer of Node can wait, in ms: beyond it, it fires at once, and heartbeats never stop. */
+/** The longest delay of a Node timer, in ms. A longer one fires immediately, which would flood heartbeats. */
 const timerMsMax = 2 ** 31 - 1;
 
-/** Options that are not simply positive numbers: the least and the most. */
+/** The minimum and maximum of options that are not simply positive numbers. */
 const ranges: Readonly<Record<string, readonly [number, number]>> = {
   electionTimeoutMs: [1, timerMsMax],
   heartbeatMs: [1, timerMsMax],
@@ -81,9 +81,9 @@ const ranges: Readonly<Record<string, readonly [number, number]>> = {
 };
 
 /**
- * Fills in the defaults. An option that is `undefined` is as if left out.
+ * Fills in the defaults, also for options that are `undefined`.
  *
- * @throws CoterieError ERR_INVALID_ARGUMENT that names the option: one that makes no sense, or is unknown
+ * @throws CoterieError ERR_INVALID_ARGUMENT naming the invalid or unknown option
  */
 export function completeNodeOptions(
   given: Partial<{ [K in keyof NodeOptions]: NodeOptions[K] | undefined }> = {},
@@ -110,27 +110,27 @@ function checkOption(name: string, value: unknown): void {
     if (typeof value !== 'boolean') refuse(name, `${name} must be a boolean`);
     return;
   }
-  const [least, most] = ranges[name] ?? [1, Number.MAX_SAFE_INTEGER];
-  if (Number.isSafeInteger(value) && (value as number) >= least && (value as number) <= most) return;
+  const [min, max] = ranges[name] ?? [1, Number.MAX_SAFE_INTEGER];
+  if (Number.isSafeInteger(value) && (value as number) >= min && (value as number) <= max) return;
   if (ranges[name] === undefined) refuse(name, `${name} must be a positive whole number`);
-  refuse(name, `${name} must be a whole number from ${least} to ${most}`);
+  refuse(name, `${name} must be a whole number from ${min} to ${max}`);
 }
 
 function refuse(argument: string, message: string): never {
   throw new CoterieError('ERR_INVALID_ARGUMENT', { message, argument });
 }
 
-/** Election timeouts without any movement after which a state machine that waits for its disk stands still. */
+/** Election timeouts without progress after which a state machine that waits for its disk counts as stalled. */
 const stateMachineStallTimeouts = 3;
 /**
- * The least of it, in ms, however short elections are: a read that shares its threads with the application's own work
- * may wait for the better part of a second, on a disk that works.
+ * The minimum of that time, in ms. On a healthy disk, a read that shares the thread pool with the application may wait
+ * for most of a second.
  */
-const stateMachineStallMsLeast = 2000;
+const stateMachineStallMsMin = 2000;
 
-/** Ticks without any movement after which a state machine that waits for its disk stands still. */
+/** The same time in ticks. */
 export function stateMachineStallTicks({ electionTimeoutMs, heartbeatMs }: NodeOptions): number {
-  return Math.ceil(Math.max(stateMachineStallTimeouts * electionTimeoutMs, stateMachineStallMsLeast) / heartbeatMs);
+  return Math.ceil(Math.max(stateMachineStallTimeouts * electionTimeoutMs, stateMachineStallMsMin) / heartbeatMs);
 }
 
 /** Election timeout in ticks of one heartbeat. */

@@ -8,18 +8,17 @@ export interface BatchLimits {
 }
 
 /**
- * Bytes of commands in one forwarded list: with all heads below the 1 MiB that every transport carries in one piece.
+ * Bytes of commands in one forwarded list. With headers, it stays below the 1 MiB that every transport must carry.
  *
- * The limits of an entry do not count here. With small ones a turn would become as many frames as entries, a link holds
- * so many only, and what it drops waits for a session to send again: a few commands each election timeout.
+ * The entry limits do not apply here. Small ones would split an iteration into one frame per entry and overflow the
+ * link. Dropped commands wait for their session to resend them, so only a few would pass per election timeout.
  */
 const forwardedBytesMax = (1 << 20) - 4096;
 
 /**
- * Commands that wait for the end of the turn, own and forwarded ones, in the order in which they came.
+ * Local and forwarded commands that wait for the end of the event-loop iteration, in order of arrival.
  *
- * Bounded by bytes: beyond the bound nothing more is taken, and whoever submitted sends again later (the session keeps
- * order).
+ * The queue is bounded by bytes. Refused commands are resent later by their session, which keeps their order.
  */
 export class ProposalQueue {
   readonly #limits: BatchLimits;
@@ -57,27 +56,27 @@ export class ProposalQueue {
     this.#tick++;
   }
 
-  /** @returns whether they were taken, or were here already; if not, none of them was */
+  /** @returns true if all were queued or are duplicates, false if none was queued */
   push(commands: readonly Uint8Array[], filter?: CommandFilter): boolean {
     if (this.full) return false;
     const first = this.#commands.length;
-    let passedOver = false;
+    let skipped = false;
     for (const command of commands) {
       if (filter?.take(command) === false) {
-        passedOver = true;
+        skipped = true;
         continue;
       }
       this.#commands.push(command);
       this.#arrivals.push(this.#tick);
       this.#bytes += command.length + commandOverheadBytes;
     }
-    // A view would keep the whole frame, with all that is not taken of it and not counted here.
-    if (passedOver)
+    // A view would retain the whole frame, including the skipped commands, which are not counted here.
+    if (skipped)
       for (let at = first; at < this.#commands.length; at++) this.#commands[at] = this.#commands[at]!.slice();
     return true;
   }
 
-  /** At most so many bytes of commands go into the next batch; 0 when nothing waits. */
+  /** An upper bound on the size of the next batch, or 0 if the queue is empty. */
   get nextBytes(): number {
     const head = this.#commands[this.#head];
     if (head === undefined) return 0;
@@ -99,14 +98,14 @@ export class ProposalQueue {
   #take({ entryBytes, entryCommands }: BatchLimits, filter?: CommandFilter): Uint8Array[] {
     const batch: Uint8Array[] = [];
     let bytes = 0;
-    let had = false;
+    let hasOncePerEntry = false;
     while (this.#head < this.#commands.length && batch.length < entryCommands) {
       const command = this.#commands[this.#head]!;
       const cost = command.length + commandOverheadBytes;
       if (batch.length > 0 && (bytes + cost > entryBytes || filter?.startsEntry?.(command) === true)) break;
       if (filter?.oncePerEntry?.(command) === true) {
-        if (had) break;
-        had = true;
+        if (hasOncePerEntry) break;
+        hasOncePerEntry = true;
       }
       batch.push(command);
       bytes += cost;

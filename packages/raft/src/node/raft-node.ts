@@ -13,21 +13,20 @@ import type { NodeParts } from './node-parts.js';
 import type { ReadPolicy, ReadWaiter } from './reads.js';
 import { TurnLoop } from './turn-loop.js';
 
-/** Entries by which the size of others is judged. */
-const weighedEntries = 16;
+/** The number of entries sampled to estimate the size of others. */
+const sampledEntries = 16;
 
-/** What became of a membership change that a {@link RaftNode} was asked for; `closed`: the member has stopped. */
+/** The result of asking a {@link RaftNode} for a membership change. `closed` means that the member has stopped. */
 export type ChangeResult = ProposeResult | { readonly ok: false; readonly reason: 'closed'; readonly leader?: never };
 
 /**
- * One member of a Raft group: what its application, its transport and its operator may ask of it. The work is done by a
- * turn loop, one event after the other; a fault in it stops this member (`failed` of the observer) and never reaches
- * whoever called.
+ * One member of a Raft group, as its application, transport and operator use it. Events are handled one at a time. An
+ * error in a handler stops this member (the observer's `failed` event) and never reaches the caller.
  */
 export class RaftNode {
   readonly #loop: TurnLoop;
 
-  /** @throws CoterieError ERR_CORRUPT for durable state that does not fit together, ERR_INVALID_ARGUMENT */
+  /** @throws CoterieError ERR_CORRUPT for inconsistent durable state, ERR_INVALID_ARGUMENT */
   constructor(parts: NodeParts) {
     this.#loop = new TurnLoop(parts);
   }
@@ -35,24 +34,23 @@ export class RaftNode {
   // ---------------------------------------------------------------------------------------------------------- commands
 
   /**
-   * Takes commands for the log. The leader puts everything of this turn into one entry; a follower forwards it.
+   * Submits commands. A leader batches those of one event-loop iteration into an entry, and a follower forwards them.
    *
-   * Best effort: a command that was taken may still be lost with a connection or a leader. Whoever submits tells
-   * retries apart by what is in the command (a session and its sequence), and sees the outcome when its own replica
-   * applies it.
+   * Best effort: an accepted command may still be lost with a connection or a leader. The caller must make retries
+   * recognizable (by a session and sequence number in the command), and sees the outcome when its replica applies it.
    *
-   * A leader that may propose nothing at present (`maxUncommittedBytes`, a transfer) keeps them, in order, until it may
-   * or no longer leads; `RaftEvent` `refused` tells.
+   * A leader that cannot propose now (`maxUncommittedBytes`, a transfer) queues them in order until it can or no longer
+   * leads, and emits a `refused` event.
    *
-   * @returns whether they were taken, or why not: then nothing of them was sent or kept
+   * @returns whether they were accepted, or why not. If not, none of them was sent or queued
    */
   submit(commands: readonly Uint8Array[]): SubmitResult {
     return this.#loop.stopped ? { ok: false, reason: 'closed' } : this.#loop.intake.submit(commands);
   }
 
   /**
-   * Bytes from another member's node: forwarded commands, or a hint for an election. Commands are dropped where this
-   * member does not lead: the sender asks the next leader.
+   * Handles bytes from another member's node: forwarded commands, or an election hint. A non-leader drops commands, and
+   * the sender retries with the next leader.
    */
   receiveForwarded(bytes: Uint8Array): void {
     const hint = decodeHint(bytes);
@@ -61,18 +59,18 @@ export class RaftNode {
   }
 
   /**
-   * Waits until a read of the own state machine is linearizable. `settle` is called once.
+   * Waits until a read of the local state machine is linearizable. `settle` is called once.
    *
-   * @param policy `index`, the default: the leader confirms with a round of heartbeats that it leads (thesis §6.4).
-   *   `lease`: a leader whose lease stands needs no round, and `settle` may be called before this returns; everybody
-   *   else does as with `index`
+   * @param policy with `index`, the default, the leader confirms its leadership with a round of heartbeats (thesis
+   *   §6.4). With `lease`, a leader with a valid lease skips the round, and may call `settle` synchronously. Other
+   *   members fall back to `index`
    */
   read(waiter: ReadWaiter, policy: ReadPolicy = 'index'): void {
     if (this.#loop.stopped) {
       waiter.settle(new CoterieError('ERR_CLOSED', { message: 'the member has stopped' }), 0);
       return;
     }
-    // The lease stands at this very moment, so nobody else has committed anything: our commit index is the newest.
+    // With a valid lease, no other leader has committed anything, so our commit index is the newest.
     if (policy === 'lease' && this.leaseHeld) {
       this.#loop.reads.addConfirmed(waiter, this.#loop.core.commit, this.#loop.applier.applied);
       return;
@@ -87,17 +85,17 @@ export class RaftNode {
   }
 
   /**
-   * Proposes a membership change; it takes effect when it is applied. A step with id 0 adds a member under the index of
-   * the entry. One that removes or demotes this leader is refused with `transferring`: it hands over first.
+   * Proposes a membership change, which takes effect when it is applied. A step with id 0 adds a member under the
+   * entry's index. A change that removes or demotes this leader starts a transfer and is refused with `transferring`.
    *
-   * @param records for each step the record of the member that it adds
-   * @returns term and index of the entry, or why nothing was proposed: `closed` once this member has stopped
-   * @throws CoterieError ERR_INVALID_ARGUMENT for a change that cannot be made anywhere; nothing was proposed
+   * @param records for each step, the record of the member that it adds
+   * @returns the entry's term and index, or why nothing was proposed: `closed` once this member has stopped
+   * @throws CoterieError ERR_INVALID_ARGUMENT for a change that is never valid; nothing was proposed
    */
   changeMembership(change: ConfChange, records: readonly (Uint8Array | undefined)[]): ChangeResult {
-    // What a fault in the event leaves: the member has stopped by then.
+    // The result if the event fails, which stops the member.
     let result: ChangeResult = { ok: false, reason: 'closed' };
-    // Outside of the event: what a caller got wrong is the caller's error and stops nobody.
+    // Outside the event, so that an invalid argument throws to the caller instead of stopping the member.
     const data = encodeMemberChange(change, records);
     this.#loop.event(() => {
       result = proposeChange(this.#loop.core, change, data);
@@ -106,23 +104,23 @@ export class RaftNode {
   }
 
   /**
-   * Hands leadership to a voter; it first catches up, and has an election timeout for all of it. A follower passes the
-   * wish on to its leader, best effort.
+   * Transfers leadership to a voter, which has one election timeout to catch up and take over. A follower forwards the
+   * request to its leader, best effort.
    *
-   * @param to 0: the voter that is best prepared
-   * @returns false when there is no leader, or `to` leads or is no voter, or once this member has stopped (`stopped`)
+   * @param to 0 for the most suitable voter
+   * @returns false if there is no leader, `to` already leads or is not a voter, or this member has stopped
    */
   transferLeadership(to: NodeId): boolean {
-    let taken = false;
+    let accepted = false;
     this.#loop.event(() => {
-      taken = this.#loop.core.transferLeadership(to);
+      accepted = this.#loop.core.transferLeadership(to);
     });
-    return taken;
+    return accepted;
   }
 
   // ----------------------------------------------------------------------------------------------------------- network
 
-  /** Messages of other members. What no correct peer sends is dropped; nothing throws. */
+  /** Handles messages from other members. Drops malformed ones without throwing. */
   receive(messages: readonly Message[]): void {
     this.#loop.event(() => {
       for (const message of messages) {
@@ -134,24 +132,20 @@ export class RaftNode {
     });
   }
 
-  /**
-   * A snapshot begins to come in: where to write it. Rejects while another one is being received, and with what the
-   * store says.
-   */
+  /** Opens a sink for an incoming snapshot. Rejects while another one is being received, or with the store's error. */
   receiveSnapshot(from: NodeId, meta: SnapshotMeta): Promise<SnapshotSink> {
     this.#loop.core.hearCommit(meta.index);
     return this.#loop.snapshots.receive(from, meta);
   }
 
   /**
-   * A member cannot be reached. When it is our leader, its process is likely gone: forget it and ask for votes after a
-   * short jitter instead of waiting out the election timeout. Pre-vote keeps that safe: whoever still hears the leader
-   * refuses.
+   * Reports an unreachable member. If it is the leader, its process is probably gone, so this member campaigns after a
+   * short jitter instead of a full election timeout. Pre-vote keeps that safe: members with a live leader refuse.
    */
   unreachable(id: NodeId, reason?: UnreachableReason): void {
     this.#loop.event(() => {
       this.#loop.core.reportUnreachable(id);
-      // Dropped messages or a broken link say nothing of the process behind it; a refused dial does.
+      // Only a refused connection shows that the process is gone. Dropped messages and broken links do not.
       if (reason !== 'refused') return;
       if (id !== this.#loop.core.leader || this.#loop.core.role !== 'follower') return;
       this.#loop.core.forgetLeader();
@@ -161,12 +155,12 @@ export class RaftNode {
 
   // ------------------------------------------------------------------------------------------------------------ status
 
-  /** A picture of the core, for people and metrics. */
+  /** A copy of the core's state, for diagnostics and metrics. */
   status(): CoreStatus {
     return this.#loop.core.status();
   }
 
-  /** The leader of the present term; 0 when it is not known. */
+  /** The leader of the current term, or 0 if unknown. */
   get leader(): NodeId {
     return this.#loop.core.leader;
   }
@@ -179,22 +173,22 @@ export class RaftNode {
     return this.#loop.core.isLeader;
   }
 
-  /** The last entry that the state machine holds. */
+  /** The last entry that the state machine has applied. */
   get appliedIndex(): Index {
     return this.#loop.applier.applied;
   }
 
-  /** Committed entries that this member knows of and that its state machine does not hold yet. */
+  /** The number of entries that are known to be committed but not applied locally. */
   get behind(): number {
     return Math.max(0, this.#loop.core.heardCommit - this.appliedIndex);
   }
 
-  /** Their bytes, judged by the newest entries in memory: a member cannot weigh what it has not been sent. */
+  /** Their size in bytes, estimated from the newest entries in memory, because they may not have arrived yet. */
   get behindBytes(): number {
     const { core } = this.#loop;
     const { behind } = this;
     let [count, bytes] = [0, 0];
-    for (; count < Math.min(behind, weighedEntries); count++) {
+    for (; count < Math.min(behind, sampledEntries); count++) {
       const entry = core.entryAt(core.lastIndex - count);
       if (entry === undefined) break;
       bytes += entry.data.length;
@@ -207,12 +201,12 @@ export class RaftNode {
     return this.#loop.core.commit;
   }
 
-  /** The term that the own disk knows, and up to where it holds the log. Whatever happens next, it has had both. */
+  /** The term and the log index that are durable locally. Both have been on disk, whatever happens next. */
   get durable(): { readonly term: number; readonly index: Index } {
     return { term: this.#loop.core.durableTerm, index: this.#loop.core.durableIndex };
   }
 
-  /** An entry of the log, committed or not; undefined for one that is not there or not in memory any more. */
+  /** An entry of the log, committed or not. Undefined if it is missing or no longer in memory. */
   entryAt(index: Index): Entry | undefined {
     return this.#loop.core.entryAt(index);
   }
@@ -233,48 +227,48 @@ export class RaftNode {
   }
 
   /**
-   * Whether this member was away, and knows log time only as of the newest stamp in its log, which may be hours old: if
-   * it led next, what was to end would end so much later. Any entry with a command puts that right; see
-   * {@link RaftNode.logTimeSeen}.
+   * Whether this member was down or partitioned, so that its log time is only its newest stamp, which may be hours old.
+   * If it led next, expiries would be late by that much. Any entry with a command fixes that; see {@link
+   * RaftNode.logTimeSeen}.
    */
   get logTimeBehind(): boolean {
     return this.#loop.logTime.behind;
   }
 
-  /** An entry that was submitted after this member was back has been applied here: it knows log time again. */
+  /** Reports that an entry submitted after this member's return has been applied, so its log time is current again. */
   logTimeSeen(): void {
     this.#loop.logTime.caughtUp();
   }
 
   /**
-   * Whether this member knows of more log time than the leader, which was away: where it is to count, this one has to
-   * lead for a moment; see {@link RaftNode.giveInLogTime}.
+   * Whether this member has counted more log time than the leader, which was down. For that time to count, this member
+   * must lead briefly; see {@link RaftNode.giveInLogTime}.
    */
   get logTimeAhead(): boolean {
     return this.#loop.logTimeAhead;
   }
 
   /**
-   * Log time as this member knows it, to be kept for its next process: where all members are killed at once, the log
-   * alone knows nothing of the time since its last entry.
+   * This member's log time, to save for its next process. If all members are killed at once, the log alone has no
+   * record of the time since its last entry.
    */
   logTimeNote(): LogTimeNote {
     return this.#loop.logTimeNote();
   }
 
-  /** False while its log time comes from a note or a stamp of unknown age. A sure member asks first to lead for it. */
+  /** False while its log time comes from a note or a stamp of unknown age. A sure member requests leadership first. */
   get logTimeSure(): boolean {
     return this.#loop.logTime.sure;
   }
 
-  /** This member is to lead for its log time, and nobody who is sure has asked: it stamps that as soon as it leads. */
+  /** Makes this member stamp its log time as soon as it leads. Call it if no sure member has requested leadership. */
   claimLogTime(): void {
     this.#loop.logTime.claim();
   }
 
-  /** The leader's log time holds, whatever this member knows of it. */
+  /** Discards this member's estimate of log time in favour of the leader's. */
   giveInLogTime(): void {
-    this.#loop.logTime.giveIn();
+    this.#loop.logTime.acceptLeaderTime();
   }
 
   /** Whether commands would be refused because the queue is full. */
@@ -287,14 +281,14 @@ export class RaftNode {
     return this.#loop.intake.queuedBytes;
   }
 
-  /** Whether it has stopped, by `stop` or by a fault: then it takes and answers nothing any more. */
+  /** Whether it has stopped, by `stop` or by an error. It then accepts and answers nothing. */
   get stopped(): boolean {
     return this.#loop.stopped;
   }
 
   /**
-   * Stops at once: no tick, no message, no callback after it. Reads that wait are refused. The parts (storage, machine,
-   * transport) are the caller's to close.
+   * Stops immediately: no tick, message or callback follows, and pending reads are refused. The caller closes the
+   * storage, machine and transport.
    */
   stop(): void {
     this.#loop.stop();
@@ -302,8 +296,8 @@ export class RaftNode {
 }
 
 /**
- * Drivers forward commands as bytes, which the leader takes apart before it proposes them. An entry that came by the
- * core's own way of forwarding would enter the log unread, and stop every member when it is applied.
+ * Drivers forward commands as bytes, which the leader decodes before it proposes them. An entry forwarded by the core's
+ * `propose` message would enter the log unchecked, and stop every member when it is applied.
  */
 function isForDriver(message: Message | null | undefined): boolean {
   return typeof message === 'object' && message !== null && message.type !== 'propose';

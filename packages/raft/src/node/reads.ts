@@ -7,7 +7,7 @@ export type ReadPolicy = 'index' | 'lease';
 
 /** A read that waits for its index. */
 export interface ReadWaiter {
-  /** Called once: the read may be served now, or why not. */
+  /** Called once, when the read may be served or has failed. */
   settle(error: Error | undefined, index: Index): void;
   /** Set by a caller that no longer waits; it is dropped at the next sweep and must ignore a settlement until then. */
   cancelled: boolean;
@@ -24,11 +24,10 @@ interface Confirmed {
 }
 
 /**
- * Linearizable reads of this member: all that gather in one turn share one token, and wait together until the own state
- * machine has applied the index that the leader confirmed (thesis §6.4).
+ * This member's linearizable reads. Those of one event-loop iteration share a token, and wait together until the local
+ * state machine has applied the index that the leader confirmed (thesis §6.4).
  *
- * A token is never used twice: an answer that comes late belongs to an attempt that is no longer waited for (etcd issue
- * 20418 was a stale read from a reused one).
+ * A token is never reused, so a late response cannot confirm a newer attempt (etcd issue 20418 was such a stale read).
  */
 export class ReadQueue {
   readonly #readsMax: number;
@@ -50,7 +49,7 @@ export class ReadQueue {
     if (this.#take(waiter)) this.#gathering.push(waiter);
   }
 
-  /** A read whose index is known already, since a lease stands. */
+  /** Adds a read whose index is already confirmed by a lease. */
   addConfirmed(waiter: ReadWaiter, index: Index, applied: Index): void {
     if (index <= applied) {
       waiter.settle(undefined, index);
@@ -62,7 +61,7 @@ export class ReadQueue {
     else this.#waiting.push({ index, waiters: [waiter] });
   }
 
-  /** Opens a round for everything gathered. @returns its token */
+  /** Opens a round for all gathered reads. @returns its token */
   open(tick: number): number {
     const token = this.#nextToken++;
     this.#rounds.set(token, { waiters: this.#gathering, askedAtTick: tick });
@@ -70,7 +69,7 @@ export class ReadQueue {
     return token;
   }
 
-  /** @param confirmed told of each round that the leader confirmed */
+  /** @param confirmed called for each round that the leader confirmed */
   answered(reads: readonly ReadState[], confirmed: (index: Index, waiters: number) => void): void {
     for (const read of reads) {
       const round = this.#rounds.get(read.token);
@@ -84,9 +83,7 @@ export class ReadQueue {
     }
   }
 
-  /**
-   * Rounds asked of a leader that is gone, or too long ago (the message was lost), are asked again under a new token.
-   */
+  /** Requeues rounds whose leader is gone or whose message was lost. They get a new token. */
   retry(olderThanTick: number): void {
     for (const [token, round] of this.#rounds) {
       if (round.askedAtTick >= olderThanTick) continue;
@@ -95,7 +92,7 @@ export class ReadQueue {
     }
   }
 
-  /** Serves what this applied index allows. */
+  /** Settles the reads up to this applied index. */
   applied(index: Index): void {
     if (this.#waiting.length === 0) return;
     const still: Confirmed[] = [];
@@ -108,7 +105,7 @@ export class ReadQueue {
     }
   }
 
-  /** Lets go of callers that gave up, so that an outage does not fill the queue with reads that nobody waits for. */
+  /** Drops cancelled reads, so that they do not fill the queue during an outage. */
   sweep(): void {
     if (this.#gathering.length === 0) return;
     const before = this.#gathering.length;

@@ -7,28 +7,28 @@ interface Pending {
 }
 
 /**
- * The one received snapshot that waits for its mark in the log.
+ * The received snapshot that waits for its mark in the log.
  *
- * Order (etcd issue 10219 is what happens otherwise): the snapshot's data is durable, then its mark is durable, then it
- * becomes the state, and only then anything after it is applied.
+ * The order matters (etcd issue 10219): the snapshot's data becomes durable, then its mark, then it is installed, and
+ * only then are later entries applied.
  */
 export class SnapshotInstall {
   #asked: ((installed: boolean) => void) | undefined;
   #pending: Pending | undefined;
 
-  /** Somebody waits for the outcome of the snapshot that the core is asked to take next. */
+  /** Registers the callback for the next snapshot that is offered to the core. */
   ask(settle: (installed: boolean) => void): void {
     this.#asked = settle;
   }
 
-  /** The core did not take it. */
+  /** The core refused the snapshot. */
   refused(): void {
     const asked = this.#asked;
     this.#asked = undefined;
     asked?.(false);
   }
 
-  /** The core took it: its mark is in the batch of this number. */
+  /** The core accepted the snapshot, and batch `seq` has its mark. */
   marked(seq: number, meta: SnapshotMeta): void {
     this.#pending = { seq, meta, settle: this.#asked ?? (() => undefined) };
     this.#asked = undefined;

@@ -3,37 +3,36 @@ import type { SnapshotSink } from '../ports/snapshot-store.js';
 
 interface Receiving {
   readonly sink: SnapshotSink;
-  /** When it last came forward; undefined while the sink is at work, which takes as long as its disk does. */
+  /** The time of its last progress. Undefined while the sink is busy, because a slow disk must not time it out. */
   idleSinceMs: number | undefined;
   over: boolean;
 }
 
-/** The one snapshot that a member receives at a time, and its end when nothing more of it comes. */
+/** Admits one incoming snapshot at a time, and aborts it when it goes idle. */
 export class SnapshotReception {
   readonly #clock: Clock;
   readonly #idleMs: number;
-  /** `opening`: the store has not answered yet where it goes. */
+  /** `opening` until the store has returned a sink. */
   #receiving: Receiving | 'opening' | undefined;
 
   /**
-   * @param idleMs a snapshot of which nothing comes for so long is given up, so that another one can be received: not
-   *   every transport notices that a sender is gone
+   * @param idleMs a transfer that is idle for this long is aborted to make way for another, because not every transport
+   *   detects a dead sender
    */
   constructor(clock: Clock, idleMs: number) {
     this.#clock = clock;
     this.#idleMs = idleMs;
   }
 
-  /** Whether one is on its way. */
+  /** Whether a snapshot is being received. */
   get busy(): boolean {
     return this.#receiving !== undefined;
   }
 
   /**
-   * @param open where the snapshot goes
-   * @param commit what is to be done once all of it has come
-   *
-   * @throws Error when another one is being received
+   * @param open opens the snapshot's destination
+   * @param commit called once the whole snapshot has arrived
+   * @throws Error if another one is being received
    */
   async receive(
     open: () => Promise<SnapshotSink>,
@@ -62,15 +61,15 @@ export class SnapshotReception {
           this.#ended(receiving);
         }
       },
-      abort: () => this.#giveUp(receiving),
+      abort: () => this.#abort(receiving),
     };
   }
 
-  /** Gives up what has been idle for too long; to be called now and then. */
+  /** Aborts a transfer that has been idle for too long. Call it periodically. */
   sweep(): void {
     const receiving = this.#receiving;
     if (receiving === undefined || receiving === 'opening' || receiving.idleSinceMs === undefined) return;
-    if (this.#clock.now() - receiving.idleSinceMs > this.#idleMs) this.#giveUp(receiving).catch(() => undefined);
+    if (this.#clock.now() - receiving.idleSinceMs > this.#idleMs) this.#abort(receiving).catch(() => undefined);
   }
 
   async #work(receiving: Receiving, step: () => Promise<void>): Promise<void> {
@@ -83,7 +82,7 @@ export class SnapshotReception {
     }
   }
 
-  async #giveUp(receiving: Receiving): Promise<void> {
+  async #abort(receiving: Receiving): Promise<void> {
     if (receiving.over) return;
     receiving.over = true;
     try {

@@ -1,23 +1,17 @@
 import type { Index, NodeId, SnapshotMeta } from '../core/messages.js';
-import type { Clock } from '../ports/clock.js';
+import type { SnapshotSink, SnapshotSource, SnapshotStore } from '../ports/snapshot-store.js';
+import type { NodeParts } from './node-parts.js';
 import type { SnapshotHolds } from './snapshot-holds.js';
 import { SnapshotReception } from './snapshot-reception.js';
-import type { Observer } from '../ports/observer.js';
-import type { SnapshotSink, SnapshotSource, SnapshotStore } from '../ports/snapshot-store.js';
-import type { Transport } from '../ports/transport.js';
 
-/** What the transfers need of their node. */
 export interface TransferHost {
-  readonly snapshots: SnapshotStore;
-  readonly transport: Transport;
-  readonly observer: Observer;
-  readonly clock: Clock;
+  readonly parts: Pick<NodeParts, 'snapshots' | 'transport' | 'observer' | 'clock'>;
   readonly holds: SnapshotHolds;
-  /** The snapshot is known, and begins to leave. */
+  /** The snapshot is open and about to be sent. */
   leaves(to: NodeId, index: Index): void;
-  /** The transfer ended; the core goes on probing. */
+  /** The transfer ended, and the core resumes probing. */
   sent(to: NodeId, ok: boolean): void;
-  /** A received snapshot is durable beside the running state. @returns whether it becomes the state */
+  /** A received snapshot is durable. @returns whether it is installed */
   received(meta: SnapshotMeta, from: NodeId): Promise<boolean>;
 }
 
@@ -28,12 +22,12 @@ interface Sending {
 }
 
 /**
- * A snapshot of which nothing comes for so long is given up, so that another one can be received: not every transport
- * notices that a sender is gone. In ms; a shorter `snapshotTransferMs` counts instead.
+ * An incoming snapshot that is idle for this many ms is aborted to make way for another, because not every transport
+ * detects a dead sender. A shorter `snapshotTransferMs` overrides it.
  */
 const receiveIdleMsMax = 10_000;
 
-/** Snapshots on their way to others, one a member, and the one that is being received. */
+/** The outgoing snapshots, one per member, and the incoming one. */
 export class SnapshotTransfers {
   readonly #host: TransferHost;
   readonly #transferMs: number;
@@ -44,36 +38,38 @@ export class SnapshotTransfers {
   constructor(host: TransferHost, transferMs: number) {
     this.#host = host;
     this.#transferMs = transferMs;
-    this.#reception = new SnapshotReception(host.clock, Math.min(transferMs, receiveIdleMsMax));
+    this.#reception = new SnapshotReception(host.parts.clock, Math.min(transferMs, receiveIdleMsMax));
   }
 
   begin(to: NodeId): void {
     if (this.#closed || this.#sending.has(to)) return;
-    const sending: Sending = { abort: new AbortController(), startedMs: this.#host.clock.now(), index: undefined };
+    const sending: Sending = {
+      abort: new AbortController(),
+      startedMs: this.#host.parts.clock.now(),
+      index: undefined,
+    };
     this.#sending.set(to, sending);
     this.#host.holds.begun(to);
-    this.#host.observer({ type: 'snapshot', action: 'begun', peer: to, index: 0 });
+    this.#host.parts.observer({ type: 'snapshot', action: 'begun', peer: to, index: 0 });
     void this.#send(to, sending);
   }
 
-  /**
-   * Ends transfers that take longer than allowed: the log cannot be held for ever for a member that does not keep up.
-   */
+  /** Aborts overdue transfers, because the log cannot be retained forever for a member that does not keep up. */
   sweep(): void {
-    const now = this.#host.clock.now();
+    const now = this.#host.parts.clock.now();
     for (const sending of this.#sending.values()) if (now - sending.startedMs > this.#transferMs) sending.abort.abort();
     this.#reception.sweep();
   }
 
   async receive(from: NodeId, meta: SnapshotMeta): Promise<SnapshotSink> {
     if (this.#closed) throw new Error('no snapshot is received any more');
-    const { snapshots, observer } = this.#host;
+    const { snapshots, observer } = this.#host.parts;
     return this.#reception.receive(
       () => snapshots.receiveSnapshot(meta),
       async (sink) => {
         await sink.commit();
         observer({ type: 'snapshot', action: 'received', peer: from, index: meta.index });
-        // Not taken (something newer is here by now): what was received is removed when the store is opened again.
+        // If newer state has arrived meanwhile, the snapshot is refused, and removed when the store is next opened.
         await this.#host.received(meta, from);
       },
     );
@@ -94,7 +90,7 @@ export class SnapshotTransfers {
   }
 
   async #send(to: NodeId, sending: Sending): Promise<void> {
-    const { snapshots, transport, observer } = this.#host;
+    const { snapshots, transport, observer } = this.#host.parts;
     let ok = false;
     try {
       const { signal } = sending.abort;
@@ -108,8 +104,7 @@ export class SnapshotTransfers {
         await source.close();
       }
     } catch {
-      // A transfer that fails is reported to the core, which probes again and asks for another one: nothing is lost but
-      // time.
+      // The failure is reported to the core, which probes again and requests another transfer.
     }
     this.#sending.delete(to);
     this.#host.holds.ended(to, ok);
@@ -120,9 +115,9 @@ export class SnapshotTransfers {
 }
 
 /**
- * The store's snapshot, or a rejection as soon as the transfer is given up: a store that never answers must not hold
- * the log, nor keep the member from ever being sent a snapshot again. One that comes when nobody waits any more is
- * closed. (Of a transport it is asked that it heeds the signal: only it knows when the source is no longer read.)
+ * Opens the store's snapshot, but rejects as soon as the transfer is aborted. A hung store must not retain the log or
+ * block later snapshots for that member. A snapshot that opens too late is closed. (A transport must honour the signal
+ * itself, because only it knows when the source is no longer read.)
  */
 function openUnlessAborted(
   snapshots: SnapshotStore,

@@ -16,7 +16,7 @@ export function coreConfig({ options, core, storage }: NodeParts): CoreConfig {
   return { ...config, leasePromiseMs: leaseReads ? promiseMs(config.electionTicks, heartbeatMs) : 0 };
 }
 
-/** A core that goes on where log and state machine stand. @throws CoterieError ERR_CORRUPT, ERR_INVALID_ARGUMENT */
+/** Creates a core from the loaded log and the state machine. @throws CoterieError ERR_CORRUPT, ERR_INVALID_ARGUMENT */
 export function startCore(parts: NodeParts, config: CoreConfig): RaftCore {
   const { loaded, machine } = parts;
   const applied = machine.applied();

@@ -1,5 +1,6 @@
 import { CoterieError, InvariantError } from '@coterie/errors';
 import type { RaftCore } from '../core/core.js';
+import type { LogPoint } from '../core/log.js';
 import type { Entry, Message, NodeId, SnapshotMeta } from '../core/messages.js';
 import type { AppendBatch, Ready, Role } from '../core/ready.js';
 import { Applier } from './applier.js';
@@ -8,7 +9,6 @@ import { CoreEvents } from './core-events.js';
 import { EarlyCampaign } from './early-campaign.js';
 import { ElectionHints } from './election-hints.js';
 import { LeaderLease } from './leader-lease.js';
-import { LogFetches } from './log-fetches.js';
 import { LogRelease } from './log-release.js';
 import { LogTime, type LogTimeNote } from './log-time.js';
 import { LogWriter } from './log-writer.js';
@@ -24,14 +24,14 @@ import { Ticker } from './ticker.js';
 import { TurnOutbox } from './turn-outbox.js';
 import { WriteThrottle } from './write-throttle.js';
 
-/** Turns of effects that one event may cause before the loop is given back. */
+/** Passes of effects that one event may cause before yielding to the event loop. */
 const passesMax = 1000;
 
 /**
- * What happens in a member: every event (a message, a tick, a command, a finished sync) is a step of the core, and what
- * the core wants done becomes calls of the transport, the log and the state machine.
+ * The driver. Every event (a message, a tick, a command, a finished sync) is a step of the core, and the core's effects
+ * become calls to the transport, the log and the state machine. A *turn* is one event-loop iteration.
  *
- * Nothing here waits: everything asynchronous comes back as an event, so that a simulator owns every interleaving.
+ * Nothing here awaits: every asynchronous result returns as an event, so that a simulator controls every interleaving.
  */
 export class TurnLoop {
   readonly core: RaftCore;
@@ -52,9 +52,10 @@ export class TurnLoop {
   readonly #install = new SnapshotInstall();
   readonly #release: LogRelease;
   readonly #throttle: WriteThrottle;
-  readonly #fetches: LogFetches;
-  /** A campaign begins with a question, and who hears a leader says no. */
-  readonly #asksFirst: boolean;
+  /** The data size of one page read back from the log, which must fit into one message. */
+  readonly #pageBytes: number;
+  /** Campaigns start with a pre-vote, which members with a live leader reject. */
+  readonly #usesPreVote: boolean;
   #turnWaiting = false;
   #turnEnds = false;
   #pumping = false;
@@ -67,7 +68,7 @@ export class TurnLoop {
     this.#parts = parts;
     const { clock, loaded, machine, observer, options } = parts;
     const config = coreConfig(parts);
-    this.#asksFirst = config.preVote && config.checkQuorum;
+    this.#usesPreVote = config.preVote && config.checkQuorum;
     this.core = startCore(parts, config);
     const core = this.core;
     this.#term = core.term;
@@ -80,10 +81,10 @@ export class TurnLoop {
     const holds = new SnapshotHolds(core, clock, options, parts.notices);
     this.#throttle = new WriteThrottle(holds, clock, options, parts.notices);
     this.intake = new CommandIntake({
-      ...{ core, options, observer, logTime: this.logTime, wall: parts.wall, transport: parts.transport },
-      filter: parts.filter,
+      core,
+      parts,
+      logTime: this.logTime,
       throttle: this.#throttle,
-      overloaded: () => parts.overloaded?.() === true,
       scheduleTurn: () => this.scheduleTurn(),
     });
     this.lease = new LeaderLease(core, clock, config.leasePromiseMs ?? 0, options);
@@ -91,7 +92,8 @@ export class TurnLoop {
     this.writer = new LogWriter(core, parts.storage, clock, observer, options.electionTimeoutMs);
     this.snapshots = new SnapshotTransfers(
       {
-        ...{ snapshots: parts.snapshots, transport: parts.transport, observer, clock, holds },
+        parts,
+        holds,
         leaves: (to, index) =>
           parts.trace === undefined ? undefined : this.event(() => core.snapshotLeaves(to, index)),
         sent: (to, ok) => this.event(() => core.reportSnapshot(to, ok)),
@@ -99,9 +101,7 @@ export class TurnLoop {
       },
       options.snapshotTransferMs,
     );
-    this.#fetches = new LogFetches(core, parts.storage, parts.unreadable, config.maxAppendBytes, (work) =>
-      this.event(work),
-    );
+    this.#pageBytes = config.maxAppendBytes;
     this.#release = new LogRelease(core, parts.storage, holds, options, machine.applied());
     this.campaign = new EarlyCampaign(clock, parts.random, options.heartbeatMs, () =>
       this.event(() => {
@@ -113,7 +113,7 @@ export class TurnLoop {
       failed: (error) => this.#fail(error),
       logTimeMs: () => this.logTimeNote().logTimeMs,
     });
-    // What was loaded is what the disk held: all of it is durable.
+    // The loaded log came from disk, so all of it is durable.
     machine.logDurable(loaded.entries.at(-1)?.index ?? loaded.start.index);
     this.#ticker = new Ticker(clock, parts.turns, options.heartbeatMs, () => this.event(() => this.#onTick()));
     parts.turns.defer(() => this.event(() => undefined));
@@ -131,7 +131,7 @@ export class TurnLoop {
     return this.#stopped;
   }
 
-  /** No tick, no message, no callback after it. Reads that wait are refused. */
+  /** No tick, message or callback follows. Pending reads are refused. */
   stop(): void {
     if (this.#stopped) return;
     this.#stopped = true;
@@ -145,20 +145,20 @@ export class TurnLoop {
 
   // ---------------------------------------------------------------------------------------------------------- the turn
 
-  /** What gathers until the end of this turn of the event loop (commands, reads) goes as one. */
+  /** Batches the commands and reads that arrive until the end of this turn. */
   scheduleTurn(): void {
     if (this.#turnWaiting) return;
     this.#turnWaiting = true;
     this.#parts.turns.defer(() => {
       this.#turnWaiting = false;
       this.#turnEnds = true;
-      this.applier.beginStretch();
+      this.applier.beginSlice();
       this.event(() => this.#flushTurn());
       this.#turnEnds = false;
     });
   }
 
-  /** Everything that enters goes through here: a fault inside stops this member and never reaches whoever called. */
+  /** The entry point of every event. An error stops this member and never reaches the caller. */
   event(work: () => void): void {
     if (this.#stopped) return;
     try {
@@ -169,10 +169,7 @@ export class TurnLoop {
     }
   }
 
-  /**
-   * What gathered during the turn: one entry of all commands on a leader, one frame to the leader elsewhere; one read
-   * round.
-   */
+  /** Flushes the turn's commands, as one entry on a leader or one frame to the leader, and starts one read round. */
   #flushTurn(): void {
     this.intake.flush();
     if (this.reads.gathering > 0 && this.core.leader !== 0) this.core.readIndex(this.reads.open(this.#tick));
@@ -209,8 +206,8 @@ export class TurnLoop {
   }
 
   /**
-   * What has passed since the last stamp is known to those who heard the leader before. It is stamped once, so that it
-   * lasts when they are gone; less than a heartbeat is not worth an entry.
+   * Only members that followed the previous leader know the time since its last stamp. Stamping it once makes it
+   * survive them. Less than a heartbeat is not worth an entry.
    */
   #beginStamps(): void {
     const stampMs = this.#parts.machine.logTimeMs();
@@ -219,7 +216,7 @@ export class TurnLoop {
     if (sure && this.logTime.now()! - stampMs >= this.#parts.options.heartbeatMs) this.intake.stamp();
   }
 
-  /** A message of another member was taken. */
+  /** Call it after the core has handled a message. */
   heard({ from, term }: Message): void {
     const { core } = this;
     if (from !== core.leader || term !== core.term || core.isLeader) return;
@@ -227,8 +224,8 @@ export class TurnLoop {
   }
 
   /**
-   * Once, when everything is applied that was known to be committed: the only voter leads at once, as nobody else
-   * could. Leases stay what they are: a member that may have promised something before it was started waits that out.
+   * Lets the only voter campaign immediately, once it has applied all entries known to be committed. A member that may
+   * have made a lease promise before its restart still waits for that to expire.
    *
    * @returns whether it campaigns
    */
@@ -258,7 +255,7 @@ export class TurnLoop {
       this.reads.applied(this.applier.applied);
     }
     for (const to of ready.snapshotsTo) this.snapshots.begin(to);
-    for (const from of ready.fetches ?? []) this.#fetches.begin(from);
+    for (const from of ready.fetches ?? []) this.#fetch(from);
   }
 
   #roleChanged(soft: { readonly leader: NodeId; readonly role: Role; readonly term: number }): void {
@@ -266,7 +263,7 @@ export class TurnLoop {
     this.logTime.end(stampMs);
     if (soft.role === 'leader') this.logTime.lead(soft.term, stampMs);
     if (soft.leader !== 0) this.campaign.cancel();
-    else if (soft.role === 'follower' && soft.term > this.#term) this.campaign.giveWay();
+    else if (soft.role === 'follower' && soft.term > this.#term) this.campaign.postpone();
     this.#term = soft.term;
     this.intake.clear();
     this.reads.retry(Infinity);
@@ -278,7 +275,7 @@ export class TurnLoop {
 
   #append(batch: AppendBatch): void {
     if (batch.snapshot !== undefined) this.#install.marked(batch.seq, batch.snapshot);
-    // Entries that replace others take what was durable back: a checkpoint of the new ones waits for this very batch.
+    // Overwriting entries lowers the durable index, so that a checkpoint of the new ones waits for this batch.
     this.#parts.machine.logDurable(this.core.durableIndex);
     this.writer.append(batch, (error) => {
       if (error !== undefined) {
@@ -287,19 +284,29 @@ export class TurnLoop {
       }
       this.event(() => this.#durable(batch.seq));
     });
-    if (batch.entries.length > 0) this.#foresee(batch.entries);
+    if (batch.entries.length > 0) this.#prefetch(batch.entries);
   }
 
-  /** Not at once: frames and log go first, and the machine works while they do. */
-  #foresee(entries: readonly Entry[]): void {
+  /** Deferred, so that sending and writing start first and the prefetch overlaps with them. */
+  #prefetch(entries: readonly Entry[]): void {
     if (this.#parts.machine.foresee === undefined) return;
     this.#parts.turns.defer(() => this.event(() => this.applier.foresee(entries)));
+  }
+
+  /** Reads entries back from disk for members that lag behind those in memory. */
+  #fetch(from: LogPoint): void {
+    this.#parts.storage.read!(from, this.#pageBytes, (error, entries) => {
+      this.event(() => {
+        if (error !== undefined) this.#parts.unreadable?.(from.index, error);
+        this.core.fetched(from.index, entries);
+      });
+    });
   }
 
   #durable(seq: number): void {
     const install = this.#install.take(seq);
     if (install !== undefined) {
-      // The mark is durable: now, and not before, the received state may become the current one.
+      // The snapshot may be installed only now that its mark is durable.
       this.#parts.snapshots.installSnapshot(install.meta);
       this.applier.installed(install.meta.index);
       this.#parts.observer({ type: 'snapshot', action: 'installed', peer: this.#parts.id, index: install.meta.index });
@@ -334,8 +341,8 @@ export class TurnLoop {
     this.#throttle.tick();
     this.intake.tick();
     if (this.writer.stalled) {
-      // A leader that cannot write must not hold the cluster with its heartbeats (etcd issue 13527), and a member that
-      // cannot write is no candidate: its clock stands still until the disk is back.
+      // A leader that cannot write must not block elections with its heartbeats (etcd issue 13527), and a member that
+      // cannot write must not campaign. So ticks pause until the disk recovers.
       if (this.core.isLeader) this.core.stepDown();
       return;
     }
@@ -344,24 +351,24 @@ export class TurnLoop {
     this.core.tick();
     this.intake.retry();
     const lostAfter = electionTicks(this.#parts.options);
-    if (this.#tick < lostAfter) this.#askAtStart();
+    if (this.#tick < lostAfter) this.#preVoteAtStart();
     this.reads.retry(this.#tick - lostAfter);
     if (this.reads.gathering > 0) this.scheduleTurn();
   }
 
   /**
-   * Where all members were started at once nobody leads, and each would wait out its election timeout. Whoever leads
-   * says so within a heartbeat; until then this member asks whether it may. That disturbs nobody: who hears a leader
-   * says no, and no term is raised for it. An only voter would ask nobody.
+   * When all members start together, each would wait for a full election timeout. A live leader shows itself within a
+   * heartbeat, so until then this member sends pre-votes. They disrupt nothing: members with a leader reject them, and
+   * no term is raised. An only voter needs none.
    *
-   * Not who may have led last: the others may go on from before, and have only now lost that very leader. They have
-   * counted the time since its last entry, which it would take back with its next one.
+   * A member that may have been the last leader does not. The others may have kept running and counted log time since
+   * its last entry, which its next entry would undo.
    */
-  #askAtStart(): void {
+  #preVoteAtStart(): void {
     const { id, loaded } = this.#parts;
     if (loaded.hardState.vote === id) return;
     const { leader, role, conf } = this.core;
-    if (leader === 0 && role !== 'candidate' && this.#asksFirst && conf.voters.length > 1) this.campaign.soon(true);
+    if (leader === 0 && role !== 'candidate' && this.#usesPreVote && conf.voters.length > 1) this.campaign.soon(true);
   }
 
   #fail(error: Error): void {

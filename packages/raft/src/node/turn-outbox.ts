@@ -2,18 +2,17 @@ import type { Message } from '../core/messages.js';
 import type { Transport } from '../ports/transport.js';
 
 /**
- * What a turn sends: one frame a member.
+ * Batches the messages of one event-loop iteration into one frame per member.
  *
- * An append without entries tells a follower how far the log is committed, and nothing waits for it: it may stay until
- * the end of the turn of the event loop. There the commands that came in answer to what has just been committed become
- * an append that tells the same, and takes its place: with few clients that is half of all frames, answers and
- * awakenings.
+ * An append without entries only carries the commit index and blocks nothing, so it may wait until the end of the
+ * iteration. By then, the clients of the committed writes have often sent new commands, whose append replaces it. With
+ * few clients, that saves half of all frames, responses and wake-ups.
  */
 export class TurnOutbox {
   readonly #transport: Transport;
   /**
-   * A list for each member, never empty. Not a Map: V8 gives one that lives long a new table in the old generation
-   * whenever it is emptied (`OrderedHashTable::Clear`), and the last table keeps its messages until a full collection.
+   * One non-empty list per member. Not a Map: each time a long-lived one is cleared, V8 allocates a new table in the
+   * old generation (`OrderedHashTable::Clear`), and the previous table retains its messages until a full collection.
    */
   #waiting: Message[][] = [];
 
@@ -27,23 +26,22 @@ export class TurnOutbox {
       this.#waiting.push([message]);
       return;
     }
-    // The later one of the same leader and term knows at least as much, and messages may be lost at any time.
+    // A later append of the same term supersedes it, and Raft tolerates lost messages.
     const last = waiting.at(-1)!;
-    if (tellsCommit(last) && message.type === 'append' && message.term === last.term) waiting.pop();
+    if (isCommitOnly(last) && message.type === 'append' && message.term === last.term) waiting.pop();
     waiting.push(message);
   }
 
-  /** Sends what others wait for. @returns whether something is left for the end of the turn */
+  /** Sends all but commit-only appends. @returns whether any are left for the end of the iteration */
   flushUrgent(): boolean {
     if (this.#waiting.length === 0) return false;
     for (const messages of this.#take()) {
-      if (messages.every(tellsCommit)) this.#waiting.push(messages);
+      if (messages.every(isCommitOnly)) this.#waiting.push(messages);
       else this.#transport.send(messages[0]!.to, messages);
     }
     return this.#waiting.length > 0;
   }
 
-  /** Sends everything. */
   flush(): void {
     for (const messages of this.#take()) this.#transport.send(messages[0]!.to, messages);
   }
@@ -55,6 +53,6 @@ export class TurnOutbox {
   }
 }
 
-function tellsCommit(message: Message): boolean {
+function isCommitOnly(message: Message): boolean {
   return message.type === 'append' && message.entries.length === 0;
 }

@@ -28,10 +28,10 @@ interface FuzzCount {
   longestMs: number;
 }
 
-/** How a decoder says that it does not take something. */
+/** The error codes with which a decoder may reject input. */
 const refusals: ReadonlySet<string> = new Set(['ERR_CORRUPT', 'ERR_STORAGE', 'ERR_PROTOCOL']);
 
-/** No decoder needs as long for a few kilobytes, on the slowest machine. */
+/** Far longer than any decoder needs for a few kilobytes, even on a slow machine. */
 const hangMs = 5_000;
 
 /** One target, and a function that runs its share of the inputs. */
@@ -56,18 +56,18 @@ export function fuzzSuite(targets: readonly FuzzTarget[], inputs: number, seed: 
 async function fuzz(target: FuzzTarget, seed: number, inputs: number): Promise<string> {
   const count: FuzzCount = { accepted: 0, refused: 0, repaired: 0, longestMs: 0 };
   const beganMs = performance.now();
-  for (let input = 0; input < inputs; input++) await one(target, seed + input, count);
+  for (let input = 0; input < inputs; input++) await runInput(target, seed + input, count);
   const { accepted, refused, repaired, longestMs } = count;
   const seconds = ((performance.now() - beganMs) / 1_000).toFixed(1);
-  const said =
+  const summary =
     `${target.name}: ${inputs} inputs from seed ${seed} in ${seconds} s: ${refused} refused, ${accepted} taken, ` +
     `${repaired} with their checksums made right; the longest took ${longestMs.toFixed(1)} ms`;
-  if (longestMs >= hangMs) throw new Error(`${said}, which is a hang`);
-  if (inputs > 1 && refused <= accepted / 100) throw new Error(`${said}: the faults are none`);
-  return said;
+  if (longestMs >= hangMs) throw new Error(`${summary}, which is a hang`);
+  if (inputs > 1 && refused <= accepted / 100) throw new Error(`${summary}: the faults are none`);
+  return summary;
 }
 
-async function one(target: FuzzTarget, seed: number, count: FuzzCount): Promise<void> {
+async function runInput(target: FuzzTarget, seed: number, count: FuzzCount): Promise<void> {
   const random = new SeededRandom(seed);
   const sample = target.samples[random.nextInt(target.samples.length)] as Uint8Array;
   const bytes = mutateBytes(sample, random, target.samples);

@@ -18,7 +18,7 @@ export interface LogPlace {
   dispose?(): Promise<void>;
 }
 
-/** A configuration with something in each of its parts. */
+/** A configuration in which no field is empty. */
 export const markConf: ConfState = {
   voters: [1, 5],
   votersOutgoing: [2],
@@ -27,7 +27,7 @@ export const markConf: ConfState = {
   autoLeave: true,
 };
 
-/** Drives the log of one place through its lives. */
+/** Drives one log across restarts. */
 export class LogDriver {
   readonly done: number[] = [];
   readonly #faults: string[] = [];
@@ -52,7 +52,7 @@ export class LogDriver {
     let returned = false;
     const answered = new Promise<void>((resolve, reject) => {
       this.#log.append({ seq, entries: [], mustSync: true, ...batch }, (error) => {
-        // A claim thrown here would fall on the log, which called: it is kept, and thrown to whoever waits.
+        // Throwing here would throw into the log, so the violation is recorded and thrown later.
         const wrong = this.#wrongAnswer(seq, returned);
         this.done.push(seq);
         if (wrong !== undefined) this.#faults.push(wrong);
@@ -64,10 +64,10 @@ export class LogDriver {
     return settles(`batch ${seq} is answered`, answered);
   }
 
-  /** @throws Error the first thing that was wrong about the answers of this log */
-  claimAnswers(): void {
+  /** @throws Error for the first contract violation in the log's callbacks */
+  assertCallbacks(): void {
     const [fault] = this.#faults;
-    claim(fault === undefined, fault ?? '', this.done);
+    check(fault === undefined, fault ?? '', this.done);
   }
 
   #wrongAnswer(seq: number, returned: boolean): string | undefined {
@@ -113,7 +113,7 @@ export class LogDriver {
 }
 
 /** @throws Error */
-export function claim(holds: boolean, what: string, found?: unknown): void {
+export function check(holds: boolean, what: string, found?: unknown): void {
   if (!holds) throw new Error(`log storage: ${what}${found === undefined ? '' : `, but: ${JSON.stringify(found)}`}`);
 }
 
@@ -131,11 +131,11 @@ export function text(value: readonly Entry[]): string {
 }
 
 /** @throws Error unless these are the log's entries */
-export function claimEntries(loaded: LoadedLog, expected: readonly Entry[]): void {
-  claim(text(loaded.entries) === text(expected), `entries are ${text(expected)}`, text(loaded.entries));
+export function assertEntries(loaded: LoadedLog, expected: readonly Entry[]): void {
+  check(text(loaded.entries) === text(expected), `entries are ${text(expected)}`, text(loaded.entries));
 }
 
 /** @throws Error unless both are the same as JSON */
-export function claimEqual(found: unknown, expected: unknown, what: string): void {
-  claim(JSON.stringify(found) === JSON.stringify(expected), `${what} is ${JSON.stringify(expected)}`, found);
+export function assertEqual(found: unknown, expected: unknown, what: string): void {
+  check(JSON.stringify(found) === JSON.stringify(expected), `${what} is ${JSON.stringify(expected)}`, found);
 }

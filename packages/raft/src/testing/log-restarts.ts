@@ -1,7 +1,7 @@
 import type { ConfState, Entry, Index, Term } from '../core/messages.js';
 import type { AppendBatch, HardState } from '../core/ready.js';
 import type { LoadedLog } from '../ports/log-storage.js';
-import { claim, claimEntries, claimEqual, entries, type LogDriver, markConf, text } from './log-driver.js';
+import { check, assertEntries, assertEqual, entries, type LogDriver, markConf, text } from './log-driver.js';
 import { SeededRandom } from './seeded-random.js';
 import { pause } from './transport-ends.js';
 
@@ -12,7 +12,7 @@ const small = (index: Index, term: Term, bytes = 3): Entry => ({
   data: new Uint8Array(bytes).fill(index & 255),
 });
 
-/** What a log holds after these batches: the contract, in a few lines. */
+/** A reference model of the log's contract. */
 class LogModel {
   start: { readonly index: Index; readonly term: Term } = { index: 0, term: 0 };
   conf: ConfState | undefined;
@@ -35,162 +35,162 @@ class LogModel {
     return this.entries.at(-1) ?? this.start;
   }
 
-  /** @throws Error unless the log holds the same; it may begin earlier, where entries were released */
-  claimIs(loaded: LoadedLog, released: Index): void {
-    // What was released is committed, whether or not the last word about the commit index came that far.
+  /** @throws Error unless the log matches the model. It may start later if entries were released */
+  assertMatches(loaded: LoadedLog, released: Index): void {
+    // Released entries are committed, even if the last written commit index is lower.
     const commit = Math.max(this.hardState.commit, loaded.start.index);
-    claimEqual(loaded.hardState, { ...this.hardState, commit }, 'the hard state');
-    claim(loaded.start.index <= Math.max(released, this.start.index), 'only what was released is gone', loaded.start);
-    claim(loaded.start.index >= this.start.index, 'nothing from before the mark is left', loaded.start);
-    claimEqual(loaded.conf, this.conf, 'the configuration');
-    claimEntries(loaded, this.entries.slice(loaded.start.index - this.start.index));
+    assertEqual(loaded.hardState, { ...this.hardState, commit }, 'the hard state');
+    check(loaded.start.index <= Math.max(released, this.start.index), 'only what was released is gone', loaded.start);
+    check(loaded.start.index >= this.start.index, 'nothing from before the mark is left', loaded.start);
+    assertEqual(loaded.conf, this.conf, 'the configuration');
+    assertEntries(loaded, this.entries.slice(loaded.start.index - this.start.index));
   }
 }
 
-async function answersEmptyBatches(user: LogDriver): Promise<void> {
+async function answersEmptyBatches(driver: LogDriver): Promise<void> {
   await Promise.all([
-    user.append({}),
-    user.append({ entries: [small(1, 1)] }),
-    user.append({ mustSync: false }),
-    user.append({ hardState: { term: 1, vote: 2, commit: 0 } }),
-    user.append({}),
+    driver.append({}),
+    driver.append({ entries: [small(1, 1)] }),
+    driver.append({ mustSync: false }),
+    driver.append({ hardState: { term: 1, vote: 2, commit: 0 } }),
+    driver.append({}),
   ]);
-  claimEqual(user.done, [1, 2, 3, 4, 5], 'the order of answers');
-  claimEntries(await user.reopen(), [small(1, 1)]);
+  assertEqual(driver.done, [1, 2, 3, 4, 5], 'the order of answers');
+  assertEntries(await driver.reopen(), [small(1, 1)]);
 }
 
-async function keepsLargeEntries(user: LogDriver): Promise<void> {
+async function keepsLargeEntries(driver: LogDriver): Promise<void> {
   const large = [3, 2_000_000, 0, 70_000, 1].map((bytes, i) => small(i + 1, 1, bytes));
-  await user.append({ entries: large });
-  await user.append({ entries: [small(6, 1, 1_000_000)] });
-  const loaded = await user.reopen();
-  claimEqual(
+  await driver.append({ entries: large });
+  await driver.append({ entries: [small(6, 1, 1_000_000)] });
+  const loaded = await driver.reopen();
+  assertEqual(
     loaded.entries.map(({ data }) => data.length),
     [3, 2_000_000, 0, 70_000, 1, 1_000_000],
     'the sizes',
   );
-  claim(
+  check(
     loaded.entries.every(({ data, index }) => data.every((byte) => byte === (index & 255))),
     'the bytes are those that were given',
   );
 }
 
-async function replacesTheFirst(user: LogDriver): Promise<void> {
-  await user.append({ entries: entries(1, 5, 1) });
-  await user.append({ entries: entries(1, 2, 4) });
-  claimEntries(await user.reopen(), entries(1, 2, 4));
+async function replacesTheFirst(driver: LogDriver): Promise<void> {
+  await driver.append({ entries: entries(1, 5, 1) });
+  await driver.append({ entries: entries(1, 2, 4) });
+  assertEntries(await driver.reopen(), entries(1, 2, 4));
 }
 
-async function forgetsWhatWasReplaced(user: LogDriver): Promise<void> {
-  await user.append({ entries: entries(1, 80, 1) });
-  await user.append({ entries: entries(10, 1, 2) });
+async function forgetsWhatWasReplaced(driver: LogDriver): Promise<void> {
+  await driver.append({ entries: entries(1, 80, 1) });
+  await driver.append({ entries: entries(10, 1, 2) });
   const kept = [...entries(1, 9, 1), ...entries(10, 1, 2)];
   for (let life = 0; life < 3; life++) {
-    claimEntries(await user.reopen(), kept);
-    // Where the old log had an entry of an older term.
+    assertEntries(await driver.reopen(), kept);
+    // At an index where the old log had an entry of an older term.
     const next = small(kept.length + 1, 2 + life);
     kept.push(next);
-    await user.append({ entries: [next] });
+    await driver.append({ entries: [next] });
   }
-  claimEntries(await user.reopen(), kept);
+  assertEntries(await driver.reopen(), kept);
 }
 
-async function replacesWithinOneSync(user: LogDriver): Promise<void> {
+async function replacesWithinOneSync(driver: LogDriver): Promise<void> {
   await Promise.all([
-    user.append({ entries: entries(1, 6, 1) }),
-    user.append({ entries: entries(3, 1, 2) }),
-    user.append({ entries: entries(4, 2, 2) }),
-    user.append({ entries: entries(2, 1, 3) }),
+    driver.append({ entries: entries(1, 6, 1) }),
+    driver.append({ entries: entries(3, 1, 2) }),
+    driver.append({ entries: entries(4, 2, 2) }),
+    driver.append({ entries: entries(2, 1, 3) }),
   ]);
-  claimEntries(await user.reopen(), [...entries(1, 1, 1), ...entries(2, 1, 3)]);
+  assertEntries(await driver.reopen(), [...entries(1, 1, 1), ...entries(2, 1, 3)]);
 }
 
-async function keepsTheNewestVote(user: LogDriver): Promise<void> {
+async function keepsTheNewestVote(driver: LogDriver): Promise<void> {
   for (let term = 1; term <= 6; term++) {
-    const votes = [0, 3, 3].map((vote, i) => user.append({ hardState: { term, vote, commit: 0 }, mustSync: i < 2 }));
+    const votes = [0, 3, 3].map((vote, i) => driver.append({ hardState: { term, vote, commit: 0 }, mustSync: i < 2 }));
     await Promise.all(votes);
-    claimEqual((await user.reopen()).hardState, { term, vote: 3, commit: 0 }, 'the hard state');
+    assertEqual((await driver.reopen()).hardState, { term, vote: 3, commit: 0 }, 'the hard state');
   }
 }
 
-async function keepsTheVoteOverReleases(user: LogDriver): Promise<void> {
+async function keepsTheVoteOverReleases(driver: LogDriver): Promise<void> {
   const hardState = { term: 9, vote: 4, commit: 0 };
-  await user.append({ hardState });
-  for (let index = 1; index <= 60; index++) await user.append({ entries: [small(index, 9, 400)] });
-  user.log.release({ index: 55, term: 9 });
-  await user.append({ entries: [small(61, 9)] });
-  const { hardState: found, start } = await user.reopen();
-  claimEqual([found.term, found.vote], [9, 4], 'term and vote, written before what was released');
-  claim(found.commit >= start.index, 'the commit index is not below the start', found);
+  await driver.append({ hardState });
+  for (let index = 1; index <= 60; index++) await driver.append({ entries: [small(index, 9, 400)] });
+  driver.log.release({ index: 55, term: 9 });
+  await driver.append({ entries: [small(61, 9)] });
+  const { hardState: found, start } = await driver.reopen();
+  assertEqual([found.term, found.vote], [9, 4], 'term and vote, written before what was released');
+  check(found.commit >= start.index, 'the commit index is not below the start', found);
 }
 
-async function keepsTheMarkOverReleases(user: LogDriver): Promise<void> {
-  await user.append({ snapshot: { index: 10, term: 2, conf: markConf, size: 5 } });
-  for (let index = 11; index <= 70; index++) await user.append({ entries: [small(index, 2, 400)] });
-  user.log.release({ index: 60, term: 2 });
-  for (let life = 0; life < 2; life++) claimEqual((await user.reopen()).conf, markConf, 'the configuration');
+async function keepsTheMarkOverReleases(driver: LogDriver): Promise<void> {
+  await driver.append({ snapshot: { index: 10, term: 2, conf: markConf, size: 5 } });
+  for (let index = 11; index <= 70; index++) await driver.append({ entries: [small(index, 2, 400)] });
+  driver.log.release({ index: 60, term: 2 });
+  for (let life = 0; life < 2; life++) assertEqual((await driver.reopen()).conf, markConf, 'the configuration');
 }
 
-async function takesTheNewestMark(user: LogDriver): Promise<void> {
-  await user.append({ entries: entries(1, 30, 1) });
+async function takesTheNewestMark(driver: LogDriver): Promise<void> {
+  await driver.append({ entries: entries(1, 30, 1) });
   const later = { ...markConf, learners: [77] };
-  await user.append({ snapshot: { index: 40, term: 2, conf: markConf, size: 5 } });
-  await user.append({ snapshot: { index: 90, term: 3, conf: later, size: 6 } });
+  await driver.append({ snapshot: { index: 40, term: 2, conf: markConf, size: 5 } });
+  await driver.append({ snapshot: { index: 90, term: 3, conf: later, size: 6 } });
   for (let life = 0; life < 2; life++) {
-    const loaded = await user.reopen();
-    claimEqual(loaded.start, { index: 90, term: 3 }, 'the start');
-    claimEqual(loaded.conf, later, 'the configuration');
-    claimEntries(loaded, []);
+    const loaded = await driver.reopen();
+    assertEqual(loaded.start, { index: 90, term: 3 }, 'the start');
+    assertEqual(loaded.conf, later, 'the configuration');
+    assertEntries(loaded, []);
   }
-  await user.append({ entries: [small(91, 3)] });
-  claimEntries(await user.reopen(), [small(91, 3)]);
+  await driver.append({ entries: [small(91, 3)] });
+  assertEntries(await driver.reopen(), [small(91, 3)]);
 }
 
-async function ignoresOldReleases(user: LogDriver): Promise<void> {
-  await user.append({ snapshot: { index: 50, term: 3, conf: markConf, size: 5 } });
-  await user.append({ entries: [small(51, 3), small(52, 3)] });
-  for (const index of [1, 50, 49]) user.log.release({ index, term: index === 50 ? 3 : 1 });
-  const loaded = await user.reopen();
-  claimEqual(loaded.start, { index: 50, term: 3 }, 'the start');
-  claimEntries(loaded, [small(51, 3), small(52, 3)]);
+async function ignoresOldReleases(driver: LogDriver): Promise<void> {
+  await driver.append({ snapshot: { index: 50, term: 3, conf: markConf, size: 5 } });
+  await driver.append({ entries: [small(51, 3), small(52, 3)] });
+  for (const index of [1, 50, 49]) driver.log.release({ index, term: index === 50 ? 3 : 1 });
+  const loaded = await driver.reopen();
+  assertEqual(loaded.start, { index: 50, term: 3 }, 'the start');
+  assertEntries(loaded, [small(51, 3), small(52, 3)]);
 }
 
-async function releasesEverything(user: LogDriver): Promise<void> {
-  for (let index = 1; index <= 40; index++) await user.append({ entries: [small(index, 1, 300)] });
-  user.log.release({ index: 40, term: 1 });
-  const { start, entries: found } = await user.reopen();
-  claimEqual(start.index + found.length, 40, 'the last index');
-  await user.append({ entries: [small(41, 2)] });
-  claimEqual((await user.reopen()).entries.at(-1)?.index, 41, 'the last index');
+async function releasesEverything(driver: LogDriver): Promise<void> {
+  for (let index = 1; index <= 40; index++) await driver.append({ entries: [small(index, 1, 300)] });
+  driver.log.release({ index: 40, term: 1 });
+  const { start, entries: found } = await driver.reopen();
+  assertEqual(start.index + found.length, 40, 'the last index');
+  await driver.append({ entries: [small(41, 2)] });
+  assertEqual((await driver.reopen()).entries.at(-1)?.index, 41, 'the last index');
 }
 
-async function loadsForGood(user: LogDriver): Promise<void> {
-  await user.append({ entries: entries(1, 4, 1) });
-  const loaded = await user.reopen();
+async function loadsForGood(driver: LogDriver): Promise<void> {
+  await driver.append({ entries: entries(1, 4, 1) });
+  const loaded = await driver.reopen();
   const before = text(loaded.entries);
-  await user.append({ entries: entries(2, 5, 2), hardState: { term: 2, vote: 1, commit: 1 } });
-  user.log.release({ index: 1, term: 1 });
-  claim(text(loaded.entries) === before && loaded.entries.length === 4, 'what was loaded does not move');
-  claimEqual(loaded.hardState, { term: 0, vote: 0, commit: 0 }, 'the loaded hard state');
+  await driver.append({ entries: entries(2, 5, 2), hardState: { term: 2, vote: 1, commit: 1 } });
+  driver.log.release({ index: 1, term: 1 });
+  check(text(loaded.entries) === before && loaded.entries.length === 4, 'what was loaded does not move');
+  assertEqual(loaded.hardState, { term: 0, vote: 0, commit: 0 }, 'the loaded hard state');
 }
 
-async function losesNothingDone(user: LogDriver): Promise<void> {
-  user.needsCrash();
+async function losesNothingDone(driver: LogDriver): Promise<void> {
+  driver.needsCrash();
   let index = 0;
   for (let life = 0; life < 4; life++) {
     for (let more = 0; more < 5; more++) {
       index++;
-      await user.append({ entries: [small(index, 1)], hardState: { term: 1 + life, vote: 2, commit: 0 } });
+      await driver.append({ entries: [small(index, 1)], hardState: { term: 1 + life, vote: 2, commit: 0 } });
     }
-    // Given, and not answered when the process dies.
+    // Still pending when the process dies.
     for (let more = 1; more <= 3; more++) {
-      user.append({ entries: [small(index + more, 1)] }).catch(() => undefined);
+      driver.append({ entries: [small(index + more, 1)] }).catch(() => undefined);
     }
-    const loaded = await user.crash();
+    const loaded = await driver.crash();
     const last = loaded.entries.at(-1)?.index ?? 0;
-    claim(last >= index && last <= index + 3, `entries up to ${index} were done and are there`, last);
-    claimEqual(loaded.hardState, { term: 1 + life, vote: 2, commit: 0 }, 'the hard state');
-    claimEntries(
+    check(last >= index && last <= index + 3, `entries up to ${index} were done and are there`, last);
+    assertEqual(loaded.hardState, { term: 1 + life, vote: 2, commit: 0 }, 'the hard state');
+    assertEntries(
       loaded,
       Array.from({ length: last }, (_, i) => small(i + 1, 1)),
     );
@@ -198,50 +198,50 @@ async function losesNothingDone(user: LogDriver): Promise<void> {
   }
 }
 
-async function leavesNoHoles(user: LogDriver): Promise<void> {
-  user.needsCrash();
-  await user.append({ entries: [small(1, 1)] });
-  // Each batch says in its hard state how many came before it.
+async function leavesNoHoles(driver: LogDriver): Promise<void> {
+  driver.needsCrash();
+  await driver.append({ entries: [small(1, 1)] });
+  // Each batch's term records how many batches came before it.
   for (let index = 2; index <= 40; index++) {
-    user
+    driver
       .append({ entries: [small(index, index)], hardState: { term: index, vote: 0, commit: 0 } })
       .catch(() => undefined);
     if (index === 20) await pause(0);
   }
-  const { entries: found, hardState } = await user.crash();
-  found.forEach(({ index }, i) => claim(index === i + 1, 'entries are contiguous', index));
-  claim(
+  const { entries: found, hardState } = await driver.crash();
+  found.forEach(({ index }, i) => check(index === i + 1, 'entries are contiguous', index));
+  check(
     hardState.term <= found.length && hardState.term >= found.length - 1,
     'hard states and entries are one stream',
     { term: hardState.term, entries: found.length },
   );
 }
 
-async function closesInTheMiddle(user: LogDriver): Promise<void> {
-  const given = Array.from({ length: 30 }, (_, i) => user.append({ entries: [small(i + 1, 1)] }));
-  await user.log.close();
+async function closesInTheMiddle(driver: LogDriver): Promise<void> {
+  const given = Array.from({ length: 30 }, (_, i) => driver.append({ entries: [small(i + 1, 1)] }));
+  await driver.log.close();
   await Promise.all(given);
-  claimEqual(user.done.length, 30, 'the number of answers');
-  claimEqual((await user.reopen()).entries.length, 30, 'the number of entries');
+  assertEqual(driver.done.length, 30, 'the number of answers');
+  assertEqual((await driver.reopen()).entries.length, 30, 'the number of entries');
 }
 
-async function failsForGood(user: LogDriver): Promise<void> {
-  user.needsBreakDisk();
-  await user.append({ entries: entries(1, 3, 1) });
-  user.breakDisk();
+async function failsForGood(driver: LogDriver): Promise<void> {
+  driver.needsBreakDisk();
+  await driver.append({ entries: entries(1, 3, 1) });
+  driver.breakDisk();
   const outcomes: string[] = [];
   for (let index = 4; index <= 6; index++) {
-    const outcome = await user.append({ entries: entries(index, 1, 1) }).then(
+    const outcome = await driver.append({ entries: entries(index, 1, 1) }).then(
       () => 'done',
       () => 'failed',
     );
     outcomes.push(outcome);
   }
-  claimEqual(outcomes, ['failed', 'failed', 'failed'], 'what became of batches after the disk broke');
+  assertEqual(outcomes, ['failed', 'failed', 'failed'], 'what became of batches after the disk broke');
 }
 
-/** Everything at once: each step is followed by a restart, and the log must be what the contract says. */
-async function followsItsContract(user: LogDriver): Promise<void> {
+/** Runs random operations with a restart after each, and compares the log with the model. */
+async function followsItsContract(driver: LogDriver): Promise<void> {
   const random = new SeededRandom(11);
   const model = new LogModel();
   let term = 1;
@@ -253,10 +253,10 @@ async function followsItsContract(user: LogDriver): Promise<void> {
       const snapshot = { index: last + 1 + random.nextInt(20), term, conf: { ...markConf, learners: [step] }, size: 1 };
       const batch = { snapshot, hardState: { term, vote: 0, commit: snapshot.index } };
       model.take(batch);
-      await user.append(batch);
+      await driver.append(batch);
     } else if (what <= 2 && model.entries.length > 1) {
       const at = model.entries[random.nextInt(model.entries.length)]!;
-      user.log.release(at);
+      driver.log.release(at);
       released = Math.max(released, at.index);
     } else {
       const overwrite = what <= 5 && last > Math.max(released, model.start.index);
@@ -267,15 +267,15 @@ async function followsItsContract(user: LogDriver): Promise<void> {
         hardState: { term, vote: random.nextInt(3), commit: Math.max(released, model.start.index) },
       };
       model.take(batch);
-      await user.append(batch);
+      await driver.append(batch);
     }
-    const loaded = user.canCrash && step % 2 === 0 ? await user.crash() : await user.reopen();
-    model.claimIs(loaded, released);
+    const loaded = driver.canCrash && step % 2 === 0 ? await driver.crash() : await driver.reopen();
+    model.assertMatches(loaded, released);
   }
 }
 
-/** What a log does over restarts, crashes and faults, and at the edges of its contract. */
-export const logLives: readonly (readonly [string, (user: LogDriver) => Promise<void>])[] = [
+/** Tests of restarts, crashes, faults and edge cases. */
+export const logRestarts: readonly (readonly [string, (driver: LogDriver) => Promise<void>])[] = [
   ['empty batches are answered in their turn', answersEmptyBatches],
   ['entries of 0 bytes and of 2 MB are kept', keepsLargeEntries],
   ['the first entry can be replaced', replacesTheFirst],

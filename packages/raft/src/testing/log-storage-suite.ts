@@ -1,5 +1,5 @@
 import { logBasics } from './log-basics.js';
-import { logLives } from './log-restarts.js';
+import { logRestarts } from './log-restarts.js';
 import { logReads } from './log-reads.js';
 import { type LogPlace, LogDriver } from './log-driver.js';
 import { suiteOf, type Register, type Suite } from './suite.js';
@@ -22,16 +22,16 @@ import { suiteOf, type Register, type Suite } from './suite.js';
  * ```
  */
 export function logStorageSuite(make: () => Promise<LogPlace>, register?: Register): Suite {
-  const run = async (body: (user: LogDriver) => Promise<void>): Promise<void> => {
+  const run = async (body: (driver: LogDriver) => Promise<void>): Promise<void> => {
     const place = await make();
-    const user = new LogDriver(place);
+    const driver = new LogDriver(place);
     try {
-      await body(user);
-      user.claimAnswers();
+      await body(driver);
+      driver.assertCallbacks();
     } finally {
-      await user.log.close();
+      await driver.log.close();
       await place.dispose?.();
     }
   };
-  return suiteOf('log storage', [...logBasics, ...logLives, ...logReads], run, register, '');
+  return suiteOf('log storage', [...logBasics, ...logRestarts, ...logReads], run, register, '');
 }

@@ -49,12 +49,12 @@ export interface MachineMaker<M extends StateMachine = StateMachine> {
 
 /** Entries without a checkpoint before the suite gives up. */
 const entriesUntilCheckpointMax = 5_000;
-/** Times that one entry is prepared before the suite gives up. */
+/** The suite fails after preparing one entry this many times. */
 const preparesMax = 1_000;
-/** Every so many entries, one changes the membership and the one before it opens a term. */
+/** Once per period, an entry changes the membership, and the one before it starts a term. */
 const period = 25;
 
-/** What the suites' log holds at an index: the same for every machine of every test. */
+/** The log that the suites apply, the same for every machine and test. */
 export const logOf = {
   term: (index: Index): Term => 1 + Math.floor((index + 1) / period),
   cluster(index: Index): ClusterState | undefined {
@@ -65,7 +65,7 @@ export const logOf = {
       members: [1, 2, 3, ...learners].map((id) => ({ id, data: Uint8Array.of(id & 255, 7, index & 255) })),
     };
   },
-  /** The change of the membership that is in force at an index. */
+  /** The cluster state at an index. */
   clusterAt(index: Index): ClusterState {
     let at = index;
     while (logOf.cluster(at) === undefined) at--;
@@ -79,7 +79,7 @@ export const logOf = {
       if (!logOf.isEmpty(at) && logOf.cluster(at) === undefined) return logOf.stampMs(at);
     return 0;
   },
-  /** How many entries with commands stand before an index. */
+  /** The number of entries with commands before an index. */
   nth(index: Index): number {
     let count = 0;
     for (let at = 2; at < index; at++) if (!logOf.isEmpty(at) && logOf.cluster(at) === undefined) count++;
@@ -87,20 +87,20 @@ export const logOf = {
   },
 };
 
-/** Drives one machine through its lives as a driver does, and watches that nothing is called where it may not be. */
+/** Drives one machine across restarts like a real driver, and checks when it calls back. */
 export class MachineDriver<M extends StateMachine> {
   readonly maker: MachineMaker<M>;
-  /** Of this life, in order. */
+  /** Reported since the last restart, in order. */
   checkpoints: { readonly index: Index; readonly term: Term }[] = [];
   readonly failures: Error[] = [];
   readonly #faults: string[] = [];
   machine!: M;
   snapshots!: SnapshotStore;
-  /** How far the own log is durable. */
+  /** The index up to which the local log is durable. */
   durable: Index = 0;
   readonly #place: MachinePlace<M>;
   #inside = false;
-  #life = 0;
+  #generation = 0;
   #open = false;
 
   private constructor(maker: MachineMaker<M>, place: MachinePlace<M>) {
@@ -109,9 +109,9 @@ export class MachineDriver<M extends StateMachine> {
   }
 
   static async start<M extends StateMachine>(maker: MachineMaker<M>): Promise<MachineDriver<M>> {
-    const user = new MachineDriver(maker, await maker.place());
-    await user.open(0);
-    return user;
+    const driver = new MachineDriver(maker, await maker.place());
+    await driver.open(0);
+    return driver;
   }
 
   get index(): Index {
@@ -123,17 +123,17 @@ export class MachineDriver<M extends StateMachine> {
     needs(this.#place.crash !== undefined, 'the place offers no crash');
   }
 
-  /** @throws Error the first thing that was wrong about what the machine called, and when */
-  claimCalls(): void {
+  /** @throws Error for the first contract violation in the machine's callbacks */
+  assertCallbacks(): void {
     assert.equal(this.#faults[0], undefined);
   }
 
-  /** Kept, not thrown: the machine is what called. */
-  #claim(holds: boolean, what: string): void {
+  /** Records a violation. Throwing would throw into the machine. */
+  #check(holds: boolean, what: string): void {
     if (!holds) this.#faults.push(what);
   }
 
-  /** One call of the machine, in which it calls nobody. */
+  /** Runs a call into the machine, during which it must not call back. */
   call<T>(run: () => T): T {
     this.#inside = true;
     try {
@@ -144,24 +144,24 @@ export class MachineDriver<M extends StateMachine> {
   }
 
   async open(logStart: Index): Promise<void> {
-    const life = ++this.#life;
+    const generation = ++this.#generation;
     const { machine, snapshots } = await settles('open', this.#place.open(logStart));
     this.machine = machine;
     this.snapshots = snapshots;
     this.#open = true;
     this.checkpoints = [];
-    const heard = (): void => {
-      this.#claim(!this.#inside, 'the host is not called from inside prepare, apply or installSnapshot');
-      this.#claim(life === this.#life, 'the host hears nothing after close');
+    const checkCallback = (): void => {
+      this.#check(!this.#inside, 'the host is not called from inside prepare, apply or installSnapshot');
+      this.#check(generation === this.#generation, 'the host hears nothing after close');
     };
     machine.attach({
       checkpointed: (at) => {
-        heard();
-        this.#claim(at.index <= this.durable, `a checkpoint at ${at.index} is not ahead of the log at ${this.durable}`);
+        checkCallback();
+        this.#check(at.index <= this.durable, `a checkpoint at ${at.index} is not ahead of the log at ${this.durable}`);
         this.checkpoints.push(at);
       },
       failed: (error) => {
-        heard();
+        checkCallback();
         this.failures.push(error);
       },
     });
@@ -172,13 +172,12 @@ export class MachineDriver<M extends StateMachine> {
     if (!this.#open) return;
     this.#open = false;
     await settles('close', this.machine.close());
-    this.#life++;
+    this.#generation++;
   }
 
-  /** Ends this life, as `how` says, and begins the next. */
   async restart(how: 'close' | 'crash', logStart: Index = 0): Promise<void> {
     if (how === 'crash') {
-      this.#life++;
+      this.#generation++;
       this.#open = false;
       await this.#place.crash!();
     } else {
@@ -192,7 +191,7 @@ export class MachineDriver<M extends StateMachine> {
     await this.#place.dispose?.();
   }
 
-  /** Applies entries up to an index. @param durable whether the own log keeps pace */
+  /** Applies entries up to an index. @param durable whether the local log keeps up */
   async advance(to: Index, durable = true): Promise<void> {
     for (let index = this.index + 1; index <= to; index++) {
       await this.#apply(index);
@@ -207,7 +206,7 @@ export class MachineDriver<M extends StateMachine> {
     this.machine.logDurable(index);
   }
 
-  /** Applies until one more checkpoint stands. */
+  /** Applies entries until the next checkpoint is reported. */
   async checkpoint(): Promise<{ readonly index: Index; readonly term: Term }> {
     const before = this.checkpoints.length;
     for (let spent = 0; this.checkpoints.length === before; spent += 10) {
@@ -229,12 +228,12 @@ export class MachineDriver<M extends StateMachine> {
     return { index, term, stampMs: logOf.stampMs(index), wallMs: 1_700_000_000_000 + index, commands };
   }
 
-  /** Asks until the machine is ready. */
+  /** Calls `prepare` until the machine is ready. */
   async prepare(entry: CommittedEntry): Promise<void> {
     for (let asked = 0; asked < preparesMax; asked++) {
       let calls = 0;
       const ready = (): void => {
-        this.#claim(!this.#inside, 'ready is not called from inside prepare');
+        this.#check(!this.#inside, 'ready is not called from inside prepare');
         calls++;
       };
       if (this.call(() => this.machine.prepare(entry, ready))) {
@@ -269,48 +268,48 @@ export class MachineDriver<M extends StateMachine> {
   }
 
   install(meta: SnapshotMeta): void {
-    // Its mark is in the log, and the log begins there.
+    // Simulates the snapshot's mark, at which the log now starts.
     this.durable = meta.index;
     this.call(() => this.snapshots.installSnapshot(meta));
     this.machine.logDurable(meta.index);
   }
 }
 
-/** All tests of a suite over machines: each has the places that it opens disposed of. */
+/** The machines of one test, which are disposed of together. */
 export class MachineDrivers<M extends StateMachine> {
   readonly #maker: MachineMaker<M>;
-  readonly #users: MachineDriver<M>[] = [];
+  readonly #drivers: MachineDriver<M>[] = [];
 
   constructor(maker: MachineMaker<M>) {
     this.#maker = maker;
   }
 
   async start(): Promise<MachineDriver<M>> {
-    const user = await MachineDriver.start(this.#maker);
-    this.#users.push(user);
-    return user;
+    const driver = await MachineDriver.start(this.#maker);
+    this.#drivers.push(driver);
+    return driver;
   }
 
-  /** The state that a machine which was never disturbed has at an index. */
+  /** The state of an undisturbed machine at an index. */
   async expectedAt(index: Index): Promise<string> {
-    const user = await this.start();
-    await user.advance(index);
-    const state = await user.state();
-    await user.dispose();
-    this.#users.splice(this.#users.indexOf(user), 1);
+    const driver = await this.start();
+    await driver.advance(index);
+    const state = await driver.state();
+    await driver.dispose();
+    this.#drivers.splice(this.#drivers.indexOf(driver), 1);
     return state;
   }
 
-  claimCalls(): void {
-    for (const user of this.#users) user.claimCalls();
+  assertCallbacks(): void {
+    for (const driver of this.#drivers) driver.assertCallbacks();
   }
 
   async dispose(): Promise<void> {
-    for (const user of this.#users) await user.dispose();
+    for (const driver of this.#drivers) await driver.dispose();
   }
 }
 
-/** Whole entries and clusters compared by value, whatever kind of Uint8Array they hold. */
+/** Makes a cluster state comparable by value, whatever subclass of Uint8Array it holds. */
 export function plainCluster(state: ClusterState | undefined): unknown {
   if (state === undefined) return undefined;
   return { conf: { ...state.conf }, members: state.members.map(({ id, data }) => [id, [...data]]) };

@@ -1,7 +1,7 @@
 import type { Random } from '../core/ready.js';
 
 /** Values at which lengths, signs and flags change their meaning. */
-const telling = [0, 1, 2, 0x7f, 0x80, 0xff] as const;
+const boundaryValues = [0, 1, 2, 0x7f, 0x80, 0xff] as const;
 
 /**
  * Applies one to four random mutations, for fuzzing decoders: flipped bits, changed values, a changed end, and moved,
@@ -31,12 +31,13 @@ const setByte: Mutation = (bytes, random) => {
   return bytes;
 };
 
-const setTelling: Mutation = (bytes, random) => {
-  if (bytes.length > 0) bytes[random.nextInt(bytes.length)] = telling[random.nextInt(telling.length)] as number;
+const setBoundaryValue: Mutation = (bytes, random) => {
+  if (bytes.length > 0)
+    bytes[random.nextInt(bytes.length)] = boundaryValues[random.nextInt(boundaryValues.length)] as number;
   return bytes;
 };
 
-/** What may be a length or a count, one off or out of all proportion. */
+/** Changes a possible length or count by one, or by a huge amount. */
 const setNumber: Mutation = (bytes, random) => {
   if (bytes.length < 4) return bytes;
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
@@ -56,9 +57,9 @@ const cutOut: Mutation = (bytes, random) => {
   return joined(bytes.subarray(0, from), bytes.subarray(to));
 };
 
-const endEarly: Mutation = (bytes, random) => bytes.slice(0, random.nextInt(bytes.length + 1));
+const truncate: Mutation = (bytes, random) => bytes.slice(0, random.nextInt(bytes.length + 1));
 
-const putIn: Mutation = (bytes, random, other) => {
+const insert: Mutation = (bytes, random, other) => {
   const [from, to] = part(other, random);
   const at = random.nextInt(bytes.length + 1);
   return joined(bytes.subarray(0, at), other.subarray(from, to), bytes.subarray(at));
@@ -75,16 +76,16 @@ const mutations: readonly Mutation[] = [
   flipBit,
   flipBit,
   setByte,
-  setTelling,
+  setBoundaryValue,
   setNumber,
   zero,
   cutOut,
-  endEarly,
-  putIn,
+  truncate,
+  insert,
   overwrite,
 ];
 
-/** Mostly a short part: long ones leave little to decode. */
+/** A random range, usually short, because long ones leave little to decode. */
 function part(bytes: Uint8Array, random: Random): readonly [from: number, to: number] {
   const from = random.nextInt(bytes.length + 1);
   const longest = random.nextInt(4) === 0 ? bytes.length : 16;

@@ -1,6 +1,6 @@
 import type { Clock, TurnScheduler } from '../ports/clock.js';
 
-/** Tasks that a standing process may have waiting; beyond them the newest are lost, as from a full socket buffer. */
+/** The most tasks that may wait for a paused process. Newer ones are dropped, as by a full socket buffer. */
 const waitingMax = 100_000;
 
 /**

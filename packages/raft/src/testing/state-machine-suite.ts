@@ -4,11 +4,11 @@ import { logOf, plainCluster, type MachineMaker, type MachineDriver, MachineDriv
 import { pause, settles, until } from './transport-ends.js';
 import { suiteOf, type Register, type Suite } from './suite.js';
 
-type Users = MachineDrivers<StateMachine>;
+type Drivers = MachineDrivers<StateMachine>;
 
-/** What the machine says of itself is what its log says at that index. */
-export function claimStandsAt(user: MachineDriver<StateMachine>, index: number): void {
-  const { machine } = user;
+/** Asserts that the machine's position, cluster and log time match the log at `index`. */
+export function assertAppliedAt(driver: MachineDriver<StateMachine>, index: number): void {
+  const { machine } = driver;
   const { index: at, term } = machine.applied();
   assert.deepEqual({ at, term }, { at: index, term: logOf.term(index) }, 'applied() is the last applied entry');
   assert.deepEqual(
@@ -19,40 +19,40 @@ export function claimStandsAt(user: MachineDriver<StateMachine>, index: number):
   assert.equal(machine.logTimeMs(), logOf.logTimeMs(index), 'logTimeMs() is as of applied()');
 }
 
-async function beginsEmpty(users: Users): Promise<void> {
-  const user = await users.start();
+async function beginsEmpty(drivers: Drivers): Promise<void> {
+  const driver = await drivers.start();
   for (let life = 0; life < 2; life++) {
-    const { index, term } = user.machine.applied();
+    const { index, term } = driver.machine.applied();
     assert.deepEqual({ index, term }, { index: 0, term: 0 });
-    assert.equal(user.machine.cluster(), undefined, 'no cluster yet');
-    assert.equal(user.machine.logTimeMs(), 0);
-    await user.restart('close');
+    assert.equal(driver.machine.cluster(), undefined, 'no cluster yet');
+    assert.equal(driver.machine.logTimeMs(), 0);
+    await driver.restart('close');
   }
 }
 
-async function followsEveryEntry(users: Users): Promise<void> {
-  const user = await users.start();
+async function followsEveryEntry(drivers: Drivers): Promise<void> {
+  const driver = await drivers.start();
   for (let index = 1; index <= 60; index++) {
-    await user.advance(index);
-    claimStandsAt(user, index);
+    await driver.advance(index);
+    assertAppliedAt(driver, index);
   }
 }
 
-async function changesWithEveryCommand(users: Users): Promise<void> {
-  const user = await users.start();
+async function changesWithEveryCommand(drivers: Drivers): Promise<void> {
+  const driver = await drivers.start();
   const seen = new Set<string>();
   for (let index = 1; index <= 24; index++) {
-    await user.advance(index);
-    if (index >= 2 && !logOf.isEmpty(index)) seen.add(await user.state());
+    await driver.advance(index);
+    if (index >= 2 && !logOf.isEmpty(index)) seen.add(await driver.state());
   }
   assert.equal(seen.size, 22, 'each entry with commands leads to another state');
 }
 
-async function isDeterministic(users: Users): Promise<void> {
-  const [steady, hasty, patient] = [await users.start(), await users.start(), await users.start()];
+async function isDeterministic(drivers: Drivers): Promise<void> {
+  const [steady, hasty, patient] = [await drivers.start(), await drivers.start(), await drivers.start()];
   const through = 120;
   await steady.advance(through);
-  // Never told that its log is durable, and never given the loop back between entries.
+  // Its log never becomes durable, and it never yields between entries.
   await hasty.advance(through, false);
   for (let index = 1; index <= through; index++) {
     const entry = logOf.cluster(index) === undefined ? patient.entry(index) : undefined;
@@ -65,106 +65,110 @@ async function isDeterministic(users: Users): Promise<void> {
   assert.equal(await patient.state(), expected, 'how often an entry is prepared changes nothing');
 }
 
-async function leavesEntriesAlone(users: Users): Promise<void> {
-  const user = await users.start();
-  await user.advance(1);
+async function leavesEntriesAlone(drivers: Drivers): Promise<void> {
+  const driver = await drivers.start();
+  await driver.advance(1);
   for (let index = 2; index < 20; index++) {
-    const entry = user.entry(index);
+    const entry = driver.entry(index);
     const before = entry.commands.map((command) => [...command]);
-    await user.prepare(entry);
-    user.call(() => user.machine.apply(entry));
+    await driver.prepare(entry);
+    driver.call(() => driver.machine.apply(entry));
     assert.deepEqual(
       entry.commands.map((command) => [...command]),
       before,
       'the bytes of an entry belong to others too',
     );
-    // Entries live in frames of a network: what the machine kept of them must be its own.
+    // Entries are views of network frames, so the machine must copy what it keeps.
     for (const command of entry.commands) command.fill(0xee);
   }
-  const state = await user.state();
-  assert.equal(state, await users.expectedAt(user.index), 'the state holds no view of an entry');
+  const state = await driver.state();
+  assert.equal(state, await drivers.expectedAt(driver.index), 'the state holds no view of an entry');
 }
 
-async function checkpointsInOrder(users: Users): Promise<void> {
-  const user = await users.start();
-  for (let count = 1; count <= 3; count++) await user.checkpoint();
-  user.checkpoints.forEach(({ index, term }, i) => {
-    assert.ok(index > (user.checkpoints[i - 1]?.index ?? 0), 'checkpoints go forward');
-    assert.ok(index <= user.index, 'and not beyond what is applied');
+async function checkpointsInOrder(drivers: Drivers): Promise<void> {
+  const driver = await drivers.start();
+  for (let count = 1; count <= 3; count++) await driver.checkpoint();
+  driver.checkpoints.forEach(({ index, term }, i) => {
+    assert.ok(index > (driver.checkpoints[i - 1]?.index ?? 0), 'checkpoints go forward');
+    assert.ok(index <= driver.index, 'and not beyond what is applied');
     assert.equal(term, logOf.term(index), 'with the term of their entry');
   });
 }
 
-async function waitsForTheLog(users: Users): Promise<void> {
-  const scout = await users.start();
+async function waitsForTheLog(drivers: Drivers): Promise<void> {
+  const scout = await drivers.start();
   const { index: usual } = await scout.checkpoint();
-  const user = await users.start();
-  await user.advance(5);
-  await user.advance(3 * usual + 20, false);
+  const driver = await drivers.start();
+  await driver.advance(5);
+  await driver.advance(3 * usual + 20, false);
   await pause(30);
-  // That none came is checked where it would come: a checkpoint is not ahead of the log.
-  user.logDurable(user.index);
-  await until('a checkpoint comes when the log is durable', () => user.checkpoints.length > 0);
+  // The host's callback checks that no checkpoint came ahead of the log.
+  driver.logDurable(driver.index);
+  await until('a checkpoint comes when the log is durable', () => driver.checkpoints.length > 0);
 }
 
-async function obeysALogThatGoesBack(users: Users): Promise<void> {
-  const scout = await users.start();
+async function obeysALogThatGoesBack(drivers: Drivers): Promise<void> {
+  const scout = await drivers.start();
   const { index: usual } = await scout.checkpoint();
-  const user = await users.start();
-  await user.advance(5);
-  // The log has a long end that is durable and was never committed; then a new leader's entries replace it, and are
-  // applied before they are durable here.
-  user.logDurable(10 * usual);
-  user.logDurable(5);
-  await user.advance(2 * usual + 20, false);
+  const driver = await drivers.start();
+  await driver.advance(5);
+  // The log has a long, durable but uncommitted tail. A new leader's entries replace it, and are applied before they
+  // are durable locally.
+  driver.logDurable(10 * usual);
+  driver.logDurable(5);
+  await driver.advance(2 * usual + 20, false);
   await pause(30);
-  assert.deepEqual(user.checkpoints, [], 'no checkpoint stands on entries that were replaced');
-  user.logDurable(user.index);
-  await until('a checkpoint comes when the log is durable', () => user.checkpoints.length > 0);
+  assert.deepEqual(driver.checkpoints, [], 'no checkpoint stands on entries that were replaced');
+  driver.logDurable(driver.index);
+  await until('a checkpoint comes when the log is durable', () => driver.checkpoints.length > 0);
 }
 
-async function comesBack(users: Users, how: 'close' | 'crash'): Promise<void> {
-  const user = await users.start();
-  if (how === 'crash') user.needsCrash();
+async function recovers(drivers: Drivers, how: 'close' | 'crash'): Promise<void> {
+  const driver = await drivers.start();
+  if (how === 'crash') driver.needsCrash();
   for (let life = 0; life < 3; life++) {
-    const { index: reported } = await user.checkpoint();
-    await user.advance(user.index + 13);
-    const before = user.index;
-    await user.restart(how);
-    const at = user.index;
+    const { index: reported } = await driver.checkpoint();
+    await driver.advance(driver.index + 13);
+    const before = driver.index;
+    await driver.restart(how);
+    const at = driver.index;
     assert.ok(at >= reported, `a checkpoint that was reported (${reported}) is there after a restart (${at})`);
     assert.ok(at <= before, 'nothing is there that was never applied');
-    claimStandsAt(user, at);
-    assert.equal(await user.state(), await users.expectedAt(at), 'the state is that of applied()');
-    await user.advance(before + 5);
-    assert.equal(await user.state(), await users.expectedAt(before + 5), 'the rest of the log leads to the same state');
+    assertAppliedAt(driver, at);
+    assert.equal(await driver.state(), await drivers.expectedAt(at), 'the state is that of applied()');
+    await driver.advance(before + 5);
+    assert.equal(
+      await driver.state(),
+      await drivers.expectedAt(before + 5),
+      'the rest of the log leads to the same state',
+    );
   }
 }
 
-async function neverStandsAheadOfTheLog(users: Users, how: 'close' | 'crash'): Promise<void> {
-  const scout = await users.start();
+async function staysBehindTheLog(drivers: Drivers, how: 'close' | 'crash'): Promise<void> {
+  const scout = await drivers.start();
   if (how === 'crash') scout.needsCrash();
   const { index: usual } = await scout.checkpoint();
-  const user = await users.start();
-  await user.advance(5);
-  await user.advance(2 * usual + 20, false);
+  const driver = await drivers.start();
+  await driver.advance(5);
+  await driver.advance(2 * usual + 20, false);
   await pause(10);
-  await user.restart(how);
-  assert.ok(user.index <= 5, `the machine stands at ${user.index}, where its own log ends at 5`);
+  await driver.restart(how);
+  assert.ok(driver.index <= 5, `the machine stands at ${driver.index}, where its own log ends at 5`);
 }
 
-async function closesForGood(users: Users): Promise<void> {
-  const user = await users.start();
-  await user.advance(3 * 16);
-  const { machine } = user;
-  // Whatever is under way ends: nothing is told to the host afterwards (the user of the machine listens for that).
-  await user.close();
+async function staysClosed(drivers: Drivers): Promise<void> {
+  const driver = await drivers.start();
+  await driver.advance(3 * 16);
+  const { machine } = driver;
+  // Closing ends all pending work. The driver checks that the host is not called afterwards.
+  await driver.close();
   await settles('close again', machine.close());
   await settles('close twice at once', Promise.all([machine.close(), machine.close()]));
   await pause(30);
 }
 
-const cases: readonly (readonly [string, (users: Users) => Promise<void>])[] = [
+const cases: readonly (readonly [string, (drivers: Drivers) => Promise<void>])[] = [
   ['a new machine stands before the first entry', beginsEmpty],
   ['applied, cluster and log time follow every entry, commands or not', followsEveryEntry],
   ['every command counts', changesWithEveryCommand],
@@ -173,11 +177,11 @@ const cases: readonly (readonly [string, (users: Users) => Promise<void>])[] = [
   ['checkpoints are told of in order, with their term', checkpointsInOrder],
   ['a checkpoint waits until the own log is durable', waitsForTheLog],
   ['a checkpoint waits when the log goes back', obeysALogThatGoesBack],
-  ['after a close it stands at its last checkpoint, and replay leads on', (users) => comesBack(users, 'close')],
-  ['after a crash it stands at its last checkpoint, and replay leads on', (users) => comesBack(users, 'crash')],
-  ['after a close it is not ahead of its log', (users) => neverStandsAheadOfTheLog(users, 'close')],
-  ['after a crash it is not ahead of its log', (users) => neverStandsAheadOfTheLog(users, 'crash')],
-  ['closes for good: idempotent, and silent afterwards', closesForGood],
+  ['after a close it stands at its last checkpoint, and replay leads on', (drivers) => recovers(drivers, 'close')],
+  ['after a crash it stands at its last checkpoint, and replay leads on', (drivers) => recovers(drivers, 'crash')],
+  ['after a close it is not ahead of its log', (drivers) => staysBehindTheLog(drivers, 'close')],
+  ['after a crash it is not ahead of its log', (drivers) => staysBehindTheLog(drivers, 'crash')],
+  ['closes for good: idempotent, and silent afterwards', staysClosed],
 ];
 
 /**
@@ -218,21 +222,20 @@ export function stateMachineSuite<M extends StateMachine>(maker: MachineMaker<M>
   return machineSuite('state machine', maker, cases, register);
 }
 
-/** Makes a suite of cases over machines. */
 export function machineSuite<M extends StateMachine>(
   name: string,
   maker: MachineMaker<M>,
-  of: readonly (readonly [string, (users: Users) => Promise<void>])[],
+  of: readonly (readonly [string, (drivers: Drivers) => Promise<void>])[],
   register: Register | undefined,
 ): Suite {
-  const run = async (body: (users: Users) => Promise<void>): Promise<void> => {
-    const users = new MachineDrivers(maker);
+  const run = async (body: (drivers: Drivers) => Promise<void>): Promise<void> => {
+    const drivers = new MachineDrivers(maker);
     try {
-      // A case only hands machines back to their own maker.
-      await body(users);
-      users.claimCalls();
+      // A case passes machines only to the maker that created them.
+      await body(drivers);
+      drivers.assertCallbacks();
     } finally {
-      await users.dispose();
+      await drivers.dispose();
     }
   };
   return suiteOf(name, of, run, register);

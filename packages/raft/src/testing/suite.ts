@@ -12,19 +12,15 @@ export interface Suite {
 /** Registers a test: a test runner's `test(name, run)`. */
 export type Register = (name: string, run: () => Promise<void>) => void;
 
-/** Thrown by a test that cannot try its claim: it counts neither as passed nor as failed. */
+/** Thrown by a test that the implementation does not support. It neither passes nor fails. */
 export class Skipped extends Error {}
 
-/** @throws Skipped unless what the test runs on has what it needs */
+/** @throws Skipped unless the requirement is met */
 export function needs(holds: boolean, reason: string): void {
   if (!holds) throw new Skipped(reason);
 }
 
-/**
- * Makes a suite of cases.
- *
- * @param prefix what stands before the names under which the tests are registered
- */
+/** @param prefix prepended to the names of the registered tests */
 export function suiteOf<Case>(
   name: string,
   cases: readonly (readonly [name: string, body: Case])[],
@@ -35,14 +31,14 @@ export function suiteOf<Case>(
   const skipped: { readonly name: string; readonly reason: string }[] = [];
   const tests = cases.map(([title, body]) => ({
     name: title,
-    // A function without named parameters: some runners take one with a parameter for one that wants a callback.
+    // No named parameters, because some runners would treat the first as a `done` callback.
     run: async (...given: unknown[]): Promise<void> => {
       try {
         await run(body);
       } catch (error) {
         if (!(error instanceof Skipped)) throw error;
         skipped.push({ name: title, reason: error.message });
-        tellRunner(given[0], error.message);
+        skipInRunner(given[0], error.message);
       }
     },
   }));
@@ -50,8 +46,8 @@ export function suiteOf<Case>(
   return { name, tests, skipped };
 }
 
-/** Runners give a test its context, most of them; its `skip` may throw what only the runner understands. */
-function tellRunner(context: unknown, reason: string): void {
+/** Most runners pass a test its context. Its `skip` may throw an error that only the runner understands. */
+function skipInRunner(context: unknown, reason: string): void {
   if ((typeof context !== 'object' && typeof context !== 'function') || context === null) return;
   const { skip } = context as { readonly skip?: unknown };
   if (typeof skip === 'function') skip.call(context, reason);

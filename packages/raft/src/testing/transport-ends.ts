@@ -10,21 +10,18 @@ import type {
   UnreachableReason,
 } from '../ports/transport.js';
 
-/** How an author's transport is made for one end: listening where `self.address` says, if it listens at all. */
+/** Creates the transport under test for one end. If it listens, it does so at `self.address`. */
 export type MakeTransport = (self: TransportPeer) => Promise<Transport>;
 
-/** A hang margin in ms, not a claim about speed. */
+/** A timeout in ms that detects hangs. It is not a speed requirement. */
 const marginMs = 10_000;
 const pollMs = 10;
-/**
- * Another process may take the port between its choice and the start; a transport that cannot start at all fails every
- * time.
- */
+/** Another process may take the chosen port before the start. A broken transport fails every attempt. */
 const startAttempts = 3;
 
 let lastId = 0;
 
-/** A started transport and everything it has told its handler. */
+/** A transport, and a record of the calls to its handler. */
 export class TransportEnd {
   readonly self: TransportPeer;
   readonly transport: Transport;
@@ -32,7 +29,7 @@ export class TransportEnd {
   readonly bytes: { readonly from: NodeId; readonly bytes: Uint8Array }[] = [];
   readonly callers: TransportCaller[] = [];
   readonly unreachable: NodeId[] = [];
-  /** The reasons that came with them. */
+  /** The reasons for `unreachable`. */
   readonly reasons: (UnreachableReason | undefined)[] = [];
   /** Answers `onSnapshot`; without one every snapshot is refused. */
   receiveSnapshot: ((meta: SnapshotMeta, signal: AbortSignal) => Promise<SnapshotSink>) | undefined;
@@ -73,7 +70,7 @@ export class TransportEnd {
   }
 }
 
-/** The ends of one test; closes them all when it is over. */
+/** The ends of one test, which are closed together. */
 export class TransportEnds {
   readonly #make: MakeTransport;
   readonly #opened: Transport[] = [];
@@ -82,7 +79,7 @@ export class TransportEnds {
     this.#make = make;
   }
 
-  /** A peer that nobody has started, at an address where nothing listens. */
+  /** A peer that is not running, at an address where nothing listens. */
   async absent(): Promise<TransportPeer> {
     const id = ++lastId;
     return { id, name: `end-${id}`, address: `ws://127.0.0.1:${await freePort()}` };
@@ -108,7 +105,7 @@ export class TransportEnds {
     }
   }
 
-  /** Two ends that list each other and have heard each other. */
+  /** Two ends that list each other and have exchanged messages. */
   async pair(): Promise<readonly [TransportEnd, TransportEnd]> {
     const [a, b] = [await this.open(), await this.open()];
     a.transport.setPeers([b.self]);
@@ -127,9 +124,7 @@ export function beat(from: TransportEnd, to: TransportPeer, context: number): Me
   return { type: 'heartbeat', group: 0, from: from.self.id, to: to.id, term: 1, commit: 0, context };
 }
 
-/**
- * Sends until one message arrives: a transport may drop while it connects. Afterwards what was received is forgotten.
- */
+/** Sends until one message arrives, because a transport may drop messages while it connects. Then clears the record. */
 export async function heard(from: TransportEnd, to: TransportEnd): Promise<void> {
   const before = to.beatsFrom(from).length;
   await until(`${to.self.name} hears ${from.self.name}`, () => {
@@ -139,7 +134,7 @@ export async function heard(from: TransportEnd, to: TransportEnd): Promise<void>
   await quiet(to);
 }
 
-/** Waits until nothing has arrived for a while, then forgets what had. */
+/** Waits until nothing has arrived for a while, then clears the received messages. */
 export async function quiet(end: TransportEnd): Promise<void> {
   for (let seen = -1; seen !== end.messages.length;) {
     seen = end.messages.length;
@@ -160,7 +155,7 @@ export function pause(ms: number): Promise<void> {
   return new Promise((resolve) => void setTimeout(resolve, ms));
 }
 
-/** A promise that must settle: a transport that hangs fails its test instead of the run. */
+/** Awaits a promise with a timeout, so that a hung transport fails its test instead of blocking the run. */
 export async function settles<T>(what: string, promise: Promise<T>): Promise<T> {
   let timer: NodeJS.Timeout | undefined;
   const late = new Promise<never>((_, reject) => {

@@ -53,24 +53,24 @@ export async function findsLateStarters(ends: TransportEnds): Promise<void> {
   await heard(late, end);
 }
 
-/** What strangers send to an open port. A transport that has no socket passes at once. */
+/** Sends garbage to the open port. A transport without a socket passes trivially. */
 export async function survivesStrangeBytes(ends: TransportEnds): Promise<void> {
   const [a, b] = await ends.pair();
   const port = Number(new URL(a.self.address).port);
-  const strange = [
+  const garbage = [
     Buffer.from('GET / HTTP/1.1\r\nHost: x\r\n\r\n'),
     Buffer.from('\r\n\r\n\r\n'),
     Buffer.alloc(64, 0xff),
     Buffer.from(Array.from({ length: 4096 }, (_, i) => 0x80 | ((i * 197) & 0x7f))),
     Buffer.alloc(0),
   ];
-  await Promise.all(strange.flatMap((bytes) => [shout(port, bytes, 'reset'), shout(port, bytes, 'end')]));
+  await Promise.all(garbage.flatMap((bytes) => [sendRaw(port, bytes, 'reset'), sendRaw(port, bytes, 'end')]));
   await heard(a, b);
   await heard(b, a);
 }
 
-/** Connects, sends, stays a little and leaves, politely or not. */
-function shout(port: number, bytes: Uint8Array, leave: 'reset' | 'end'): Promise<void> {
+/** Connects, sends, waits briefly, and closes or resets the connection. */
+function sendRaw(port: number, bytes: Uint8Array, leave: 'reset' | 'end'): Promise<void> {
   return new Promise((resolve) => {
     const socket = connect(port, '127.0.0.1');
     socket.on('error', () => undefined);
@@ -99,7 +99,7 @@ export async function closesForGood(ends: TransportEnds): Promise<void> {
   await settles('close of one that never started', unstarted.transport.close());
 }
 
-/** A transport that listens rejects; one that does not look at the address starts. Neither brings the process down. */
+/** A transport that listens must reject, and one that ignores the address starts. Neither may crash the process. */
 export async function survivesTakenPort(ends: TransportEnds): Promise<void> {
   const self = await ends.absent();
   const occupant = createServer();

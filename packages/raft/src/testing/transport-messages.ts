@@ -4,17 +4,14 @@ import { beat, heard, pause, quiet, until, type TransportEnd, type TransportEnds
 
 const kib = 1024;
 
-/** Beyond what a transport may let wait for one peer, by bytes (96 MiB) or by frames. */
+/** More than a transport may queue for one peer, in bytes (96 MiB) or in frames. */
 const burstFrames = 12_000;
 const burstEntryBytes = 8 * kib;
 
-/** Long enough for a local delivery that must not happen to show itself. */
+/** Long enough to observe a local delivery that must not happen. */
 const silenceMs = 150;
 
-/**
- * One message of each kind, with and without its optional fields, and with the values at which encodings change their
- * form.
- */
+/** One message of each kind, with and without optional fields, and with boundary values of the encodings. */
 function everyKind(from: number, to: number): Message[] {
   const head = { group: 0, from, to, term: 300 };
   const data = Uint8Array.from({ length: 300 }, (_, i) => i & 0xff);
@@ -43,13 +40,13 @@ function everyKind(from: number, to: number): Message[] {
   ];
 }
 
-/** Bytes as numbers: a transport may hand out any kind of Uint8Array, and none but that. */
+/** Converts bytes to numbers, because a transport may deliver any subclass of Uint8Array. */
 function comparable(message: Message): unknown {
   if (message.type !== 'append' && message.type !== 'propose') return { ...message };
   return {
     ...message,
     entries: message.entries.map((entry) => {
-      // By shape, not by `instanceof`: test runners have several realms.
+      // Not `instanceof`, because test runners have several realms.
       assert.ok(ArrayBuffer.isView(entry.data) && entry.data.BYTES_PER_ELEMENT === 1, 'entry data is a Uint8Array');
       return { ...entry, data: [...entry.data] };
     }),
@@ -141,8 +138,8 @@ export async function carriesLargeFrames(ends: TransportEnds): Promise<void> {
 }
 
 /**
- * What is sent in one go meets a peer that does not read: both live in this process, and its loop does not turn. What a
- * system takes off a socket meanwhile is a few MiB.
+ * The peer cannot read during a synchronous burst, because both ends share this event loop. The kernel buffers only a
+ * few MiB meanwhile.
  */
 export async function boundsWhatWaits(ends: TransportEnds): Promise<void> {
   const [a, b] = await ends.pair();
@@ -155,7 +152,7 @@ export async function boundsWhatWaits(ends: TransportEnds): Promise<void> {
   }
   await until('messages that were dropped are reported', () => a.unreachable.includes(b.self.id));
   assert.ok(!a.reasons.includes('refused'), 'a peer that is slow is not a peer that is gone');
-  // Heard again only when all that waited has arrived, or was dropped.
+  // A new message arrives only after the queued ones have arrived or been dropped.
   const appends = (): number => b.messages.filter(({ message }) => message.type === 'append').length;
   await until('the link is of use again', () => {
     a.transport.send(b.self.id, [beat(a, b.self, 1)]);
@@ -164,7 +161,7 @@ export async function boundsWhatWaits(ends: TransportEnds): Promise<void> {
   assert.ok(appends() < burstFrames, `what waits is bounded: all of ${burstFrames * burstEntryBytes} bytes waited`);
 }
 
-/** Nothing from `from` reaches `to`, though both try. */
+/** Asserts that nothing from `from` reaches `to`. */
 async function silent(from: TransportEnd, to: TransportEnd): Promise<void> {
   await quiet(to);
   to.bytes.length = 0;
@@ -180,11 +177,11 @@ async function silent(from: TransportEnd, to: TransportEnd): Promise<void> {
 
 export async function ignoresStrangers(ends: TransportEnds): Promise<void> {
   const [a, b] = await ends.pair();
-  const stranger = await ends.open();
-  stranger.transport.setPeers([a.self, b.self]);
-  await silent(stranger, b);
-  // The other way round: a stranger is not talked to either.
-  await silent(a, stranger);
+  const unlisted = await ends.open();
+  unlisted.transport.setPeers([a.self, b.self]);
+  await silent(unlisted, b);
+  // Nothing is sent to an unlisted peer either.
+  await silent(a, unlisted);
   await heard(a, b);
 }
 

@@ -45,8 +45,8 @@ class BytesSource implements SnapshotSource {
   }
 }
 
-/** Gathers what it is given and how it ended; `onWrite` and `onCommit` make it slow or broken. */
-class GatheringSink implements SnapshotSink {
+/** Records its chunks and how it ended. `onWrite` and `onCommit` can make it slow or broken. */
+class RecordingSink implements SnapshotSink {
   readonly chunks: Uint8Array[] = [];
   committed = 0;
   aborted = 0;
@@ -83,7 +83,7 @@ class GatheringSink implements SnapshotSink {
   }
 }
 
-/** Holds a sink up until it is opened. */
+/** Blocks a sink until it is opened. */
 class Gate {
   #open: (() => void) | undefined;
   readonly #opened = new Promise<void>((resolve) => (this.#open = resolve));
@@ -97,13 +97,11 @@ class Gate {
   }
 }
 
-/**
- * One transfer from `a` to `b`. `sink` stays undefined when the transport never asked for one: it has no snapshot lane.
- */
+/** Runs one transfer from `a` to `b`. `received` is undefined if the transport never asked for a sink. */
 async function transfer(
   a: TransportEnd,
   b: TransportEnd,
-  sink: GatheringSink,
+  sink: RecordingSink,
   source: SnapshotSource,
   signal?: AbortSignal,
 ) {
@@ -122,10 +120,10 @@ async function transfer(
   return { outcome, received, receiverSignal };
 }
 
-/** Skips unless this transport moves snapshots; what the other tests claim holds for those that do. */
+/** Skips the test unless the transport carries snapshots. */
 async function needsSnapshots(a: TransportEnd, b: TransportEnd, mode: SnapshotMode): Promise<void> {
   needs(mode !== 'none', carriesNone);
-  const { outcome, received } = await transfer(a, b, new GatheringSink(), new BytesSource());
+  const { outcome, received } = await transfer(a, b, new RecordingSink(), new BytesSource());
   assert.ok(received !== undefined || mode === 'optional', 'the receiver is offered the snapshot');
   needs(received !== undefined, carriesNone);
   assert.equal(outcome, 'ok', 'a transfer that nothing disturbs succeeds');
@@ -133,7 +131,7 @@ async function needsSnapshots(a: TransportEnd, b: TransportEnd, mode: SnapshotMo
 
 export async function movesSnapshots(ends: TransportEnds, mode: SnapshotMode): Promise<void> {
   const [a, b] = await ends.pair();
-  const sink = new GatheringSink();
+  const sink = new RecordingSink();
   const { outcome, received } = await transfer(a, b, sink, new BytesSource());
   assert.ok(outcome === 'ok' || outcome === 'failed', 'a transfer resolves ok or failed, and never rejects');
   if (mode === 'none') {
@@ -153,7 +151,7 @@ export async function resumesSnapshots(ends: TransportEnds, mode: SnapshotMode):
   const [a, b] = await ends.pair();
   await needsSnapshots(a, b, mode);
   for (const offset of [300_000, size]) {
-    const [sink, source] = [new GatheringSink(offset), new BytesSource()];
+    const [sink, source] = [new RecordingSink(offset), new BytesSource()];
     assert.equal((await transfer(a, b, sink, source)).outcome, 'ok');
     assert.ok(
       source.reads.every((at) => at >= offset),
@@ -170,12 +168,12 @@ export async function reportsBrokenSnapshots(ends: TransportEnds, mode: Snapshot
   const broken = (): Promise<void> => Promise.reject(new Error('no space'));
   const fine = (): Promise<void> => Promise.resolve();
 
-  const writeFails = new GatheringSink(0, broken, fine);
+  const writeFails = new RecordingSink(0, broken, fine);
   assert.equal((await transfer(a, b, writeFails, new BytesSource())).outcome, 'failed', 'a sink that cannot write');
   await until('the sink is aborted', () => writeFails.aborted === 1);
   assert.equal(writeFails.committed, 0);
 
-  const commitFails = new GatheringSink(0, fine, broken);
+  const commitFails = new RecordingSink(0, fine, broken);
   assert.equal((await transfer(a, b, commitFails, new BytesSource())).outcome, 'failed', 'a sink that cannot commit');
   assert.deepEqual(
     [commitFails.committed, commitFails.aborted],
@@ -183,7 +181,7 @@ export async function reportsBrokenSnapshots(ends: TransportEnds, mode: Snapshot
     'commit is the end of a sink, also when it fails',
   );
 
-  const sourceFails = new GatheringSink();
+  const sourceFails = new RecordingSink();
   assert.equal((await transfer(a, b, sourceFails, new BytesSource(200_000))).outcome, 'failed', 'a source that fails');
   await until('the sink is aborted', () => sourceFails.aborted === 1);
   assert.equal(sourceFails.committed, 0);
@@ -200,7 +198,7 @@ export async function reportsBrokenSnapshots(ends: TransportEnds, mode: Snapshot
   assert.equal(await settles('a transfer to nobody ends', lost), 'failed', 'a peer that is not there');
 
   assert.equal(
-    (await transfer(a, b, new GatheringSink(), new BytesSource())).outcome,
+    (await transfer(a, b, new RecordingSink(), new BytesSource())).outcome,
     'ok',
     'and then all is well again',
   );
@@ -208,13 +206,13 @@ export async function reportsBrokenSnapshots(ends: TransportEnds, mode: Snapshot
 
 export async function abortsSnapshots(ends: TransportEnds, mode: SnapshotMode): Promise<void> {
   const [a, b] = await ends.pair();
-  const before = await transfer(a, b, new GatheringSink(), new BytesSource(), AbortSignal.abort());
+  const before = await transfer(a, b, new RecordingSink(), new BytesSource(), AbortSignal.abort());
   assert.equal(before.outcome, 'failed', 'a transfer aborted before it begins');
   await needsSnapshots(a, b, mode);
 
   const abort = new AbortController();
   const gate = new Gate();
-  const stuck = new GatheringSink(0, () => gate.pass());
+  const stuck = new RecordingSink(0, () => gate.pass());
   const ending = transfer(a, b, stuck, new BytesSource(), abort.signal);
   await until('the transfer is under way', () => stuck.chunks.length > 0);
 
@@ -230,7 +228,7 @@ export async function abortsSnapshots(ends: TransportEnds, mode: SnapshotMode): 
   await until('the sink is aborted', () => stuck.aborted === 1);
   assert.equal(stuck.committed, 0);
   assert.equal(
-    (await transfer(a, b, new GatheringSink(), new BytesSource())).outcome,
+    (await transfer(a, b, new RecordingSink(), new BytesSource())).outcome,
     'ok',
     'and then all is well again',
   );
@@ -240,7 +238,7 @@ export async function endsSnapshotsOnClose(ends: TransportEnds, mode: SnapshotMo
   const [a, b] = await ends.pair();
   await needsSnapshots(a, b, mode);
   const gate = new Gate();
-  const stuck = new GatheringSink(0, () => gate.pass());
+  const stuck = new RecordingSink(0, () => gate.pass());
   const ending = transfer(a, b, stuck, new BytesSource());
   await until('the transfer is under way', () => stuck.chunks.length > 0);
   const closing = a.transport.close();

@@ -2,12 +2,12 @@ import { ProcessTime } from './process-time.js';
 
 interface Task {
   readonly atMs: number;
-  /** Tasks of one moment run in the order in which they were made: that is what makes a run repeatable. */
+  /** Tasks due at the same time run in the order of their creation, which makes a run repeatable. */
   readonly order: number;
   readonly run: () => void;
 }
 
-/** More than any test has due: what takes longer goes round in circles. */
+/** More tasks than any test needs. Beyond it, the simulation is in an endless loop. */
 const tasksMax = 1_000_000;
 
 /**

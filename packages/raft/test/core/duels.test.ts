@@ -37,7 +37,7 @@ describe('candidates and leaders after each other', () => {
     // In the next term it deposes the leader, and yet it cannot win: it lacks what 1 has committed.
     cluster.core(3).campaign();
     cluster.pump();
-    expect(cluster.standing(1, 2, 3)).toEqual(['follower 2', 'follower 2', 'follower 2']);
+    expect(cluster.rolesAndTerms(1, 2, 3)).toEqual(['follower 2', 'follower 2', 'follower 2']);
     expect([1, 2, 3].map((id) => cluster.core(id).lastIndex)).toEqual([1, 1, 0]);
     cluster.elect(2);
     expect([1, 2, 3].map((id) => termsOf(cluster.core(id)))).toEqual([

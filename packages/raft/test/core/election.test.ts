@@ -242,11 +242,11 @@ describe('votes and the disk', () => {
     cluster.stallDisk(1);
     cluster.core(1).campaign();
     cluster.pump();
-    expect(cluster.standing(1)).toEqual(['candidate 1']);
+    expect(cluster.rolesAndTerms(1)).toEqual(['candidate 1']);
     expect(cluster.sentOf('append')).toEqual([]);
     cluster.resumeDisk(1);
     cluster.pump();
-    expect(cluster.standing(1, 2)).toEqual(['leader 1', 'follower 1']);
+    expect(cluster.rolesAndTerms(1, 2)).toEqual(['leader 1', 'follower 1']);
   });
 
   test('an older write does not make the own vote durable', () => {

@@ -86,11 +86,11 @@ describe('the log', () => {
   test('what is on the disk alone has a term and a weight, and is no missing entry', () => {
     const log = new RaftLog(origin, entries(1, ...new Array<number>(20_000).fill(1), 3, 3, 5), 20_002, 0);
     log.handed = log.applied = 20_002;
-    log.shorten(0, 19_000);
-    expect([log.heldBehind, log.firstIndex, log.bytes]).toEqual([19_000, 1, 200_030]);
-    log.shorten(0, 20_003);
+    log.evict(0, 19_000);
+    expect([log.lastEvicted, log.firstIndex, log.bytes]).toEqual([19_000, 1, 200_030]);
+    log.evict(0, 20_003);
     // The last applied one stays, whatever it weighs.
-    expect([log.heldBehind, log.entryAt(20_001), log.entryAt(20_002)?.term]).toEqual([20_001, undefined, 3]);
+    expect([log.lastEvicted, log.entryAt(20_001), log.entryAt(20_002)?.term]).toEqual([20_001, undefined, 3]);
     expect([1, 20_000, 20_001, 20_003, 20_004].map((index) => log.termAt(index))).toEqual([1, 1, 3, 5, undefined]);
     expect(log.hasChange(20_001, 20_003)).toBe(false);
     expect(() => log.hasChange(20_000, 20_003)).toThrow(/invariant/);
@@ -110,7 +110,7 @@ describe('the log', () => {
     const step = fc.oneof(
       fc.record({ back: fc.nat(4), count: fc.integer({ min: 1, max: 700 }) }),
       fc.record({ compact: fc.nat(900) }),
-      fc.record({ shorten: fc.nat(100_000), apply: fc.nat(900) }),
+      fc.record({ evict: fc.nat(100_000), apply: fc.nat(900) }),
     );
     fc.assert(
       fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
@@ -128,12 +128,12 @@ describe('the log', () => {
             log.applied = Math.max(log.applied, through);
             log.staged = log.lastIndex + 1;
             if ('compact' in each) log.compact(through);
-            else log.shorten(each.shorten, log.lastIndex);
+            else log.evict(each.evict, log.lastIndex);
           }
           expect(log.lastIndex).toBe(model.length);
           const tooMany = log.bytes - (log.lastIndex - log.startIndex) * 10;
           expect(tooMany).toBeGreaterThanOrEqual(0);
-          expect(tooMany).toBeLessThan(log.heldBehind === log.startIndex ? 1 : 66_000);
+          expect(tooMany).toBeLessThan(log.lastEvicted === log.startIndex ? 1 : 66_000);
         });
         expect(terms(log)).toEqual(model.slice(log.startIndex));
       }),

@@ -49,7 +49,7 @@ describe('an election with pre-vote (thesis §9.6)', () => {
     cluster.elect(1);
     cluster.core(3).campaign();
     cluster.pump();
-    expect(cluster.standing(...ids)).toEqual(['leader 1', 'follower 1', 'follower 1']);
+    expect(cluster.rolesAndTerms(...ids)).toEqual(['leader 1', 'follower 1', 'follower 1']);
     cluster.heal();
     cluster.core(3).campaign();
     cluster.pump();
@@ -66,9 +66,9 @@ describe('an election with pre-vote (thesis §9.6)', () => {
     cluster.core(3).campaign();
     cluster.pump();
     // Each asked first and was told yes, then voted for itself.
-    expect(cluster.standing(2, 3)).toEqual(['candidate 2', 'candidate 2']);
+    expect(cluster.rolesAndTerms(2, 3)).toEqual(['candidate 2', 'candidate 2']);
     cluster.elect(2);
-    expect(cluster.standing(2, 3)).toEqual(['leader 3', 'follower 3']);
+    expect(cluster.rolesAndTerms(2, 3)).toEqual(['leader 3', 'follower 3']);
   });
 
   test('a member in an earlier term with the longer log finds the term, and wins', () => {

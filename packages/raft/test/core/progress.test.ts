@@ -82,7 +82,7 @@ describe('progress', () => {
     expect(progress.paused).toBe(false);
   });
 
-  test('news only moves match forward, and next stays ahead of it', () => {
+  test('an acknowledgement only moves match forward, and next stays ahead of it', () => {
     const progress = progressAt('replicate', 4, 5);
     expect(progress.maybeUpdate(4)).toBe(false);
     expect(progress.maybeUpdate(9)).toBe(true);

@@ -84,7 +84,7 @@ export class ScriptedCluster {
   }
 
   /** Role and term of each: 'leader 2'. */
-  standing(...ids: readonly NodeId[]): string[] {
+  rolesAndTerms(...ids: readonly NodeId[]): string[] {
     return ids.map((id) => `${this.core(id).role} ${this.core(id).term}`);
   }
 

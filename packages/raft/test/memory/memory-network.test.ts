@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { Message } from '../../src/core/messages.js';
-import { MemoryNetwork } from '../../src/memory/index.js';
+import { MemoryNetwork } from '../../src/index.js';
 import type { SnapshotSink } from '../../src/ports/snapshot-store.js';
 import type { TransportHandler } from '../../src/ports/transport.js';
 import type { VirtualTime } from '../../src/testing/virtual-time.js';

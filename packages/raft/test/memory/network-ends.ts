@@ -1,5 +1,5 @@
 import type { Message } from '../../src/core/messages.js';
-import { MemoryNetwork, type MemoryNetworkOptions, type NetworkFaults } from '../../src/memory/index.js';
+import { MemoryNetwork, type MemoryNetworkOptions, type NetworkFaults } from '../../src/index.js';
 import type { SnapshotSink } from '../../src/ports/snapshot-store.js';
 import type { Transport, TransportHandler, UnreachableReason } from '../../src/ports/transport.js';
 import { SeededRandom } from '../../src/testing/seeded-random.js';

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { MemoryNetworkOptions, NetworkFaults } from '../../src/memory/index.js';
+import type { MemoryNetworkOptions, NetworkFaults } from '../../src/index.js';
 import { NetworkEnd, pair } from './network-ends.js';
 
 function world(faults: Partial<NetworkFaults> = {}, options: MemoryNetworkOptions = {}) {

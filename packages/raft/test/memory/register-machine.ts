@@ -1,4 +1,4 @@
-import { MemorySnapshotStore, MemoryStateMachine } from '../../src/memory/index.js';
+import { MemorySnapshotStore, MemoryStateMachine } from '../../src/index.js';
 import type { MachineMaker } from '../../src/testing/index.js';
 
 /** Machines in memory whose state is a text: each command is appended. */

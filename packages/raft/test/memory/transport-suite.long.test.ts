@@ -1,5 +1,5 @@
 import { test } from 'vitest';
-import { MemoryNetwork } from '../../src/memory/index.js';
+import { MemoryNetwork } from '../../src/index.js';
 import { transportSuite } from '../../src/testing/transport-suite.js';
 
 const network = new MemoryNetwork();

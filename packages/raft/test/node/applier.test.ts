@@ -50,13 +50,13 @@ function world(
   return { applier, foreseen, loaded: () => open?.(), wait: (ms) => (now += ms) };
 }
 
-it('gives the event loop back before a thousand commands are through, and goes on in the next stretch', () => {
+it('gives the event loop back before a thousand commands are through, and goes on in the next slice', () => {
   const { applier, loaded } = world();
   const many = Array.from({ length: 2_500 }, (_, i) => entry(i + 1));
   applier.push(many);
   const seen: number[] = [];
   while (applier.backlog > 0) {
-    applier.beginStretch();
+    applier.beginSlice();
     applier.run();
     for (let open = true; open;) {
       const before = applier.applied;
@@ -67,17 +67,17 @@ it('gives the event loop back before a thousand commands are through, and goes o
     expect(applier.paused).toBe(applier.backlog > 0);
     expect(seen.length).toBeLessThan(20);
   }
-  const stretch = seen[0]!;
+  const slice = seen[0]!;
   // Some milliseconds, by the bytes of entries and commands.
-  expect(stretch).toBeGreaterThan(100);
-  expect(stretch).toBeLessThan(1_000);
-  expect(seen).toEqual(seen.map((_, i) => Math.min(2_500, (i + 1) * stretch)));
+  expect(slice).toBeGreaterThan(100);
+  expect(slice).toBeLessThan(1_000);
+  expect(seen).toEqual(seen.map((_, i) => Math.min(2_500, (i + 1) * slice)));
 });
 
-it('ends the stretch of a leader too if entries are slow', () => {
+it('ends the slice of a leader too if entries are slow', () => {
   const { applier, loaded } = world(10, true);
   applier.push(Array.from({ length: 20 }, (_, i) => entry(i + 1)));
-  applier.beginStretch();
+  applier.beginSlice();
   applier.run();
   for (let at = 0; at < 20; at++) loaded();
   expect(applier.applied).toBe(5);
@@ -89,7 +89,7 @@ it('gives it back after some milliseconds too, where entries take long, and not 
   const seen: number[] = [];
   while (applier.backlog > 0) {
     wait(10);
-    applier.beginStretch();
+    applier.beginSlice();
     wait(1_000);
     applier.run();
     for (let i = 0; i < 20; i++) loaded();
@@ -101,17 +101,17 @@ it('gives it back after some milliseconds too, where entries take long, and not 
 it.each([
   [100, 25],
   [60_000, 250],
-])('beside turns of %i ms a stretch takes %i, so that a member keeps up', (turnMs, stretchMs) => {
+])('beside turns of %i ms a slice takes %i, so that a member keeps up', (turnMs, sliceMs) => {
   const { applier, loaded, wait } = world(1);
   applier.push(Array.from({ length: 1_000 }, (_, i) => entry(i + 1)));
   const seen = [1, 2, 3].map(() => {
     wait(turnMs);
-    applier.beginStretch();
+    applier.beginSlice();
     applier.run();
     for (let i = 0; i < 300; i++) loaded();
     return applier.applied;
   });
-  expect(seen).toEqual([4, 4 + stretchMs, 4 + 2 * stretchMs]);
+  expect(seen).toEqual([4, 4 + sliceMs, 4 + 2 * sliceMs]);
 });
 
 describe('what a machine is told of before it is committed', () => {

@@ -34,10 +34,12 @@ function receiver(transferMs: number): {
   const unused = undefined as never;
   const transfers = new SnapshotTransfers(
     {
-      snapshots: Object.assign(store, { openSnapshot: () => unused, installSnapshot: () => unused }),
-      transport: unused,
-      observer: () => undefined,
-      clock: { now: () => now, setInterval: () => 0, clearInterval: () => undefined },
+      parts: {
+        snapshots: Object.assign(store, { openSnapshot: () => unused, installSnapshot: () => unused }),
+        transport: unused,
+        observer: () => undefined,
+        clock: { now: () => now, setInterval: () => 0, clearInterval: () => undefined },
+      },
       holds: unused,
       leaves: () => undefined,
       sent: () => undefined,

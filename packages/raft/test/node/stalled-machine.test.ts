@@ -4,7 +4,7 @@ import { command, DriverWorld, type TestMember } from './driver-world.js';
 /** Three election timeouts of a second, and a tick to see that it was too long. */
 const noticedMs = 3000 + 2 * 100;
 
-function standing(seed: number, count = 3, options = {}): { world: DriverWorld; leader: TestMember } {
+function withLeader(seed: number, count = 3, options = {}): { world: DriverWorld; leader: TestMember } {
   const world = new DriverWorld(count, seed, options);
   const leader = world.leader();
   world.run(500);
@@ -34,7 +34,7 @@ function nobodyHearsTimeoutNow(world: DriverWorld): void {
 
 describe('a leader whose state machine stands still', () => {
   it('hands over, without an election timeout in between', () => {
-    const { world, leader } = standing(1);
+    const { world, leader } = withLeader(1);
     world.run(2800);
     expect(leader.node.isLeader).toBe(true);
     world.run(noticedMs - 2800 + 200);
@@ -43,7 +43,7 @@ describe('a leader whose state machine stands still', () => {
   });
 
   it('steps down when its successor does not take over', () => {
-    const { world, leader } = standing(2);
+    const { world, leader } = withLeader(2);
     world.run(100);
     // Everybody is caught up; the one who is told first cannot hear it.
     nobodyHearsTimeoutNow(world);
@@ -55,7 +55,7 @@ describe('a leader whose state machine stands still', () => {
   });
 
   it('steps down while it is asked for one hand-over after the other', () => {
-    const { world, leader } = standing(2);
+    const { world, leader } = withLeader(2);
     world.run(100);
     nobodyHearsTimeoutNow(world);
     const others = world.members.filter((member) => member !== leader);
@@ -67,7 +67,7 @@ describe('a leader whose state machine stands still', () => {
   });
 
   it('goes on when nobody else votes', () => {
-    const { world, leader } = standing(3, 1);
+    const { world, leader } = withLeader(3, 1);
     world.run(20_000);
     expect(leader.node.isLeader).toBe(true);
     goOn(leader);
@@ -75,7 +75,7 @@ describe('a leader whose state machine stands still', () => {
   });
 
   it('that only is slow goes on leading: every movement counts', () => {
-    const { world, leader } = standing(4);
+    const { world, leader } = withLeader(4);
     let steps = 0;
     Object.assign(leader.machine, { diskWait: () => steps });
     for (; steps < 10; steps++) {
@@ -87,7 +87,7 @@ describe('a leader whose state machine stands still', () => {
   });
 
   it('may wait for two seconds at the least, however short elections are', () => {
-    const { world, leader } = standing(5, 3, { options: { electionTimeoutMs: 100, heartbeatMs: 10 } });
+    const { world, leader } = withLeader(5, 3, { options: { electionTimeoutMs: 100, heartbeatMs: 10 } });
     world.run(1950);
     expect(leader.node.isLeader).toBe(true);
     world.run(200);
@@ -95,7 +95,7 @@ describe('a leader whose state machine stands still', () => {
   });
 
   it('is no candidate until it has caught up, and votes meanwhile', () => {
-    const { world, leader } = standing(6);
+    const { world, leader } = withLeader(6);
     world.until('another leads', () => othersLead(world, leader), noticedMs + 1000);
     const before = leader.events.length;
     const [now, other] = world.members
