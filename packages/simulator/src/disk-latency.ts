@@ -3,13 +3,13 @@ import type { VirtualTime } from '@coterie/raft/testing';
 interface Operation {
   readonly run: () => void;
   dueMs: number;
-  /** It waits in virtual time under this number; an older one of the same operation is void. */
-  turn: number;
+  /** Identifies its current timer. Earlier timers of the same operation are ignored. */
+  generation: number;
 }
 
 /**
- * How fast a disk is. When it gets faster, what is on its way gets faster too: an operation that began while the disk
- * stood still must not stall the disk for good after it has been mended.
+ * A disk's latency. When the disk speeds up, so do its pending operations: one that began during a stall must not keep
+ * the disk stalled after its repair.
  */
 export class DiskLatency {
   readonly #time: VirtualTime;
@@ -20,7 +20,7 @@ export class DiskLatency {
     this.#time = time;
   }
 
-  /** Every operation takes so many times as long as on a healthy disk. */
+  /** How many times longer an operation takes than on a healthy disk. */
   get slowness(): number {
     return this.#slowness;
   }
@@ -36,17 +36,17 @@ export class DiskLatency {
     }
   }
 
-  /** Calls `run` after `ms` at the present pace. */
+  /** Calls `run` after `ms`, or sooner if the disk speeds up. */
   schedule(ms: number, run: () => void): void {
-    const operation = { run, dueMs: this.#time.now + ms, turn: 0 };
+    const operation = { run, dueMs: this.#time.now + ms, generation: 0 };
     this.#waiting.add(operation);
     this.#wait(operation);
   }
 
   #wait(operation: Operation): void {
-    const turn = ++operation.turn;
+    const generation = ++operation.generation;
     this.#time.schedule(operation.dueMs - this.#time.now, () => {
-      if (operation.turn !== turn) return;
+      if (operation.generation !== generation) return;
       this.#waiting.delete(operation);
       operation.run();
     });

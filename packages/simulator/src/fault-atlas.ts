@@ -1,23 +1,22 @@
 import type { ConfState, CoreStatus, NodeId } from '@coterie/raft';
 import type { SimMember } from './sim-member.js';
 
-/** What the atlas looks at: the members that run. */
+/** The part of the world that the atlas reads. */
 export interface AtlasWorld {
   readonly alive: readonly SimMember[];
   readonly names: readonly string[];
 }
 
 /**
- * What may be damaged or lost so that the cluster must still recover.
+ * Decides which disks may be damaged or lost while the cluster must still recover.
  *
- * A member whose disk is damaged is to stop and never to vote again under its id, so for Raft it is a member that has
- * failed for good: as long as a majority of every configuration in force has never been struck, whatever was committed
- * is on a disk of that majority, and a leader that has it can be elected (Raft §5.4.1: a candidate needs the votes of
- * the whole undamaged majority or of a part of it that holds every committed entry). Members that merely crash come
- * back and do not count.
+ * A member with a damaged disk must stop and never vote again under its id, so for Raft it has failed permanently. As
+ * long as a majority of every active configuration is undamaged, every committed entry is on a disk of that majority,
+ * and a leader that has it can be elected (Raft §5.4.1: a candidate needs the votes of the whole undamaged majority, or
+ * of a part of it that holds every committed entry). Members that only crash come back and do not count.
  *
- * What is struck is remembered by member id, so that a new disk under a new id is a new voter and the old one's failure
- * ends when its id leaves the configuration.
+ * Damage is recorded by member id. A new disk under a new id is a new voter, and the old one's failure ends when its id
+ * leaves the configuration.
  */
 export class FaultAtlas {
   readonly #world: AtlasWorld;
@@ -30,8 +29,8 @@ export class FaultAtlas {
   /**
    * Whether this member's disk may be damaged or lost now.
    *
-   * Refused while anybody is down, or they do not agree on term, leader, configuration and log: a change of the members
-   * may then be on its way to which this disk matters more.
+   * Not while a member is down, or the members disagree on term, leader, configuration or log. A membership change that
+   * depends on this disk may then be in progress.
    */
   mayLose(member: SimMember): boolean {
     const own = member.engine.replica?.node.status();
@@ -43,24 +42,24 @@ export class FaultAtlas {
     const { conf } = own;
     const running = new Set(seen.map(({ id }) => id));
     if (!isMajority(conf.voters, (id) => running.has(id))) return false;
-    // A learner may be a voter before long, one that is struck before those that are not.
-    const struck = (id: NodeId): boolean => id === own.id || this.#lost.has(id);
-    return isMajority([...conf.voters, ...conf.learners.filter(struck)], (id) => !struck(id));
+    // Assume the worst case, in which only the damaged learners are promoted.
+    const damaged = (id: NodeId): boolean => id === own.id || this.#lost.has(id);
+    return isMajority([...conf.voters, ...conf.learners.filter(damaged)], (id) => !damaged(id));
   }
 
-  /** Whether nobody in a configuration was struck: only then may somebody be taken out of it. */
-  isUnharmed({ voters, votersOutgoing, learners }: ConfState): boolean {
+  /** Whether no member of a configuration is damaged. Only then may one be removed. */
+  isUndamaged({ voters, votersOutgoing, learners }: ConfState): boolean {
     return [...voters, ...votersOutgoing, ...learners].every((id) => !this.#lost.has(id));
   }
 
-  /** This member's disk is damaged or lost, or may be any moment. @returns its id, for {@link spare} */
+  /** Records that this member's disk is, or is about to be, damaged or lost. @returns its id, for {@link spare} */
   lose(member: SimMember): NodeId | undefined {
     const id = member.engine.replica?.node.status().id;
     if (id !== undefined) this.#lost.add(id);
     return id;
   }
 
-  /** The damage that was to come did not. */
+  /** Takes back {@link lose}, because the damage did not happen or was repaired. */
   spare(id: NodeId | undefined): void {
     if (id !== undefined) this.#lost.delete(id);
   }

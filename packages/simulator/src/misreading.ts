@@ -3,20 +3,20 @@ import { through } from './through.js';
 
 type Files = DataDirPorts['files'];
 
-/** A bit that is wrong in one read, or in all that this process makes of its place. */
+/** A bit that is flipped in one read, or in all of this process's reads of that position. */
 export interface Misread {
   readonly bit: number;
   readonly lasts: boolean;
 }
 
 /**
- * The files as the log's thread has them, which reads nothing but entries that have left the memory.
+ * Wraps the files of the log's thread, which reads only entries that were evicted from memory.
  *
- * @param misread asked with each read of so many bits
+ * @param misread called with the number of bits of each read
  */
 export function misreading(files: Files, misread: (bits: number) => Misread | undefined): Files {
   const paths = new Map<ReturnType<Files['open']>, string>();
-  /** One bad bit a file. */
+  /** At most one permanently flipped bit per file. */
   const badBits = new Map<string, number>();
   return through(files, {
     open: (path, mode) => {

@@ -1,28 +1,25 @@
 import type { DiskOperation, DiskStrike } from '@coterie/mvcc/testing';
 
-/**
- * A fault that waits for its moment: when the point is reached for the time after `skip` others, `strike` befalls what
- * happens there. Once.
- */
+/** A one-time fault. `strike` is injected when `point` is reached, after skipping it `skip` times. */
 export interface Plan {
   readonly point: string;
   skip: number;
   readonly strike: DiskStrike;
-  /** Called just before it strikes. */
+  /** Called just before the fault is injected. */
   readonly fired: () => void;
-  /** Left out: as long as it waits. */
+  /** Whether the fault still applies. Default: always. */
   readonly stillDue?: () => boolean;
 }
 
-/** The point of a plan that counts every point. */
+/** Matches every point. */
 export const anyPoint = '*';
 
-/** The faults that wait on one machine. Asking costs nothing while there are none. */
+/** The planned faults of one machine. Checking costs nothing while there are none. */
 export class PlannedFaults {
   #plans: readonly Plan[] = [];
   readonly #changed: () => void;
 
-  /** @param changed called when there is a first plan or none any more */
+  /** @param changed called when `idle` changes */
   constructor(changed: () => void) {
     this.#changed = changed;
   }
@@ -35,14 +32,14 @@ export class PlannedFaults {
     this.#set([...this.#plans, plan]);
   }
 
-  /** @returns whether it still waited */
+  /** @returns whether it was still pending */
   cancel(plan: Plan): boolean {
-    const waited = this.#plans.includes(plan);
-    if (waited) this.#set(this.#plans.filter((other) => other !== plan));
-    return waited;
+    const pending = this.#plans.includes(plan);
+    if (pending) this.#set(this.#plans.filter((other) => other !== plan));
+    return pending;
   }
 
-  /** A point is reached. */
+  /** Call it when a point is reached. @returns the fault to inject, if any */
   strike(point: string): DiskStrike | undefined {
     for (const plan of this.#plans) {
       if ((plan.point !== point && plan.point !== anyPoint) || plan.skip-- > 0) continue;
@@ -61,12 +58,12 @@ export class PlannedFaults {
   }
 }
 
-/** The name of an operation on a file of a data directory: what the file is for, and what is done. */
+/** The failpoint name of a file operation: the file's purpose, then the operation. */
 export function diskPoint(operation: DiskOperation, path: string): string {
-  return `${roomOf(path)}.${operation}`;
+  return `${purposeOf(path)}.${operation}`;
 }
 
-function roomOf(path: string): string {
+function purposeOf(path: string): string {
   if (path.endsWith('.wal')) return 'wal';
   if (path.endsWith('next.tmp')) return 'segment';
   if (path.endsWith('.history')) return 'history';

@@ -55,7 +55,7 @@ const defaultSeeds = 20;
 const repeatEvery = 20;
 /** The other worlds show all their events within this many simulated hours. */
 const batchHours: Readonly<Record<string, number>> = { membership: 4, operations: 2 };
-const say = (text: string): void => void process.stdout.write(`${text}\n`);
+const print = (text: string): void => void process.stdout.write(`${text}\n`);
 const isStatic = values.world === 'static';
 const minutes = values.minutes ?? (isStatic ? '4' : '1');
 const seconds = values.seconds ?? (values.world === 'operations' && values.minutes === undefined ? '20' : undefined);
@@ -68,7 +68,7 @@ const worlds = isStatic
 
 async function main(): Promise<number> {
   if (values.help) {
-    say(usage);
+    print(usage);
     return 0;
   }
   const recipesUsed = (values.recipe ?? recipeNames).map(
@@ -97,17 +97,17 @@ async function main(): Promise<number> {
   });
   const summary = new SimSummary(batchHours[values.world]);
   const begun = process.hrtime.bigint();
-  await runTasks(tasks, jobs, (outcome) => tell(outcome, summary));
-  for (const line of summary.lines(Number(process.hrtime.bigint() - begun) / 1e9, jobs)) say(line);
-  if (summary.vacuous.length > 0) say(`vacuous: never happened: ${summary.vacuous.join(', ')}`);
+  await runTasks(tasks, jobs, (outcome) => printOutcome(outcome, summary));
+  for (const line of summary.lines(Number(process.hrtime.bigint() - begun) / 1e9, jobs)) print(line);
+  if (summary.vacuous.length > 0) print(`vacuous: never happened: ${summary.vacuous.join(', ')}`);
   return summary.failed.length === 0 && summary.vacuous.length === 0 ? 0 : 1;
 }
 
-function tell(outcome: SimOutcome, summary: SimSummary): void {
+function printOutcome(outcome: SimOutcome, summary: SimSummary): void {
   const { seed } = outcome.task;
   const replay = `  replay: npm run sim -- --seed ${seed} ${worlds}`;
   if ('broke' in outcome) {
-    say(`seed ${seed}: FAILED: ${outcome.broke}\n${replay}`);
+    print(`seed ${seed}: FAILED: ${outcome.broke}\n${replay}`);
     summary.broke(seed);
     return;
   }
@@ -116,8 +116,8 @@ function tell(outcome: SimOutcome, summary: SimSummary): void {
   const ok = report.problems.length === 0 && repeats;
   summary.add(outcome.answer, ok);
   show(report, ok);
-  if (!repeats) say(`  NOT DETERMINISTIC: event hash ${report.eventHash} and then ${again}`);
-  if (!ok) say(`${replay}\n  drawn: ${JSON.stringify(report.parameters)}`);
+  if (!repeats) print(`  NOT DETERMINISTIC: event hash ${report.eventHash} and then ${again}`);
+  if (!ok) print(`${replay}\n  drawn: ${JSON.stringify(report.parameters)}`);
 }
 
 function show(report: SimReport, ok: boolean): void {
@@ -126,11 +126,11 @@ function show(report: SimReport, ok: boolean): void {
     .filter(([, times]) => times > 0)
     .map(([what, times]) => `${what} ${times}`)
     .join(', ');
-  say(
+  print(
     `seed ${seed}: ${report.parameters.members} members, ${(simulatedMs / 1000).toFixed(0)} s, operations ${operations} acked ${acked} unknown ${unknown} reads ${reads} ` +
       `leaders ${leaderChanges}; ${happened}; hash ${eventHash} ${ok ? 'ok' : 'FAILED'}`,
   );
-  for (const problem of report.problems) say(`  ${problem}`);
+  for (const problem of report.problems) print(`  ${problem}`);
 }
 
 function positive(name: string, text: string): number {

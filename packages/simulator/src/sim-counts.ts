@@ -1,7 +1,4 @@
-/**
- * How often each named thing happened. A fault that never fired has not been tested, so names are declared before they
- * are counted and a 0 shows.
- */
+/** Counts named events. A fault that never fired is untested, so names are declared in advance and a 0 is visible. */
 export class SimCounts {
   readonly #counts = new Map<string, number>();
 

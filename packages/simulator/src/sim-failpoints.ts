@@ -3,16 +3,15 @@ import type { SnapshotSink, Transport } from '@coterie/raft';
 import type { MemberLog } from '@coterie/peer/parts';
 import { through } from './through.js';
 
-/** Runs what happens at a point; a plan that waits for it may let the process die before or after. */
+/** Runs the action at a failpoint. A planned fault may kill the process before or after it. */
 export type Pass = <T>(point: string, act: () => T) => T;
 
 /**
- * Where a process is made to die: at every operation on its disks that is a step of something (before it, in its
- * middle, after it), and at the borders between log, core, state and network. Named by what is at stake and what is
- * done.
+ * The points at which a process can be killed: before, during and after each significant disk operation, and at the
+ * boundaries between log, core, state and network. Each is named `subject.operation`.
  */
 export const failpoints = {
-  /** Reached only while a directory starts, becomes a member, or takes a snapshot: the process is restarted. */
+  /** Reached only while a directory starts, joins or installs a snapshot, so the process is restarted to reach them. */
   starting: [
     'identity.mkdir',
     'identity.open',
@@ -45,7 +44,7 @@ export const failpoints = {
     'log.load',
     'store.open',
   ],
-  /** Reached again and again. */
+  /** Reached repeatedly. */
   running: [
     'wal.open',
     'wal.write',
@@ -77,7 +76,7 @@ export const failpoints = {
     'raft.conf',
     'raft.applied',
   ],
-  /** Reached while a snapshot travels. */
+  /** Reached during a snapshot transfer. */
   snapshots: [
     'export.open',
     'export.write',
@@ -95,7 +94,7 @@ export const failpoints = {
   ],
 } as const;
 
-/** The log of one process, with a point at each step that its driver takes. */
+/** Wraps a log with a failpoint at each of the driver's calls. */
 export function failingLog(log: MemberLog, pass: Pass): MemberLog {
   return through(log, {
     load: () => pass('log.load', () => log.load()),
@@ -110,18 +109,18 @@ export function failingLog(log: MemberLog, pass: Pass): MemberLog {
 }
 
 /**
- * The store of one process, with a point at each step of apply, checkpoints and snapshots.
+ * Wraps a store with a failpoint at each step of apply, checkpoints and snapshots.
  *
- * @param checkpointed told of the index of every checkpoint that is durable
+ * @param checkpointed called with the index of every durable checkpoint
  */
 export function failingStore(store: Store, pass: Pass, checkpointed: (index: number) => void): Store {
   return through(store, {
     attach: (host) => {
-      const tell: typeof host.checkpointed = (state) => {
+      const onCheckpoint: typeof host.checkpointed = (state) => {
         checkpointed(state.appliedIndex);
         host.checkpointed(state);
       };
-      store.attach(through(host, { checkpointed: tell }));
+      store.attach(through(host, { checkpointed: onCheckpoint }));
     },
     commit: (change) => pass('store.commit', () => store.commit(change)),
     entryApplied: (index, bytes) => pass('store.applied', () => store.entryApplied(index, bytes)),
@@ -133,7 +132,7 @@ export function failingStore(store: Store, pass: Pass, checkpointed: (index: num
   });
 }
 
-/** The network of one process, with a point at each send. */
+/** Wraps a transport with a failpoint at each send. */
 export function failingTransport(transport: Transport, pass: Pass): Transport {
   return through(transport, {
     send: (to, messages) => pass('transport.send', () => transport.send(to, messages)),

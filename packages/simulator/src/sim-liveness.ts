@@ -1,23 +1,23 @@
 import type { SeededRandom } from '@coterie/raft/testing';
-import { waitsInVain } from './checks/snapshot-waits.js';
+import { cannotGetSnapshot } from './checks/snapshot-waits.js';
 import { states } from './member-states.js';
 import type { RunUntil } from './run-until.js';
 import type { SimMember } from './sim-member.js';
 import type { SimNemesis } from './sim-nemesis.js';
 import type { SimWorld } from './sim-world.js';
 
-/** A core that works commits a write within so many election timeouts. */
+/** A healthy core commits a write within this many election timeouts. */
 const electionTimeouts = 10;
-/** Three of them may go by until a leader's store is seen to stand still, or this time in ms where that is longer. */
+/** Detecting a leader's stalled store takes three election timeouts, or this many ms if that is longer. */
 const storeStallMs = 2000;
-/** Longest time that a member of the core needs to open what it has on its disk, in ms. */
+/** The longest time that a core member may take to open its disk, in ms. */
 const openMs = 60_000;
 
 /**
- * A random majority is healed, and everything else that is broken stays broken for good: the majority must serve.
+ * Heals a random majority (the core) and makes all other faults permanent. The core must serve.
  *
- * Faults that come and go hide a livelock, because the next heal ends it (TigerBeetle's VOPR, whose liveness phase this
- * is): a deaf member that campaigns for ever, a removed one, a way that flaps.
+ * Transient faults hide livelocks, because the next heal ends them: a member that receives nothing and campaigns
+ * forever, a removed member, a flapping link. This is the liveness phase of TigerBeetle's VOPR.
  */
 export async function checkLiveness(
   world: SimWorld,
@@ -29,7 +29,7 @@ export async function checkLiveness(
   world.counts.add(names.size === world.names.length ? 'core of all' : 'core of a part');
   world.note(`core ${[...names].join()}`);
   nemesis.freeze(names);
-  // Who was removed may be in a core of all, and is nobody that could serve.
+  // A core of all members may include removed ones, which cannot serve.
   const core = (): readonly SimMember[] => world.alive.filter((member) => names.has(member.name) && !member.removed);
   const fail = (what: string): void => world.report(`the core ${[...names].join(' ')} ${what} (${states(world)})`);
   const open = (): boolean => core().every((m) => m.engine.replica !== undefined || names.size === world.names.length);
@@ -52,9 +52,9 @@ export async function checkLiveness(
   const equal = (among: readonly SimMember[]): boolean =>
     new Set(among.map((m) => m.engine.replica!.node.appliedIndex)).size === 1;
   if (!(await runUntil(() => equal(members()), openMs))) {
-    const rest = members().filter((member) => !waitsInVain(member, world.leader, names));
+    const rest = members().filter((member) => !cannotGetSnapshot(member, world.leader, names));
     if (rest.length === members().length || !equal(rest)) fail(`does not come to equal logs within ${openMs} ms`);
-    // A process that never gets the state sees no write of its own applied.
+    // A process that never gets the state never sees its own writes applied.
     else world.counts.add('core member without a snapshot');
     return;
   }
@@ -62,12 +62,12 @@ export async function checkLiveness(
 }
 
 /**
- * A write of the core's own is done, in time or as soon as what was open before it is: it takes its turn behind that,
- * and with one command an entry and one entry a round trip thousands of commands take longer. The commit index would
- * tell nothing: it moves as well while the same commands are committed again and again. So in each further span of
- * `limitMs` fewer must be open at the end than at the beginning, and nothing may take longer than {@link openMs}.
+ * Waits for a write of the core to succeed. It queues behind the pending commands, and thousands of those take longer
+ * than `limitMs` at one command per entry and one entry per round trip. The commit index proves nothing, because it
+ * also moves while the same commands are committed repeatedly. So the pending commands must decrease in each further
+ * span of `limitMs`, and the total may not exceed {@link openMs}.
  *
- * @returns whether it was
+ * @returns whether a write succeeded
  */
 async function firstWrite(
   world: SimWorld,
@@ -87,8 +87,8 @@ async function firstWrite(
 }
 
 /**
- * Others may write on while the session of one process is stuck; and a write behind the one that is stuck can free it.
- * So first nobody writes until what is open has come to an end, and then each does, once.
+ * One process's session may be stuck while others keep writing, and a later write can unblock it. So all writes pause
+ * until the pending ones have ended, and then each member writes once.
  */
 async function checkSessions(
   world: SimWorld,
@@ -96,35 +96,35 @@ async function checkSessions(
   runUntil: RunUntil,
   fail: (what: string) => void,
 ): Promise<void> {
-  // Who was removed finds out in the meantime.
+  // Removed members find that out in the meantime.
   const writers = (): readonly SimMember[] =>
     world.alive.filter(({ name, engine }) => core.has(name) && engine.status.state === 'ready');
-  // Who leads from outside may be out of reach for some, or nearly so: their commands are sent again, and lost again.
-  const failBehind = (what: string): void => {
+  // A leader outside the core may be almost unreachable for some members, whose retries then keep getting lost.
+  const failIfLeaderInCore = (what: string): void => {
     if (world.leader !== undefined && core.has(world.leader.name)) fail(what);
   };
   const names = (members: readonly SimMember[]): string => members.map(({ name }) => name).join();
   const open = (): readonly SimMember[] => writers().filter(({ engine }) => (engine.replica?.proposer.open ?? 0) > 0);
   if (!(await runUntil(() => open().length === 0, openMs))) {
-    failBehind(`does not come to an end with the open writes of ${names(open())} within ${openMs} ms`);
+    failIfLeaderInCore(`does not come to an end with the open writes of ${names(open())} within ${openMs} ms`);
     return;
   }
   const asked = writers();
   const own = keepWriting(world, asked, 0, openMs);
   const silent = (): readonly SimMember[] => writers().filter((member) => asked.includes(member) && !own.has(member));
   if (!(await runUntil(() => silent().length === 0, openMs))) {
-    failBehind(`commits no write of ${names(silent())} within ${openMs} ms`);
+    failIfLeaderInCore(`commits no write of ${names(silent())} within ${openMs} ms`);
     return;
   }
   world.counts.add('write of each member of a core');
 }
 
 /**
- * Each of them writes until that succeeds once.
+ * Each member retries a write until it succeeds once.
  *
- * @param attemptMs how long one attempt may take; 0: for ever
- * @param untilMs from then on no new one is begun
- * @returns those that have succeeded by now
+ * @param attemptMs the timeout of one attempt, or 0 for none
+ * @param untilMs no attempt starts after this long
+ * @returns a live set of the members that have succeeded
  */
 function keepWriting(
   world: SimWorld,
@@ -147,11 +147,11 @@ function keepWriting(
 }
 
 /**
- * A majority of the voters, where it is certain who they are; otherwise everybody. Learners, and members that are
- * removed and do not know it, are outside.
+ * A majority of the voters if they are known for certain, and otherwise all members. It excludes learners, and removed
+ * members that have not noticed yet.
  *
- * It is a majority of all names too: the cluster itself lets newcomers in and makes voters of learners, and must not
- * come to depend on somebody outside by that.
+ * It is also a majority of all names, because the cluster admits and promotes members by itself, and must not come to
+ * depend on one outside the core.
  */
 function chooseCore(world: SimWorld, random: SeededRandom): ReadonlySet<string> {
   const everybody = new Set(world.names);
@@ -166,22 +166,22 @@ function chooseCore(world: SimWorld, random: SeededRandom): ReadonlySet<string> 
 }
 
 interface Electorate {
-  /** Who may be in the core. */
+  /** The members that may be in the core. */
   readonly candidates: readonly string[];
-  /** How many voters there are. */
+  /** The number of voters. */
   readonly voters: number;
 }
 
-/** No change of the membership was ever made: once all have founded the cluster they are its voters. */
+/** Without any membership change, the initial members are the voters once all have bootstrapped. */
 function foundersOf(world: SimWorld): Electorate {
   const founded = world.names.every((name) => world.enrolled.has(name));
   return { candidates: founded ? world.names : [], voters: world.names.length };
 }
 
 /**
- * The configuration of the member that has applied the most is the last one, if no log holds a change behind it: one
- * that is not committed would be another, and could still be. Candidates are those of its voters that run, on disks
- * which hold what they acknowledged; a damaged disk is replaced before long, and whoever had it begins anew.
+ * The most advanced member's configuration is final if no log has a later change, which could still commit. The
+ * candidates are its running voters whose disks hold what they acknowledged. A damaged disk is soon replaced, and its
+ * member starts over.
  */
 function votersOf(world: SimWorld): Electorate {
   const members = world.alive.flatMap(({ name, machine, engine, removed }) => {
@@ -190,11 +190,11 @@ function votersOf(world: SimWorld): Electorate {
     return status === undefined || !fit ? [] : [{ name, machine, status }];
   });
   const [first] = members.map(({ status }) => status).sort((a, b) => b.applied - a.applied);
-  if (first === undefined || first.conf.votersOutgoing.length > 0 || world.checks.hasChangeBehind(first.applied))
+  if (first === undefined || first.conf.votersOutgoing.length > 0 || world.checks.hasChangeAfter(first.applied))
     return { candidates: [], voters: 0 };
   const { voters } = first.conf;
-  const sound = members.filter(
+  const healthy = members.filter(
     ({ machine, status }) => !machine.damaged && machine.setBack === undefined && voters.includes(status.id),
   );
-  return { candidates: sound.map(({ name }) => name), voters: voters.length };
+  return { candidates: healthy.map(({ name }) => name), voters: voters.length };
 }

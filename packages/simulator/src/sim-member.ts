@@ -9,10 +9,10 @@ import { simStorage, type SimMachine } from './sim-storage.js';
 import type { SimParameters } from './sim-swarm.js';
 import { SimTransport } from './sim-transport.js';
 
-/** What the wall clocks of the simulated world show when it begins, in ms since 1970. */
+/** The wall-clock time at the start of a simulation, in ms since 1970. */
 export const epochMs = 1_800_000_000_000;
 
-/** The process alone ends, or its machine as well, or the disk with both. */
+/** What is lost: the process, also the machine's power, or also its disk. */
 export type Death = 'kill' | 'power' | 'wipe';
 
 /** The hooks through which the safety checks observe a member. */
@@ -22,6 +22,13 @@ export interface MemberChecks {
   logErased(member: SimMember): void;
   checkpointed(member: SimMember, index: number): void;
 }
+
+export const noChecks: MemberChecks = {
+  watchLog: (_, log) => log,
+  watchTransport: (_, transport) => transport,
+  logErased: () => undefined,
+  checkpointed: () => undefined,
+};
 
 /** Replaces the static member list, for a world whose members change. */
 export interface Placement {
@@ -38,14 +45,17 @@ interface MemberWorld {
   readonly network: MemoryNetwork;
   readonly peers: Readonly<Record<string, string>>;
   readonly parameters: SimParameters;
+}
+
+/** How a world configures and observes one process. */
+interface MemberHooks {
   readonly checks: MemberChecks;
   readonly placement: Placement | undefined;
-  /** A message has come over the network. */
-  onDelivered(member: SimMember, message: Message): void;
-  onEvent(member: SimMember, event: RaftEvent | RaftNotice): void;
-  onCondemned(member: SimMember, reason: string): void;
-  onRebuilt(member: SimMember): void;
-  onIdentityReset(member: SimMember, id: NodeId): void;
+  onDelivered?(member: SimMember, message: Message): void;
+  onEvent?(member: SimMember, event: RaftEvent | RaftNotice): void;
+  onCondemned?(member: SimMember, reason: string): void;
+  onRebuilt?(member: SimMember): void;
+  onIdentityReset?(member: SimMember, id: NodeId): void;
 }
 
 /** One run of one member's process, on the machine that outlives it. */
@@ -59,19 +69,19 @@ export class SimMember implements ClientHost {
   readonly engine: PeerEngine;
   readonly process: ProcessTime;
   readonly transport: SimTransport;
-  /** It keeps the cluster at the first feature level, for as long as this process lives. */
+  /** Whether this process holds the cluster at the first feature level. */
   readonly holdsLevel: boolean;
   readonly #abandonDisks: () => void;
   #dead = false;
 
-  constructor(name: string, machine: SimMachine, world: MemberWorld) {
+  constructor(name: string, machine: SimMachine, world: MemberWorld, hooks: MemberHooks) {
     this.name = name;
     this.machine = machine;
     machine.booted();
     const dead = (): boolean => this.#dead;
     const process = (this.process = world.time.process(dead));
     const { clock, turns } = process;
-    const { checks } = world;
+    const { checks, placement } = hooks;
     const { checkpointBytes, checkpointBatchBytes, segmentBytes, watchBytes, watchSteps, options, core } =
       world.parameters;
     const { leaderPriorities, integrity, heldMs } = world.parameters;
@@ -82,22 +92,20 @@ export class SimMember implements ClientHost {
       limits: { checkpointBytes, checkpointBatchBytes, segmentBytes },
       watchLog: (log, identity) => checks.watchLog(this, log, identity),
       logErased: () => checks.logErased(this),
-      identityReset: (id) => world.onIdentityReset(this, id),
-      condemned: (reason) => world.onCondemned(this, reason),
-      rebuilt: () => world.onRebuilt(this),
+      identityReset: (id) => hooks.onIdentityReset?.(this, id),
+      condemned: (reason) => hooks.onCondemned?.(this, reason),
+      rebuilt: () => hooks.onRebuilt?.(this),
       checkpointed: (index) => checks.checkpointed(this, index),
     });
-    this.#abandonDisks = () => {
-      disks.abandon();
-    };
-    const links = checks.watchTransport(this, world.placement?.transport(process) ?? world.network.transport());
+    this.#abandonDisks = () => disks.abandon();
+    const links = checks.watchTransport(this, placement?.transport(process) ?? world.network.transport());
     this.transport = new SimTransport(failingTransport(links, machine.pass), process, (message) =>
-      world.onDelivered(this, message),
+      hooks.onDelivered?.(this, message),
     );
     const observer = (event: RaftEvent | RaftNotice): void => {
       if (this.#dead) return;
       machine.pass(`raft.${event.type}`, () => {
-        if (!this.#dead) world.onEvent(this, event);
+        if (!this.#dead) hooks.onEvent?.(this, event);
       });
     };
     this.engine = new PeerEngine({
@@ -115,7 +123,7 @@ export class SimMember implements ClientHost {
       transport: this.transport.port,
       options,
       core: { ...core, leaderPriority: leaderPriorities[Object.keys(world.peers).indexOf(name)] ?? 0 },
-      // Bookmarks every few writes: a run has thousands at the most.
+      // Bookmark every few writes, because a run has at most thousands.
       limits: { watchBytes, watchSteps, progressRevisions: 20 },
       integrity,
       history: { revisions: 1_000_000, ms: 1e9, bytes: 1e9 },
@@ -126,11 +134,11 @@ export class SimMember implements ClientHost {
       logger: silent,
       observer,
       notices: observer,
-      ...world.placement?.parts(process),
+      ...placement?.parts(process),
     });
   }
 
-  /** It has learned that it is no member any more, and has stopped itself. */
+  /** Whether it has learned of its removal and stopped itself. */
   get removed(): boolean {
     return this.engine.status.state === 'removed';
   }
@@ -144,11 +152,11 @@ export class SimMember implements ClientHost {
     return { index: machine?.stateHash().index ?? Infinity, revision: machine?.revision ?? Infinity };
   }
 
-  /** The process is gone from one moment to the next. */
+  /** Ends the process immediately. */
   die(how: Death): void {
     this.#dead = true;
     this.#abandonDisks();
-    // The sockets of a dead process break; a memory transport needs to be told.
+    // A dead process's sockets break, but a memory transport must be closed explicitly.
     void this.transport.port.close();
     if (how === 'kill') this.machine.kill();
     else if (how === 'power') this.machine.losePower();
@@ -156,7 +164,7 @@ export class SimMember implements ClientHost {
   }
 }
 
-/** The link ids of a list, as the transports know them. */
+/** The link id that the transports use for each name in a static list. */
 export function linkIds(peers: Readonly<Record<string, string>>): ReadonlyMap<string, number> {
   const first = Object.keys(peers)[0]!;
   return new Map(new LinkDirectory(first, peers).links.map((link) => [link.name, link.id]));

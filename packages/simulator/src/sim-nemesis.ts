@@ -29,12 +29,14 @@ const families: Record<FamilyName, FaultFamilyClass> = {
   clients: ClientFaults,
 };
 
-/** The place of drills among the sources of chance: families that came later stand behind it. */
+/**
+ * The index of the drills' random source. Families that were added later come after it, which keeps old seeds valid.
+ */
 const drillsAt = 10;
 
-/** All that goes wrong in one world, each family with chances of its own: a change to one does not move the others. */
+/** All faults of one world. Each family has its own random source, so a change to one does not affect the others. */
 export class SimNemesis {
-  readonly #striking: readonly FaultFamily[];
+  readonly #active: readonly FaultFamily[];
   readonly #families: readonly FaultFamily[];
 
   constructor(world: SimWorld, seed: number, untilMs: number) {
@@ -46,23 +48,23 @@ export class SimNemesis {
       world.counts.declare(family.counts);
       return { name, family };
     });
-    const striking = all.filter(({ name }) => chosen.includes(name));
-    this.#striking = [...drill, ...striking.map(({ family }) => family)];
-    // Who is down is started again in any case.
-    const mending = all.filter(({ name }) => name === 'crashes' || chosen.includes(name));
-    this.#families = [...drill, ...mending.map(({ family }) => family)];
+    const active = all.filter(({ name }) => chosen.includes(name));
+    this.#active = [...drill, ...active.map(({ family }) => family)];
+    // Members that are down are always restarted.
+    const healing = all.filter(({ name }) => name === 'crashes' || chosen.includes(name));
+    this.#families = [...drill, ...healing.map(({ family }) => family)];
   }
 
   start(): void {
-    for (const family of this.#striking) family.start();
+    for (const family of this.#active) family.start();
   }
 
-  /** The core is healed, everybody else's failures are for good. */
+  /** Heals the core, and makes all other members' faults permanent. */
   freeze(core: ReadonlySet<string>): void {
     for (const family of this.#families) family.freeze(core);
   }
 
-  /** Faults stop and everybody is started again. */
+  /** Stops all faults and restarts all members. */
   stop(): void {
     for (const family of this.#families) family.stop();
   }

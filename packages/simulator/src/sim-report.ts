@@ -2,26 +2,26 @@ import type { ClientHistory } from './clients/client-history.js';
 import type { SimParameters } from './sim-swarm.js';
 import type { SimWorld } from './sim-world.js';
 
-/** What one seed did. */
+/** The result of one seed. */
 export interface SimReport {
   readonly seed: number;
   readonly parameters: SimParameters;
-  /** What was broken, in words; empty when all promises were kept. */
+  /** Descriptions of the violated guarantees. Empty if the seed passed. */
   readonly problems: readonly string[];
-  /** Over all that happened, in order: the same seed gives the same one. */
+  /** A hash of all events in order. The same seed always gives the same hash. */
   readonly eventHash: string;
-  /** Virtual time in all, in ms. */
+  /** The total virtual time, in ms. */
   readonly simulatedMs: number;
-  /** Calls of clients, whatever came of them. */
+  /** Client calls, whatever their outcome. */
   readonly operations: number;
   /** Writes that were acknowledged. */
   readonly acked: number;
-  /** Writes whose clients never learnt what became of them. */
+  /** Writes whose outcome the client never learned. */
   readonly unknown: number;
   /** Linearizable reads that were answered. */
   readonly reads: number;
   readonly leaderChanges: number;
-  /** Entries of the log that were applied. */
+  /** Log entries that were applied. */
   readonly entries: number;
   /** How often each fault and each event of the cluster happened. */
   readonly counts: Readonly<Record<string, number>>;

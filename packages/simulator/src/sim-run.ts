@@ -1,8 +1,6 @@
 import { SeededRandom } from '@coterie/raft/testing';
-import { checkFinalLeases } from './checks/final-leases.js';
-import { checkFinalStates } from './checks/final-checks.js';
+import { checkFinalLeases, checkFinalStates, checkLeaks } from './checks/final-checks.js';
 import { checkHistory } from './checks/history-checks.js';
-import { checkLeaks } from './checks/leak-checks.js';
 import { IdleChecks } from './checks/idle-checks.js';
 import { checkWatches } from './checks/watch-checks.js';
 import { ClientHistory } from './clients/client-history.js';
@@ -18,25 +16,22 @@ import { SimRecipes } from './recipes/sim-recipes.js';
 import { states } from './member-states.js';
 import { runMembership } from './membership/run-membership.js';
 import { runOperations } from './operations/run-operations.js';
-import { runUntil } from './run-until.js';
+import { runUntil, type RunUntil } from './run-until.js';
 import { checkLiveness } from './sim-liveness.js';
 import { SimNemesis } from './sim-nemesis.js';
 import { reportOf, type SimReport } from './sim-report.js';
 import { drawParameters, type SimOptions } from './sim-swarm.js';
 import { SimWorld } from './sim-world.js';
 
-/**
- * How long a healed cluster may take until it serves everywhere: many election timeouts, and the disks at their
- * slowest.
- */
+/** How long a healed cluster may take to serve on all members. It allows for many election timeouts and slow disks. */
 const convergeMs = 60_000;
 
 /**
- * One seed: a cluster under load and faults, then without faults, then the checks.
+ * Runs one seed: a cluster under load and faults, then without faults, then the final checks.
  *
- * First safety, while everything that can go wrong does; then liveness: a majority is healed and must serve while all
- * other failures are for good; then faults stop, everybody is started again and must come together; then the history of
- * the clients is held against what the cluster kept.
+ * Safety is checked while all faults are active. For liveness, a majority is then healed and must serve while the other
+ * failures are permanent. Then all faults stop, and all members restart and must converge. Finally, the clients'
+ * history is checked against the cluster's.
  */
 export async function runSeed(seed: number, options: SimOptions = {}): Promise<SimReport> {
   if (options.membership !== undefined) return runMembership(seed, options);
@@ -78,7 +73,7 @@ export async function runSeed(seed: number, options: SimOptions = {}): Promise<S
   return reportOf(seed, world, history);
 }
 
-/** Some come late: nothing can be founded before. */
+/** Some members start late, which delays the bootstrap. */
 function bootAll(world: SimWorld): void {
   const { names, parameters } = world;
   const inTime = Math.max(1, names.length - parameters.lateMembers);
@@ -92,16 +87,15 @@ function bootAll(world: SimWorld): void {
   });
 }
 
-/**
- * Everybody is back, nothing is cut: the cluster must come together, take a write at every member and hold one state.
- */
+/** With all members up and connected, the cluster must converge, accept a write on every member and reach one state. */
 async function converge(
   world: SimWorld,
   history: ClientHistory,
   workloads: readonly (SimWatchers | SimConfig | SimRecipes | undefined)[],
   random: SeededRandom,
 ): Promise<void> {
-  const quiet = new IdleChecks(world, random, (condition, ms) => runUntil(world, condition, ms));
+  const run: RunUntil = (condition, ms) => runUntil(world, condition, ms);
+  const quiet = new IdleChecks(world, random, run);
   if (world.problems.length > 0) return;
   const settle = async (what: string, condition: () => boolean): Promise<boolean> => {
     if (await runUntil(world, condition, convergeMs)) return true;
@@ -114,11 +108,8 @@ async function converge(
   };
   if (!(await settle('everybody a voter', whole))) return;
   for (const member of world.clientHosts) if (!(await writeAt(world, member, `last/${member.name}`, settle))) return;
-  for (const workload of workloads) await workload?.finish((condition, ms) => runUntil(world, condition, ms));
-  await world.remotes.finish(
-    (host) => history.open(host),
-    (condition, ms) => runUntil(world, condition, ms),
-  );
+  for (const workload of workloads) await workload?.finish(run);
+  await world.remotes.finish((host) => history.open(host), run);
   if (world.problems.length > 0) return;
   const applied = (): readonly (number | undefined)[] => world.alive.map((m) => m.engine.replica?.node.appliedIndex);
   if (!(await settle('equal logs', () => new Set(applied()).size === 1))) return;

@@ -16,14 +16,14 @@ const logMs = { write: 0.05, sync: 0.4, maintain: 1 } as const;
 /** The same for one operation of store or history. */
 const storeMs = 0.3;
 
-/** What a disk in trouble may take for one write or sync, in ms, without an error. */
+/** How long a struggling disk may take for one write or sync without an error, in ms. */
 const longStallMs = 5000;
 
-/** What a machine's disks held at some moment: a snapshot of a virtual machine, a copied volume. */
+/** A copy of a machine's disks, like a virtual machine's snapshot or a copied volume. */
 export interface DiskCopy {
   readonly disk: MemoryDisk;
   readonly ordered: ModelOrderedStores;
-  /** Of which of the machine's disks. */
+  /** The machine's `incarnation` when the copy was made. */
   readonly incarnation: number;
   readonly identity: Identity | undefined;
 }
@@ -38,88 +38,87 @@ export class SimMachine {
   incarnation = 0;
   /** The identity that was last saved on this disk. */
   identity: Identity | undefined;
-  /** Faults that wait for their moment; they stay over restarts and new disks. */
+  /** They survive restarts and disk replacements. */
   readonly plannedFaults = new PlannedFaults(() => this.#wire());
-  /** What the disk holds is not what was written, so that a process may refuse it with ERR_CORRUPT. */
+  /** The disk is corrupted, so a process may refuse it with ERR_CORRUPT. */
   damaged = false;
-  /** That is in its store alone, which its process can build anew by itself. */
+  /** Only the store is damaged, which the process can rebuild by itself. */
   healable = false;
   /**
-   * The disks went back in time: less may be on them than their member promised. `reset` once the member has given
-   * up its id for that.
+   * The disks were rolled back, and may hold less than their member promised. `reset` once the member has given up its
+   * id because of that.
    */
   setBack: 'unnoticed' | 'reset' | undefined;
-  /** An operation of this process has failed, or was answered wrongly: it may stop with such an error. */
-  readonly excuses = { storage: false, corrupt: false };
+  /** An operation of this process failed or was corrupted, so it may stop with that kind of error. */
+  readonly allowedErrors = { storage: false, corrupt: false };
   /**
-   * Syncs of the log that are still to come before a reader can find a damage: until later records tell of it, what a
-   * misdirected write left out looks like the end of the log.
+   * Log syncs still needed before damage is detectable. Until later records reveal it, the gap left by a misdirected
+   * write looks like the end of the log.
    */
   untraceable = 0;
   /** Operations of the log that took {@link longStallMs} or more. */
   longStalls = 0;
   /** Pages of the log that a leader has read back for others. */
   pagesRead = 0;
-  /** Those in which it found damage. */
+  /** The pages in which it found damage. */
   pagesRefused = 0;
-  /** Which bit of so many that the log reads back goes bad, if any. */
+  /** Chooses which bit of a log read to flip, if any. */
   misread: ((bits: number) => Misread | undefined) | undefined;
   /** Operations of store and history that have ended. */
   storeOperations = 0;
-  readonly #logPace: DiskLatency;
-  readonly #storePace: DiskLatency;
+  readonly #logDisk: DiskLatency;
+  readonly #storeDisk: DiskLatency;
   #lostBefore = 0;
 
   constructor(time: VirtualTime, random: SeededRandom) {
     this.time = time;
     this.random = random;
-    this.#logPace = new DiskLatency(time);
-    this.#storePace = new DiskLatency(time);
+    this.#logDisk = new DiskLatency(time);
+    this.#storeDisk = new DiskLatency(time);
     this.disk = this.#newDisk();
     this.ordered = this.#newOrdered();
   }
 
-  /** Multiplies what every operation of the log takes. */
+  /** The latency factor of the log's operations. */
   get slowness(): number {
-    return this.#logPace.slowness;
+    return this.#logDisk.slowness;
   }
 
   set slowness(slowness: number) {
-    this.#logPace.slowness = slowness;
+    this.#logDisk.slowness = slowness;
   }
 
-  /** The same for store and history: a checkpoint that is faster than the log must wait for it. */
+  /** The same for store and history. It is separate, to test that a fast checkpoint waits for a slow log. */
   get storeSlowness(): number {
-    return this.#storePace.slowness;
+    return this.#storeDisk.slowness;
   }
 
   set storeSlowness(slowness: number) {
-    this.#storePace.slowness = slowness;
+    this.#storeDisk.slowness = slowness;
   }
 
   get lostSectors(): number {
     return this.#lostBefore + this.disk.counters.lostSectors;
   }
 
-  /** A process begins. */
   booted(): void {
-    this.excuses.storage = this.disk.capacityBytes !== Infinity;
-    this.excuses.corrupt = false;
+    this.allowedErrors.storage = this.disk.capacityBytes !== Infinity;
+    this.allowedErrors.corrupt = false;
   }
 
-  /** Whether a fault of its disks explains that a process stopped with this error; never a broken invariant. */
+  /** Whether a disk fault explains why a process stopped with this error. It never explains a broken invariant. */
   explains(error: Error): boolean {
     for (let cause: unknown = error; cause instanceof Error; cause = cause.cause) {
       if (cause instanceof InvariantError) return false;
     }
     const code = error instanceof CoterieError ? error.code : undefined;
-    if (code === 'ERR_CORRUPT') return this.damaged || this.excuses.corrupt;
-    return this.excuses.storage && (code === 'ERR_STORAGE' || code === 'ERR_NO_SPACE');
+    if (code === 'ERR_CORRUPT') return this.damaged || this.allowedErrors.corrupt;
+    return this.allowedErrors.storage && (code === 'ERR_STORAGE' || code === 'ERR_NO_SPACE');
   }
 
   /**
-   * A point between the parts of a process is reached; a plan may let the process die before or after it. What a dead
-   * process still does until its call stack ends has no effect: its disks, network and time are gone.
+   * Runs a failpoint, at which a plan may kill the process. The rest of a dead process's call stack has no effect,
+   * because its disks, network and timers are gone.
    */
   readonly pass: Pass = (point, act) => {
     const strike = this.plannedFaults.idle ? undefined : this.plannedFaults.strike(point);
@@ -130,7 +129,7 @@ export class SimMachine {
     return result;
   };
 
-  /** The process dies, the page cache stays. */
+  /** The process dies, but the page cache survives. */
   kill(): void {
     if (this.untraceable > 0) {
       this.wipe();
@@ -140,7 +139,7 @@ export class SimMachine {
     this.ordered.kill();
   }
 
-  /** What was not synced is lost, in any combination. */
+  /** Loses a random subset of the unsynced writes. */
   losePower(): void {
     if (this.untraceable > 0) {
       this.wipe();
@@ -173,8 +172,8 @@ export class SimMachine {
     return copy;
   }
 
-  /** Puts a copy in the place of what the disks of a machine hold on which nothing runs. */
-  goBack({ disk, ordered, identity }: DiskCopy): void {
+  /** Restores a copy of the disks on a stopped machine. */
+  rollBack({ disk, ordered, identity }: DiskCopy): void {
     this.identity = identity;
     this.#lostBefore = this.lostSectors;
     this.setBack = 'unnoticed';
@@ -183,36 +182,36 @@ export class SimMachine {
     this.#wire();
   }
 
-  /** Its member gives up its id, and begins with a new log. @returns whether a disk that went back explains it */
+  /** The member gives up its id and starts a new log. @returns whether a rollback explains it */
   resetIdentity(): boolean {
     const explained = this.setBack === 'unnoticed';
     this.setBack = 'reset';
     return explained;
   }
 
-  /** The log of an earlier member goes: what is written from now on is another one's. */
+  /** The previous member's log is erased, so later writes belong to a new member. */
   logErased(): void {
     if (this.setBack !== 'reset') return;
     this.setBack = undefined;
     this.incarnation++;
   }
 
-  /** How long a step of the log takes now. */
+  /** Draws the latency of one step of the log. */
   logLatency(step: keyof typeof logMs): number {
     return logMs[step] * this.slowness * (0.5 + this.random.next());
   }
 
-  /** Calls it so much later, sooner if the disk of the log is mended meanwhile. */
+  /** Calls `fn` after `ms`, or sooner if the log's disk is repaired meanwhile. */
   afterLog(ms: number, fn: () => void): void {
     const begun = this.time.now;
-    this.#logPace.schedule(ms, () => {
+    this.#logDisk.schedule(ms, () => {
       if (this.time.now - begun >= longStallMs) this.longStalls++;
       fn();
     });
   }
 
   #afterStore(ms: number, fn: () => void): void {
-    this.#storePace.schedule(ms, () => {
+    this.#storeDisk.schedule(ms, () => {
       this.storeOperations++;
       fn();
     });
@@ -258,22 +257,19 @@ interface Process {
     readonly checkpointBatchBytes: number;
     readonly segmentBytes: number;
   };
-  /** Every log passes through here when it is opened. */
+  /** Wraps every log that is opened. */
   watchLog(log: MemberLog, identity: Identity): MemberLog;
   logErased(): void;
   /** The member gives up its id. */
   identityReset(id: NodeId): void;
-  /** The process has given up its stored state, or has a sound one again. */
+  /** The process has discarded its stored state as damaged. */
   condemned(reason: string): void;
   rebuilt(): void;
   /** A checkpoint of the state at this index is durable. */
   checkpointed(index: number): void;
 }
 
-/**
- * What one process sees of its machine's disks: the code of production over simulated files, and nothing once the
- * process is dead.
- */
+/** One process's storage: the production code over simulated files, which fails once the process is dead. */
 export function simStorage(machine: SimMachine, process: Process): { readonly storage: PeerStorage; abandon(): void } {
   const { ports, abandon } = simPorts(machine, process);
   return { storage: new WatchedStorage(ports, machine, process), abandon };
@@ -287,7 +283,7 @@ export function simPorts(
   const { dead, limits } = process;
   const { turns } = process.process;
   const runners: InlineWalRunner[] = [];
-  // A promise chain of a dead process may run on for a few steps; the disk of its successor must not feel them.
+  // A dead process's promise chain may run for a few more steps, which must not affect its successor's disk.
   const files = whileAlive(machine.disk.files, dead);
   const newRunner = (): WalRunner => {
     const later = (ms: number, fn: () => void): void => machine.afterLog(ms, () => (dead() ? undefined : fn()));
@@ -309,7 +305,7 @@ export function simPorts(
   return { ports, abandon: () => runners.forEach((runner) => runner.abandon()) };
 }
 
-/** The log's thread goes on while its process stands still; what it reports waits. */
+/** The log's thread keeps running while its process is paused, and its reports wait. */
 function whileRunning(runner: InlineWalRunner, machine: SimMachine, process: ProcessTime): WalRunner {
   return {
     get syncCount() {
@@ -339,7 +335,7 @@ function whileRunning(runner: InlineWalRunner, machine: SimMachine, process: Pro
 class WatchedStorage extends PortStorage {
   readonly #machine: SimMachine;
   readonly #process: Process;
-  /** Whose log was opened here. */
+  /** The member whose log is open. */
   #member: NodeId | undefined;
 
   constructor(ports: DataDirPorts, machine: SimMachine, process: Process) {
@@ -372,7 +368,7 @@ class WatchedStorage extends PortStorage {
   }
 
   override condemnStore(why: Condemned): void {
-    // A rebuild that goes on from an earlier process writes its note anew, and has its reason from there.
+    // A rebuild that an earlier process began rewrites its marker with the original reason.
     if (this.condemned() === undefined) this.#process.condemned(why.reason);
     this.#machine.pass('rebuild.condemn', () => super.condemnStore(why));
   }

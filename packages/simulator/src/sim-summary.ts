@@ -1,10 +1,10 @@
 import type { SimAnswer } from './sim-worker.js';
 
-/** Batches that simulate so much time must have shown everything: some faults need a store that has grown. */
+/** A batch that simulates this long must have shown every event. Some faults need a store that has grown. */
 const defaultBatchHours = 10;
 const hourMs = 3_600_000;
 
-/** Adds up what the seeds of a batch did. Reports themselves are not kept: a batch may be long. */
+/** Sums up the seeds of a batch. It keeps no reports, because a batch may be long. */
 export class SimSummary {
   readonly #happened = new Map<string, number>([
     ['operations', 0],
@@ -15,7 +15,7 @@ export class SimSummary {
   ]);
   #seeds = 0;
   #simulatedMs = 0;
-  /** Of seeds that were run a second time. */
+  /** The simulated time of seeds that ran a second time. */
   #repeatedMs = 0;
   #cpuMs = 0;
   readonly #batchHours: number;
@@ -39,7 +39,7 @@ export class SimSummary {
     for (const [what, times] of Object.entries(report.counts)) this.#count(what, times);
   }
 
-  /** A seed without a report. */
+  /** Records a seed that ended without a report. */
   broke(seed: number): void {
     this.#seeds++;
     this.failed.push(seed);
@@ -50,7 +50,7 @@ export class SimSummary {
     const hours = this.#simulatedMs / hourMs;
     const runMs = this.#simulatedMs + this.#repeatedMs;
     const wall = (runMs / 1000 / seconds / jobs).toFixed(0);
-    // What it would be on cores of its own.
+    // The speed on dedicated cores.
     const cpu = (runMs / Math.max(1, this.#cpuMs)).toFixed(0);
     return [
       ...[...this.#happened].map(([what, times]) => `${what}: ${times}`),
@@ -60,7 +60,7 @@ export class SimSummary {
     ];
   }
 
-  /** What never happened in a batch that is long enough to show it. */
+  /** The events that never happened, if the batch was long enough to expect them. */
   get vacuous(): readonly string[] {
     if (this.#simulatedMs < this.#batchHours * hourMs) return [];
     return [...this.#happened].filter(([, times]) => times === 0).map(([what]) => what);

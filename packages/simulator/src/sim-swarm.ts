@@ -6,19 +6,19 @@ import type { MembershipParameters } from './membership/membership-parameters.js
 import type { OperationsParameters } from './operations/operations-parameters.js';
 import { recipeNames, type RecipeName } from './recipes/recipe-names.js';
 
-/** What one run is made of, all of it drawn from its seed unless the caller sets it. */
+/** The parameters of one run. Those that the caller does not set are drawn from the seed. */
 export interface SimParameters {
   readonly members: number;
-  /** So many names of the list run only from a later moment on; nothing is founded before. */
+  /** How many listed members start late, which delays the bootstrap. */
   readonly lateMembers: number;
-  /** Of the phase with faults. */
+  /** The length of the phase with faults. */
   readonly simulatedMs: number;
   readonly clients: number;
-  /** Longest rest of a client between two operations; each client draws one up to here. */
+  /** The longest sleep of a client between two operations. Each client draws its own, up to this. */
   readonly paceMs: number;
-  /** Processes without a replica, in which clients act as in those of members. */
+  /** Remote client processes, which have no replica and run the same clients as members. */
   readonly remotes: number;
-  /** Clients that make leases and tie keys to them. */
+  /** Clients that grant leases and attach keys to them. */
   readonly leaseClients: number;
   /** Clients that use locks, elections, barriers and jobs. */
   readonly recipeClients: number;
@@ -31,27 +31,27 @@ export interface SimParameters {
   readonly checkpointBytes: number;
   readonly checkpointBatchBytes: number;
   readonly segmentBytes: number;
-  /** Frames on the way on one link. */
+  /** The most frames in flight on one link. */
   readonly linkFrames: number;
   readonly snapshotChunkBytes: number;
-  /** What one watch holds for a slow reader. */
+  /** The buffer of one watch, for a slow reader. */
   readonly watchBytes: number;
-  /** Steps of taking changes to watches in one turn. */
+  /** Steps of delivering changes to watches per event-loop iteration. */
   readonly watchSteps: number;
-  /** How often state hashes are kept, and how fast the disk is read through. */
+  /** How often state hashes are recorded, and how fast the disk is scrubbed. */
   readonly integrity: IntegrityOptions;
-  /** By member: who is preferred as leader; 0 for nobody in particular. */
+  /** Each member's leader priority, or 0 for no preference. */
   readonly leaderPriorities: readonly number[];
   /**
-   * Whenever the last member of the list starts before this time it holds the feature level, so that the cluster rises
-   * in the middle of a run, or never. Usually 0.
+   * If the last listed member starts before this time, it holds the feature level back. The cluster then upgrades in
+   * the middle of a run, or never. Usually 0.
    */
   readonly heldMs: number;
-  /** The families of faults that take part. */
+  /** The enabled fault families. */
   readonly families: readonly FamilyName[];
   /** Mean time between attempts to damage stored data. Left out: the family draws it, and is often off. */
   readonly damageEveryMs?: number;
-  /** What is practised again and again beside them; usually nothing. */
+  /** The drills that run repeatedly alongside them. Usually none. */
   readonly drills: readonly DrillName[];
   /** Mean time from the end of a drill to the next. */
   readonly drillEveryMs: number;
@@ -62,12 +62,12 @@ export interface SimParameters {
 }
 
 /**
- * What a run is made of; what is left out is drawn from the seed. Of options and core only what is named is set.
- * `meanMs`: the mean of `simulatedMs` over many seeds, where that is left out; default 60,000.
+ * The parameters of a run. Omitted ones are drawn from the seed, as are omitted fields of `options` and `core`. If
+ * `simulatedMs` is omitted, `meanMs` is its mean over many seeds; default 60,000.
  */
 export interface SimOptions extends Partial<Omit<SimParameters, 'options' | 'core' | 'membership' | 'operations'>> {
   readonly meanMs?: number;
-  /** Some clients use recipes. Left out: none do, unless `recipeClients` says how many. */
+  /** Adds recipe clients. Default false, unless `recipeClients` is set. */
   readonly recipes?: boolean;
   /** Runs the live configuration workload. Default false, unless `configEditors` is set. */
   readonly config?: boolean;
@@ -94,18 +94,18 @@ const damageWorldMaxMs = 120_000;
 const damageWorldPaceMs = 500;
 
 /**
- * Draws a run. Limits are mostly tiny, so that a short run turns segments over, makes checkpoints, releases the log,
- * fills windows and sends snapshots; and sometimes those of production, because what only happens without pressure is
- * to be seen as well (swarm testing, Groce et al. 2012).
+ * Draws a run. Limits are mostly tiny, so that a short run rolls segments over, checkpoints, releases the log, fills
+ * windows and sends snapshots. Sometimes they are production's, to find bugs that occur only without pressure (swarm
+ * testing, Groce et al. 2012).
  *
- * Clients without rest do in a minute what others do in an hour: such runs are shorter, so that the real time goes into
- * many different worlds.
+ * Clients that never sleep do an hour's work in a minute. Their runs are shorter, so that real time is spent on many
+ * different worlds.
  */
 export function drawParameters(seed: number, choice: SimOptions = {}): SimParameters {
   const random = new SeededRandom(Math.imul(seed, 0x9e3779b1) ^ 0x5a17);
   const members = random.pick([1, 2, 3, 3, 3, 3, 3, 5, 5, 7]);
   const paceMs = random.pick([5, 100, 500, 700, 700, 700, 1000, 1000]);
-  // 0.2 to 2.2 times the mean, which so stays about the mean.
+  // 0.2 to 2.2 times the mean, which keeps the overall mean about right.
   const length = paceMs === 5 ? 0.1 : paceMs === 100 ? 0.4 : 0.2 + 2 * random.next();
   const simulatedMs = Math.max(1000, Math.round((choice.meanMs ?? defaultMeanMs) * length));
   const drawn = {
@@ -157,7 +157,9 @@ export function drawParameters(seed: number, choice: SimOptions = {}): SimParame
   } = choice;
   const chosen = Object.fromEntries(Object.entries(given).filter(([, value]) => value !== undefined));
   return {
-    ...{ ...drawn, ...damage, ...chosen },
+    ...drawn,
+    ...damage,
+    ...chosen,
     options: { ...drawn.options, ...options },
     core: { ...drawn.core, ...core },
   };
@@ -168,7 +170,7 @@ function concentratesOnDamage(seed: number, members: number, { families }: SimOp
   return new SeededRandom(Math.imul(seed, 0x2c1b3c6d) ^ 0xda3a).chance(damageShare);
 }
 
-/** @param log draws what stays in the log: a stream of its own, so that it moves nothing else */
+/** @param log a separate random source for the log's retention, so that it does not affect the other draws */
 function drawOptions(random: SeededRandom, log: SeededRandom): NodeOptions {
   const electionTimeoutMs = random.pick([300, 1000, 1000, 1000, 3000]);
   return completeNodeOptions({

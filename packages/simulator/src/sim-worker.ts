@@ -2,14 +2,14 @@ import type { SimReport } from './sim-report.js';
 import { runSeed } from './sim-run.js';
 import type { SimOptions } from './sim-swarm.js';
 
-/** What a worker is asked for: one seed, once or twice. */
+/** A worker's task: one seed, run once or twice. */
 export interface SimTask {
   readonly seed: number;
   readonly options: SimOptions;
   readonly twice: boolean;
 }
 
-/** What it answers. `again` is the event hash of the second run; `cpuMs` is what all of it cost. */
+/** A worker's result. `again` is the event hash of the second run, and `cpuMs` the CPU time of both. */
 export interface SimAnswer {
   readonly report: SimReport;
   readonly cpuMs: number;
@@ -24,7 +24,7 @@ async function perform({ seed, options, twice }: SimTask): Promise<SimAnswer> {
   return { report, cpuMs: (user + system) / 1000, again };
 }
 
-// A fault of the simulator ends the process: its parent reports the seed.
+// A bug in the simulator ends the process, and its parent reports the seed.
 process.on('message', (task: SimTask) => {
   void perform(task).then((answer) => process.send?.(answer));
 });

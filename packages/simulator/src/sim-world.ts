@@ -20,7 +20,7 @@ import { SimMachine, type DiskCopy } from './sim-storage.js';
 import { SimCounts } from './sim-counts.js';
 import type { SimParameters } from './sim-swarm.js';
 
-/** A watch that ended with its member's state is begun again so much later, in ms. */
+/** The delay before a failed watch is reopened, in ms. */
 const attachAgainMs = 20;
 const hintCounts = { commit: 'commit learned in an election', logTime: 'log time learned in an election' };
 const catchUpCounts = {
@@ -29,7 +29,7 @@ const catchUpCounts = {
   timeLimit: 'catch-up abandoned',
 };
 
-/** Everything of one simulated cluster: time, chance, network, machines, and the processes that run on them now. */
+/** One simulated cluster: its time, randomness, network, machines and running processes. */
 export class SimWorld {
   readonly time = new VirtualTime();
   readonly random: SeededRandom;
@@ -45,11 +45,11 @@ export class SimWorld {
   readonly counts = new SimCounts();
   readonly problems: string[] = [];
   readonly parameters: SimParameters;
-  /** The member ids of those whose machines hold a member that has applied a configuration. */
+  /** By machine: the id of its member, once that has applied a configuration. */
   readonly enrolled = new Map<string, number>();
-  /** Changes of the membership that were tried, disks lost included: those lead to some. */
+  /** Attempted membership changes, including lost disks, which lead to changes. */
   confChanges = 0;
-  /** Processes without a replica. */
+  /** The remote clients' processes. */
   readonly remotes: RemoteHosts;
   readonly #onDeath: ((member: SimMember, how: Death) => void)[] = [];
   readonly #onBoot: ((member: SimMember) => void)[] = [];
@@ -60,11 +60,11 @@ export class SimWorld {
   /** False if a restore or a recovery may replace the history. `checks`, `recorder` and `leases` are then unused. */
   protected readonly oneHistory: boolean = true;
   #confIndex = 0;
-  /** The members of the newest configuration that anybody has applied. */
+  /** The members of the newest applied configuration. */
   #listed: ReadonlySet<NodeId> = new Set();
   /** Which disks may be damaged or lost. */
   readonly atlas = new FaultAtlas(this);
-  /** Takes care of a member that a fault of its disks has stopped. */
+  /** Handles a member that a disk fault has stopped. */
   onDiskFailure: ((member: SimMember, error: Error) => void) | undefined;
   #hash = 0x811c9dc5;
 
@@ -115,12 +115,12 @@ export class SimWorld {
     return [...this.running.values()];
   }
 
-  /** Where clients act: in every process that runs. */
+  /** All running processes, which is where clients act. */
   get clientHosts(): readonly ClientHost[] {
     return [...this.alive, ...this.remotes.alive];
   }
 
-  /** The leader of the highest term, of those that run. */
+  /** The running leader with the highest term. */
   get leader(): SimMember | undefined {
     let found: SimMember | undefined;
     for (const member of this.running.values()) {
@@ -130,7 +130,7 @@ export class SimWorld {
     return found;
   }
 
-  /** Told of every process that starts. */
+  /** Calls `fn` for every member process that starts. */
   onBoot(fn: (member: SimMember) => void): void {
     this.#onBoot.push(fn);
   }
@@ -140,12 +140,12 @@ export class SimWorld {
     this.#onRebuild.push(fn);
   }
 
-  /** Told of every member's process that ends from one moment to the next. */
+  /** Calls `fn` for every member process that is killed. */
   onDeath(fn: (member: SimMember, how: Death) => void): void {
     this.#onDeath.push(fn);
   }
 
-  /** Told of every revision of the store once, in order, as soon as any member shows it. */
+  /** Calls `fn` once for each revision, in order, as soon as any member delivers it. */
   onRevision(fn: (revision: number, events: readonly RawEvent[]) => void): void {
     this.#onRevision.push(fn);
   }
@@ -164,7 +164,7 @@ export class SimWorld {
     if (this.problems.length < 20) this.problems.push(`at ${(this.time.now / 1000).toFixed(3)} s: ${problem}`);
   }
 
-  /** Every event of every member goes into one number: two runs of a seed that differ anywhere differ here. */
+  /** Mixes an event into the hash, so that any difference between two runs of a seed shows. */
   note(text: string): void {
     let hash = this.#hash;
     for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193);
@@ -180,13 +180,9 @@ export class SimWorld {
   }
 
   protected start(name: string, checks: MemberChecks, placement?: Placement): SimMember {
-    const member = new SimMember(name, this.machines.get(name)!, {
-      time: this.time,
-      random: this.random,
-      network: this.network,
-      peers: this.peers,
-      parameters: this.parameters,
-      ...{ checks, placement },
+    const member = new SimMember(name, this.machines.get(name)!, this, {
+      checks,
+      placement,
       onDelivered: (to, message) => {
         this.#onDelivered(message);
         for (const fn of this.#onMessage) fn(to, message);
@@ -221,7 +217,7 @@ export class SimWorld {
     member.die(how);
   }
 
-  /** The process of a member dies, and its disks are again what they were when this copy was made. */
+  /** Kills a member's process and rolls its disks back to this copy. */
   setBack(name: string, copy: DiskCopy): void {
     const member = this.running.get(name)!;
     this.atlas.lose(member);
@@ -229,8 +225,8 @@ export class SimWorld {
     this.note(`set back ${name}`);
     this.counts.add('disk went back in time');
     this.confChanges++;
-    member.machine.goBack(copy);
-    this.checks.wentBack(member);
+    member.machine.rollBack(copy);
+    this.checks.rolledBack(member);
   }
 
   cut(from: string, to: string): void {
@@ -239,7 +235,7 @@ export class SimWorld {
     this.network.cut(this.links.get(from)!, this.links.get(to)!);
   }
 
-  /** A member refuses to go on: right where its disk gave it a reason, and wrong otherwise. */
+  /** A member may stop only if a disk fault explains it. */
   #stopped(member: SimMember, error: Error, what: string): void {
     const code = error instanceof CoterieError ? error.code : undefined;
     this.note(`${member.name} ${what} ${code}`);
@@ -247,13 +243,13 @@ export class SimWorld {
     else this.report(`${member.name} ${what}: ${String(error)}`);
   }
 
-  /** A member says that its stored state is damaged, or another one than a majority's. */
+  /** A member reports that its stored state is damaged, or differs from the majority's. */
   #onCondemned(member: SimMember, reason: string): void {
     if (member.dead) return;
     this.note(`${member.name} condemns its store`);
     this.counts.add('rebuild begun');
     for (const fn of this.#onRebuild) this.time.schedule(0, () => fn(member));
-    if (!member.machine.damaged && !member.machine.excuses.corrupt)
+    if (!member.machine.damaged && !member.machine.allowedErrors.corrupt)
       this.report(`rebuild: ${member.name} condemns its store without a fault of its disk: ${reason}`);
   }
 
@@ -268,11 +264,11 @@ export class SimWorld {
     this.atlas.spare(this.enrolled.get(name));
   }
 
-  /** A member gives up its id: right only where its disk lacks what it promised, or nobody counts on that id. */
+  /** A member may give up its id only if its disk lacks what it promised, or the id is no longer listed. */
   #onIdentityReset(member: SimMember, id: NodeId): void {
     this.note(`${member.name} begins anew`);
     this.enrolled.delete(member.name);
-    this.checks.beginsAnew(member);
+    this.checks.restartedAsNewMember(member);
     member.gaveUpId = true;
     const old = member.machine.resetIdentity();
     this.counts.add(old ? 'member with an old disk began anew' : 'replaced member began anew');
@@ -293,9 +289,9 @@ export class SimWorld {
       this.note(event.role);
       this.#mix(event.term);
     }
-    // It builds its state anew, for a reason that was looked at already.
-    const heals = member.engine.status.state === 'rebuilding';
-    if (event.type === 'failed' && !heals) this.#stopped(member, event.error, 'stopped itself');
+    // The reason for a rebuild has already been checked.
+    const rebuilding = member.engine.status.state === 'rebuilding';
+    if (event.type === 'failed' && !rebuilding) this.#stopped(member, event.error, 'stopped itself');
     if (event.type === 'conf') this.#onConf(member, event.index, event.conf);
     if (event.type === 'snapshot' && event.action === 'installed') this.counts.add('snapshot installed');
     if (event.type === 'hint') this.counts.add(hintCounts[event.action]);
@@ -305,14 +301,14 @@ export class SimWorld {
     for (const fn of this.#onRaftEvent) fn(member, event);
   }
 
-  /** Length and first letter tell the types of messages apart. */
+  /** Length and first letter distinguish the message types. */
   #onDelivered({ type, from, to, term, ...rest }: Message): void {
     this.#mixed((type.length << 8) ^ type.charCodeAt(0), from * 64 + to, term);
     if ('index' in rest && typeof rest.index === 'number') this.#mix(rest.index);
     if (type === 'append' && 'prevIndex' in rest) this.#mix(rest.prevIndex);
   }
 
-  /** Counted once, whoever applies it first. */
+  /** Counts each configuration once, when the first member applies it. */
   #onConf(member: SimMember, index: number, { voters, votersOutgoing, learners }: ConfState): void {
     this.enrolled.set(member.name, member.engine.replica?.identity.memberId ?? 0);
     if (index <= this.#confIndex) return;
@@ -327,7 +323,7 @@ export class SimWorld {
     this.#hash = Math.imul(this.#hash ^ value, 0x01000193);
   }
 
-  /** Numbers of something that happened, and when it did. */
+  /** Mixes three numbers and the current time into the hash. */
   readonly #mixed = (a: number, b: number, c: number): void => {
     this.#mix(a);
     this.#mix(b);

@@ -1,9 +1,9 @@
 /**
- * Lets every promise reaction that is due run, however deep the chains: what `nextTick` is given inside a promise
- * reaction runs when no reaction is left. Nothing in a simulated world waits for anything real, so after this the world
- * stands still until the next virtual task. A turn of the event loop does the same at many times the price.
+ * Runs all pending promise reactions, however deep their chains: a `nextTick` callback queued from a reaction runs once
+ * none is left. A simulated world awaits nothing real, so it is then idle until the next virtual task. An event-loop
+ * iteration would do the same at many times the cost.
  *
- * Only to be called from a promise reaction, as all code after an `await` is.
+ * Call it only from a promise reaction, such as any code after an `await`.
  */
 export function drainMicrotasks(): Promise<void> {
   return new Promise((resolve) => {
@@ -11,7 +11,7 @@ export function drainMicrotasks(): Promise<void> {
   });
 }
 
-/** A turn of the event loop, for messages from other processes and whatever else waits there. */
+/** Yields to the real event loop, for example for messages from other processes. */
 export function eventLoopTurn(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));
 }

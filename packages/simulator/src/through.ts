@@ -1,6 +1,4 @@
-/**
- * A port with something put between it and its user: everything of `target`, called on `target`, some of it replaced.
- */
+/** Wraps `target` and overrides some of its members. The other methods stay bound to `target`. */
 export function through<T extends object>(target: T, replaced: Partial<T>): T {
   return new Proxy(target, {
     get: (_, name) => {

@@ -34,7 +34,7 @@ describe('what a disk is certain of', () => {
     const expectedLog = new ExpectedLog('a');
     expectedLog.durable(expectedLog.stage(batch(1, 1, 9)));
     expectedLog.stage(batch(2, 10, 12));
-    expectedLog.wentBack = true;
+    expectedLog.rolledBack = true;
     const hardState = { term: 1, vote: 0, commit: 0 };
     expectedLog.load({ start: { index: 0, term: 0 }, hardState, entries: batch(1, 1, 4).entries });
     expect(expectedLog.stableIndex).toBe(4);

@@ -4,19 +4,19 @@ import type { LogChecks } from './log-checks.js';
 
 type Point = Pick<Message & { readonly type: 'vote' }, 'lastIndex' | 'lastTerm'>;
 
-/** Questions that are kept: an answer to one that is older is not checked. */
+/** The most requests that are remembered. Responses to older ones are not checked. */
 const keptMax = 10_000;
 
-/** What members answer each other, held against what was known when they were asked: read indexes and refused votes. */
+/** Checks read indexes and rejected votes against the cluster's state at the time of the request. */
 export class AnswerChecks {
   readonly #log: LogChecks;
   readonly #leases: boolean;
   readonly #report: (problem: string) => void;
-  /** What was committed, anywhere, when a read was asked for. */
+  /** The highest commit index of any member when each read was requested. */
   readonly #reads = new Map<string, number>();
   readonly #candidates = new Map<string, Point>();
 
-  /** @param leases members may refuse their vote for the sake of a promise */
+  /** @param leases whether members may reject a vote because of a lease promise */
   constructor(log: LogChecks, leases: boolean, report: (problem: string) => void) {
     this.#log = log;
     this.#leases = leases;
@@ -32,12 +32,12 @@ export class AnswerChecks {
   }
 
   /**
-   * The round that answers a read begins after it was asked for, and confirms that nobody led a later term then: so its
-   * index covers all that anybody had committed by that time (thesis §6.4), which is more than what clients had seen.
+   * A read's round starts after its request, and confirms that no later term had a leader then. So its index must cover
+   * everything committed by that time (thesis §6.4), which is more than clients had seen.
    */
-  #checkRead(expectedLog: ExpectedLog, question: string, index: number | undefined): void {
-    const committed = this.#reads.get(question);
-    this.#reads.delete(question);
+  #checkRead(expectedLog: ExpectedLog, request: string, index: number | undefined): void {
+    const committed = this.#reads.get(request);
+    this.#reads.delete(request);
     if (index === undefined || committed === undefined || index >= committed) return;
     this.#report(
       `read index: ${expectedLog.name} answers ${index} to a read that was asked for when ${committed} was committed`,
@@ -45,8 +45,8 @@ export class AnswerChecks {
   }
 
   /**
-   * A vote that nothing stands against must be given, by learners too: the candidate may need it (etcd PR #10998).
-   * Whether this member has heard a leader of the term only it knows, so there must not have been one.
+   * Members, including learners, must grant a vote unless they have a reason not to: the candidate may need it (etcd PR
+   * #10998). Only the member knows whether it has seen the term's leader, so terms with a leader are not checked.
    */
   #checkRefusal(expectedLog: ExpectedLog, candidate: number, term: number): void {
     const { hard, staged } = expectedLog;

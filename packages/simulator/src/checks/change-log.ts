@@ -3,19 +3,19 @@ import type { RawEvent, WatchRequest } from '@coterie/kv';
 /** What one revision did to one key. */
 export interface Change {
   readonly key: string;
-  /** Undefined: it was deleted. */
+  /** Undefined for a delete. */
   readonly value: string | undefined;
   readonly revision: number;
   readonly createRevision: number;
   readonly version: number;
-  /** Of a put: the lease of the key, 0 for none; of a delete: its reason. */
+  /** For a put, the key's lease or 0. For a delete, its reason. */
   readonly lease: number | string;
 }
 
-/** The store is at this revision when it is new. */
+/** The revision of a new store. */
 const firstRevision = 1;
 
-/** All changes of a cluster, in the order of their revisions: every state that it ever was in. */
+/** All changes of a cluster in revision order, which gives its state at every revision. */
 export class ChangeLog {
   readonly #revisions: (readonly Change[])[] = [];
   readonly #keys = new Map<string, Change[]>();
@@ -26,7 +26,7 @@ export class ChangeLog {
     return firstRevision + 1 + this.#revisions.length;
   }
 
-  /** @returns what is wrong with it */
+  /** @returns a description of the problem, if there is one */
   add(revision: number, events: readonly RawEvent[]): string | undefined {
     if (revision > this.next) return `revision ${revision} came where ${this.next} belongs`;
     if (revision < this.next) return this.#compare(revision, events);
@@ -59,7 +59,7 @@ export class ChangeLog {
     return this.#keys.keys();
   }
 
-  /** The key as it was at a revision; undefined: not there. */
+  /** The key at a revision, or undefined if it did not exist. */
   state(key: string, revision: number): Change | undefined {
     const changes = this.of(key);
     let low = 0;
@@ -91,7 +91,7 @@ export class ChangeLog {
     return same ? undefined : `revision ${revision} shows other changes than it did before`;
   }
 
-  /** A key begins at version 1 where it was not there, and counts on from there. */
+  /** A new key starts at version 1, and each put increments it. */
   #checkVersion(change: Change): string | undefined {
     const { key, value, revision, createRevision, version } = change;
     const before = this.state(key, revision - 1);

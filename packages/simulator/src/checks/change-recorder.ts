@@ -4,8 +4,8 @@ import type { SimMember } from '../sim-member.js';
 import { ChangeLog } from './change-log.js';
 
 /**
- * Keeps all changes of a run: a watch at every process, from where the record ends. Every member so shows every
- * revision that it applies, also those that others have shown before, and all must show the same.
+ * Records all changes of a run through a watch in every process, which starts where the record ends. Each member thus
+ * reports every revision that it applies, and all must report the same changes.
  */
 export class ChangeRecorder {
   readonly log = new ChangeLog();
@@ -15,8 +15,8 @@ export class ChangeRecorder {
   readonly #later: (fn: () => void) => void;
 
   /**
-   * @param later runs something after a rest: a member that serves nothing just now ends every watch at once
-   * @param onNew told of every revision once, in order
+   * @param later runs a function after a delay, because an unavailable member ends every watch immediately
+   * @param onNew called once for each revision, in order
    */
   constructor(
     report: (problem: string) => void,
@@ -28,7 +28,7 @@ export class ChangeRecorder {
     this.#onNew = onNew;
   }
 
-  /** The last revision that the watch at a process has shown. */
+  /** The last revision that a process's watch has delivered. */
   shownBy(member: SimMember): number {
     return this.#shown.get(member) ?? 0;
   }
@@ -50,7 +50,7 @@ export class ChangeRecorder {
         for (const { kind, revision, events } of batches) {
           this.#shown.set(member, revision);
           if (kind !== 'change') continue;
-          // It asks for everything, so no revision is left out.
+          // The watch covers all keys, so no revision may be skipped.
           const isNew = revision === next && revision === this.log.next;
           const wrong =
             revision === next ? this.log.add(revision, events) : `revision ${revision} came where ${next} belongs`;
@@ -63,11 +63,10 @@ export class ChangeRecorder {
     pull().catch((error: unknown) => {
       if (member.dead) return;
       const compacted = error instanceof CoterieError && error.code === 'ERR_COMPACTED';
-      // Clients compact behind the record only: a watch that was behind it goes on from there.
+      // Clients compact only recorded revisions, so a lagging watch can restart at the end of the record.
       if (compacted && this.log.next > from) this.attach(member);
-      // A read that failed ends the watch and not the member, and one that is not a member yet may say what it waits
-      // for: whoever watches begins again.
-      else if (member.engine.status.state !== 'failed' && isPassing(member, error)) this.#attachLater(member);
+      // A failed read ends the watch but not the member, and so may a process that is still joining. Retry.
+      else if (member.engine.status.state !== 'failed' && isTransient(member, error)) this.#attachLater(member);
       // A member that stops ends its watches with an error.
       else if (compacted || !(error instanceof CoterieError))
         this.#report(`changes: the watch at ${member.name} from ${from} on broke: ${String(error)}`);
@@ -81,6 +80,6 @@ export class ChangeRecorder {
   }
 }
 
-function isPassing(member: SimMember, error: unknown): boolean {
+function isTransient(member: SimMember, error: unknown): boolean {
   return error instanceof CoterieError && (error.retryable || member.machine.explains(error));
 }

@@ -1,7 +1,7 @@
 import type { ConfState } from '@coterie/raft';
-import { quorumsMeet } from './quorums.js';
+import { quorumsIntersect } from './quorums.js';
 
-/** One history of configurations: equal on every member, and the quorums of neighbours meet (thesis §4). */
+/** Checks that all members have the same configurations, and that consecutive quorums intersect (thesis §4). */
 export class ConfChecks {
   readonly #report: (problem: string) => void;
   readonly #history: { readonly index: number; readonly conf: ConfState; readonly text: string }[] = [];
@@ -10,14 +10,14 @@ export class ConfChecks {
     this.#report = report;
   }
 
-  /** @param index of the change, or of a snapshot that holds it */
+  /** @param index of the change, or of a snapshot that includes it */
   inForce(name: string, index: number, conf: ConfState): void {
     const text = JSON.stringify(conf);
     const last = this.#history.at(-1);
     if (last === undefined || index > last.index) {
-      // A snapshot behind the last change carries its configuration.
+      // A snapshot after the last change repeats its configuration.
       if (last?.text === text) return;
-      if (last !== undefined && !quorumsMeet(last.conf, conf)) {
+      if (last !== undefined && !quorumsIntersect(last.conf, conf)) {
         this.#report(`configurations: quorums of ${last.text} at ${last.index} and ${text} at ${index} need not meet`);
       }
       this.#history.push({ index, conf, text });

@@ -3,7 +3,7 @@ import { entryHash, LogImage } from './log-image.js';
 
 type HardState = NonNullable<AppendBatch['hardState']>;
 
-/** A batch that was given to the log and is not known to be synced. */
+/** A batch that was submitted to the log and is not known to be synced. */
 export interface StagedBatch {
   readonly first: number;
   readonly terms: readonly number[];
@@ -11,50 +11,50 @@ export interface StagedBatch {
   readonly snapshot: { readonly index: number; readonly term: number } | undefined;
   readonly hardState: HardState | undefined;
   readonly mustSync: boolean;
-  /** By the clock of its member. */
+  /** By the member's clock. */
   readonly atMs: number;
 }
 
-const nothing: HardState = { term: 0, vote: 0, commit: 0 };
+const emptyHardState: HardState = { term: 0, vote: 0, commit: 0 };
 
 /**
- * What one member's log was told to keep, and what of it is certain to survive: the simulator's own knowledge, taken
- * from the calls at the port of the log, never from the member.
+ * A model of one member's log: what was submitted, and what is certain to survive a crash. It is built from the calls
+ * to the log's port, never from the member's own state.
  */
 export class ExpectedLog {
   /** The member's id; 0 before it has one. */
   id = 0;
-  /** Everything given to the log by the process that runs now. */
+  /** The log as the current process has submitted it. */
   staged = new LogImage();
-  hard = nothing;
-  /** What has been synced. */
+  hard = emptyHardState;
+  /** The synced log. */
   disk = new LogImage();
-  synced = nothing;
+  synced = emptyHardState;
   /** Votes that were synced: term to candidate. */
   readonly votes = new Map<number, number>();
   /** Indexes of the membership changes in the staged log, ascending. */
   confs: number[] = [];
   /** The term in which this member leads; 0 while it does not. */
   leads = 0;
-  /** The disk is an earlier one again: what it holds is known when it is read. */
-  wentBack = false;
+  /** The disk was rolled back, so its content is unknown until it is loaded. */
+  rolledBack = false;
   #pending: StagedBatch[] = [];
-  /** What had been synced when the disk went back. */
-  #takenBack: LogImage | undefined;
+  /** The synced log before the rollback. */
+  #beforeRollback: LogImage | undefined;
 
   constructor(readonly name: string) {}
 
-  /** The files of the log were removed: a directory that never became a member's begins again. */
+  /** The log's files were removed, because the directory never became a member's. */
   erase(): void {
     this.staged = new LogImage();
     this.disk = new LogImage();
-    this.hard = nothing;
-    this.synced = nothing;
+    this.hard = emptyHardState;
+    this.synced = emptyHardState;
     this.confs = [];
     this.#pending = [];
   }
 
-  /** @param atMs by the clock of the member */
+  /** @param atMs by the member's clock */
   stage(batch: AppendBatch, atMs = 0): StagedBatch {
     const staged: StagedBatch = {
       first: batch.entries[0]?.index ?? 0,
@@ -76,7 +76,7 @@ export class ExpectedLog {
     return staged;
   }
 
-  /** The log says that a batch, and every one before it, is durable. */
+  /** Marks a batch and all earlier ones as durable. */
   durable(batch: StagedBatch): void {
     while (this.#pending.length > 0) {
       const first = this.#pending.shift()!;
@@ -86,24 +86,24 @@ export class ExpectedLog {
   }
 
   /**
-   * Whether a leader may count this member for an entry. It may for one that went with a disk that was set back: the
-   * acknowledgement was true when it left, and may arrive before anybody can know of the loss.
+   * Whether a leader may count this member for an entry. That includes entries lost in a rollback: the acknowledgement
+   * was true when it was sent, and may arrive before the loss can be detected.
    */
   hasSynced(index: number, term: number): boolean {
-    return this.disk.termAt(index) === term || this.#takenBack?.termAt(index) === term;
+    return this.disk.termAt(index) === term || this.#beforeRollback?.termAt(index) === term;
   }
 
-  /** The batch that has waited longest, of those that somebody waits for: the log takes its time with the others. */
+  /** The oldest pending batch that something waits for. The log may delay the others. */
   get oldest(): StagedBatch | undefined {
     return this.#pending.find(({ first, mustSync }) => first > 0 || mustSync);
   }
 
-  /** Up to where the disk holds the log in the form in which it stands, whatever becomes of the writes on their way. */
+  /** The index up to which the current log is on disk, whatever happens to the pending writes. */
   get stableIndex(): number {
     let stable = this.disk.lastIndex;
     for (const { first, snapshot } of this.#pending) {
-      // Whichever of the two a crash leaves, the log as it was or the mark of the snapshot: what is committed up to the
-      // snapshot's index is in both, since the received state is complete before its mark is written.
+      // A crash leaves either the old log or the snapshot's mark. Both have the committed state up to the snapshot's
+      // index, because the received state is complete before its mark is written.
       if (snapshot !== undefined) stable = Math.min(stable, snapshot.index);
       if (first > 0 && first <= stable) stable = first - 1;
     }
@@ -111,15 +111,14 @@ export class ExpectedLog {
   }
 
   /**
-   * A process begins with what it found: everything that was synced, and as many of the batches on their way as the
-   * crash has left, whole and in order.
+   * Checks a loaded log. It must have everything that was synced, plus a prefix of whole pending batches.
    *
-   * @returns what is wrong with it
+   * @returns a description of the problem, if there is one
    */
   load(log: LoadedLog): string | undefined {
     const found = log.entries.map(entryHash);
     this.leads = 0;
-    if (this.wentBack) this.#forget(log, found);
+    if (this.rolledBack) this.#forget(log, found);
     for (;;) {
       const wrong = this.#difference(log, found);
       if (wrong === undefined) break;
@@ -135,10 +134,10 @@ export class ExpectedLog {
   }
 
   #forget({ start, entries, hardState }: LoadedLog, hashes: readonly number[]): void {
-    this.wentBack = false;
+    this.rolledBack = false;
     this.#pending = [];
     this.synced = hardState;
-    this.#takenBack = this.disk;
+    this.#beforeRollback = this.disk;
     this.disk = new LogImage();
     this.disk.restart(start.index, start.term);
     entries.forEach(({ index, term }, i) => this.disk.put(index, term, hashes[i]!));
@@ -149,7 +148,7 @@ export class ExpectedLog {
     const { hardState } = batch;
     if (hardState === undefined) return;
     if (hardState.vote !== 0) this.votes.set(hardState.term, hardState.vote);
-    // Without a sync of its own a commit index may be forgotten again.
+    // A commit index without its own sync may be lost.
     this.synced = batch.mustSync ? hardState : { ...hardState, commit: this.synced.commit };
   }
 

@@ -5,12 +5,12 @@ import type { ChangeLog } from './change-log.js';
 type Report = (problem: string) => void;
 
 /**
- * Holds what the clients saw against all changes of the run.
+ * Checks what the clients saw against all changes of the run.
  *
- * Every answer names a revision, and the changes give the state at each revision, so the search for an order that
- * explains the history, which makes linearizability expensive to check, is not needed: the order is given. What remains
- * is that every answer is true of its revision, and that the revisions respect the order of time. Both together are
- * strict serializability of everything, which is more than linearizability of each key.
+ * Every response names a revision, and the changes give the state at each revision. The order is thus known, and the
+ * expensive search of a linearizability checker is not needed. It remains to check that each response is correct for
+ * its revision, and that revisions respect real-time order. Together that is strict serializability, which is stronger
+ * than linearizability per key.
  */
 export function checkHistory(history: ClientHistory, log: ChangeLog, report: Report): void {
   for (const write of history.writes) checkWrite(write, log, report);
@@ -21,7 +21,7 @@ export function checkHistory(history: ClientHistory, log: ChangeLog, report: Rep
   checkCounters(history, log, report);
 }
 
-/** Where a write took effect; 0: nowhere that shows. */
+/** The revision at which a write took effect, or 0 if it left no trace. */
 export function madeAt(write: ClientWrite, log: ChangeLog): number {
   if (write.state === 'acked') return write.changed === true ? write.revision : 0;
   return write.value === undefined ? 0 : (log.puts(write.value)[0]?.revision ?? 0);
@@ -37,8 +37,8 @@ function checkWrite(write: ClientWrite, log: ChangeLog, report: Report): void {
   if (state !== 'acked') return;
   if (write.prev !== undefined) {
     const before = log.state(key, revision - 1)?.value ?? null;
-    const told = write.changed === true ? write.prev : null;
-    if (write.changed === true && told !== before)
+    const returned = write.changed === true ? write.prev : null;
+    if (write.changed === true && returned !== before)
       report(`previous value: the ${kind} of ${key} at ${revision} was told another`);
   }
   if (kind === 'swap') checkSwap(write, log, report);
@@ -74,23 +74,24 @@ function checkRead(read: ClientRead, log: ChangeLog, report: Report): void {
     const alive = keys.filter((each) => log.state(each, revision) !== undefined);
     keys = alive.sort().slice(0, read.limit);
   }
-  let there = 0;
+  let existing = 0;
   for (const each of keys) {
     const expectedLog = log.state(each, revision);
-    if (expectedLog !== undefined) there++;
+    if (expectedLog !== undefined) existing++;
     const shown = seen.find((entry) => entry.key === each);
     if (shown?.value === expectedLog?.value && shown?.modRevision === expectedLog?.revision) continue;
     report(
       `${name}: ${each} at ${revision} is that of ${expectedLog?.revision ?? 'nobody'}, shown was that of ${shown?.modRevision ?? 'nobody'}`,
     );
   }
-  if (seen.length !== there) report(`${name}: a range shows ${seen.length} keys at ${revision}, there are ${there}`);
-  // Of a process, whatever it is asked: it shows no earlier state than it has shown.
+  if (seen.length !== existing)
+    report(`${name}: a range shows ${seen.length} keys at ${revision}, there are ${existing}`);
+  // At any consistency level, a process never shows an earlier state than it has shown before.
   if (revision < read.shownBefore)
     report(`${name}: ${read.member.name} shows ${revision} after it has shown ${read.shownBefore}`);
 }
 
-/** What begins after something has ended comes after it. */
+/** An operation that starts after another has ended must be ordered after it. */
 function checkTime(history: ClientHistory, log: ChangeLog, report: Report): void {
   const fresh = [...history.linearizableReads, ...history.otherReads.filter((r) => r.consistency === 'lease')];
   const begun: { readonly at: number; readonly revision: number; readonly name: string; readonly made: boolean }[] = [];
@@ -132,7 +133,7 @@ function checkOrderOfProcesses(history: ClientHistory, log: ChangeLog, report: R
   }
 }
 
-/** Every acknowledged addition counted once: totals are distinct, and the last lies between certain and possible. */
+/** Each acknowledged add counts once: totals are distinct, and the last is between the certain and possible counts. */
 function checkCounters(history: ClientHistory, log: ChangeLog, report: Report): void {
   const adds = history.writes.filter((w) => w.kind === 'add');
   for (const key of new Set(adds.map((w) => w.key))) {

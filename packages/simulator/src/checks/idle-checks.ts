@@ -5,34 +5,33 @@ import type { SimMember } from '../sim-member.js';
 import type { RunUntil } from '../run-until.js';
 import type { SimWorld } from '../sim-world.js';
 
-/** What is counted, so that a batch shows whether any of it was tested. */
+/** Counted, so that a batch shows whether these cases were tested. */
 export const idleCounts = ['quiet hours', 'restart in quiet hours', 'all closed in quiet hours', 'short life'] as const;
 
 const rounds = 4;
-/** Election timeouts that one of them lasts, at the least and at the most. */
+/** The minimum and maximum length of an idle period, in election timeouts. */
 const idleTimeouts = [5, 40] as const;
 const shortLives = 6;
-/** Log time is known from the last message that was heard, a heartbeat before the end, and stamps take a round trip. */
+/** Log time is known as of the last message, a heartbeat before the end, and stamps take a round trip. */
 const heartbeatsLost = 4;
 const diskMs = 100;
 /** How long a start, a close or an election may take, in ms. */
 const waitLimitMs = 60_000;
 
-/** A process, ended and started again. */
-type Ending = 'killed' | 'closed';
+/** How a process ends before its restart. */
+type Shutdown = 'killed' | 'closed';
 
 /**
- * What time ends (leases, sessions, old history) ends by log time, and that is kept by entries: so it must go on while
- * nobody writes any, whoever is restarted meanwhile. It may lose the time without a leader, and nothing else. And
- * processes that live shortly leave no session behind.
+ * Leases, sessions and old history expire by log time, which entries record. So log time must advance without writes
+ * and across any restart, losing only the time without a leader. Short-lived processes must also leave no sessions.
  *
- * Asked at the end of a run, when everybody is there, clocks are alike and no fault is left that would excuse anything.
+ * This runs at the end, when all members are up, clocks agree and no fault is left.
  */
 export class IdleChecks {
   readonly #world: SimWorld;
   readonly #random: SeededRandom;
   readonly #runUntil: RunUntil;
-  #unledMs = 0;
+  #leaderlessMs = 0;
 
   constructor(world: SimWorld, random: SeededRandom, runUntil: RunUntil) {
     this.#world = world;
@@ -46,9 +45,9 @@ export class IdleChecks {
     if (!(await this.#settled())) return;
     const [since, from] = [time.now, this.#logTimeMs!];
     const { revision } = this.#machine!;
-    // Ages begin when the cluster rises to the level that keeps them: that may be in the middle of these hours.
-    const aged = this.#endings;
-    /** The first stamp since: what is there by then is as old later on, whoever leads. */
+    // Revision ages start when the cluster reaches their feature level, which may happen during this check.
+    const keepsAges = this.#hasSessionCleanup;
+    /** The first new stamp. Revisions that exist by then must keep their age under any later leader. */
     let shownMs = Infinity;
     for (let round = 0; round < rounds; round++) {
       await this.#quiet();
@@ -61,19 +60,19 @@ export class IdleChecks {
     const passedMs = time.now - since;
     const countedMs = this.#logTimeMs! - from;
     const { heartbeatMs } = this.#world.parameters.options;
-    const leastMs = passedMs - this.#unledMs - rounds * (heartbeatsLost * heartbeatMs + diskMs);
-    // That it does not go too fast is asked of every stamp.
+    const leastMs = passedMs - this.#leaderlessMs - rounds * (heartbeatsLost * heartbeatMs + diskMs);
+    // The upper bound is checked on every stamp.
     if (countedMs < leastMs)
       this.#world.report(
-        `quiet hours: log time went on by ${countedMs} ms in ${passedMs} ms, ${this.#unledMs} of them without a leader`,
+        `quiet hours: log time went on by ${countedMs} ms in ${passedMs} ms, ${this.#leaderlessMs} of them without a leader`,
       );
     const known = this.#machine!.revisionAt(shownMs);
-    if (aged && known < revision)
+    if (keepsAges && known < revision)
       this.#world.report(`quiet hours: of revision ${revision} it is forgotten how old it is, ${known} is known`);
     await this.#shortLives();
   }
 
-  /** Log time by whoever leads. */
+  /** The current leader's log time. */
   get #logTimeMs(): number | undefined {
     return this.#world.leader?.engine.replica?.node.logTimeMs();
   }
@@ -86,15 +85,15 @@ export class IdleChecks {
     await this.#runUntil(() => false, ms);
   }
 
-  /** Mostly the leader: nobody else takes anything with it. */
+  /** Usually the leader, because only its restart can lose log time. */
   async #restartOne(): Promise<boolean> {
     const { counts, leader, alive } = this.#world;
     const member = this.#random.chance(0.7) && leader !== undefined ? leader : this.#random.pick(alive);
     counts.add('restart in quiet hours');
-    // Who is alone tells nobody what it knew, unless it is closed.
-    const ending = alive.length > 1 && this.#random.chance(0.5) ? 'killed' : 'closed';
-    return this.#without(async () => {
-      await this.#end(member, ending);
+    // A sole member saves its log time only when it is closed.
+    const shutdown = alive.length > 1 && this.#random.chance(0.5) ? 'killed' : 'closed';
+    return this.#leaderless(async () => {
+      await this.#end(member, shutdown);
       this.#world.boot(member.name);
     });
   }
@@ -102,23 +101,23 @@ export class IdleChecks {
   async #restartAll(): Promise<boolean> {
     const { counts, alive, names } = this.#world;
     counts.add('all closed in quiet hours');
-    return this.#without(async () => {
+    return this.#leaderless(async () => {
       await Promise.all(alive.map((member) => this.#end(member, 'closed')));
       for (const name of names) this.#world.boot(name);
     });
   }
 
-  /** Does something to the leader, and waits for the next one. The time until then does not count. */
-  async #without(act: () => Promise<void>): Promise<boolean> {
+  /** Runs `act` and waits for the next leader. The time until then counts as leaderless. */
+  async #leaderless(act: () => Promise<void>): Promise<boolean> {
     const since = this.#world.time.now;
     await act();
     const led = await this.#runUntil(() => this.#logTimeMs !== undefined, waitLimitMs);
-    this.#unledMs += this.#world.time.now - since;
+    this.#leaderlessMs += this.#world.time.now - since;
     return led && (await this.#settled());
   }
 
-  async #end(member: SimMember, ending: Ending): Promise<void> {
-    if (ending === 'closed') {
+  async #end(member: SimMember, shutdown: Shutdown): Promise<void> {
+    if (shutdown === 'closed') {
       let closed = false;
       void member.engine.close().then(() => (closed = true));
       await this.#runUntil(() => closed, waitLimitMs);
@@ -126,7 +125,7 @@ export class IdleChecks {
     this.#world.die(member.name, 'kill');
   }
 
-  /** Everybody follows one leader, has applied what it has, and knows what time it is. */
+  /** Waits until all members follow one leader, have applied its log, and know the log time. */
   async #settled(): Promise<boolean> {
     const world = this.#world;
     const { names } = world;
@@ -134,11 +133,11 @@ export class IdleChecks {
       const nodes = world.alive.map(({ engine }) => engine.replica?.node);
       const leader = nodes.find((node) => node?.isLeader === true);
       if (leader?.logTimeMs() === undefined || nodes.length < names.length) return false;
-      // A leader that was away lets one lead that knows the time, as soon as that one asks.
+      // A leader that was down transfers to a member with a later log time, once that member asks.
       if (nodes.some((node) => node?.logTimeAhead === true)) return false;
       return nodes.every((node) => node?.leader === leader.leader && node.appliedIndex === leader.appliedIndex);
     };
-    // Twice: what a member that came back asks for is on its way.
+    // Check twice, because a returning member's request may be in flight.
     const { electionTimeoutMs } = world.parameters.options;
     const done =
       (await this.#runUntil(settled, waitLimitMs)) && !(await this.#runUntil(() => false, electionTimeoutMs));
@@ -147,11 +146,11 @@ export class IdleChecks {
     return false;
   }
 
-  /** Processes that write once and are gone, killed or closed. */
+  /** Runs processes that write once and are then killed or closed. */
   async #shortLives(): Promise<void> {
     const { counts } = this.#world;
     const { name } = this.#random.pick(this.#world.alive);
-    if (!this.#endings) return;
+    if (!this.#hasSessionCleanup) return;
     const before = this.#machine!.sessions.size;
     for (let life = 0; life < shortLives; life++) {
       const member = this.#world.running.get(name)!;
@@ -169,7 +168,7 @@ export class IdleChecks {
     }
     if (!(await this.#settled())) return;
     const after = this.#machine!.sessions.size;
-    // One at the most: of the last life, if that was killed.
+    // Only the last process may leave a session, if it was killed.
     if (after <= before + 1) return;
     this.#world.report(`short life: ${shortLives} of them left ${after - before} sessions`);
   }
@@ -178,8 +177,10 @@ export class IdleChecks {
     return this.#world.leader?.engine.replica?.machine;
   }
 
-  /** Whether the cluster is at the level at which sessions end with their processes, and ages are kept. */
-  get #endings(): boolean {
+  /**
+   * Whether the cluster has the feature level at which sessions end with their processes and revision ages are kept.
+   */
+  get #hasSessionCleanup(): boolean {
     return (this.#machine?.featureLevel ?? 0) >= featureLevels.endings;
   }
 }

@@ -1,11 +1,11 @@
 import type { SimMember } from '../sim-member.js';
 
 /**
- * A lease excludes every other leader (thesis §6.4.1): nobody holds one of an earlier term once anybody leads a later
- * one, by whatever each member's own clock says.
+ * A lease excludes every other leader (thesis §6.4.1): once a term has a leader, no member holds a lease of an earlier
+ * term, each by its own clock.
  *
- * Asked of every earlier leader when a leader is elected, and of each of them whenever it does something: a lease that
- * is kept too long shows although no client happens to read by it.
+ * Earlier leaders are checked on every election and whenever they act, so that an overlong lease is detected even if no
+ * client happens to read under it.
  */
 export class LeaseChecks {
   readonly #report: (problem: string) => void;
@@ -17,7 +17,6 @@ export class LeaseChecks {
     this.#report = report;
   }
 
-  /** A member leads a term. */
   leads(member: SimMember, term: number): void {
     this.#term = Math.max(this.#term, term);
     for (const holder of this.#holders) {
@@ -27,7 +26,6 @@ export class LeaseChecks {
     this.#holders.add(member);
   }
 
-  /** A member does something. */
   acts(member: SimMember): void {
     if (this.#holders.has(member)) this.#check(member);
   }

@@ -4,19 +4,19 @@ import type { ClientHost } from '../clients/client-host.js';
 import type { SimMember } from '../sim-member.js';
 import type { SimCounts } from '../sim-counts.js';
 
-/** What a client was told of a lease. */
-interface Term {
+/** What a client was promised about a lease. */
+interface Guarantee {
   /** Log time up to which it must live. */
   untilMs: number;
-  /** The entry that was applied where the client heard of it: whoever has applied it knows the lease. */
+  /** The applied index where the client got the response. A member that has applied it must have the lease. */
   index: number;
 }
 
-/** What a put of a lease client is to do. */
+/** The intended effect of a lease client's put. */
 export interface LeasedPut {
-  /** The lease that its key is to have; 'own': a new one, of this time to live. */
+  /** The key's intended lease. 'own' is a new one, created by a TTL. */
   readonly lease: number | 'own' | 'keep';
-  /** Of an own lease: log time up to which it must live. */
+  /** With 'own': the log time up to which the lease must live. */
   readonly untilMs: number;
 }
 
@@ -27,13 +27,13 @@ interface Holding {
   readonly index: number;
 }
 
-/** More entries than a member applies before it tells of them. */
+/** More entries than a member applies before it reports them. */
 const turnEntries = 100;
 
-/** Where recipes have their leased keys. */
-const recipeAreas = ['~recipes/', '~config-instances/'];
+/** The prefixes of the recipes' leased keys. */
+const recipePrefixes = ['~recipes/', '~config-instances/'];
 
-/** What is counted, so that a batch shows whether leases were tested at all. */
+/** Counted, so that a batch shows whether leases were tested. */
 export const leaseCounts = [
   'lease granted',
   'lease renewed',
@@ -47,29 +47,29 @@ export const leaseCounts = [
 ] as const;
 
 /**
- * Leases as their clients know them, held against what members apply and what watches show.
+ * Checks the clients' view of leases against what members apply and watches deliver.
  *
- * A promise is counted from the highest log time that anybody had applied when the request was sent: its entry comes
- * after that, so the deadline is no earlier than that time and the time to live, whoever leads by then. Nothing here
- * reads the deadlines that the state holds: they are what is tested.
+ * A promise counts from the highest log time that any member had applied when the request was sent. The request's entry
+ * comes later, so under any leader the deadline is at least that time plus the TTL. The stored deadlines are under
+ * test, so they are never read here.
  */
 export class LeaseLedger {
   readonly #report: (problem: string) => void;
   readonly #counts: SimCounts;
-  readonly #terms = new Map<number, Term>();
-  /** Of these, those that are looked for in every state. */
+  readonly #guarantees = new Map<number, Guarantee>();
+  /** The leases that must exist in every applied state. */
   readonly #due = new Set<number>();
   readonly #revoking = new Set<number>();
   readonly #puts = new Map<string, LeasedPut>();
   readonly #deletes = new Map<string, number>();
   readonly #holdings = new Set<Holding>();
-  /** By key, as watches have shown it. */
+  /** By key, according to the watches. */
   readonly #leaseOf = new Map<string, number>();
   readonly #keysOf = new Map<number, Set<string>>();
   readonly #ended = new Set<number>();
-  /** By revision: log time by which it was applied. */
+  /** By revision: an upper bound on its log time. */
   readonly #times: number[] = [];
-  /** Whether clocks of members run at about the same rate, as handles need it. */
+  /** Whether the members' clocks run at about the same rate, which handles require. */
   readonly #clocksAgree: boolean;
   #index = 0;
   #logTimeMs = 0;
@@ -86,39 +86,39 @@ export class LeaseLedger {
     return this.#logTimeMs;
   }
 
-  /** Keys that have a lease, as watches have shown them. */
+  /** The number of keys with a lease, according to the watches. */
   get leasedKeys(): number {
     return this.#leaseOf.size;
   }
 
-  /** Leases that clients know of, whatever has become of them. */
+  /** All leases that clients have seen, including ended ones. */
   get known(): readonly number[] {
-    return [...this.#terms.keys()];
+    return [...this.#guarantees.keys()];
   }
 
   // --------------------------------------------------------------------------------------------------- what clients do
 
-  /** A request that was sent at a log time of `sentMs` was answered here: the lease lives for `ttlMs` at least. */
+  /** Records the response to a request sent at log time `sentMs`: the lease lives for at least `ttlMs` from then. */
   promised(id: number, member: ClientHost, sentMs: number, ttlMs: number): void {
     this.#owe(id, sentMs + ttlMs, this.#indexOf(member));
   }
 
-  /** Whether a lease must still be there, for a client that was told otherwise by an entry up to now. */
+  /** Whether a lease must still exist, so that an entry up to now cannot have reported it as gone. */
   owed(id: number): boolean {
-    return !this.#revoking.has(id) && (this.#terms.get(id)?.untilMs ?? 0) > this.#logTimeMs;
+    return !this.#revoking.has(id) && (this.#guarantees.get(id)?.untilMs ?? 0) > this.#logTimeMs;
   }
 
-  /** A handle that its process may rely on from now on. */
+  /** Records a handle that its process may rely on from now on. */
   holds(handle: Lease, member: ClientHost): void {
     if (this.#clocksAgree) this.#holdings.add({ handle, member, index: this.#indexOf(member) });
   }
 
-  /** Somebody is about to revoke it: from now on it may be gone any time. */
+  /** A client is about to revoke the lease, so it may end at any time. */
   revoking(id: number): void {
     this.#revoking.add(id);
   }
 
-  /** A put of this value, which no other has, is about to be sent. */
+  /** A put of this unique value is about to be sent. */
   putting(value: string, put: LeasedPut): void {
     this.#puts.set(value, put);
   }
@@ -130,7 +130,6 @@ export class LeaseLedger {
 
   // ------------------------------------------------------------------------------------------------- what members show
 
-  /** A member has applied entries. */
   applied(member: SimMember): void {
     const machine = member.engine.replica?.machine;
     const hash = machine?.stateHash();
@@ -139,7 +138,7 @@ export class LeaseLedger {
     this.#logTimeMs = machine.logTimeMs();
     while (this.#times.length <= hash.revision) this.#times.push(this.#logTimeMs);
     for (const id of this.#due) {
-      const { untilMs, index } = this.#terms.get(id)!;
+      const { untilMs, index } = this.#guarantees.get(id)!;
       if (untilMs <= this.#logTimeMs || this.#revoking.has(id)) this.#due.delete(id);
       else if (index <= hash.index && machine.lease(id) === undefined)
         this.#report(`lease: ${member.name} has ended ${id} by ${this.#logTimeMs}, which was to live until ${untilMs}`);
@@ -147,11 +146,11 @@ export class LeaseLedger {
     for (const holding of this.#holdings) {
       const { handle, index } = holding;
       if (holding.member.dead || handle.signal.aborted) this.#holdings.delete(holding);
-      else if (index <= hash.index && machine.lease(handle.id) === undefined) this.#lookAt(holding);
+      else if (index <= hash.index && machine.lease(handle.id) === undefined) this.#checkHandle(holding);
     }
   }
 
-  /** A revision is shown for the first time; all are, in order. */
+  /** Called once for each revision, in order. */
   shown(revision: number, events: readonly RawEvent[]): void {
     this.#checkEnd(revision, events);
     for (const event of events) {
@@ -165,16 +164,16 @@ export class LeaseLedger {
   }
 
   /**
-   * A member that builds its state anew cannot say; then no state is asked for what it promised. A process without a
-   * replica may have been told by one that has died since, a little further than all who are left.
+   * A rebuilding member has no index, so its promise is not checked in any state. A remote client may have been
+   * answered by a member that has since died, slightly ahead of all remaining ones.
    */
   #indexOf({ applied }: ClientHost): number {
     return applied === undefined ? this.#index + turnEntries : applied.index;
   }
 
   #owe(id: number, untilMs: number, index: number): void {
-    const known = this.#terms.get(id);
-    if (known === undefined) this.#terms.set(id, { untilMs, index });
+    const known = this.#guarantees.get(id);
+    if (known === undefined) this.#guarantees.set(id, { untilMs, index });
     else {
       known.untilMs = Math.max(known.untilMs, untilMs);
       known.index = Math.max(known.index, index);
@@ -182,14 +181,12 @@ export class LeaseLedger {
     this.#due.add(id);
   }
 
-  /**
-   * Its lease is gone from the state, so the handle must have said so before. A process that stands still says nothing.
-   */
-  #lookAt(holding: Holding): void {
+  /** The lease is gone, so the handle must already have reported that, unless its process is paused. */
+  #checkHandle(holding: Holding): void {
     const { handle, member } = holding;
     if (member.process.paused) return;
     this.#counts.add('lease held at an end');
-    // Whoever revokes a lease of others takes it from under them.
+    // A lease may be revoked without its holder's knowledge.
     if (handle.held && !this.#revoking.has(handle.id))
       this.#report(`lease: a handle at ${member.name} still holds ${handle.id}, which is gone`);
     this.#holdings.delete(holding);
@@ -209,22 +206,22 @@ export class LeaseLedger {
     if (put.lease === 'own') {
       this.#counts.add('key with a lease of its own');
       if (lease === 0) this.#report(`lease: ${key} at ${revision} has none of its own`);
-      // Replaced by the next put, so not looked for in every state.
-      else this.#terms.set(lease, { untilMs: put.untilMs, index: 0 });
+      // The next put replaces it, so it need not exist in every state.
+      else this.#guarantees.set(lease, { untilMs: put.untilMs, index: 0 });
     } else if (lease !== put.lease) {
       this.#report(`lease: ${key} at ${revision} was put with ${put.lease} and has ${lease}`);
     }
   }
 
   #checkDelete(revision: number, key: string, lease: number | undefined): void {
-    // Who deletes entries of recipes is known to their own ledger.
-    if (lease === undefined || recipeAreas.some((area) => key.startsWith(area))) return;
+    // The recipes' own ledger checks deletes of their keys.
+    if (lease === undefined || recipePrefixes.some((area) => key.startsWith(area))) return;
     const left = this.#deletes.get(key) ?? 0;
     if (left === 0) this.#report(`lease: ${key} of ${lease} at ${revision} passes for deleted, and nobody deleted it`);
     this.#deletes.set(key, left - 1);
   }
 
-  /** The keys of a lease go with it all at once, for the reason that it went. */
+  /** A lease's keys are deleted in one revision, with the reason for which the lease ended. */
   #checkEnd(revision: number, events: readonly RawEvent[]): void {
     const gone = events.flatMap((event) => (event.type === 'delete' && event.reason !== 'deleted' ? [event] : []));
     const [first] = gone;
@@ -246,7 +243,7 @@ export class LeaseLedger {
     if (gone.length + returned.length !== events.length || gone.length !== keys)
       wrong(`takes ${gone.length} of its ${keys} keys`);
     if (reason === 'revoked' && !this.#revoking.has(id)) wrong('was asked for by nobody');
-    const { untilMs } = this.#terms.get(id) ?? { untilMs: 0 };
+    const { untilMs } = this.#guarantees.get(id) ?? { untilMs: 0 };
     const byMs = this.#times[revision] ?? Infinity;
     if (reason === 'expired' && byMs < untilMs) wrong(`comes by ${byMs}, it was to live until ${untilMs}`);
     this.#ended.add(id);

@@ -3,26 +3,26 @@ import type { ExpectedLog, StagedBatch } from './expected-log.js';
 import { LogImage } from './log-image.js';
 import { isQuorum } from './quorums.js';
 
-interface Form {
+interface EntryVersion {
   readonly term: number;
   readonly hash: number;
   readonly termBefore: number | undefined;
 }
 
 /**
- * Raft's safety properties (Raft §5, figure 3), checked at the ports of log and network with every batch and message:
- * against everything that any member ever wrote, and against what the simulator knows to be synced.
+ * Checks Raft's safety properties (Raft §5, figure 3) on every batch and message, against everything that any member
+ * has written and what the simulator knows to be synced.
  *
- * Each check compares only what is new, so that a step costs what it changes.
+ * Each check compares only what is new, so its cost is proportional to the change.
  */
 export class LogChecks {
   readonly #report: (problem: string) => void;
-  /** Every form in which an entry of an index was ever written: one a term. */
-  readonly #forms: Form[][] = [];
-  /** The committed log, as the first who committed had it, and the term in which that was. */
+  /** By index: every entry ever written there, one per term. */
+  readonly #versions: EntryVersion[][] = [];
+  /** The committed log, as the first member to commit each entry had it, and the term of each commit. */
   readonly #committed = new LogImage();
   readonly #commitTerms: number[] = [];
-  readonly #speakers = new Map<number, number>();
+  readonly #leaders = new Map<number, number>();
   readonly #members = new Map<number, ExpectedLog>();
   readonly #disks = new Map<string, ExpectedLog>();
 
@@ -34,24 +34,24 @@ export class LogChecks {
     return this.#committed.lastIndex;
   }
 
-  /** Of a committed entry; 0 for one that is not known to be. */
+  /** The term of a committed entry, or 0 if it is not known to be committed. */
   committedTerm(index: number): number {
     return this.#committed.termAt(index) ?? 0;
   }
 
-  /** Whether any log, of a member that is dead too, holds a membership change behind `index`. */
-  hasChangeBehind(index: number): boolean {
+  /** Whether any log, including a dead member's, has a membership change after `index`. */
+  hasChangeAfter(index: number): boolean {
     return [...this.#members.values()].some(({ confs }) => (confs.at(-1) ?? 0) > index);
   }
 
-  /** Whether anybody has spoken as the leader of a term. */
+  /** Whether any member has sent a leader's message in this term. */
   hasLeader(term: number): boolean {
-    return this.#speakers.has(term);
+    return this.#leaders.has(term);
   }
 
   /**
-   * A member has its id, in the cluster of this number: for good, and nobody else ever has it. A new disk under an old
-   * id is a member that has forgotten what it voted and acknowledged.
+   * Records a member's id, which must never be reused in its cluster. A new disk under an old id is a member that has
+   * forgotten its votes and acknowledgements.
    */
   knows(expectedLog: ExpectedLog, cluster: number | undefined): void {
     if (expectedLog.id === 0) return;
@@ -66,10 +66,10 @@ export class LogChecks {
   }
 
   /**
-   * A member gives a batch to its log.
+   * Checks a batch that a member submits to its log.
    *
-   * @param conf the configuration in force there; undefined while it is being founded
-   * @param atMs by the clock of the member
+   * @param conf the member's active configuration; undefined during the bootstrap
+   * @param atMs by the member's clock
    */
   append(expectedLog: ExpectedLog, batch: AppendBatch, conf: ConfState | undefined, atMs: number): StagedBatch {
     const before = expectedLog.hard;
@@ -84,7 +84,9 @@ export class LogChecks {
     return staged;
   }
 
-  /** Leader completeness: whatever was committed in earlier terms is in the log of a new leader; and who elected it. */
+  /**
+   * A new leader must have all entries committed in earlier terms (leader completeness), and a quorum of synced votes.
+   */
   leads(expectedLog: ExpectedLog, term: number, conf: ConfState): void {
     const { staged } = expectedLog;
     let index = this.#committed.lastIndex;
@@ -100,7 +102,7 @@ export class LogChecks {
     }
   }
 
-  /** A committed membership change that is not applied: quorums of two changes at once need not meet. */
+  /** No campaign with a committed but unapplied membership change: quorums two changes apart need not intersect. */
   campaigns(expectedLog: ExpectedLog, term: number, applied: number): void {
     const unapplied = expectedLog.confs.find((index) => index > applied);
     if (unapplied !== undefined && unapplied <= expectedLog.hard.commit) {
@@ -110,22 +112,22 @@ export class LogChecks {
     }
   }
 
-  /** What a member says about its own disk must be true whatever happens to it next. */
+  /** A member's claims about its disk must survive any later crash. */
   send(expectedLog: ExpectedLog, message: Message): void {
     const { type, term, to } = message;
     if (type === 'append' || type === 'heartbeat') {
-      const speaker = this.#speakers.get(term);
-      if (speaker === undefined) this.#speakers.set(term, message.from);
-      else if (speaker !== message.from) {
-        this.#report(`election safety: members ${speaker} and ${message.from} both speak as leaders of term ${term}`);
+      const leader = this.#leaders.get(term);
+      if (leader === undefined) this.#leaders.set(term, message.from);
+      else if (leader !== message.from) {
+        this.#report(`election safety: members ${leader} and ${message.from} both speak as leaders of term ${term}`);
       }
     } else if (type === 'voteResponse') {
       const { synced } = expectedLog;
       if (message.reject || synced.term > term || (synced.term === term && synced.vote === to)) return;
       this.#report(`promise synced: ${expectedLog.name} votes for ${to} in term ${term} before that is on its disk`);
     } else if (type === 'appendResponse' && !message.reject) {
-      // One for an earlier term is worth nothing to anybody who could count it: whoever overwrites the entry was
-      // elected without it by a quorum, and this member would not have acknowledged it after voting.
+      // An acknowledgement for an earlier term is harmless. A leader that overwrites the entry was elected without it
+      // by a quorum, and this member would not have acknowledged it after voting.
       if (term < expectedLog.hard.term || message.index <= expectedLog.stableIndex) return;
       this.#report(
         `promise synced: ${expectedLog.name} acknowledges entry ${message.index}, its disk is certain of ${expectedLog.stableIndex}`,
@@ -174,16 +176,16 @@ export class LogChecks {
     }
   }
 
-  /** Log matching: one entry an index and term, and one before it. By induction everything before it is equal too. */
+  /** Log matching: an index and term determine the entry and its predecessor, and by induction all earlier entries. */
   #match(expectedLog: ExpectedLog, { first, terms, hashes }: StagedBatch): void {
     let before = expectedLog.staged.termAt(first - 1);
     for (let i = 0; i < terms.length; i++) {
       const index = first + i;
       const term = terms[i]!;
       const hash = hashes[i]!;
-      const forms = (this.#forms[index] ??= []);
-      const known = forms.find((form) => form.term === term);
-      if (known === undefined) forms.push({ term, hash, termBefore: before });
+      const versions = (this.#versions[index] ??= []);
+      const known = versions.find((version) => version.term === term);
+      if (known === undefined) versions.push({ term, hash, termBefore: before });
       else if (known.hash !== hash || known.termBefore !== before) {
         this.#report(
           `log matching: ${expectedLog.name} holds another entry ${index} of term ${term} than was written before`,
@@ -209,7 +211,7 @@ export class LogChecks {
       );
       return;
     }
-    // Raft §5.4.2: an entry of an earlier term is committed by one of the leader's own behind it, never by counting.
+    // Raft §5.4.2: an entry of an earlier term commits with a later one of the leader's term, never by counting.
     if (expectedLog.leads !== 0 && to > from && staged.termAt(to) !== expectedLog.leads) {
       this.#report(
         `commit rule: ${expectedLog.name}, leader of term ${expectedLog.leads}, commits entry ${to} of term ${staged.termAt(to)}`,
@@ -225,7 +227,7 @@ export class LogChecks {
     }
   }
 
-  /** Nobody has committed so far before. */
+  /** Checks the first commit of an index. */
   #checkCommitted(expectedLog: ExpectedLog, index: number, conf: ConfState): void {
     const term = expectedLog.staged.termAt(index)!;
     const holds = (id: number): boolean => this.#members.get(id)?.hasSynced(index, term) === true;

@@ -2,7 +2,7 @@ import type { Entry } from '@coterie/raft';
 
 const hashedBytes = 32;
 
-/** Tells entries of one index and term apart: kind, length, and the ends of the data, where what is unique stands. */
+/** Distinguishes entries with the same index and term by kind, length and both ends of the data, where they differ. */
 export function entryHash({ kind, data }: Entry): number {
   let hash = Math.imul(data.length ^ (kind.length << 24), 0x9e3779b1);
   const head = Math.min(hashedBytes, data.length);
@@ -12,7 +12,7 @@ export function entryHash({ kind, data }: Entry): number {
   return hash >>> 0;
 }
 
-/** A log as far as the checks need it: the term and a hash of every entry. */
+/** The term and hash of every entry of a log. */
 export class LogImage {
   startIndex = 0;
   startTerm = 0;
@@ -32,7 +32,7 @@ export class LogImage {
     return this.#hashes[index - this.startIndex - 1];
   }
 
-  /** Puts an entry in its place; everything behind it goes. */
+  /** Stores an entry, and drops all later ones. */
   put(index: number, term: number, hash: number): void {
     const at = index - this.startIndex - 1;
     if (at < this.#terms.length) {
@@ -43,7 +43,7 @@ export class LogImage {
     this.#hashes.push(hash);
   }
 
-  /** A snapshot takes the place of everything. */
+  /** Replaces the whole log with a snapshot. */
   restart(index: number, term: number): void {
     this.startIndex = index;
     this.startTerm = term;

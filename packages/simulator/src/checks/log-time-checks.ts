@@ -2,41 +2,41 @@ import type { AppendBatch } from '@coterie/raft';
 import type { SimMember } from '../sim-member.js';
 import type { ExpectedLog } from './expected-log.js';
 
-/** Where a batch of commands has its stamp, which is a little-endian f64: see `node/entry-batch.ts` of raft. */
+/** The offset of the stamp, a little-endian f64, in a batch of commands. See raft's `node/entry-batch.ts`. */
 const stampAt = 1;
-/** Between drawing a stamp and the append there is no wait, and stamps are whole ms. */
+/** An append follows its stamp immediately, and stamps are whole ms. */
 const toleranceMs = 5;
 
 /** One leader of one term. */
-interface Lead {
+interface Leadership {
   readonly term: number;
   /** Log time when it began to stamp; unknown before its first stamp. */
   baseMs: number | undefined;
-  /** Its first stamp, and when that was. */
+  /** Its first stamp, and the time of that. */
   first: { readonly stampMs: number; readonly atMs: number } | undefined;
 }
 
-/** Log time as far as one process may know it: the newest stamp, and its own clock for as long as it had a leader. */
+/** The most log time that a process may assume: the newest stamp, plus its own clock while it had a leader. */
 interface Ceiling {
   ms: number;
   atMs: number;
-  /** Of the leader that it knew last, and whether it knows it still. */
+  /** The term of its last known leader, and whether it still has that leader. */
   term: number;
   led: boolean;
 }
 
 /**
- * Log time never goes back along the log, goes on with the clocks of those who have a leader, and stands still without
- * one: a time to live that ends early loses data, and one that never ends keeps it.
+ * Checks that log time never decreases along the log, advances with the clocks of members that have a leader, and
+ * pauses without one. A TTL that ends early loses data, and one that never ends leaks it.
  *
- * Stamps are read from the entries that leaders give to their logs, and held against what state machines believe.
+ * Stamps are read from the entries that leaders append, and compared with the state machines' log time.
  */
 export class LogTimeChecks {
   readonly #report: (problem: string) => void;
-  readonly #leads = new WeakMap<SimMember, Lead>();
+  readonly #leads = new WeakMap<SimMember, Leadership>();
   /** By index and term of its entry. */
   readonly #stamps = new Map<number, { readonly term: number; readonly stampMs: number }[]>();
-  /** Log time as of entries that were applied, and the highest of them. */
+  /** The log time as of each applied entry. */
   readonly #applied = new Map<number, number>();
   readonly #ceilings = new Map<SimMember, Ceiling>();
   #newestMs = 0;
@@ -46,17 +46,16 @@ export class LogTimeChecks {
     this.#report = report;
   }
 
-  /** A member leads a term. */
   leads(member: SimMember, term: number): void {
     this.#leads.set(member, { term, baseMs: undefined, first: undefined });
   }
 
-  /** A member has a leader, or none (0). A leader of one term leads all the time, heard or not. */
+  /** A member's leader changed, to 0 for none. A term's leadership is continuous, even if its messages are lost. */
   follows(member: SimMember, term: number, leader: number): void {
     const known = this.#ceilings.get(member);
     const atMs = member.process.now;
     const ceiling = known ?? { ms: Math.max(this.#newestMs, this.#noted(member)), atMs, term: 0, led: false };
-    // Until it is known who leads next, the time since counts or does not.
+    // Whether the time since counts depends on who leads next.
     if (!ceiling.led && leader === 0 && known !== undefined) return;
     if (ceiling.led || (leader !== 0 && ceiling.term === term)) ceiling.ms += atMs - ceiling.atMs;
     ceiling.atMs = atMs;
@@ -73,7 +72,7 @@ export class LogTimeChecks {
     Object.assign(this.#ceilings.get(member) ?? {}, { ms, atMs: member.process.now });
   }
 
-  /** What the process before may have noted for this one. */
+  /** The log time that the previous process may have saved for this one. */
   #noted(member: SimMember): number {
     let ms = 0;
     for (const [other, ceiling] of this.#ceilings) {
@@ -84,22 +83,21 @@ export class LogTimeChecks {
     return ms;
   }
 
-  /** A member gives entries to its log. */
   appended(member: SimMember, expectedLog: ExpectedLog, { entries }: AppendBatch): void {
     const lead = this.#leads.get(member);
     if (expectedLog.leads === 0 || lead?.term !== expectedLog.leads) return;
     for (const { index, term, kind, data } of entries) {
       if (kind !== 'normal' || term !== lead.term) continue;
       const stampMs = new DataView(data.buffer, data.byteOffset, data.byteLength).getFloat64(stampAt, true);
-      const forms = this.#stamps.get(index);
-      if (forms === undefined) this.#stamps.set(index, [{ term, stampMs }]);
-      else forms.push({ term, stampMs });
+      const versions = this.#stamps.get(index);
+      if (versions === undefined) this.#stamps.set(index, [{ term, stampMs }]);
+      else versions.push({ term, stampMs });
       this.#check(member, lead, index, stampMs);
       this.#raise(stampMs);
     }
   }
 
-  /** Everybody may have seen this stamp. */
+  /** Any member may have seen this stamp. */
   #raise(stampMs: number): void {
     this.#newestMs = Math.max(this.#newestMs, stampMs);
     for (const [member, ceiling] of this.#ceilings) {
@@ -108,10 +106,9 @@ export class LogTimeChecks {
     }
   }
 
-  /** A member has applied an entry. */
   applied(member: SimMember, index: number, term: number): void {
     const logTimeMs = member.engine.replica?.machine.logTimeMs() ?? 0;
-    const stampMs = this.#stamps.get(index)?.find((form) => form.term === term)?.stampMs;
+    const stampMs = this.#stamps.get(index)?.find((version) => version.term === term)?.stampMs;
     const known = this.#applied.get(index) ?? stampMs;
     if (known !== undefined && known !== logTimeMs)
       this.#report(`log time: ${member.name} is at ${logTimeMs} as of entry ${index}, which is of ${known}`);
@@ -122,19 +119,19 @@ export class LogTimeChecks {
     this.#last = { index, logTimeMs };
   }
 
-  #check(member: SimMember, lead: Lead, index: number, stampMs: number): void {
+  #check(member: SimMember, lead: Leadership, index: number, stampMs: number): void {
     const { now } = member.process;
-    // It stamps when it has applied all of earlier terms, and nothing of its own is there yet.
+    // At its first stamp, it has applied all entries of earlier terms and no stamp of its own.
     lead.baseMs ??= member.engine.replica?.machine.logTimeMs() ?? 0;
     lead.first ??= { stampMs, atMs: now };
     const { first, baseMs, term } = lead;
-    const least = Math.max(baseMs, first.stampMs + (now - first.atMs) - toleranceMs);
+    const min = Math.max(baseMs, first.stampMs + (now - first.atMs) - toleranceMs);
     const ceiling = this.#ceilings.get(member);
-    const most = ceiling === undefined ? Infinity : ceiling.ms + (now - ceiling.atMs) + toleranceMs;
-    if (stampMs >= least && stampMs <= most) return;
+    const max = ceiling === undefined ? Infinity : ceiling.ms + (now - ceiling.atMs) + toleranceMs;
+    if (stampMs >= min && stampMs <= max) return;
     this.#report(
       `log time: ${member.name}, leader of term ${term}, stamps entry ${index} with ${stampMs}; ` +
-        `by its clock, and for as long as it had a leader, it is from ${least} to ${most}`,
+        `by its clock, and for as long as it had a leader, it is from ${min} to ${max}`,
     );
   }
 }

@@ -1,7 +1,8 @@
-import type { NodeOptions, RaftEvent, RaftNotice, Transport } from '@coterie/raft';
+import type { Message, NodeOptions, RaftEvent, RaftNotice, Transport } from '@coterie/raft';
 import type { Identity, MemberLog } from '@coterie/peer/parts';
 import type { SimMember } from '../sim-member.js';
 import type { SimMachine } from '../sim-storage.js';
+import { through } from '../through.js';
 import { AnswerChecks } from './answer-checks.js';
 import { ConfChecks } from './conf-checks.js';
 import { ExpectedLog } from './expected-log.js';
@@ -12,16 +13,15 @@ import { LogTimeChecks } from './log-time-checks.js';
 import { StallChecks } from './stall-checks.js';
 import { StoreStallChecks } from './store-stall-checks.js';
 import { watchedLog } from './watched-log.js';
-import { watchedTransport } from './watched-transport.js';
 
-const happening = { appended: 1, synced: 2 };
+const batchEvents = { appended: 1, synced: 2 };
 
 /**
- * What must hold at every step, over all members and all their lives.
+ * Checks the invariants at every step, across all members and restarts.
  *
- * The chain of the state machines covers index, term and effects of everything applied, so two members that agree on it
- * at an index have applied the same log up to there, by replay or by snapshot. Everything else is seen at the ports of
- * log and network: see {@link LogChecks}.
+ * A state machine's hash chain covers the index, term and effects of every applied entry. Two members with the same
+ * hash at an index have therefore applied the same log, by replay or by snapshot. Everything else is observed at the
+ * log and network ports: see {@link LogChecks}.
  */
 export class SafetyChecks {
   readonly #leaders = new Map<number, string>();
@@ -42,9 +42,7 @@ export class SafetyChecks {
   leaderChanges = 0;
   appliedIndex = 0;
 
-  /**
-   * @param happened told of every batch that is given to a log, and again when it is synced: its end, and which it was
-   */
+  /** @param happened called with a batch's last entry when it is submitted to a log, and again when it is synced */
   constructor(
     options: NodeOptions,
     report: (problem: string) => void,
@@ -70,7 +68,7 @@ export class SafetyChecks {
     else if (event.type === 'conf') this.#confs.inForce(member.name, event.index, event.conf);
   }
 
-  /** The log that a process of `member` opens, watched. */
+  /** Wraps the log that a process opens. */
   watchLog(member: SimMember, log: MemberLog, identity: Identity): MemberLog {
     const expectedLog = this.#expectedLogOf(member);
     expectedLog.id = identity.memberId ?? 0;
@@ -86,43 +84,43 @@ export class SafetyChecks {
         const { conf } = member.engine.replica?.node.cluster ?? {};
         const staged = this.#log.append(expectedLog, batch, conf, member.process.now);
         const { index, term } = batch.entries.at(-1) ?? { index: 0, term: expectedLog.hard.term };
-        this.#happened(index, term, happening.appended);
+        this.#happened(index, term, batchEvents.appended);
         return () => {
           if (member.dead) return;
-          this.#happened(index, term, happening.synced);
+          this.#happened(index, term, batchEvents.synced);
           expectedLog.durable(staged);
         };
       },
     });
   }
 
-  /** Whether any log holds a membership change behind `index`. */
-  hasChangeBehind(index: number): boolean {
-    return this.#log.hasChangeBehind(index);
+  /** Whether any log has a membership change after `index`. */
+  hasChangeAfter(index: number): boolean {
+    return this.#log.hasChangeAfter(index);
   }
 
-  /** The log of a directory that never became a member's is gone. */
+  /** The log of a directory that never became a member's was erased. */
   logErased(member: SimMember): void {
     if (!member.dead) this.#expectedLogOf(member).erase();
   }
 
-  /** A process goes on as a new member, with neither log nor state. */
-  beginsAnew(member: SimMember): void {
+  /** A process continues as a new member, without log or state. */
+  restartedAsNewMember(member: SimMember): void {
     this.#applied.delete(member);
     this.#terms.delete(member);
   }
 
-  /** The disks of a machine on which nothing runs hold what they held before. */
-  wentBack(member: SimMember): void {
-    this.#expectedLogOf(member).wentBack = true;
+  /** A stopped machine's disks were rolled back. */
+  rolledBack(member: SimMember): void {
+    this.#expectedLogOf(member).rolledBack = true;
   }
 
-  /** The state of a process is another one now, at an earlier entry perhaps. */
+  /** A process has rebuilt its state, possibly at an earlier entry. */
   rebuilt(member: SimMember): void {
     this.#applied.delete(member);
   }
 
-  /** The network of a process of `member`, watched. */
+  /** Wraps the transport of a process. */
   watchTransport(member: SimMember, transport: Transport): Transport {
     return watchedTransport(transport, (message) => {
       if (member.dead) return;
@@ -136,14 +134,14 @@ export class SafetyChecks {
     });
   }
 
-  /** A checkpoint is durable: its state must not be ahead of what a crash leaves of the member's own log. */
+  /** A durable checkpoint must not be ahead of the part of the member's log that survives a crash. */
   checkpointed(member: SimMember, index: number): void {
     const { stableIndex } = this.#expectedLogOf(member);
     if (member.dead || index <= stableIndex) return;
     this.#report(`checkpoint: ${member.name} has one of entry ${index}, its log is certain of ${stableIndex}`);
   }
 
-  /** A wiped disk is another member's. */
+  /** A wiped disk counts as a new member. */
   #expectedLogOf({ name, machine }: SimMember): ExpectedLog {
     const known = this.#expectedLogs.get(machine);
     if (known?.incarnation === machine.incarnation) return known.expectedLog;
@@ -156,8 +154,7 @@ export class SafetyChecks {
     const expectedLog = this.#expectedLogOf(member);
     expectedLog.leads = event.role === 'leader' ? event.term : 0;
     const who = `${member.name}#${member.machine.incarnation}`;
-    // Within one process: a term that was not synced before a crash may be forgotten with everything that was not said
-    // in it.
+    // Only within one process: a crash may lose an unsynced term, in which nothing was promised yet.
     const before = this.#terms.get(member) ?? 0;
     if (event.term < before) this.#report(`term: ${member.name} goes back from ${before} to ${event.term}`);
     this.#terms.set(member, event.term);
@@ -196,4 +193,14 @@ export class SafetyChecks {
       );
     }
   }
+}
+
+/** Wraps a transport to observe every message that it sends. */
+function watchedTransport(transport: Transport, onSend: (message: Message) => void): Transport {
+  return through(transport, {
+    send: (to, messages) => {
+      for (const message of messages) onSend(message);
+      transport.send(to, messages);
+    },
+  });
 }

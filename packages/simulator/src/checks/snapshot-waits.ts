@@ -1,4 +1,4 @@
-/** What is asked of a member, whether it leads or waits. */
+/** The parts of a member that {@link cannotGetSnapshot} reads. */
 export interface SnapshotParty {
   readonly name: string;
   readonly machine: { readonly disk: { readonly capacityBytes: number }; readonly storeSlowness: number };
@@ -9,12 +9,11 @@ export interface SnapshotParty {
 }
 
 /**
- * Whether only a snapshot helps this member, and who leads cannot make one: an outsider whose disk is full, or whose
- * store stands still. It leads with the consent of a quorum, whose writes it commits, and nothing of its own waits for
- * that disk, so nobody will take its place (docs/integrity.md). Behind a leader on a sound disk nobody may wait in
- * vain.
+ * Whether this member needs a snapshot that the leader cannot create, because the leader is outside the healed core and
+ * its disk is full or its store stalled. Such a leader still commits a quorum's writes and has nothing waiting for that
+ * disk, so it is not replaced (docs/integrity.md). A leader with a healthy disk must always provide the snapshot.
  */
-export function waitsInVain(
+export function cannotGetSnapshot(
   { engine }: SnapshotParty,
   leader: SnapshotParty | undefined,
   core: ReadonlySet<string>,

@@ -1,12 +1,12 @@
 import type { Message } from '@coterie/raft';
 import type { ExpectedLog, StagedBatch } from './expected-log.js';
 
-/** Heartbeats of so many different moments, an election timeout apart in all: one may slip out before the next tick. */
+/** It takes this many heartbeats, over at least an election timeout, because one may be sent before the next tick. */
 const seenMax = 5;
 
 /**
- * A leader whose disk stands still must not hold the cluster with its heartbeats: the others could elect one who can
- * write (etcd issue 13527).
+ * A leader with a stalled disk must stop its heartbeats, so that the others can elect one that can write (etcd issue
+ * 13527).
  */
 export class StallChecks {
   readonly #electionTimeoutMs: number;
@@ -18,7 +18,7 @@ export class StallChecks {
     this.#report = report;
   }
 
-  /** @param nowMs by the clock of the member */
+  /** @param nowMs by the member's clock */
   send({ name, oldest }: ExpectedLog, { type, term }: Message, nowMs: number): void {
     if (type !== 'heartbeat' || oldest === undefined || nowMs - oldest.atMs < 2 * this.#electionTimeoutMs) return;
     const seen = this.#seen.get(oldest) ?? { sinceMs: nowMs, lastMs: nowMs, times: 0 };

@@ -1,10 +1,12 @@
 import type { Message, NodeOptions } from '@coterie/raft';
 import type { SimMember } from '../sim-member.js';
 
-/** What docs/limits.md allows: so many election timeouts, and so many ms at least, without a movement of the disk. */
+/**
+ * The time without disk progress that docs/limits.md allows: this many election timeouts, and at least this many ms.
+ */
 const allowedTimeouts = 3;
-const allowedMsLeast = 2000;
-/** And so many more, for a hand-over that does not succeed, and for what slips out before the next tick. */
+const allowedMsMin = 2000;
+/** Extra timeouts, for a failed transfer and for heartbeats sent before the next tick. */
 const graceTimeouts = 2;
 
 interface Wait {
@@ -15,8 +17,8 @@ interface Wait {
 }
 
 /**
- * A leader whose store stands still must not hold the cluster with its heartbeats: it commits, and neither applies nor
- * takes anything. Seen from outside: what the simulated disk has done, and how far the leader has applied.
+ * A leader with a stalled store must stop its heartbeats, because it commits but neither applies nor accepts writes.
+ * The check observes only the simulated disk's operations and the leader's applied index.
  */
 export class StoreStallChecks {
   readonly #heartbeatMs: number;
@@ -25,7 +27,7 @@ export class StoreStallChecks {
   readonly #waits = new WeakMap<SimMember, Wait>();
 
   constructor({ electionTimeoutMs, heartbeatMs }: NodeOptions, report: (problem: string) => void) {
-    const ms = Math.max(allowedTimeouts * electionTimeoutMs, allowedMsLeast) + graceTimeouts * electionTimeoutMs;
+    const ms = Math.max(allowedTimeouts * electionTimeoutMs, allowedMsMin) + graceTimeouts * electionTimeoutMs;
     this.#heartbeatMs = heartbeatMs;
     this.#allowed = Math.ceil(ms / heartbeatMs);
     this.#report = report;
@@ -39,17 +41,17 @@ export class StoreStallChecks {
     const applied = node.appliedIndex;
     const operations = member.machine.storeOperations;
     const wait = this.#waits.get(member);
-    // A full disk answers at once: reads go on, and somebody must lead when all are full.
+    // A full disk fails immediately, so reads continue, and some member must lead even if all disks are full.
     const waits = node.commitIndex > applied || (machine.overloaded && machine.noSpace === undefined);
     const { voters, votersOutgoing } = node.cluster.conf;
-    // The only voter leads whatever happens.
+    // The only voter always stays leader.
     const alone = new Set([...voters, ...votersOutgoing]).size === 1;
     if (!waits || alone || wait?.applied !== applied || wait.operations !== operations) {
       this.#waits.set(member, { applied, operations, lastMs: now, heartbeats: 0 });
       return;
     }
-    // Counted, not timed: a process that stood still, or whose clock leapt, is judged by what it did. Those that ask
-    // for a read come between two ticks.
+    // Heartbeats are counted, not timed, so that a pause or a clock jump does not matter. Those for reads come between
+    // ticks, and are skipped.
     if (now - wait.lastMs < 0.9 * this.#heartbeatMs) return;
     wait.lastMs = now;
     if (++wait.heartbeats !== this.#allowed) return;

@@ -7,8 +7,8 @@ import { madeAt } from './history-checks.js';
 type Report = (problem: string) => void;
 
 /**
- * The nine promises of a watch, as etcd's robustness tests name them, for every connection of every watcher: Filter,
- * Ordered, Unique, Atomic, Bookmarkable, Resumable, IsCreate, Reliable, PrevKV.
+ * Checks every connection of every watcher for the nine guarantees that etcd's robustness tests name: Filter, Ordered,
+ * Unique, Atomic, Bookmarkable, Resumable, IsCreate, Reliable, PrevKV.
  */
 export function checkWatches(
   sessions: readonly WatchSession[],
@@ -92,7 +92,7 @@ function checkBatch(request: WatchRequest, { revision, events }: SeenBatch, log:
   }
   const order = expectedLog.filter((change) => wanted(request, change)).map(({ key }) => key);
   const shown = events.map(({ change }) => change.key);
-  // Missing and strange ones have been reported: this is about those that are right.
+  // Missing and unexpected events are reported elsewhere. This checks only the order.
   if (shown.length === order.length && shown.some((key, at) => key !== order[at]))
     report(`Ordered: the changes of revision ${revision} came in another order`);
 }
@@ -103,7 +103,7 @@ function checkPrev(key: string, revision: number, prev: SeenEvent['prev'], log: 
     report(`PrevKV: shows another entry of ${key} before ${revision}`);
 }
 
-/** Nothing that was asked for is missing up to the last revision that was told, by a change or by a bookmark. */
+/** No requested change is missing up to the last revision delivered, by a change or by a bookmark. */
 function checkComplete(
   request: WatchRequest,
   batches: readonly SeenBatch[],
@@ -116,7 +116,7 @@ function checkComplete(
   for (const { kind, revision, events } of batches) {
     if (kind !== 'change' && kind !== 'progress') continue;
     if (kind === 'progress' && !request.progress) report(`Filter: shows a bookmark that was not asked for`);
-    // What comes again after a bookmark, or lies before the beginning, makes whoever goes on there see it twice.
+    // A client that resumes from a bookmark or from the start would see an earlier change twice.
     if (kind === 'change' && revision < next)
       report(`Unique: shows ${revision} where everything before ${next} was told`);
     const before = kind === 'change' ? revision : revision + 1;
@@ -140,7 +140,7 @@ function checkComplete(
   }
 }
 
-/** With `initial`: the state at the opening, whole, before any change. */
+/** With `initial`, the complete state at the opening revision comes before any change. */
 function checkInitial(
   request: WatchRequest,
   batches: readonly SeenBatch[],

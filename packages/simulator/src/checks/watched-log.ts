@@ -2,14 +2,14 @@ import type { AppendBatch, LoadedLog } from '@coterie/raft';
 import type { MemberLog } from '@coterie/peer/parts';
 import { through } from '../through.js';
 
-/** Who listens at the port of a log. */
+/** Observes the calls to a log. */
 export interface LogListener {
   loaded(log: LoadedLog): void;
-  /** @returns what is to be called when the batch is durable, before whoever waits for it hears of it */
+  /** @returns a function that is called when the batch is durable, before the batch's own callback */
   appended(batch: AppendBatch): () => void;
 }
 
-/** A log with somebody who listens; it changes nothing. */
+/** Wraps a log with a listener, without changing its behaviour. */
 export function watchedLog(log: MemberLog, listener: LogListener): MemberLog {
   return through(log, {
     load: () => {

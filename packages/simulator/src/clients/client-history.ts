@@ -3,20 +3,20 @@ import type { ClientHost } from './client-host.js';
 
 interface Operation {
   readonly key: string;
-  /** The process that was asked. */
+  /** The process that was called. */
   readonly member: ClientHost;
-  /** Places in the order of everything that clients began and saw end. */
+  /** Positions in the global order of all starts and ends of calls. */
   readonly start: number;
   end: number;
   state: 'open' | 'acked' | 'refused' | 'unknown';
-  /** Of the result: what the operation made, or saw. */
+  /** The revision that the operation created or read. */
   revision: number;
 }
 
-/** A write as its client knows it. */
+/** A write as its client saw it. */
 export interface ClientWrite extends Operation {
   readonly kind: 'put' | 'delete' | 'add' | 'pair' | 'swap' | 'compact';
-  /** What it puts; no two writes put the same. */
+  /** Unique among all writes. */
   readonly value: string | undefined;
   /** Swap and conditional put: the expected revision of the key, 0 if absent. Compact: its revision. */
   readonly expected?: number;
@@ -25,20 +25,20 @@ export interface ClientWrite extends Operation {
   total?: number;
   /** Whether anything was changed. */
   changed?: boolean;
-  /** The value before, as it was returned; null: none was there. */
+  /** The returned previous value, or null if there was none. */
   prev?: string | null;
 }
 
-/** A read as its client knows it. */
+/** A read as its client saw it. */
 export interface ClientRead extends Operation {
   readonly consistency: Consistency;
   /** The highest revision that this process had shown when the read began. */
   readonly shownBefore: number;
-  /** What was there: key to value and the revision of its last change. */
+  /** The returned entries. */
   seen: readonly { readonly key: string; readonly value: string; readonly modRevision: number }[];
-  /** All keys of the range were asked for, not one. */
+  /** Whether it read a range instead of one key. */
   readonly range: boolean;
-  /** No more than so many of them, the first ones; 0: all. */
+  /** The maximum number of keys, or 0 for all. */
   readonly limit: number;
 }
 
@@ -50,7 +50,7 @@ export class ClientHistory {
   readonly #shown = new WeakMap<ClientHost, number>();
   readonly #open = new Map<ClientHost, number>();
   #order = 0;
-  /** Calls that were made, whatever came of them. */
+  /** The number of calls, whatever their outcome. */
   operations = 0;
 
   /** Reads that were answered. */
@@ -58,7 +58,7 @@ export class ClientHistory {
     return this.linearizableReads.length + this.otherReads.length;
   }
 
-  /** The next place in the order of all beginnings and ends. */
+  /** The next position in the global order. */
   next(): number {
     return ++this.#order;
   }
@@ -74,7 +74,7 @@ export class ClientHistory {
     }
   }
 
-  /** Calls at a process without an answer. */
+  /** The number of unsettled calls at a process. */
   open(member: ClientHost): number {
     return this.#open.get(member) ?? 0;
   }

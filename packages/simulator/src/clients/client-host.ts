@@ -1,15 +1,15 @@
 import type { KvEngine } from '@coterie/kv';
 import type { ProcessTime } from '@coterie/raft/testing';
 
-/** A process in which clients act: that of a member, or one without a replica. */
+/** A process that runs clients: a member, or a remote client without a replica. */
 export interface ClientHost {
   readonly name: string;
   readonly engine: KvEngine;
   readonly process: ProcessTime;
   readonly dead: boolean;
   /**
-   * What the replica in this process has applied; Infinity where that cannot be said. Undefined: there is none, and
-   * whoever answers may be any member.
+   * The position that the process's replica has applied, or Infinity if unknown. Undefined for a remote client, which
+   * any member may answer.
    */
   readonly applied: { readonly index: number; readonly revision: number } | undefined;
 }

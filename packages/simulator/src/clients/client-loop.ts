@@ -3,10 +3,10 @@ import type { SimWorld } from '../sim-world.js';
 import type { ClientHistory } from './client-history.js';
 import { SimClient } from './sim-clients.js';
 
-/** How long a client waits for one answer before it looks elsewhere; the call goes on. */
+/** How long a client waits for a response before it may move on. The call stays open. */
 const pollMs = 500;
 
-/** Lets the clients of a run act until its faults stop, each with chances and a pace of its own. */
+/** Runs the clients until the faults stop, each with its own random source and pace. */
 export function startClients(world: SimWorld, history: ClientHistory, seed: number): void {
   const { clients, simulatedMs } = world.parameters;
   for (let i = 0; i < clients; i++)
@@ -52,13 +52,13 @@ function keepActing(world: SimWorld, client: SimClient, untilMs: number): void {
       waiting = false;
       again();
     };
-    // A call at a process that dies is never settled: its client notices and turns to another one. Now and then it
-    // does so while an answer is still to come.
-    const look = (): void => {
+    // A call in a process that dies never settles, so the client moves to another process. Sometimes it also moves on
+    // while a call is still pending.
+    const poll = (): void => {
       if (member.dead || world.random.chance(0.2)) next();
-      else if (waiting) world.time.schedule(pollMs, look);
+      else if (waiting) world.time.schedule(pollMs, poll);
     };
-    world.time.schedule(pollMs, look);
+    world.time.schedule(pollMs, poll);
     client.act(member).then(next, (error: unknown) => world.report(`client: it saw ${String(error)}`));
   };
   again();

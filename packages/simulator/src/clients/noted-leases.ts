@@ -3,12 +3,12 @@ import type { WriteRequest, WriteResult } from '@coterie/kv/commands';
 import type { ClientHost } from './client-host.js';
 import type { SimWorld } from '../sim-world.js';
 
-/** Every other end reaches only a part of the keys that leases have, as that of a client whose rights end somewhere. */
+/** Limits every second revoke to part of the leased keys, as for a client with restricted permissions. */
 function bounded(request: Extract<WriteRequest, { readonly kind: 'revokeLease' }>): WriteRequest {
   return request.id % 2 === 0 ? request : { ...request, within: [{ start: '', end: 'leased/06' }] };
 }
 
-/** Tells the ledger of leases what processes ask of leases, and what they are told: requests of handles too. */
+/** Reports all lease requests and responses to the lease ledger, including those of handles. */
 export class NotedLeases {
   readonly #world: SimWorld;
   readonly #ttls = new Map<number, number>();
@@ -17,7 +17,7 @@ export class NotedLeases {
     this.#world = world;
   }
 
-  /** The engine of a process, with an ear on it. */
+  /** Wraps the engine of a process. */
   engine(member: ClientHost): KvEngine {
     const { engine } = member;
     return {

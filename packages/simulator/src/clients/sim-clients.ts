@@ -7,15 +7,15 @@ import type { ClientHistory, ClientRead, ClientWrite } from './client-history.js
 
 export const clientKeys = Array.from({ length: 24 }, (_, i) => `key/${String(i).padStart(2, '0')}`);
 const counters = ['sum/a', 'sum/b'];
-/** Writes that one client hands to one process at once. */
+/** The most writes that a client submits at once. */
 const burstMax = 8;
 
 type NewWrite = Pick<ClientWrite, 'kind' | 'key' | 'value' | 'expected' | 'wantsPrev'>;
 
-/** What a client may know of the run beside its own calls. */
+/** What a client needs from its world. */
 export interface ClientWorld {
   readonly history: ClientHistory;
-  /** Everything before it may be compacted: whoever records the changes has seen them. */
+  /** Revisions before this one may be compacted, because the recorder has seen them. */
   compactBelow(): number;
   report(problem: string): void;
   /** A quota, or a full disk. */
@@ -24,7 +24,7 @@ export interface ClientWorld {
   abortSignal(host: ClientHost): AbortSignal | undefined;
 }
 
-/** One client: one operation, or one burst of writes, after the other, each at a member of its choice. */
+/** A client that runs one operation or burst of writes at a time, each in a process of its choice. */
 export class SimClient {
   readonly #name: string;
   readonly #random: SeededRandom;
@@ -69,7 +69,7 @@ export class SimClient {
 
   async #range(member: ClientHost): Promise<void> {
     const consistency = this.#random.pick<Consistency>(['linearizable', 'lease', 'serializable']);
-    // A page that ends before its range does is read in another way than a whole range.
+    // A limited page takes a different code path than a whole range.
     const limit = this.#random.chance(0.5) ? 0 : 1 + this.#random.nextInt(clientKeys.length);
     await this.#read(member, { key: 'key/', consistency, range: true, limit }, () =>
       member.engine.range(
@@ -122,9 +122,7 @@ export class SimClient {
 
   // ------------------------------------------------------------------------------------------------------------ writes
 
-  /**
-   * No two are equal, so that whatever is found later says who wrote it; some are large, so that segments turn over.
-   */
+  /** Values are unique, so that each identifies its write. Some are large, so that log segments roll over. */
   #newValue(): string {
     const padding = this.#random.nextInt(this.#random.chance(0.1) ? 2000 : 60);
     return `${this.#name}.${this.#sequence++}${'.'.repeat(padding)}`;
@@ -184,7 +182,7 @@ export class SimClient {
     }));
   }
 
-  /** Succeeds if nobody has changed the key since this client saw it. */
+  /** Succeeds if the key has not changed since this client saw it. */
   #ifUnchanged(
     member: ClientHost,
     request: (key: string, value: string, expected: number) => WriteRequest,
@@ -195,7 +193,7 @@ export class SimClient {
     return this.#write(member, { key, value, kind: 'swap', expected }, request(key, value, expected));
   }
 
-  /** Several writes without waiting for any: they are to be applied in this order. */
+  /** Submits several writes without waiting. They must be applied in this order. */
   async #burst(member: ClientHost): Promise<void> {
     const count = 2 + this.#random.nextInt(burstMax - 1);
     await Promise.all(
@@ -222,7 +220,7 @@ export class SimClient {
       const result = await history.call(member, () => member.engine.write(request, control));
       write.end = history.next();
       write.state = 'acked';
-      this.#took(write, result);
+      this.#recordResult(write, result);
       history.show(member, result.revision);
     } catch (error) {
       assertOperational(error);
@@ -230,14 +228,14 @@ export class SimClient {
       if (code === 'ERR_NO_SPACE') this.#world.refusedForSpace(error as CoterieError);
       if (outcome === undefined) this.#world.report(`outcome: a failed write without an outcome: ${String(error)}`);
       write.state = outcome === 'not-applied' ? 'refused' : 'unknown';
-      // Only what entries it returned may be gone: what they were at is compacted. A put that was refused returns one.
+      // Only a result with entries can be gone, because their revision is compacted. A refused put returns one.
       const returnsEntries = what.wantsPrev === true || (request.kind === 'put' && request.ifRevision !== undefined);
       if (code === 'ERR_RESULT_GONE' && !returnsEntries)
         this.#world.report(`results: that of a ${what.kind} is gone, although few are open: ${String(error)}`);
     }
   }
 
-  #took(write: ClientWrite, result: WriteResult): void {
+  #recordResult(write: ClientWrite, result: WriteResult): void {
     write.revision = result.revision;
     if (result.kind === 'txn') write.changed = result.succeeded;
     else if (result.kind === 'put') write.changed = result.ok;
@@ -267,7 +265,7 @@ function textOf(value: Uint8Array): string {
   return Buffer.from(value.buffer, value.byteOffset, value.byteLength).toString();
 }
 
-/** A client may be refused; it must never be shown a fault of ours. */
+/** A call may be refused, but must never fail with an internal error. */
 function assertOperational(error: unknown): void {
   if (!(error instanceof CoterieError)) throw error;
 }

@@ -6,27 +6,27 @@ import type { SimWorld } from '../sim-world.js';
 import { NotedLeases } from './noted-leases.js';
 
 const keys = Array.from({ length: 12 }, (_, i) => `leased/${String(i).padStart(2, '0')}`);
-/** In ms. All are over soon after the faults, so that a run ends without leases. */
+/** In ms. All expire soon after the faults, so that a run ends without leases. */
 const timesToLive = [150, 400, 1000, 3000, 8000];
 /** Keys that expire together: more than one expiry command holds. */
 const burstKeys = 300;
 /** Handles and leases that one client remembers. */
 const rememberedMax = 16;
 
-/** The store as an application of one process holds it. */
+/** One process's handle on the store. */
 interface Root {
   readonly kv: Kv;
   readonly lifecycle: KvLifecycle;
 }
 
-/** Clients that make leases, keep them or let them end, and tie keys to them: through the handles of the public API. */
+/** Clients that grant, renew and abandon leases and attach keys to them, through the public API. */
 export class SimLeases {
   readonly #world: SimWorld;
   readonly #roots = new Map<ClientHost, Root>();
   /** Leases that any client has made, the newest last. */
   readonly #ids: number[] = [];
   readonly #noted: NotedLeases;
-  #given = 0;
+  #lastId = 0;
   #over = false;
   #bursts: number;
 
@@ -46,22 +46,22 @@ export class SimLeases {
     return this.#world;
   }
 
-  /** The store at a process. Requests about leases that go through it are noted, those of handles too. */
+  /** A process's handle on the store. Its lease requests, including those of lease handles, go into the ledger. */
   kv(member: ClientHost): Kv {
     const known = this.#roots.get(member);
     if (known !== undefined) return known.kv;
     const lifecycle = new KvLifecycle();
     const { clock, turns } = member.process;
-    // Pauses of `update`, which is not called here.
+    // Only for the backoff of `update`, which is not called here.
     const random = (): number => 0.5;
     const kv = createKv(this.#noted.engine(member), { lifecycle, clock, scheduler: turns, random });
     this.#roots.set(member, { kv, lifecycle });
     return kv;
   }
 
-  /** No two leases have the same id, so that it says which one is spoken of. */
+  /** Ids are never reused, so that each identifies one lease. */
   nextId(): number {
-    return ++this.#given;
+    return ++this.#lastId;
   }
 
   /** Whether the run has another burst left. */
@@ -74,7 +74,7 @@ export class SimLeases {
     if (this.#ids.length > rememberedMax) this.#ids.shift();
   }
 
-  /** Some lease of any client; undefined: there was none yet. */
+  /** A random recent lease of any client, or undefined if there is none yet. */
   some(random: SeededRandom): number | undefined {
     return this.#ids.length === 0 ? undefined : random.pick(this.#ids);
   }
@@ -93,7 +93,7 @@ export class SimLeases {
     world.time.schedule(1 + client.random.nextInt(2 * world.parameters.paceMs), act);
   }
 
-  /** Handles are let go without a word: what they kept alive runs out. */
+  /** Abandons the handles without revoking, so that their leases expire. */
   #stop(): void {
     this.#over = true;
     for (const { lifecycle } of this.#roots.values()) lifecycle.close();
@@ -137,22 +137,22 @@ class LeaseClient {
     const keepAlive = random.chance(0.4);
     const id = random.chance(0.3) ? this.#shared.nextId() : undefined;
     const timeoutMs = this.#waitLimitMs;
-    this.#took(member, await this.#shared.kv(member).lease({ ttlMs, id, keepAlive, timeoutMs }));
+    this.#remember(member, await this.#shared.kv(member).lease({ ttlMs, id, keepAlive, timeoutMs }));
   }
 
-  /** Of one that another process may hold as well. */
+  /** Attaches to a lease that another process may also hold. */
   async #attach(member: ClientHost): Promise<void> {
     const id = this.#shared.some(this.random);
     if (id === undefined) return;
     const keepAlive = this.random.chance(0.3);
     const timeoutMs = this.#waitLimitMs;
-    this.#took(
+    this.#remember(
       member,
       await this.#expecting(id, member, () => this.#shared.kv(member).attachLease(id, { keepAlive, timeoutMs })),
     );
   }
 
-  #took(member: ClientHost, handle: Lease): void {
+  #remember(member: ClientHost, handle: Lease): void {
     if (member.dead) return;
     this.#shared.made(handle.id);
     this.#shared.world.leases.holds(handle, member);
@@ -214,7 +214,7 @@ class LeaseClient {
     if (held.length > 0) await this.random.pick(held).renew({ timeoutMs: this.#waitLimitMs });
   }
 
-  /** By its handle, as one closes it, or as an operator does who knows its id. */
+  /** Revokes through the handle, as on close, or as an operator who knows the id would. */
   async #revoke(): Promise<void> {
     const held = this.#ownHandles();
     if (held.length === 0) return;
@@ -223,20 +223,20 @@ class LeaseClient {
     await handle.revoke({ timeoutMs: this.#waitLimitMs });
   }
 
-  /** Those whose processes run. */
+  /** The handles whose processes are running. */
   #ownHandles(): readonly Lease[] {
     this.#handles = this.#handles.filter(({ handle, member }) => !member.dead && !handle.signal.aborted);
     return this.#handles.filter(({ member }) => !member.process.paused).map(({ handle }) => handle);
   }
 
-  /** Asks something of a lease, which must not be told that it is gone as long as it was promised to live. */
+  /** Runs a request for a lease, which must not be reported as gone while it is promised to live. */
   async #expecting<T>(id: number, member: ClientHost, ask: () => Promise<T>): Promise<T> {
     const { world } = this.#shared;
     try {
       return await ask();
     } catch (error) {
       const gone = error instanceof CoterieError && error.code === 'ERR_LEASE_NOT_FOUND';
-      // What a process says in the moment of its death nobody hears.
+      // Results in a process that has just died do not count.
       if (gone && !member.dead && world.leases.owed(id)) world.report(`lease: a client was told that ${id} is gone`);
       throw error;
     }

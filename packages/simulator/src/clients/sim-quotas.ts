@@ -2,11 +2,11 @@ import { prefixRange, type WriteRequest } from '@coterie/kv/commands';
 import { SeededRandom } from '@coterie/raft/testing';
 import type { SimWorld } from '../sim-world.js';
 
-/** Prefixes of what clients write; one lies within another. What shows that the cluster serves lies outside of them. */
+/** Prefixes of the clients' keys, one nested in another. The liveness checks write outside them. */
 const prefixes = ['key/', 'key/0', 'pair/', 'twin/'];
 const waitLimitMs = 3000;
 
-/** Sets quotas and takes them away again in some worlds, so low that they bite now and then. */
+/** In some worlds, sets and removes quotas that are low enough to refuse some writes. */
 export function startQuotas(world: SimWorld, seed: number): void {
   const random = new SeededRandom(Math.imul(seed, 0x27d4eb2f) ^ 0x9071);
   world.counts.declare(['quota set', 'quota removed', 'refused by a quota']);

@@ -11,14 +11,14 @@ import { createClient } from './client-loop.js';
 import type { SimWorld } from '../sim-world.js';
 import { clientKeys, type SimClient } from './sim-clients.js';
 
-/** What one event of a watch said. */
+/** One delivered event. */
 export interface SeenEvent {
   readonly change: Change;
-  /** With `prev`: the entry before; null: none. */
+  /** With `prev`: the previous entry, or null if there was none. */
   readonly prev: { readonly value: string; readonly modRevision: number } | null | undefined;
 }
 
-/** One batch as it came. */
+/** One delivered batch. */
 export interface SeenBatch {
   readonly kind: RawBatch['kind'];
   readonly revision: number;
@@ -43,19 +43,19 @@ interface OpenWatch {
   readonly close: () => void;
 }
 
-/** Changes of one watcher that are kept; a watcher that has seen more rests. */
+/** The most changes recorded per connection. A watcher that has seen more closes it. */
 const keptMax = 5000;
 /** This share of the worlds with remote clients opens a crowd of watches on one of them. So may a rebuild. */
 const crowdShare = 0.1;
 const crowdSize = 300;
 const crowdMs = 10_000;
-/** Time for a member to tell its watches of a compaction. */
+/** Time for a member to notify its watches of a compaction. */
 const noticeMs = 1000;
 const catchUpMs = 60_000;
 
 /**
- * Watchers that come and go while everything else goes wrong: each follows what it chose to follow from member to
- * member, as a client of an application would, and goes on where it stopped, or at some old revision.
+ * Watchers that come and go during the faults. Like an application's client, each moves from member to member, and
+ * resumes where it stopped or at an old revision.
  */
 export class SimWatchers {
   readonly sessions: WatchSession[] = [];
@@ -116,7 +116,7 @@ export class SimWatchers {
     }
   }
 
-  /** @param request where and what next */
+  /** Opens a watch with this request on a random host, after a random delay. */
   #follow(random: SeededRandom, request: WatchRequest): void {
     const { time } = this.#world;
     time.schedule(1 + random.nextInt(2000), () => {
@@ -141,14 +141,14 @@ export class SimWatchers {
     if (calls?.chance(0.5) === true) void this.#client.put(host);
     if (calls?.chance(0.3) === true) this.#reset(host);
     if (calls?.chance(0.3) === true && slowMs === 0) time.schedule(noticeMs, () => void this.#compact(session));
-    // Leaves of its own accord, or notices that the process is gone.
-    const look = (): void => {
+    // Closes the watch when its time is up or its process is gone.
+    const poll = (): void => {
       if (host.dead || time.now >= leave) close();
       if (over) return;
       if (time.now < this.#untilMs && calls?.chance(0.2) === true) void this.#client.get(host, 'serializable');
-      time.schedule(500, look);
+      time.schedule(500, poll);
     };
-    look();
+    poll();
   }
 
   /** Compacts up to the present, under a watch that has been live since it opened. */
@@ -217,7 +217,7 @@ export class SimWatchers {
   #lostItsView({ host, request, batches }: WatchSession, { code }: CoterieError): boolean {
     if (code !== 'ERR_OVERLOADED' || !request.initial || batches.some(({ kind }) => kind === 'synced')) return false;
     const sources = host instanceof SimMember ? [host.machine] : [...this.#world.machines.values()];
-    return sources.some(({ excuses }) => excuses.storage);
+    return sources.some(({ allowedErrors }) => allowedErrors.storage);
   }
 
   async #pull(

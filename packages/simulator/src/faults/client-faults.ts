@@ -1,20 +1,25 @@
 import type { RemoteHost } from '../remote/remote-host.js';
 import { FaultFamily } from './fault-family.js';
 
-/** How long after its death a process without a replica is started again, at the most. */
+/** The longest delay before a killed remote client restarts. */
 const bootWithinMs = 2000;
 /** The longest is well above the request timeout of clients and members. */
 const confinedMs = [1000, 4000, 15_000, 25_000];
 
-/** Connections of remote clients that break or fall silent; their processes stand still, or die. */
+/** Remote clients whose connections break or go silent, and whose processes pause or die. */
 export class ClientFaults extends FaultFamily {
   override readonly counts =
     this.world.parameters.remotes === 0
       ? []
       : [
-          ...['client connection reset', 'client cut off', 'client cut off in one direction', 'client paused'],
-          ...['client killed', 'client slow'],
-          ...['client without a reachable member', 'client with one reachable member'],
+          'client connection reset',
+          'client cut off',
+          'client cut off in one direction',
+          'client paused',
+          'client killed',
+          'client slow',
+          'client without a reachable member',
+          'client with one reachable member',
         ];
   /** Each ends a partition of a member. */
   readonly #heals = new Set<() => void>();
@@ -111,9 +116,9 @@ export class ClientFaults extends FaultFamily {
     const host = this.#any();
     if (host === undefined || host.process.paused) return;
     this.world.counts.add('client paused');
-    // Leases stand on clocks that go on.
-    const stands = !this.world.parameters.options.leaseReads && this.random.chance(0.3);
-    host.process.pause(stands ? 'stand' : 'leap');
+    // Leases need clocks that keep running.
+    const clockStops = !this.world.parameters.options.leaseReads && this.random.chance(0.3);
+    host.process.pause(clockStops ? 'stand' : 'leap');
     this.world.time.schedule(ms, () => host.process.resume());
   }
 

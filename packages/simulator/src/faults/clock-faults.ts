@@ -10,14 +10,14 @@ const rates = [0.5, 0.8, 0.99, 1, 1, 1.01, 1.25, 2];
 /** The highest rate of any clock, in a world with or without lease reads. */
 export const fastestRate = (leaseReads: boolean): number => Math.max(...(leaseReads ? leaseRates : rates));
 
-/** Clocks that run fast or slow, wall clocks that jump, processes that stand still. */
+/** Clocks that run fast or slow, wall clocks that jump, and processes that pause. */
 export class ClockFaults extends FaultFamily {
   override readonly counts = ['clock fast or slow', 'wall clock jumped', 'process paused', 'clock stood still'];
   readonly #rates = new Map<string, number>();
-  /** Those that stand still for good. */
+  /** The processes that stay paused. */
   readonly #frozen = new Set<SimMember>();
 
-  /** Leases stand on clocks that go on, and at about the same rate: whoever has others must not switch them on. */
+  /** Lease reads require clocks that keep running, at about the same rate. */
   get #leases(): boolean {
     return this.world.parameters.options.leaseReads;
   }
@@ -72,17 +72,17 @@ export class ClockFaults extends FaultFamily {
     this.random.pick(alive).process.jumpWall((2 * this.random.next() - 1) * hourMs);
   }
 
-  /** One of them, or all: a host that is short of memory stops every machine on it. */
+  /** Pauses one process or all, as a host that is short of memory pauses all its virtual machines. */
   #pause(forMs: number): void {
     const { alive, counts, time } = this.world;
     if (alive.length === 0) return;
-    const stands = !this.#leases && this.random.chance(0.4);
+    const clockStops = !this.#leases && this.random.chance(0.4);
     for (const member of this.random.chance(0.1) ? alive : [this.random.pick(alive)]) {
       if (member.process.paused) continue;
       counts.add('process paused');
-      if (stands) counts.add('clock stood still');
+      if (clockStops) counts.add('clock stood still');
       this.world.note(`pause ${member.name}`);
-      member.process.pause(stands ? 'stand' : 'leap');
+      member.process.pause(clockStops ? 'stand' : 'leap');
       time.schedule(forMs, () => {
         if (!this.#frozen.has(member)) member.process.resume();
       });

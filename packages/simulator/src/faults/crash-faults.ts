@@ -1,9 +1,9 @@
 import { FaultFamily } from './fault-family.js';
 
-/** How long after its death a process is started again, at the most; one drawn. */
+/** A killed process restarts within one of these times. */
 const bootWithinMs = [200, 8000];
 
-/** Processes that die, rooms that lose power, disks that are lost for good. */
+/** Process crashes, power outages and permanently lost disks. */
 export class CrashFaults extends FaultFamily {
   override readonly counts = ['process killed', 'power lost', 'disk lost', 'restart loop', 'member dead for good'];
 
@@ -12,11 +12,11 @@ export class CrashFaults extends FaultFamily {
     this.strikes(random.pick([4000, 10_000, 30_000]), () => this.#crash());
     if (random.chance(0.4)) this.strikes(20_000, () => this.#wipe());
     if (random.chance(0.3)) this.strikes(30_000, () => this.#loop(3 + random.nextInt(8)));
-    // What a run leaves behind must often have been through one.
+    // So that the final state has often survived a blackout.
     if (random.chance(0.5)) this.world.time.schedule(this.untilMs - 500, () => this.#blackout());
   }
 
-  /** The core is up; others who are down stay down, and some go down now. */
+  /** Starts the core. Other members that are down stay down, and some more are killed. */
   override freeze(core: ReadonlySet<string>): void {
     this.stopped = true;
     const { names, running, counts } = this.world;
@@ -29,7 +29,7 @@ export class CrashFaults extends FaultFamily {
     }
   }
 
-  /** Everybody who is down is started again. */
+  /** Restarts all members that are down. */
   override stop(): void {
     super.stop();
     for (const name of this.world.names) this.#up(name);
@@ -39,7 +39,7 @@ export class CrashFaults extends FaultFamily {
     if (!this.world.running.has(name)) this.world.boot(name);
   }
 
-  /** A supervisor that starts a process again and again. */
+  /** A crash loop, in which a supervisor keeps restarting a process. */
   #loop(times: number, name = this.random.pick(this.world.names)): void {
     if (this.stopped || times === 0) return;
     this.world.counts.add('restart loop');
@@ -51,7 +51,7 @@ export class CrashFaults extends FaultFamily {
     });
   }
 
-  /** Any number of members may be down at once: all of them too. */
+  /** Any number of members may be down at once, including all. */
   #crash(): void {
     const { alive } = this.world;
     if (alive.length === 0) return;
@@ -65,8 +65,8 @@ export class CrashFaults extends FaultFamily {
   }
 
   /**
-   * The power of the whole room, after the disks have begun to stall: the one fault in which what was acknowledged
-   * lives on synced disks alone.
+   * Stalls all disks, then cuts the power to all machines. Only in this fault do acknowledged writes survive solely on
+   * synced disks.
    */
   #blackout(): void {
     const { machines, time } = this.world;
@@ -82,7 +82,7 @@ export class CrashFaults extends FaultFamily {
     });
   }
 
-  /** A disk is lost for good, of a member without whose disk the others can go on. */
+  /** Permanently loses a disk that the cluster can do without. */
   #wipe(): void {
     const { alive, atlas } = this.world;
     const candidates = alive.filter((member) => atlas.mayLose(member));

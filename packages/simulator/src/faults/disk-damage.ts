@@ -10,37 +10,37 @@ import { DiskRepair } from './disk-repair.js';
 import { FaultFamily } from './fault-family.js';
 
 const inHistory = 'bit flipped in history';
-/** Damage to files at rest: what it is called, and which files. */
+/** Damage to files at rest: its counter's name, and the files that it affects. */
 const files: readonly { readonly count: string; readonly of: (path: string) => boolean }[] = [
   { count: 'bit flipped in log', of: (path) => path.endsWith('.wal') },
   { count: inHistory, of: (path) => path.endsWith('.history') },
   { count: 'bit flipped in identity', of: (path) => path.endsWith('/IDENTITY') },
 ];
-/** An exported snapshot is there only while it travels: looked for so often. */
+/** An exported snapshot exists only during its transfer, so it is polled for at this interval. */
 const exportsEveryMs = 200;
 const inSnapshot = 'bit flipped in snapshot';
-/** Of the reads of a log for members that lag. */
+/** The share of log reads for lagging members that are corrupted. */
 const misreadShare = 0.1;
 const inHead = 'bit flipped in hard state';
 const inStore = 'bit flipped in store';
 const inTable = 'block damaged in store';
-/** Records of one block. */
+/** The most records in one block. */
 const blockRecordsMax = 12;
 const misdirected = 'write misdirected';
 const misdirect: DiskStrike = { kind: 'misdirect' };
 
-/** How often a strike that is due is tried again. The atlas allows damage only in short, calm intervals. */
+/** The retry interval for a fault that is due. The atlas allows damage only in short, calm intervals. */
 const retryMs = 25;
-/** A write that was to be misdirected and has not come by then is left alone. */
+/** A planned misdirected write is cancelled after this long. */
 const waitMs = 20_000;
-/** Syncs of the log after which the records behind a gap tell of it: one that covers it, one of what came later. */
+/** Log syncs until later records reveal a gap: one that covers the gap, and one for later writes. */
 const traceSyncs = 2;
 
 /**
- * Disks that hold something else than what was written, of so few members at once that the cluster must recover.
+ * Silent disk corruption, on few enough members at once that the cluster must recover.
  *
- * Whoever reads the damage has to refuse it: a member that goes on with less than it acknowledged would vote against
- * what it promised. The damaged disk is replaced then, or later when nobody has noticed.
+ * A member that reads the damage must refuse it, because continuing with less than it acknowledged would break its
+ * promises. The disk is then replaced, or later if the damage goes unnoticed.
  */
 export class DiskDamageFaults extends FaultFamily {
   override readonly counts = [
@@ -75,19 +75,19 @@ export class DiskDamageFaults extends FaultFamily {
     for (const machine of this.world.machines.values()) machine.misread = (bits) => this.#flipInRead(bits);
   }
 
-  /** The core is on sound disks. What was damaged outside stays so until somebody notices; nothing new is. */
+  /** The core gets healthy disks. Damage outside it stays until it is noticed, and no more is added. */
   override freeze(core: ReadonlySet<string>): void {
-    if (!this.leaveOut(core)) {
+    if (!this.excludeCore(core)) {
       this.stop();
       return;
     }
-    for (const plan of this.#waiting.keys()) this.#callOff(plan);
+    for (const plan of this.#waiting.keys()) this.#cancel(plan);
     this.#repair.finish([...core]);
   }
 
   override stop(): void {
     super.stop();
-    for (const plan of this.#waiting.keys()) this.#callOff(plan);
+    for (const plan of this.#waiting.keys()) this.#cancel(plan);
     this.#repair.finish(this.world.names);
   }
 
@@ -117,7 +117,7 @@ export class DiskDamageFaults extends FaultFamily {
     this.#damage(member, count);
   }
 
-  /** Needs no leave of the atlas: an exported snapshot is a copy for one receiver, who refuses it. */
+  /** Needs no permission from the atlas, because an exported snapshot is a copy for one receiver, which rejects it. */
   #flipInSnapshot(): void {
     for (const { machine } of this.world.alive) {
       const path = machine.disk.paths.find((one) => one.endsWith('.export'));
@@ -128,15 +128,15 @@ export class DiskDamageFaults extends FaultFamily {
   }
 
   /**
-   * Entries are read back while a member lags, when the atlas lets no disk be lost. So the damage is in what this
-   * process reads, once or for good: the leader must send none of it, and bring the member up to date all the same.
+   * Entries are read back while a member lags, when the atlas allows no disk to be lost. So only this process's reads
+   * are corrupted, once or permanently. The leader must send none of it, and still bring the member up to date.
    */
   #flipInRead(bits: number): Misread | undefined {
     if (this.stopped || this.core !== undefined || !this.random.chance(misreadShare)) return undefined;
     return { bit: this.random.nextInt(bits), lasts: this.random.chance(0.5) };
   }
 
-  /** The head of a segment of the log repeats the hard state. */
+  /** A log segment's header repeats the hard state. */
   #flipInHead(member: SimMember): void {
     const { disk } = member.machine;
     const path = disk.paths.findLast((one) => one.endsWith('.wal'));
@@ -153,7 +153,7 @@ export class DiskDamageFaults extends FaultFamily {
     if (ordered.flipBit(directory, key, this.random.nextInt(2 ** 16))) this.#damage(member, inStore);
   }
 
-  /** Cursors pass over it without a word; whoever reads through one has to ask. */
+  /** Cursors silently skip a damaged block, so their users have to check for it. */
   #damageBlock(member: SimMember): void {
     const { ordered } = member.machine;
     const records = [...ordered.records()];
@@ -169,7 +169,7 @@ export class DiskDamageFaults extends FaultFamily {
     machine.damaged = true;
     machine.healable = [inStore, inTable, inHistory].includes(count);
     this.world.atlas.lose(member);
-    // Its disk will be another one, and that one another member's.
+    // The replacement disk will join as a new member.
     this.world.confChanges++;
     this.#inspectLater(name, machine);
   }
@@ -181,7 +181,7 @@ export class DiskDamageFaults extends FaultFamily {
       point: this.random.pick(['wal.write', 'wal.write', 'history.write']),
       skip: this.random.pick([0, 1, 5]),
       strike: misdirect,
-      // Another disk would be another member's.
+      // A replaced disk belongs to a different member.
       stillDue: () => machine.incarnation === incarnation && !machine.damaged,
       fired: () => {
         this.#waiting.delete(plan);
@@ -191,23 +191,23 @@ export class DiskDamageFaults extends FaultFamily {
     };
     this.#waiting.set(plan, { machine, id: this.world.atlas.lose(member) });
     machine.plannedFaults.plan(plan);
-    this.world.time.schedule(waitMs, () => this.#callOff(plan));
+    this.world.time.schedule(waitMs, () => this.#cancel(plan));
   }
 
-  #callOff(plan: Plan): void {
+  #cancel(plan: Plan): void {
     const waiting = this.#waiting.get(plan);
     if (waiting === undefined) return;
     this.#waiting.delete(plan);
     if (waiting.machine.plannedFaults.cancel(plan)) this.world.atlas.spare(waiting.id);
   }
 
-  /** Restarts the process, so that it reads what it has; and later replaces the disk even so. */
+  /** Restarts the process, so that it reads its disk. Later replaces the disk if it is still damaged. */
   #inspectLater(name: string, machine: SimMachine): void {
     const { incarnation } = machine;
     const restart = (replace: boolean) => () => {
       if (this.stopped || !machine.damaged || machine.incarnation !== incarnation) return;
       this.world.die(name, this.random.chance(0.5) ? 'power' : 'kill');
-      // Its process finds the damage, and mends it; dying in the middle of that does no harm.
+      // The process repairs healable damage itself, and may safely be killed meanwhile.
       if (replace && !machine.healable) this.#repair.replace(name);
       this.#repair.bootLater(name);
     };

@@ -3,13 +3,13 @@ import type { Plan } from '../planned-faults.js';
 import type { SimMachine } from '../sim-storage.js';
 import { FaultFamily } from './fault-family.js';
 
-interface Trouble {
+interface DiskError {
   readonly count: string;
   readonly strike: DiskStrike;
-  /** Where it may strike, one drawn. */
+  /** The points where it may occur. One is drawn. */
   readonly points: readonly string[];
-  /** What a process may give as its reason to stop. */
-  readonly excuse: 'storage' | 'corrupt';
+  /** The kind of error with which a process may stop. */
+  readonly allowedError: 'storage' | 'corrupt';
 }
 
 const eio = { kind: 'error', code: 'EIO' } as const;
@@ -33,39 +33,44 @@ const names = [
   'kv.open',
 ];
 
-const troubles: readonly Trouble[] = [
-  { count: 'EIO on write', strike: eio, points: writes, excuse: 'storage' },
-  { count: 'EIO on fsync', strike: eio, points: syncs, excuse: 'storage' },
-  // Of the state it is damage like any other.
-  { count: 'EIO on read', strike: eio, points: reads, excuse: 'corrupt' },
+const diskErrors: readonly DiskError[] = [
+  { count: 'EIO on write', strike: eio, points: writes, allowedError: 'storage' },
+  { count: 'EIO on fsync', strike: eio, points: syncs, allowedError: 'storage' },
+  // A failed read of the state counts as damage.
+  { count: 'EIO on read', strike: eio, points: reads, allowedError: 'corrupt' },
   {
     count: 'EIO on names',
     strike: eio,
     points: [...names, 'identity.rename', 'identity.syncDirectory'],
-    excuse: 'storage',
+    allowedError: 'storage',
   },
-  { count: 'short read', strike: { kind: 'short' }, points: reads.filter((at) => at !== 'kv.read'), excuse: 'corrupt' },
-  { count: 'bit flipped on read', strike: { kind: 'flip' }, points: reads, excuse: 'corrupt' },
+  {
+    count: 'short read',
+    strike: { kind: 'short' },
+    points: reads.filter((at) => at !== 'kv.read'),
+    allowedError: 'corrupt',
+  },
+  { count: 'bit flipped on read', strike: { kind: 'flip' }, points: reads, allowedError: 'corrupt' },
 ];
 
-const storeIsFull: Trouble = {
+const storeIsFull: DiskError = {
   count: 'ENOSPC',
   strike: { kind: 'error', code: 'ENOSPC' },
   points: ['kv.write'],
-  excuse: 'storage',
+  allowedError: 'storage',
 };
 
-/** A fault that has not come by then is called off. */
+/** A fault that has not fired by then is cancelled. */
 const waitMs = 20_000;
 
 /**
- * Disks that fail an operation or read wrongly once, and disks that are full for a while.
+ * Disks that fail or corrupt a single operation, and disks that are full for a while.
  *
- * Any number of members may be struck at once: each must stop rather than go on as if nothing had happened, and what it
- * had acknowledged is still on its disk when it is started again.
+ * Any number of members may be affected at once. Each must stop instead of ignoring the error, and still have its
+ * acknowledged writes after a restart.
  */
 export class DiskErrorFaults extends FaultFamily {
-  override readonly counts = [...troubles.map(({ count }) => count), 'ENOSPC'];
+  override readonly counts = [...diskErrors.map(({ count }) => count), 'ENOSPC'];
   readonly #waiting = new Map<Plan, SimMachine>();
 
   override start(): void {
@@ -76,18 +81,18 @@ export class DiskErrorFaults extends FaultFamily {
     if (fullEveryMs > 0) this.strikes(fullEveryMs, () => this.#fill());
   }
 
-  /** Outside the core disks go on failing, and those that are full stay so. */
+  /** Outside the core, disks keep failing and full ones stay full. */
   override freeze(core: ReadonlySet<string>): void {
-    if (!this.leaveOut(core)) this.stop();
-    else for (const name of core) this.#mend(this.world.machines.get(name)!);
+    if (!this.excludeCore(core)) this.stop();
+    else for (const name of core) this.#repair(this.world.machines.get(name)!);
   }
 
   override stop(): void {
     super.stop();
-    for (const machine of this.world.machines.values()) this.#mend(machine);
+    for (const machine of this.world.machines.values()) this.#repair(machine);
   }
 
-  #mend(machine: SimMachine): void {
+  #repair(machine: SimMachine): void {
     for (const [plan, on] of this.#waiting) {
       if (on !== machine) continue;
       this.#waiting.delete(plan);
@@ -102,25 +107,25 @@ export class DiskErrorFaults extends FaultFamily {
 
   #fail(): void {
     const machine = this.random.pick(this.#machines());
-    const plan = this.#plan(machine, this.random.pick(troubles));
+    const plan = this.#plan(machine, this.random.pick(diskErrors));
     this.world.time.schedule(waitMs, () => {
       this.#waiting.delete(plan);
       machine.plannedFaults.cancel(plan);
     });
   }
 
-  /** One disk or all of them take no more bytes than a little; later they have room again. */
+  /** Leaves one disk or all with almost no free space for a while. */
   #fill(): void {
     const machines = this.#machines();
     const full = this.random.chance(0.3) ? machines : [this.random.pick(machines)];
     const forMs = this.random.nextInt(this.random.pick([1000, 10_000]));
-    const roomBytes = this.random.nextInt(this.random.pick([1, 1000, 64_000]));
+    const freeBytes = this.random.nextInt(this.random.pick([1, 1000, 64_000]));
     for (const machine of full) {
       const { disk } = machine;
       const refused = disk.counters.noSpace;
-      disk.capacityBytes = disk.usedBytes + roomBytes;
-      machine.excuses.storage = true;
-      // The model of LevelDB takes no room of the simulated disk; the real one does.
+      disk.capacityBytes = disk.usedBytes + freeBytes;
+      machine.allowedErrors.storage = true;
+      // The LevelDB model uses no space on the simulated disk, unlike the real one.
       const store = this.random.chance(0.3) ? this.#plan(machine, storeIsFull) : undefined;
       this.world.time.schedule(forMs, () => {
         if (store !== undefined) machine.plannedFaults.cancel(store);
@@ -130,16 +135,16 @@ export class DiskErrorFaults extends FaultFamily {
     }
   }
 
-  #plan(machine: SimMachine, { count, strike, points, excuse }: Trouble): Plan {
+  #plan(machine: SimMachine, { count, strike, points, allowedError }: DiskError): Plan {
     const plan: Plan = {
       point: this.random.pick(points),
       skip: this.random.pick([0, 0, 1, 5, 30]),
       strike,
       fired: () => {
         this.#waiting.delete(plan);
-        machine.excuses[excuse] = true;
-        // What a wrong answer shows may also be taken for a failed operation, as a file that ends too early.
-        if (excuse === 'corrupt') machine.excuses.storage = true;
+        machine.allowedErrors[allowedError] = true;
+        // A corrupted read may also look like a failed operation, such as a truncated file.
+        if (allowedError === 'corrupt') machine.allowedErrors.storage = true;
         this.world.counts.add(count);
         this.world.note(`${count} ${plan.point}`);
       },

@@ -4,8 +4,8 @@ import type { SimMember } from '../sim-member.js';
 import type { SimWorld } from '../sim-world.js';
 
 /**
- * The operator of the simulated cluster, as far as disks go: a process that an error of its disk has stopped is started
- * again on that disk; a disk whose contents were found damaged is replaced by an empty one, whose member joins anew.
+ * The simulated operator for disks. It restarts a process that a disk error has stopped, and replaces a damaged disk
+ * with an empty one, whose member then rejoins.
  */
 export class DiskRepair {
   static readonly counts = ['stopped by a failed disk', 'stopped by damage', 'damaged disk replaced'];
@@ -17,7 +17,7 @@ export class DiskRepair {
     this.#random = random;
   }
 
-  /** A process stopped itself, or does not open. */
+  /** Handles a process that stopped itself or failed to open. */
   onFailure(member: SimMember, error: Error): void {
     const corrupt = error instanceof CoterieError && error.code === 'ERR_CORRUPT';
     this.#world.counts.add(corrupt ? 'stopped by damage' : 'stopped by a failed disk');
@@ -25,13 +25,13 @@ export class DiskRepair {
     this.#world.time.schedule(this.#random.nextInt(3000), () => {
       if (member.dead) return;
       this.#world.die(member.name, power ? 'power' : 'kill');
-      // Without damage at rest a read went wrong on its way: the disk is as it was.
+      // Without damage at rest, only a read was corrupted, and `replace` keeps the disk.
       if (corrupt) this.replace(member.name);
       this.bootLater(member.name);
     });
   }
 
-  /** Puts an empty disk in the place of a damaged one, of a machine on which nothing runs. */
+  /** Replaces a stopped machine's disk with an empty one, if it is damaged. */
   replace(name: string): void {
     const machine = this.#world.machines.get(name)!;
     if (!machine.damaged) return;
@@ -46,14 +46,14 @@ export class DiskRepair {
     });
   }
 
-  /** These are on sound disks: what was damaged is replaced and started again, and so is who has stopped. */
+  /** Replaces these members' damaged disks, and restarts those that are damaged or have stopped. */
   finish(names: readonly string[]): void {
     for (const name of names) {
       const machine = this.#world.machines.get(name)!;
       const member = this.#world.running.get(name);
-      // A fault that has struck already may stop its process only when it is noticed.
-      const struck = machine.excuses.storage || machine.excuses.corrupt;
-      // It is at it already.
+      // A fault that has already fired may stop its process later, when it is noticed.
+      const struck = machine.allowedErrors.storage || machine.allowedErrors.corrupt;
+      // It is already repairing itself.
       if (machine.healable && member?.engine.status.state === 'rebuilding') continue;
       if (!machine.damaged && !struck && member?.engine.status.state !== 'failed') continue;
       if (member !== undefined) this.#world.die(name, 'kill');

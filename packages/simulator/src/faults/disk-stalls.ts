@@ -1,10 +1,9 @@
 import { FaultFamily } from './fault-family.js';
 
 const logAlone = 2;
-/** A store that is slower by so much stands still: nothing of it ends while anybody waits. */
-const standing = 1_000_000;
+/** A store this many times slower is stalled: no operation completes within any timeout. */
+const stalled = 1_000_000;
 
-/** Disks that stall. */
 export class DiskStallFaults extends FaultFamily {
   override readonly counts = ['disk slowed', 'log stalled for 5 s'];
 
@@ -14,27 +13,27 @@ export class DiskStallFaults extends FaultFamily {
   }
 
   /**
-   * Outside the core the disks that stall go on so for good, and others begin to. A store that is slow stands still
-   * from now on: on one that moves, however slowly, a leader stays.
+   * Outside the core, stalled disks stay stalled and others may stall too. A slow store now stalls completely, because
+   * a leader keeps leading while its store makes any progress.
    */
   override freeze(core: ReadonlySet<string>): void {
-    if (!this.leaveOut(core)) {
+    if (!this.excludeCore(core)) {
       this.stop();
       return;
     }
-    for (const name of core) this.#mend(name);
+    for (const name of core) this.#repair(name);
     for (const name of this.within) {
       const machine = this.world.machines.get(name)!;
-      if (machine.storeSlowness > 1) machine.storeSlowness = standing;
+      if (machine.storeSlowness > 1) machine.storeSlowness = stalled;
     }
   }
 
   override stop(): void {
     super.stop();
-    for (const name of this.world.names) this.#mend(name);
+    for (const name of this.world.names) this.#repair(name);
   }
 
-  #mend(name: string): void {
+  #repair(name: string): void {
     const machine = this.world.machines.get(name)!;
     machine.slowness = 1;
     machine.storeSlowness = 1;
@@ -48,12 +47,12 @@ export class DiskStallFaults extends FaultFamily {
     for (const name of slow) {
       const machine = this.world.machines.get(name)!;
       this.world.counts.add('disk slowed');
-      // Both, or one of them alone.
+      // The log, the store, or both.
       const part = this.random.nextInt(3);
       if (part !== 1) machine.slowness = slowness;
-      if (part !== logAlone) machine.storeSlowness = this.core === undefined ? slowness : standing;
+      if (part !== logAlone) machine.storeSlowness = this.core === undefined ? slowness : stalled;
       this.world.time.schedule(forMs, () => {
-        if (this.core?.has(name) !== false) this.#mend(name);
+        if (this.core?.has(name) !== false) this.#repair(name);
       });
     }
   }

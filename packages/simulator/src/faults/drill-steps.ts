@@ -3,7 +3,7 @@ import type { SeededRandom } from '@coterie/raft/testing';
 import type { SimMember } from '../sim-member.js';
 import type { SimWorld } from '../sim-world.js';
 
-/** How often a wish to hand over is repeated, an eighth of an election timeout apart. */
+/** How often a transfer request is repeated, an eighth of an election timeout apart. */
 const transferRequests = 6;
 
 /** What a drill acts on. */
@@ -11,7 +11,7 @@ export interface DrillContext {
   readonly world: SimWorld;
   readonly random: SeededRandom;
   readonly electionTimeoutMs: number;
-  /** Later, unless the drills are over by then. */
+  /** Runs `act` after a delay, unless the drills are over by then. */
   readonly after: (ms: number, act: () => void) => void;
 }
 
@@ -29,12 +29,12 @@ export function isolate({ world, random }: DrillContext, member: SimMember, way 
   }
 }
 
-/** The member still sends, and hears nobody. */
+/** The member can still send, but receives nothing. */
 export function cutInbound(world: SimWorld, { name }: SimMember): void {
   for (const other of world.names) if (other !== name) world.cut(other, name);
 }
 
-/** Writes that nobody waits for. */
+/** Starts writes without awaiting them. */
 export function writeAt(member: SimMember, count: number): void {
   for (let i = 0; i < count; i++) {
     const write = { kind: 'put', key: `drill/${i % 10}`, value: Buffer.from(`${i}`), prev: false } as const;
@@ -42,7 +42,7 @@ export function writeAt(member: SimMember, count: number): void {
   }
 }
 
-/** Whoever leads is asked to hand over to this member. */
+/** Asks the current leader to transfer leadership to this member. */
 export function requestTransfer(context: DrillContext, member: SimMember): void {
   for (let i = 0; i < transferRequests; i++) {
     context.after((i * context.electionTimeoutMs) / 8, () => {
@@ -53,7 +53,7 @@ export function requestTransfer(context: DrillContext, member: SimMember): void 
   }
 }
 
-/** Soon the process is killed or loses power, and soon after it is started again. */
+/** Kills the process or cuts its power after a short delay, then restarts it. */
 export function restart(context: DrillContext, { name }: SimMember): void {
   const { world, random } = context;
   context.after(random.nextInt(100), () => {
@@ -64,7 +64,7 @@ export function restart(context: DrillContext, { name }: SimMember): void {
   });
 }
 
-/** All disks are as fast as healthy ones again. */
+/** Restores the normal speed of all disks. */
 export function repairDisks(world: SimWorld): void {
   for (const machine of world.machines.values()) {
     machine.slowness = 1;

@@ -1,4 +1,5 @@
 import { states } from '../member-states.js';
+import type { SimMember } from '../sim-member.js';
 import {
   cutInbound,
   isolate,
@@ -12,25 +13,35 @@ import {
 import { FaultFamily, shuffled } from './fault-family.js';
 import type { DrillName } from './fault-names.js';
 
-/** Writes that a cut-off leader is given, at most: its log runs ahead of everybody's. */
+/** The most writes sent to a partitioned leader, whose log then runs ahead of all others. */
 const tailMax = 40;
-/** Disks take so many times as long as healthy ones. */
+/** Slowness factors, relative to a healthy disk. */
 const slow = [1, 20, 100];
-const standing = 100_000;
-/** What a sync takes on a healthy disk, about. */
+const stalled = 100_000;
+/** The approximate duration of a sync on a healthy disk. */
 const syncMs = 0.4;
 
-/** Behind the head of a segment, and before its unused end. */
+/** After a segment's header, and before its unused end. */
 const flippedFrom = 300;
 const flippedBytes = 6000;
 
-/** Begins something, and undoes it. @returns when it is over, in ms from now */
+/** Injects a fault and later undoes it. @returns its duration in ms */
 type Drill = (context: DrillContext) => number;
 
+/** The running members other than the leader, in random order. */
+function followers({ world, random }: DrillContext): SimMember[] {
+  const others = world.alive.filter((member) => member !== world.leader);
+  return shuffled(random, others);
+}
+
+/** A random member whose disk may be damaged or lost now. */
+function expendable({ world, random }: DrillContext): SimMember | undefined {
+  const candidates = world.alive.filter((member) => world.atlas.mayLose(member));
+  return shuffled(random, candidates)[0];
+}
+
 const drills: Record<DrillName, Drill> = {
-  /**
-   * A leader is cut off with a tail that nobody else has, and comes back: as a follower first, and leading again soon.
-   */
+  /** A leader is partitioned with an unreplicated tail. It returns as a follower, and soon leads again. */
   deposed: (context) => {
     const { world, random, electionTimeoutMs: t } = context;
     const leader = world.leader;
@@ -49,7 +60,7 @@ const drills: Record<DrillName, Drill> = {
     context.after(over + 2 * t, () => (machine.slowness = 1));
     return over + 2 * t;
   },
-  /** Leadership goes round, wished or not, while disks are slow: what is committed is known late. */
+  /** Leadership changes, by transfer or partition, while disks are slow and members learn of commits late. */
   handover: (context) => {
     const { world, random, electionTimeoutMs: t } = context;
     const { leader } = world;
@@ -65,30 +76,28 @@ const drills: Record<DrillName, Drill> = {
     });
     return 3 * t;
   },
-  /** The disk of a leader stands still for a long time. */
+  /** A leader's disk stalls for a long time. */
   stall: (context) => {
     const { world, electionTimeoutMs: t } = context;
     const leader = world.leader;
     if (leader === undefined) return t;
-    leader.machine.slowness = standing;
+    leader.machine.slowness = stalled;
     writeAt(leader, 1);
     context.after(8 * t, () => repairDisks(world));
     return 8 * t;
   },
-  /** The disk of a leader's store alone stands still: what it commits waits for keys that are not in memory. */
+  /** Only a leader's store stalls, so committed entries wait for keys that are not in memory. */
   storeStall: (context) => {
     const { world, random, electionTimeoutMs: t } = context;
     const { leader } = world;
     if (leader === undefined) return t;
-    leader.machine.storeSlowness = standing;
+    leader.machine.storeSlowness = stalled;
     const write = { kind: 'put', key: `cold/${random.nextInt(1e9)}`, value: Buffer.from('x'), prev: false } as const;
     leader.engine.write(write, {}).catch(() => undefined);
     context.after(12 * t, () => repairDisks(world));
     return 12 * t;
   },
-  /**
-   * Voters become learners and voters again, several at once, and leadership changes before everybody has heard of it.
-   */
+  /** Several voters are demoted or promoted at once, and leadership changes before all members have learned of it. */
   changes: (context) => {
     const { world, random, electionTimeoutMs: t } = context;
     const node = nodeOf(world.leader);
@@ -105,12 +114,12 @@ const drills: Record<DrillName, Drill> = {
         ? learners.map((id) => ({ op: 'addVoter', id }) as const)
         : demoted.map((id) => ({ op: 'addLearner', id }) as const);
     if (node.changeMembership({ transition: 'implicit', steps }, []).ok) world.confChanges++;
-    // One more while the first is on its way is to be refused.
+    // A second change must be refused while the first is pending.
     const [id] = others;
     if (id !== undefined && node.changeMembership({ transition: 'auto', steps: [{ op: 'addVoter', id }] }, []).ok)
       world.confChanges++;
     if (world.leader !== undefined) writeAt(world.leader, 5);
-    // Who is promoted hears of it late.
+    // The promoted members learn of it late.
     for (const name of learners.length > 0 ? world.names : []) {
       const member = world.running.get(name);
       if (member !== undefined && learners.includes(nodeOf(member)?.status().id ?? 0)) cutInbound(world, member);
@@ -128,14 +137,11 @@ const drills: Record<DrillName, Drill> = {
     });
     return t;
   },
-  /** Somebody falls so far behind that only a snapshot helps, and takes it on a slow disk, over ways that break. */
+  /** A member falls so far behind that it needs a snapshot, and receives it on a slow disk over links that break. */
   lag: (context) => {
     const { world, random, electionTimeoutMs: t } = context;
     const { leader } = world;
-    const [behind] = shuffled(
-      random,
-      world.alive.filter((member) => member !== leader),
-    );
+    const [behind] = followers(context);
     if (leader === undefined || behind === undefined) return t;
     isolate(context, behind);
     const away = (2 + random.nextInt(4)) * t;
@@ -155,8 +161,8 @@ const drills: Record<DrillName, Drill> = {
     return away + 3 * t;
   },
   /**
-   * A leader is cut off with a long tail, while the others write so much in few entries that it needs a snapshot. That
-   * ends inside its tail, and its process is started again before an entry follows.
+   * A leader is partitioned with a long tail, while the others write so much in few entries that it needs a snapshot.
+   * The snapshot ends inside its tail, and the process restarts before another entry follows.
    */
   overtaken: (context) => {
     const { world, electionTimeoutMs: t } = context;
@@ -167,22 +173,22 @@ const drills: Record<DrillName, Drill> = {
     for (const ms of [3 * t, 3.5 * t, 4 * t]) context.after(ms, () => world.leader && writeAt(world.leader, tailMax));
     context.after(5 * t, () => {
       const tail = nodeOf(leader)?.status().lastIndex ?? 0;
-      const look = (leftMs: number): void => {
+      const poll = (leftMs: number): void => {
         if (leftMs <= 0 || world.running.get(leader.name) !== leader) return;
         if ((nodeOf(leader)?.status().lastIndex ?? tail) >= tail) {
-          context.after(1, () => look(leftMs - 1));
+          context.after(1, () => poll(leftMs - 1));
           return;
         }
         cutInbound(world, leader);
         restart(context, leader);
       };
       world.network.heal();
-      look(2 * t);
+      poll(2 * t);
     });
     context.after(8 * t, () => world.network.heal());
     return 9 * t;
   },
-  /** Applying is slow: what is committed waits for the disk of the store, while leaders change. */
+  /** Committed entries wait for a slow store while leaders change. */
   backlog: (context) => {
     const { world, random, electionTimeoutMs: t } = context;
     for (const machine of world.machines.values()) machine.storeSlowness = random.pick([20, 500, 5000]);
@@ -192,7 +198,7 @@ const drills: Record<DrillName, Drill> = {
     context.after(3 * t, () => repairDisks(world));
     return 3 * t;
   },
-  /** A leader hands over, and hears no more of what comes of it. */
+  /** A leader starts a transfer and never learns its outcome. */
   parting: (context) => {
     const { world, electionTimeoutMs: t } = context;
     const { leader } = world;
@@ -202,7 +208,7 @@ const drills: Record<DrillName, Drill> = {
     context.after(1.5 * t, () => world.network.heal());
     return 2 * t;
   },
-  /** The process of a leader stands still until others have a leader, and goes on as if nothing had happened. */
+  /** A leader's process is paused until the others have a new leader, then continues unaware. */
   standstill: (context) => {
     const { world, random, electionTimeoutMs: t } = context;
     const { leader } = world;
@@ -213,8 +219,8 @@ const drills: Record<DrillName, Drill> = {
     return forMs + t;
   },
   /**
-   * A leader proposes that one member learn from now on, and hands over to that one before the change is committed: the
-   * new leader is the first to know that it does not vote any longer.
+   * A leader proposes to demote a member, and transfers to it before the change is committed. The new leader is then
+   * the first to learn that it no longer votes.
    */
   usurper: (context) => {
     const { world, random, electionTimeoutMs: t } = context;
@@ -239,17 +245,14 @@ const drills: Record<DrillName, Drill> = {
     return 4 * t;
   },
   /**
-   * A leader with a tail of its own is cut off, and those who are left cannot elect anybody, as the disk of one keeps
-   * its votes back: their term grows. Then only the cut-off one and one whose log is shorter are there: the one can
-   * lead, once it hears of the term, the other cannot.
+   * A leader with an unreplicated tail is partitioned. The others cannot elect a leader, because one's slow disk delays
+   * its votes, so their term grows. Then only the old leader and a member with a shorter log are connected. Only the
+   * old leader can win, once it learns the new term.
    */
   oldTerm: (context) => {
-    const { world, random, electionTimeoutMs: t } = context;
+    const { world, electionTimeoutMs: t } = context;
     const { leader } = world;
-    const [late, slowOne] = shuffled(
-      random,
-      world.alive.filter((member) => member !== leader),
-    );
+    const [late, slowOne] = followers(context);
     if (leader === undefined || late === undefined || slowOne === undefined || world.alive.length > 3) return t / 4;
     for (const { name } of [late, slowOne]) {
       world.cut(leader.name, name);
@@ -273,13 +276,10 @@ const drills: Record<DrillName, Drill> = {
     });
     return elected + t;
   },
-  /** A disk is lost for good, and its process comes back with an empty one. */
+  /** A disk is lost permanently, and its process restarts with an empty one. */
   lostDisk: (context) => {
     const { world, random, electionTimeoutMs: t } = context;
-    const [member] = shuffled(
-      random,
-      world.alive.filter((one) => world.atlas.mayLose(one)),
-    );
+    const member = expendable(context);
     if (member === undefined) return t / 4;
     world.die(member.name, 'wipe');
     context.after(random.nextInt(t), () => {
@@ -288,20 +288,17 @@ const drills: Record<DrillName, Drill> = {
     return 10 * t;
   },
   /**
-   * One of three is cut off, and the disk of another one goes back to before what it then acknowledged. The leader
-   * knows, until it is cut off in turn: those who are left must not go on without what is committed.
+   * One of three members is partitioned, and another's disk is rolled back to before its latest acknowledgements. The
+   * leader knows that, until it is partitioned too. The other two must not continue without the committed entries.
    */
   setBack: (context) => {
-    const { world, random, electionTimeoutMs: t } = context;
+    const { world, electionTimeoutMs: t } = context;
     const { leader } = world;
-    const [away, back] = shuffled(
-      random,
-      world.alive.filter((member) => member !== leader),
-    );
+    const [away, back] = followers(context);
     if (leader === undefined || away === undefined || back === undefined || world.alive.length > 3) return t / 4;
-    // One that holds the feature level neither tells nor is told.
-    const told = world.time.now >= world.parameters.heldMs && !world.alive.some((member) => member.holdsLevel);
-    if (!told || back.machine.setBack !== undefined || !world.atlas.mayLose(back)) return t / 4;
+    // A member that holds the feature level back takes no part in rollback detection.
+    const detectable = world.time.now >= world.parameters.heldMs && !world.alive.some((member) => member.holdsLevel);
+    if (!detectable || back.machine.setBack !== undefined || !world.atlas.mayLose(back)) return t / 4;
     const copy = back.machine.copyDisks();
     const { id } = nodeOf(back)!.status();
     isolate(context, away, 0);
@@ -323,13 +320,10 @@ const drills: Record<DrillName, Drill> = {
     });
     return 12 * t;
   },
-  /** A bit is flipped in what a log holds that is still being written, and its process is started again. */
+  /** A bit is flipped in the log's active segment, and the process restarts. */
   flip: (context) => {
     const { world, random, electionTimeoutMs: t } = context;
-    const [member] = shuffled(
-      random,
-      world.alive.filter((one) => world.atlas.mayLose(one)),
-    );
+    const member = expendable(context);
     const path = member?.machine.disk.paths.findLast((one) => one.endsWith('.wal'));
     if (member === undefined || path === undefined) return t / 10;
     member.machine.disk.flipBit(path, 8 * flippedFrom + random.nextInt(8 * flippedBytes));
@@ -340,14 +334,11 @@ const drills: Record<DrillName, Drill> = {
     return 10 * t;
   },
   /**
-   * A table has a block that cannot be read, and its process is started again: what it had in memory is on disk now.
+   * A table gets an unreadable block, and the process restarts, so that it must read from disk what it had in memory.
    */
   block: (context) => {
     const { world, random, electionTimeoutMs: t } = context;
-    const [member] = shuffled(
-      random,
-      world.alive.filter((one) => world.atlas.mayLose(one)),
-    );
+    const member = expendable(context);
     const records = [...(member?.machine.ordered.records() ?? [])].filter(({ key }) => key.startsWith('kkey/'));
     if (member === undefined || records.length === 0) return t / 10;
     const { directory, key } = random.pick(records);
@@ -360,7 +351,7 @@ const drills: Record<DrillName, Drill> = {
   },
 };
 
-/** Practises one drill after the other: sharp worlds for what chance alone brings together too rarely. */
+/** Runs one drill after another. Drills script the combinations that random faults produce too rarely. */
 export class Drills extends FaultFamily {
   override readonly counts = [];
 

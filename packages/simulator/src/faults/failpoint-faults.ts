@@ -10,9 +10,20 @@ const often: ReadonlySet<string> = new Set(failpoints.running);
 
 /** Points that are reached only at a checkpoint, a segment change, a membership change or a rebuild. */
 const rare: ReadonlySet<string> = new Set([
-  ...['member.identity', 'wal.mkdir', 'wal.open', 'wal.unlink', 'segment.open', 'kv.write', 'raft.conf'],
-  ...['current.write', 'current.close', 'current.rename', 'current.syncDirectory'],
-  ...['history.datasync', 'history.unlink', 'history.syncDirectory'],
+  'member.identity',
+  'wal.mkdir',
+  'wal.open',
+  'wal.unlink',
+  'segment.open',
+  'kv.write',
+  'raft.conf',
+  'current.write',
+  'current.close',
+  'current.rename',
+  'current.syncDirectory',
+  'history.datasync',
+  'history.unlink',
+  'history.syncDirectory',
 ]);
 
 /** Plans that wait long have their own slots, so that they do not block the other plans for their machine. */
@@ -25,13 +36,13 @@ function keyOf(name: string, point: string): string {
 const waitMs = 5000;
 const longWaitMs = 60_000;
 
-/** How long after its death a process is started again, at the most; one drawn. */
+/** A killed process restarts within one of these times. */
 const bootWithinMs = [100, 3000];
 
-/** How often a point was struck is counted under this name. */
+/** The name of a point's counter. */
 const failpointCount = (point: string): string => `failpoint ${point}`;
 
-/** Processes that die, alone or with their machine's power, at a named step: before it, in its middle or after it. */
+/** Kills processes, or cuts their power, before, during or after a named step. */
 export class FailpointFaults extends FaultFamily {
   override readonly counts = all.map(failpointCount);
   readonly #waiting = new Map<string, Plan>();
@@ -40,26 +51,26 @@ export class FailpointFaults extends FaultFamily {
     const random = this.random;
     const everyMs = random.pick([0, 0, 1000, 3000, 10_000]);
     if (everyMs === 0) return;
-    // Founding comes once: its steps have to be waited for from the beginning.
+    // The bootstrap happens once, so its steps must be planned from the start.
     for (const name of this.world.names) if (random.chance(0.5)) this.#plan(name, random.pick(failpoints.starting));
     this.strikes(everyMs, () => this.#planOne());
   }
 
-  /** Those outside the core go on dying. */
+  /** Processes outside the core keep crashing. */
   override freeze(core: ReadonlySet<string>): void {
-    if (this.leaveOut(core)) this.#callOff((name) => core.has(name));
+    if (this.excludeCore(core)) this.#cancel((name) => core.has(name));
     else this.stop();
   }
 
   override stop(): void {
     super.stop();
-    this.#callOff(() => true);
+    this.#cancel(() => true);
   }
 
-  #callOff(whose: (name: string) => boolean): void {
+  #cancel(matches: (name: string) => boolean): void {
     for (const [key, plan] of this.#waiting) {
       const name = key.split(' ')[0]!;
-      if (!whose(name)) continue;
+      if (!matches(name)) continue;
       this.#machine(name).plannedFaults.cancel(plan);
       this.#waiting.delete(key);
     }

@@ -2,20 +2,20 @@ import type { SeededRandom } from '@coterie/raft/testing';
 import type { SimWorld } from '../sim-world.js';
 
 /**
- * Faults of one kind: of the network, of disks, of clocks, of processes, of the cluster's membership.
+ * Faults of one kind: network, disks, clocks, processes or membership.
  *
- * A family draws its strengths from its own source of chance when it starts, and "not at all" often: a fault that is
- * always there hides what only happens without it (swarm testing). It strikes by itself until `stop`.
+ * A family draws its intensity from its own random source when it starts, and often draws zero: a fault that is always
+ * present hides bugs that occur only without it (swarm testing). It injects faults until `stop`.
  */
 export abstract class FaultFamily {
-  /** Names of what it counts, as they are printed. */
+  /** The printed names of its counters. */
   abstract readonly counts: readonly string[];
   protected readonly world: SimWorld;
   protected readonly random: SeededRandom;
-  /** Virtual time, in ms, from which on it strikes no more. */
+  /** The virtual time, in ms, at which it stops injecting faults. */
   protected readonly untilMs: number;
   protected stopped = false;
-  /** The healed members, while faults of others are for good; undefined before and after. */
+  /** The healed members, while the others' faults are permanent. Undefined before and after. */
   protected core: ReadonlySet<string> | undefined;
 
   constructor(world: SimWorld, random: SeededRandom, untilMs: number) {
@@ -27,35 +27,35 @@ export abstract class FaultFamily {
   abstract start(): void;
 
   /**
-   * No new strike. What was done to these members is undone; what was done to others stays for good, and may get worse:
-   * the cluster must serve without them. A family that knows no such difference stops.
+   * Stops new faults for the core and heals it. The other members' faults become permanent and may get worse, so the
+   * cluster must serve without them. By default, a family just stops.
    */
   freeze(_core: ReadonlySet<string>): void {
     this.stop();
   }
 
-  /** For a family that goes on outside the core, where somebody is. @returns whether it does */
-  protected leaveOut(core: ReadonlySet<string>): boolean {
+  /** Limits the family to members outside the core. @returns whether there are any */
+  protected excludeCore(core: ReadonlySet<string>): boolean {
     if (this.world.names.every((name) => core.has(name))) return false;
     this.core = core;
     return true;
   }
 
-  /** Those whom it may strike now. */
+  /** The members that it may affect now. */
   protected get within(): readonly string[] {
     const { core } = this;
     return core === undefined ? this.world.names : this.world.names.filter((name) => !core.has(name));
   }
 
-  /** No new strike; what was done to the world is undone, so that it can heal. */
+  /** Stops new faults and undoes the existing ones. */
   stop(): void {
     this.stopped = true;
     this.core = undefined;
   }
 
   /**
-   * Strikes again and again, at drawn moments `meanMs` apart on average, until the time is over, unless it goes on
-   * outside the core, or it has stopped.
+   * Calls `strike` at random intervals of `meanMs` on average, until the family stops. It also ends at `untilMs`,
+   * unless the family continues outside the core.
    */
   protected strikes(meanMs: number, strike: () => void): void {
     this.world.time.schedule(this.random.nextInt(2 * meanMs), () => {
@@ -65,7 +65,7 @@ export abstract class FaultFamily {
     });
   }
 
-  /** Starts a process within one of these times after its death, unless somebody else has. */
+  /** Restarts a process within one of these times, unless it is already running by then. */
   protected bootLater(name: string, withinMs: readonly number[]): void {
     this.world.time.schedule(this.random.nextInt(this.random.pick(withinMs)), () => {
       if (!this.stopped && !this.world.running.has(name)) this.world.boot(name);
@@ -73,10 +73,8 @@ export abstract class FaultFamily {
   }
 }
 
-/** A family as it is made for a world. */
 export type FaultFamilyClass = new (world: SimWorld, random: SeededRandom, untilMs: number) => FaultFamily;
 
-/** The same in another order. */
 export function shuffled<T>(random: SeededRandom, items: readonly T[]): T[] {
   const out = [...items];
   for (let i = out.length - 1; i > 0; i--) {

@@ -2,27 +2,28 @@ import type { ConfChange, CoreStatus, RaftNode } from '@coterie/raft';
 import type { SimMember } from '../sim-member.js';
 import { FaultFamily, shuffled } from './fault-family.js';
 
-const mendEveryMs = 500;
-/** How long after a joint change was proposed its leader may still die of it. */
+const followUpEveryMs = 500;
+/** How long after proposing a joint change its leader may still be killed. */
 const interruptWithinMs = 2000;
 
 /**
- * The cluster changes under load: members demoted, promoted and removed, one at a time and several in a joint change,
- * leadership handed to anybody. A removed member runs on until it notices; then its disk is wiped and it joins anew.
+ * Membership changes under load: demotions, promotions and removals, single and joint, and leadership transfers to any
+ * member. A removed member keeps running until it notices. Then its disk is wiped and it rejoins.
  */
 export class MembershipFaults extends FaultFamily {
   /** Without 'member promoted': the leader nearly always promotes a listed learner first, so a batch may lack it. */
   override readonly counts = [
-    ...['leadership transfer asked', 'member demoted', 'member removed', 'several members changed'],
+    'leadership transfer asked',
+    'member demoted',
+    'member removed',
+    'several members changed',
     'leader died in a joint change',
-    ...[
-      'joint change left by hand',
-      'removed member stopped',
-      'removed member restarted',
-      'removed member joined anew',
-    ],
+    'joint change left by hand',
+    'removed member stopped',
+    'removed member restarted',
+    'removed member joined anew',
   ];
-  /** Nobody is let in and no joint change is left while the cluster must bear what it has. */
+  /** During the liveness phase, no member rejoins and no joint configuration is left. */
   #frozen = false;
 
   override start(): void {
@@ -34,7 +35,7 @@ export class MembershipFaults extends FaultFamily {
     if (changeMs === 0) return;
     const kinds = this.#kinds().filter(() => random.chance(0.7));
     if (kinds.length > 0) this.strikes(changeMs, () => this.#change(random.pick(kinds)));
-    this.#mend();
+    this.#followUp();
   }
 
   override freeze(): void {
@@ -42,7 +43,7 @@ export class MembershipFaults extends FaultFamily {
     this.#frozen = true;
   }
 
-  /** Who was removed joins again, and joint changes are left: this goes on until the end of the run. */
+  /** Until the end of the run, removed members still rejoin and joint configurations are still left. */
   override stop(): void {
     super.stop();
     this.#frozen = false;
@@ -51,10 +52,10 @@ export class MembershipFaults extends FaultFamily {
   #transfer(): void {
     const node = this.#leader();
     if (node === undefined) return;
-    // To learners and to those far behind, too: a refusal or a deadline is the answer.
+    // Also to learners and lagging members, which must end in a refusal or a timeout.
     const { voters, learners } = node.status().conf;
-    const taken = node.transferLeadership(this.random.pick([...voters, ...learners]));
-    if (taken) this.world.counts.add('leadership transfer asked');
+    const accepted = node.transferLeadership(this.random.pick([...voters, ...learners]));
+    if (accepted) this.world.counts.add('leadership transfer asked');
   }
 
   #kinds(): ((node: RaftNode, status: CoreStatus) => void)[] {
@@ -71,10 +72,10 @@ export class MembershipFaults extends FaultFamily {
     const node = this.#leader();
     if (node === undefined) return;
     const status = node.status();
-    // Nobody takes a member away while the disk of another one is lost and not replaced: that may cost the majority.
+    // Removing a member while another's lost disk is not replaced may cost the majority.
     const intact = new Set(this.world.enrolled.values());
-    if (!status.conf.voters.every((id) => intact.has(id)) || !this.world.atlas.isUnharmed(status.conf)) return;
-    // Two of them at least stay: a cluster of one has nobody to bring it back.
+    if (!status.conf.voters.every((id) => intact.has(id)) || !this.world.atlas.isUndamaged(status.conf)) return;
+    // At least two members stay, because a cluster of one has no peer to recover from.
     if (status.conf.voters.length > 2 || status.conf.learners.length > 0) kind(node, status);
   }
 
@@ -93,7 +94,7 @@ export class MembershipFaults extends FaultFamily {
     this.#propose(node, steps, 'several members changed');
   }
 
-  /** A voter becomes a learner and a learner takes its place, at once. */
+  /** Swaps a voter and a learner in one change. */
   #replace(node: RaftNode, voters: readonly number[], learners: readonly number[]): void {
     if (learners.length === 0) return;
     const steps = [
@@ -111,12 +112,12 @@ export class MembershipFaults extends FaultFamily {
     if (steps.length > 1 && this.random.chance(0.4)) this.#interrupt(this.world.time.now + interruptWithinMs);
   }
 
-  /** The leader dies as soon as the joint configuration is in force: whoever comes next has to leave it. */
+  /** Kills the leader as soon as the joint configuration is active, so that its successor has to leave it. */
   #interrupt(untilMs: number): void {
     this.world.time.schedule(1 + this.random.nextInt(10), () => {
       const { leader, time } = this.world;
       if (this.stopped || time.now >= untilMs) return;
-      if (leader === undefined || nodeOf(leader).status().conf.votersOutgoing.length === 0) {
+      if (leader === undefined || leader.engine.replica!.node.status().conf.votersOutgoing.length === 0) {
         this.#interrupt(untilMs);
         return;
       }
@@ -128,14 +129,14 @@ export class MembershipFaults extends FaultFamily {
 
   // ------------------------------------------------------------------------------------------------------- afterwards
 
-  /** What an operator does after changes: leaves a joint one, brings back who was removed. */
-  #mend(): void {
-    this.world.time.schedule(mendEveryMs, () => {
+  /** Does an operator's follow-up work: leaves joint configurations and brings back removed members. */
+  #followUp(): void {
+    this.world.time.schedule(followUpEveryMs, () => {
       if (!this.#frozen) {
         this.#leaveJoint();
         for (const member of this.world.alive) if (member.removed) this.#bringBack(member);
       }
-      this.#mend();
+      this.#followUp();
     });
   }
 
@@ -152,7 +153,7 @@ export class MembershipFaults extends FaultFamily {
   #bringBack(member: SimMember): void {
     const { counts, time } = this.world;
     counts.add('removed member stopped');
-    // On its old disk first, sometimes: it must find out again, and never vote in between.
+    // Sometimes on its old disk first. It must detect its removal again, and never vote meanwhile.
     const again = !this.stopped && this.random.chance(0.3);
     this.world.die(member.name, again ? 'kill' : 'wipe');
     counts.add(again ? 'removed member restarted' : 'removed member joined anew');
@@ -166,11 +167,7 @@ export class MembershipFaults extends FaultFamily {
   }
 }
 
-function nodeOf(member: SimMember): RaftNode {
-  return member.engine.replica!.node;
-}
-
-/** A learner that has answered: one that is gone would cost a small cluster its quorum, and no operator promotes it. */
+/** Learners that have responded. No operator promotes a dead one, which would cost a small cluster its quorum. */
 function caughtUp(progress: CoreStatus['progress']): readonly number[] {
   return progress
     .filter(({ learner, recentActive, match }) => learner && recentActive && match > 0)

@@ -1,7 +1,7 @@
 import type { NetworkCounters } from '@coterie/raft';
 import { FaultFamily, shuffled } from './fault-family.js';
 
-/** What the network itself counts, as it is printed. */
+/** The network's own counters, with their printed names. */
 const counted: readonly (readonly [string, keyof NetworkCounters])[] = [
   ['message lost', 'lost'],
   ['message duplicated', 'duplicated'],
@@ -23,21 +23,31 @@ const calm = {
   minLatencyMs: 0.1,
   maxLatencyMs: 1,
 };
-/** How long a way that flaps stays as it is, at most. */
+/** The longest time that a flapping link stays up or down. */
 const flapMs = 400;
 
 type WireDirection = readonly [from: string, to: string];
 
-/** Messages lost, late, repeated, overtaken and stale; ways cut, clogged, flapping; connections reset. */
+/** Lost, late, duplicated, reordered and stale messages; cut, clogged and flapping links; connection resets. */
 export class NetworkFaults extends FaultFamily {
   override readonly counts = [
     ...counted.map(([name]) => name),
-    ...['link cut', 'way cut in one direction', 'partition in halves', 'member isolated', 'leader isolated', 'ring'],
-    ...['bridge', 'deaf member', 'flapping way', 'clog', 'swizzle-clog', 'connection reset'],
-    ...['permanent network failure'],
+    'link cut',
+    'way cut in one direction',
+    'partition in halves',
+    'member isolated',
+    'leader isolated',
+    'ring',
+    'bridge',
+    'deaf member',
+    'flapping way',
+    'clog',
+    'swizzle-clog',
+    'connection reset',
+    'permanent network failure',
   ];
-  /** Grows when everything is healed: what was meant for an earlier time does nothing. */
-  #era = 0;
+  /** Incremented when everything is healed, which cancels the scheduled actions. */
+  #epoch = 0;
   /** A world may start this family several times. */
   readonly #countedBefore = { ...this.world.network.counters };
 
@@ -55,17 +65,17 @@ export class NetworkFaults extends FaultFamily {
     if (resetMs > 0) this.strikes(resetMs, () => this.#reset());
   }
 
-  /** The core's own ways are good; everybody else keeps one failure of the network, or none, for ever. */
+  /** Heals the core's links. Every other member gets at most one permanent network failure. */
   override freeze(core: ReadonlySet<string>): void {
     this.#heal();
-    for (const name of this.world.names) if (!core.has(name)) this.#condemn(name, [...core]);
+    for (const name of this.world.names) if (!core.has(name)) this.#failPermanently(name, [...core]);
   }
 
   override stop(): void {
     this.#heal();
   }
 
-  /** Strengths that let an election succeed sometimes: times on the way stay well below its timeout. */
+  /** Latencies stay well below the election timeout, so that elections can succeed. */
   #setFaults(): void {
     const random = this.random;
     const shortMs = this.world.parameters.options.electionTimeoutMs / 50;
@@ -89,7 +99,7 @@ export class NetworkFaults extends FaultFamily {
       for (const [name, key] of counted) counts.add(name, network.counters[key] - this.#countedBefore[key]);
     }
     this.stopped = true;
-    this.#era++;
+    this.#epoch++;
     const { network } = this.world;
     network.heal();
     network.unclog();
@@ -111,18 +121,18 @@ export class NetworkFaults extends FaultFamily {
         ),
       (ms) => this.#bridge(ms),
       (ms) => this.#deaf(ms),
-      (ms) => this.#cut([this.#anyWay()], ms, 'way cut in one direction'),
-      (ms) => this.#flap(this.#anyWay(), this.world.time.now + ms),
-      (ms) => this.#clog([this.#anyWay()], ms),
+      (ms) => this.#cut([this.#anyDirection()], ms, 'way cut in one direction'),
+      (ms) => this.#flap(this.#anyDirection(), this.world.time.now + ms),
+      (ms) => this.#clog([this.#anyDirection()], ms),
       (ms) => this.#clog(this.#around(this.random.pick(this.world.names)), ms),
       (ms) => this.#swizzle(ms),
     ];
   }
 
   /** In both directions, or in one. */
-  #partition(what: string, ways: readonly WireDirection[], ms: number): void {
+  #partition(what: string, directions: readonly WireDirection[], ms: number): void {
     const way = this.random.nextInt(3);
-    const cut = way === 0 ? ways : ways.filter(([from, to]) => from < to === (way === 1));
+    const cut = way === 0 ? directions : directions.filter(([from, to]) => from < to === (way === 1));
     this.#cut(cut, ms, what);
   }
 
@@ -148,33 +158,35 @@ export class NetworkFaults extends FaultFamily {
   #bridge(ms: number): void {
     const [bridge, ...rest] = shuffled(this.random, this.world.names);
     const left = new Set(rest.slice(0, Math.floor(rest.length / 2)));
-    const ways = this.#ways().filter(([a, b]) => a !== bridge && b !== bridge && left.has(a) !== left.has(b));
-    this.#cut(ways, ms, 'bridge');
+    const directions = this.#directions().filter(
+      ([a, b]) => a !== bridge && b !== bridge && left.has(a) !== left.has(b),
+    );
+    this.#cut(directions, ms, 'bridge');
   }
 
-  /** A random half is clogged, one by one over seconds, and opened in another order (FoundationDB). */
+  /** Clogs a random half of the members one by one, then unclogs them in another order (FoundationDB). */
   #swizzle(ms: number): void {
-    const era = this.#era;
+    const epoch = this.#epoch;
     const half = shuffled(this.random, this.world.names).slice(0, Math.ceil(this.world.names.length / 2));
     this.world.counts.add('swizzle-clog');
     half.forEach((name, i) => {
       this.world.time.schedule((i * ms) / half.length, () => {
-        if (era === this.#era) this.#setClog(this.#around(name), true);
+        if (epoch === this.#epoch) this.#setClog(this.#around(name), true);
       });
     });
     shuffled(this.random, half).forEach((name, i) => {
       this.world.time.schedule(ms + (i * ms) / half.length, () => {
-        if (era === this.#era) this.#setClog(this.#around(name), false);
+        if (epoch === this.#epoch) this.#setClog(this.#around(name), false);
       });
     });
   }
 
-  /** One direction comes and goes: a member that is heard now and then, and never hears in time. */
+  /** One direction goes up and down, so that a member sends occasionally but never receives in time. */
   #flap(way: WireDirection, untilMs: number): void {
-    const era = this.#era;
+    const epoch = this.#epoch;
     this.world.counts.add('flapping way');
     const turn = (open: boolean): void => {
-      if (era !== this.#era) return;
+      if (epoch !== this.#epoch) return;
       if (open) this.#open([way]);
       else this.#close([way]);
       if (open && this.world.time.now >= untilMs) return;
@@ -185,90 +197,90 @@ export class NetworkFaults extends FaultFamily {
 
   #reset(): void {
     const { links, network, counts } = this.world;
-    // In the middle of a snapshot, where there is one.
+    // Preferably during a snapshot transfer.
     const [moving] = network.transfers;
-    const [a, b] = moving ?? this.#anyWay().map((name) => links.get(name)!);
+    const [a, b] = moving ?? this.#anyDirection().map((name) => links.get(name)!);
     const lost = network.counters.reset;
     network.reset(a, b);
-    // With nothing on the way nothing is lost.
+    // Count it only if something was in flight.
     if (moving !== undefined || network.counters.reset > lost) counts.add('connection reset');
   }
 
-  /** One of the failures that a cluster has to bear for good. */
-  #condemn(name: string, core: readonly string[]): void {
+  /** Gives a member a random permanent network failure, or none. */
+  #failPermanently(name: string, core: readonly string[]): void {
     const around = this.#around(name);
-    const fate = this.random.nextInt(6);
-    if (fate === 0) return;
+    const failure = this.random.nextInt(6);
+    if (failure === 0) return;
     this.world.counts.add('permanent network failure');
-    if (fate === 1) this.#close(around);
-    else if (fate === 2) this.#close(around.filter(([, to]) => to === name));
-    else if (fate === 3) this.#close(around.filter(([from]) => from === name));
-    else if (fate === 4) this.#flap([this.random.pick(core), name], Infinity);
+    if (failure === 1) this.#close(around);
+    else if (failure === 2) this.#close(around.filter(([, to]) => to === name));
+    else if (failure === 3) this.#close(around.filter(([from]) => from === name));
+    else if (failure === 4) this.#flap([this.random.pick(core), name], Infinity);
     else this.#flap([name, this.random.pick(core)], Infinity);
   }
 
-  // -------------------------------------------------------------------------------------------------------------- ways
+  // -------------------------------------------------------------------------------------------------------- directions
 
-  #cut(ways: readonly WireDirection[], ms: number, what: string): void {
-    // A ring of three and a bridge of two leave nothing out: nothing is cut then, and nothing counted.
-    if (ways.length === 0 || ms === 0) return;
-    const era = this.#era;
+  #cut(directions: readonly WireDirection[], ms: number, what: string): void {
+    // A ring of three or a bridge of two cuts nothing, and is not counted.
+    if (directions.length === 0 || ms === 0) return;
+    const epoch = this.#epoch;
     this.world.counts.add(what);
-    this.#close(ways);
+    this.#close(directions);
     this.world.time.schedule(ms, () => {
-      if (era === this.#era) this.#open(ways);
+      if (epoch === this.#epoch) this.#open(directions);
     });
   }
 
-  #clog(ways: readonly WireDirection[], ms: number): void {
+  #clog(directions: readonly WireDirection[], ms: number): void {
     if (ms === 0) return;
-    const era = this.#era;
+    const epoch = this.#epoch;
     this.world.counts.add('clog');
-    this.#setClog(ways, true);
+    this.#setClog(directions, true);
     this.world.time.schedule(ms, () => {
-      if (era === this.#era) this.#setClog(ways, false);
+      if (epoch === this.#epoch) this.#setClog(directions, false);
     });
   }
 
-  #close(ways: readonly WireDirection[]): void {
-    for (const [from, to] of ways) this.world.cut(from, to);
+  #close(directions: readonly WireDirection[]): void {
+    for (const [from, to] of directions) this.world.cut(from, to);
   }
 
-  #open(ways: readonly WireDirection[]): void {
+  #open(directions: readonly WireDirection[]): void {
     const { links, network } = this.world;
-    for (const [from, to] of ways) network.heal(links.get(from), links.get(to));
+    for (const [from, to] of directions) network.heal(links.get(from), links.get(to));
   }
 
-  #setClog(ways: readonly WireDirection[], on: boolean): void {
+  #setClog(directions: readonly WireDirection[], on: boolean): void {
     const { links, network } = this.world;
-    for (const [from, to] of ways) {
+    for (const [from, to] of directions) {
       if (on) network.clog(links.get(from)!, links.get(to)!);
       else network.unclog(links.get(from), links.get(to));
     }
   }
 
-  #ways(): WireDirection[] {
+  #directions(): WireDirection[] {
     const { names } = this.world;
     return names.flatMap((from) => names.filter((to) => to !== from).map((to) => [from, to] as const));
   }
 
-  #anyWay(): WireDirection {
-    return this.random.pick(this.#ways());
+  #anyDirection(): WireDirection {
+    return this.random.pick(this.#directions());
   }
 
   #around(name: string): WireDirection[] {
-    return this.#ways().filter(([from, to]) => from === name || to === name);
+    return this.#directions().filter(([from, to]) => from === name || to === name);
   }
 
   #halves(): WireDirection[] {
     const { names } = this.world;
     const left = new Set(shuffled(this.random, names).slice(0, 1 + this.random.nextInt(names.length - 1)));
-    return this.#ways().filter(([from, to]) => left.has(from) !== left.has(to));
+    return this.#directions().filter(([from, to]) => left.has(from) !== left.has(to));
   }
 
-  /** Ways between members that are no neighbours, in a random order of all. */
+  /** The links between members that are not neighbours in a random order. */
   #outside(neighbours: (a: number, b: number, n: number) => boolean): WireDirection[] {
     const order = shuffled(this.random, this.world.names);
-    return this.#ways().filter(([from, to]) => !neighbours(order.indexOf(from), order.indexOf(to), order.length));
+    return this.#directions().filter(([from, to]) => !neighbours(order.indexOf(from), order.indexOf(to), order.length));
   }
 }

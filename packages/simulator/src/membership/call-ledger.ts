@@ -37,8 +37,11 @@ export class CallLedger {
     this.#world = world;
     world.counts.declare([
       ...kinds.map((kind) => `${kind} acknowledged`),
-      ...['call refused', 'call refused with ERR_CONFLICT', 'call refused with ERR_FEATURE_LEVEL'],
-      ...['call with unknown outcome', 'bad URL refused'],
+      'call refused',
+      'call refused with ERR_CONFLICT',
+      'call refused with ERR_FEATURE_LEVEL',
+      'call with unknown outcome',
+      'bad URL refused',
     ]);
     world.onDeath((member) => {
       for (const call of this.#calls) if (call.caller === member && call.outcome === undefined) this.#lose(call);

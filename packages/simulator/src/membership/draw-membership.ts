@@ -5,11 +5,22 @@ import type { MembershipParameters } from './membership-parameters.js';
 export type MembershipRun = SimParameters & { readonly membership: MembershipParameters };
 
 const actions: MembershipParameters['actions'] = [
-  ...(['add', 'abandon', 'duplicate', 'promote', 'demote', 'remove', 'leave'] as const),
-  ...(['replace', 'move', 'restart', 'transfer', 'badUrl'] as const),
+  'add',
+  'abandon',
+  'duplicate',
+  'promote',
+  'demote',
+  'remove',
+  'leave',
+  'replace',
+  'move',
+  'restart',
+  'transfer',
+  'badUrl',
 ];
 const faults: MembershipParameters['faults'] = ['crash', 'wipe', 'destroy', 'rollBack'];
 const defaultMeanMs = 60_000;
+const lightLoad = { clients: 2, paceMs: 400, lateMembers: 0, remotes: 0, leaseClients: 0, leaderPriorities: [] };
 
 /**
  * Draws a run of the membership world. Each action and fault is off in some seeds (swarm testing). The clients are few
@@ -47,7 +58,8 @@ export function drawMembership(seed: number, choice: SimOptions): MembershipRun 
   const simulatedMs = choice.simulatedMs ?? Math.round((choice.meanMs ?? defaultMeanMs) * (0.5 + random.next()));
   const chances = { network: 0.8, clocks: 0.3, disks: 0.2 };
   const parameters = drawParameters(seed, {
-    ...{ simulatedMs, clients: 2, paceMs: 400, lateMembers: 0, remotes: 0, leaseClients: 0, leaderPriorities: [] },
+    ...lightLoad,
+    simulatedMs,
     members: Math.max(
       split ? 2 * membership.founders + 1 : 0,
       membership.founders + (isStatic ? 0 : random.pick([0, 1, 2, 4])),

@@ -17,9 +17,17 @@ const restoreAgainMs = 250;
 /** Crashes, power losses, and disks that are wiped, destroyed or rolled back. */
 export class HostFaults extends FaultFamily {
   override readonly counts = [
-    ...['process killed', 'power lost', 'all processes stopped', 'leader crashed during a change', 'disk lost'],
-    ...['sole founder wiped', 'disk lost during the bootstrap', 'member destroyed', 'disk went back in time'],
-    ...['disk went back before a change', 'member with an old disk began anew'],
+    'process killed',
+    'power lost',
+    'all processes stopped',
+    'leader crashed during a change',
+    'disk lost',
+    'sole founder wiped',
+    'disk lost during the bootstrap',
+    'member destroyed',
+    'disk went back in time',
+    'disk went back before a change',
+    'member with an old disk began anew',
   ];
   readonly #world: MembershipWorld;
   readonly #hosting: Hosting;

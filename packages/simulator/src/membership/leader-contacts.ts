@@ -2,7 +2,7 @@ import type { NodeId } from '@coterie/raft';
 import type { SimMember } from '../sim-member.js';
 import type { SimWorld } from '../sim-world.js';
 
-/** A moment in a leader's life. Its heartbeats stop while it is paused, but its clock may go on. */
+/** A point in a leader's term. Its heartbeats stop while it is paused, but its clock may keep running. */
 interface Moment {
   readonly heartbeats: number;
   readonly ms: number;

@@ -148,12 +148,10 @@ export class MembershipWorld extends SimWorld {
   placementOf(host: Host): Placement {
     const { label, name, url, peers, join, learner, zone } = host;
     const { joinTimeoutMs, autopilot } = this.membership;
+    const config = { name, url, peers, learner, zone, joinTimeoutMs, autopilot, join: join && (() => join) };
     return {
       transport: (process) => new AddressTransport(this.#space, this.links.get(label)!, process),
-      parts: (process) => ({
-        ...{ name, url, peers, learner, zone, joinTimeoutMs, autopilot, join: join && (() => join) },
-        discovery: this.discoveryOf?.(host, process),
-      }),
+      parts: (process) => ({ ...config, discovery: this.discoveryOf?.(host, process) }),
     };
   }
 
@@ -164,9 +162,17 @@ export class MembershipWorld extends SimWorld {
 
   #addHost(label: string, config: Partial<Host> & Pick<Host, 'url'>): Host {
     const host: Host = {
-      ...{ label, name: label, machine: this.machines.get(label)!, peers: {}, join: undefined, learner: false },
+      label,
+      name: label,
+      machine: this.machines.get(label)!,
+      peers: {},
+      join: undefined,
+      learner: false,
       zone: this.#zones === 0 ? undefined : zones[this.random.nextInt(this.#zones)],
-      ...{ gone: false, applied: 0, rolledBack: undefined, ...config },
+      gone: false,
+      applied: 0,
+      rolledBack: undefined,
+      ...config,
     };
     this.#hosts.set(label, host);
     this.#space.machines.set(host.url, this.links.get(label)!);

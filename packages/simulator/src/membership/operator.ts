@@ -16,9 +16,18 @@ const tidyEveryMs = 1000;
 /** Changes the cluster through its public calls and options. Actions overlap, and ignore the cluster's health. */
 export class Operator extends FaultFamily {
   override readonly counts = [
-    ...['concurrent joins', 'join abandoned', 'added member never started', 'duplicate name started', 'call retried'],
-    ...['joiner with a bad URL', 'host moved', 'graceful restart', 'removed member stopped'],
-    ...['removed member restarted', 'removed name joined again', 'killed during leave'],
+    'concurrent joins',
+    'join abandoned',
+    'added member never started',
+    'duplicate name started',
+    'call retried',
+    'joiner with a bad URL',
+    'host moved',
+    'graceful restart',
+    'removed member stopped',
+    'removed member restarted',
+    'removed name joined again',
+    'killed during leave',
   ];
   readonly #world: MembershipWorld;
   readonly #hosting: Hosting;
@@ -45,7 +54,10 @@ export class Operator extends FaultFamily {
       replace: () => this.#replace(),
       move: () => this.#move(),
       restart: () => this.#restart(),
-      transfer: () => void this.#anyProcess()?.engine.transferLeadership({}, {}).catch(ignore),
+      transfer: () =>
+        void this.#anyProcess()
+          ?.engine.transferLeadership({}, {})
+          .catch(() => undefined),
       badUrl: () => this.#badUrl(),
     };
     this.strikes(actionEveryMs, () => {
@@ -207,9 +219,9 @@ export class Operator extends FaultFamily {
       if (state !== 'removed' && state !== 'closed') continue;
       const removed = world.recordOf(host) === undefined && this.#calls.wasAsked(['remove', 'leave'], host.name);
       if (state === 'removed') world.counts.add('removed member stopped');
-      const fate = removed ? this.random.nextInt(4) : 0;
-      if (fate > 1 && this.#hosting.destroy(host)) continue;
-      if (fate === 1 && this.#hosting.wipe(host)) world.counts.add('removed name joined again');
+      const choice = removed ? this.random.nextInt(4) : 0;
+      if (choice > 1 && this.#hosting.destroy(host)) continue;
+      if (choice === 1 && this.#hosting.wipe(host)) world.counts.add('removed name joined again');
       else if (removed) world.counts.add('removed member restarted');
       world.die(host.label, 'kill');
       this.#hosting.startWithin(host, 2000);
@@ -219,7 +231,3 @@ export class Operator extends FaultFamily {
 
 /** Machines that are kept for the repairs after the faults. */
 const reservedMachines = 10;
-
-function ignore(): void {
-  // The cluster may refuse.
-}

@@ -1,3 +1,4 @@
+import { DnsSource, ServiceSource } from '@coterie/peer/parts';
 import { SeededRandom } from '@coterie/raft/testing';
 import { checkFinalStates } from '../checks/final-checks.js';
 import { checkHistory } from '../checks/history-checks.js';
@@ -7,14 +8,15 @@ import { startClients } from '../clients/client-loop.js';
 import { writeAt } from '../clients/write-at.js';
 import { ClockFaults } from '../faults/clock-faults.js';
 import { DiskStallFaults } from '../faults/disk-stalls.js';
+import type { FaultFamily } from '../faults/fault-family.js';
 import { NetworkFaults } from '../faults/network-faults.js';
 import { states } from '../member-states.js';
 import { runUntil } from '../run-until.js';
 import { reportOf, type SimReport } from '../sim-report.js';
 import type { SimOptions } from '../sim-swarm.js';
 import { CallLedger } from './call-ledger.js';
+import { DiscoveryService } from './discovery-service.js';
 import { drawMembership } from './draw-membership.js';
-import { setUpFormation } from './formation.js';
 import { HostFaults } from './host-faults.js';
 import { Hosting } from './hosting.js';
 import { isIntact } from './loss-rules.js';
@@ -23,12 +25,13 @@ import { Operator } from './operator.js';
 import { checkRecords, checkStops } from './record-checks.js';
 import { Repairs } from './repairs.js';
 import { checkSecondCluster } from './second-cluster.js';
+import { dnsName, SimDns } from './sim-dns.js';
 import { StepChecks } from './step-checks.js';
 
 /** How long the cluster may take for each step of its recovery, in addition to the deadline of an unused `add`. */
 const convergeMs = 60_000;
 /** The recovery is checked at this interval. */
-const lookEveryMs = 100;
+const pollEveryMs = 100;
 const sharedFamilies = { network: NetworkFaults, clocks: ClockFaults, disks: DiskStallFaults };
 
 /** One seed of the membership world: changes under faults, then recovery, then the clients' history. */
@@ -74,6 +77,26 @@ export async function runMembership(seed: number, options: SimOptions): Promise<
   return { ...report, counts: Object.fromEntries(counts) };
 }
 
+/** Gives the world's peers their way to find each other. @returns its faults, if it has any */
+function setUpFormation(world: MembershipWorld, hosting: Hosting, random: SeededRandom): readonly FaultFamily[] {
+  const { formation, founders: expect } = world.membership;
+  world.counts.declare(['formation: static', 'formation: dns', 'formation: service']);
+  world.counts.add(`formation: ${formation}`);
+  if (formation === 'static') return [];
+  if (formation === 'dns') {
+    const dns = new SimDns(world, random);
+    hosting.isProtected = (host) => dns.dependsOn(host);
+    world.discoveryOf = (host, process) => ({ expect, source: new DnsSource(dnsName, dns.resolverOf(host, process)) });
+    return [dns];
+  }
+  const service = new DiscoveryService(world, random);
+  world.discoveryOf = ({ label }, process) => ({
+    expect,
+    source: new ServiceSource(service.clientOf(label, process), 'token'),
+  });
+  return [service];
+}
+
 /** Restarts the founder that holds the feature level back. */
 function upgradeLater(world: MembershipWorld): void {
   world.time.schedule(world.parameters.heldMs, () => {
@@ -96,15 +119,15 @@ async function recover(world: MembershipWorld, repairs: Repairs, hopeless: () =>
     return false;
   };
   let pending = repairs.pending;
-  let stableLooks = 0;
-  const look = (): void => {
+  let stablePolls = 0;
+  const poll = (): void => {
     pending = repairs.pending;
-    stableLooks = pending === undefined ? stableLooks + 1 : 0;
-    world.time.schedule(lookEveryMs, look);
+    stablePolls = pending === undefined ? stablePolls + 1 : 0;
+    world.time.schedule(pollEveryMs, poll);
   };
   repairs.start();
-  look();
-  const stable = (): boolean => stableLooks * lookEveryMs > world.parameters.options.electionTimeoutMs;
+  poll();
+  const stable = (): boolean => stablePolls * pollEveryMs > world.parameters.options.electionTimeoutMs;
   if (!(await settle(() => pending ?? 'a stable configuration', stable))) return false;
   repairs.stop();
   for (const member of world.alive) if (!(await writeAt(world, member, `last/${member.name}`, settle))) return false;

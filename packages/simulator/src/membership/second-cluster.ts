@@ -1,6 +1,6 @@
 import { writeAt } from '../clients/write-at.js';
 import type { Settle } from '../run-until.js';
-import { SimMember } from '../sim-member.js';
+import { noChecks, SimMember } from '../sim-member.js';
 import type { Host } from './host.js';
 import { mayLose } from './loss-rules.js';
 import type { MembershipWorld } from './membership-world.js';
@@ -38,16 +38,9 @@ export async function checkSecondCluster(world: MembershipWorld, settle: Settle)
 
 /** Starts a process that the world's checks do not see, because they assume one log. */
 function startUnchecked(world: MembershipWorld, host: Host): SimMember {
-  const { time, random, network, peers, parameters } = world;
-  const ignore = (): void => undefined;
-  const member = new SimMember(host.label, host.machine, {
-    ...{ time, random, network, peers, parameters, placement: world.placementOf(host) },
-    checks: {
-      watchLog: (_, log) => log,
-      watchTransport: (_, transport) => transport,
-      ...{ logErased: ignore, checkpointed: ignore },
-    },
-    ...{ onDelivered: ignore, onEvent: ignore, onCondemned: ignore, onRebuilt: ignore, onIdentityReset: ignore },
+  const member = new SimMember(host.label, host.machine, world, {
+    checks: noChecks,
+    placement: world.placementOf(host),
   });
   member.engine.start().catch((error: unknown) => world.report(`the wiped founder does not open: ${String(error)}`));
   return member;

@@ -9,7 +9,7 @@ import { SplitViews } from './split-views.js';
 export const dnsName = 'peers.test:7000';
 
 /** A resolver keeps its behavior for up to this long. */
-const moodMs = 8000;
+const behaviorMs = 8000;
 /** The longest delay of a late answer: more than two timeouts of a silent name server. */
 const lateMsMax = 12_000;
 /** A former anchor's disk is kept for this long, because cached answers still rely on it. */
@@ -17,7 +17,7 @@ const anchorKeptMs = 20_000;
 const anchorEveryMs = 1000;
 
 /** How one host's resolver behaves for a while. */
-interface Mood {
+interface Behavior {
   readonly kind: 'correct' | 'late' | 'failing' | 'empty' | 'partial' | 'stale';
   readonly untilMs: number;
   /** The addresses in a partial or stale answer. */
@@ -39,8 +39,8 @@ export class SimDns extends FaultFamily {
     'shared peer changed sides',
   ];
   readonly #world: MembershipWorld;
-  readonly #kinds: readonly Mood['kind'][];
-  readonly #moods = new Map<Host, Mood>();
+  readonly #kinds: readonly Behavior['kind'][];
+  readonly #behaviors = new Map<Host, Behavior>();
   /** When each host was last the anchor. */
   readonly #anchoredMs = new Map<Host, number>();
   #anchor: Host;
@@ -91,7 +91,7 @@ export class SimDns extends FaultFamily {
       srv: () => Promise.resolve([]),
       addresses: (_, family, signal) =>
         new Promise((resolve, reject) => {
-          const { kind, urls } = this.#moodOf(host);
+          const { kind, urls } = this.#behaviorOf(host);
           if (kind !== 'correct') this.#world.counts.add(`DNS answer ${kind}`);
           const answer = (): void => {
             if (kind === 'failing' || signal.aborted) reject(new Error('SERVFAIL'));
@@ -103,19 +103,19 @@ export class SimDns extends FaultFamily {
     };
   }
 
-  #moodOf(host: Host): Mood {
+  #behaviorOf(host: Host): Behavior {
     const { hosts, time } = this.#world;
     const all = hosts.map(({ url }) => url);
     if (this.stopped) return { kind: 'correct', untilMs: 0, urls: all };
     const side = this.#split?.viewOf(host);
     if (side !== undefined) return { kind: 'partial', untilMs: 0, urls: side };
-    let mood = this.#moods.get(host);
-    if (mood === undefined || mood.untilMs <= time.now) {
+    let behavior = this.#behaviors.get(host);
+    if (behavior === undefined || behavior.untilMs <= time.now) {
       const kind = this.random.pick(this.#kinds);
       const urls = all.filter((url) => kind !== 'partial' || this.random.chance(url === host.url ? 0.9 : 0.4));
-      mood = { kind, urls, untilMs: time.now + this.random.nextInt(moodMs) };
-      this.#moods.set(host, mood);
+      behavior = { kind, urls, untilMs: time.now + this.random.nextInt(behaviorMs) };
+      this.#behaviors.set(host, behavior);
     }
-    return mood.kind === 'partial' || mood.kind === 'stale' ? mood : { ...mood, urls: all };
+    return behavior.kind === 'partial' || behavior.kind === 'stale' ? behavior : { ...behavior, urls: all };
   }
 }

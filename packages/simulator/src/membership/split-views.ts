@@ -5,11 +5,11 @@ import type { MembershipWorld } from './membership-world.js';
 
 /** The split ends after this long. Peers forget an address that is no longer listed well before that. */
 const splitMs = 15_000;
-const lookEveryMs = 1;
+const pollEveryMs = 1;
 
 /**
  * Two groups of hosts that see, and reach, only themselves and one shared peer. That peer first talks to one group.
- * Once it has promised, it hears only the other group, which must not get a promise too.
+ * Once it has promised, it receives only from the other group, which must not get a promise too.
  */
 export class SplitViews {
   readonly #world: MembershipWorld;
@@ -52,12 +52,12 @@ export class SplitViews {
     const { label, machine } = this.#shared;
     if (this.#phase === 'ended') return;
     if (machine.identity?.bootstrap?.promise === undefined) {
-      world.time.schedule(lookEveryMs, () => this.#awaitPromise());
+      world.time.schedule(pollEveryMs, () => this.#awaitPromise());
       return;
     }
     this.#phase = 'second';
     world.counts.add('shared peer changed sides');
-    // The first group still hears the promise, so it can finish its bootstrap.
+    // The first group still receives the promise, so it can finish its bootstrap.
     for (const host of this.#first) world.cut(host.label, label);
     for (const host of this.#second) {
       const [one, other] = [world.links.get(label), world.links.get(host.label)];

@@ -37,8 +37,11 @@ export class StepChecks {
     this.#contacts = new LeaderContacts(world);
     this.#timeoutMs = world.parameters.options.electionTimeoutMs;
     world.counts.declare([
-      ...['member replaced under its name', 'unfinished join dropped', 'autopilot removed a voter'],
-      ...['autopilot removed a learner', 'autopilot demoted a voter'],
+      'member replaced under its name',
+      'unfinished join dropped',
+      'autopilot removed a voter',
+      'autopilot removed a learner',
+      'autopilot demoted a voter',
     ]);
     world.onConfiguration(({ members }) => {
       for (const { id, url } of members) if (!this.#joinedAt.has(id)) this.#joinedAt.set(id, url);

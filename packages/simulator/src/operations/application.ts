@@ -9,8 +9,13 @@ import { largePrefix, type OperationsWorld } from './operations-world.js';
 export const writtenPrefix = 'written/';
 
 export const applicationCounts: readonly string[] = [
-  ...['lock acquired', 'lock lost', 'key with a TTL written', 'large value written', 'change watched'],
-  ...['watch ended by a new history', 'client moved to a new history'],
+  'lock acquired',
+  'lock lost',
+  'key with a TTL written',
+  'large value written',
+  'change watched',
+  'watch ended by a new history',
+  'client moved to a new history',
 ];
 
 const callTimeoutMs = 3000;

@@ -6,12 +6,22 @@ import type { OperationsParameters, RunbookName } from './operations-parameters.
 export type OperationsRun = SimParameters & { readonly operations: OperationsParameters };
 
 const runbooks: readonly RunbookName[] = [
-  ...(['restore', 'restoreTwice', 'restoreDuringRejoin', 'recover'] as const),
-  ...(['rollingRestart', 'replaceDisks', 'interruptLeave', 'replaceLive', 'replaceDead'] as const),
+  'restore',
+  'restoreTwice',
+  'restoreDuringRejoin',
+  'recover',
+  'rollingRestart',
+  'replaceDisks',
+  'interruptLeave',
+  'replaceLive',
+  'replaceDead',
 ];
 const defaultMs = 20_000;
 const kib = 1024;
 const mib = 1024 * kib;
+const remoteClientsOnly = { remotes: 3, paceMs: 1500, clients: 0, leaseClients: 0 };
+/** The static world's tiny buffers would spend the CPU time on cutting large values into pieces. */
+const largeBuffers = { segmentBytes: 64 * kib, snapshotChunkBytes: 64 * kib, linkFrames: 10_000 };
 
 /** Draws a run of the operations world. Each runbook and kind of fault is off in some seeds (swarm testing). */
 export function drawOperations(seed: number, choice: SimOptions): OperationsRun {
@@ -36,11 +46,13 @@ export function drawOperations(seed: number, choice: SimOptions): OperationsRun 
     simulatedMs: choice.meanMs === undefined ? defaultMs : Math.round(choice.meanMs * length),
     // One machine is spare.
     members: Math.max(3, founders) + 1,
-    ...{ remotes: 3, paceMs: 1500, heldMs: 0, leaderPriorities: [], clients: 0, leaseClients: 0, lateMembers: 0 },
+    ...remoteClientsOnly,
+    heldMs: 0,
+    leaderPriorities: [],
+    lateMembers: 0,
     families: (['network', 'clients'] as const).filter(() => random.chance(0.6)),
     integrity: { scrub: { periodMs: 0, bytesPerSecond: 1 }, hashEvery: 32 },
-    // The static world's tiny buffers would spend the CPU time on cutting large values into pieces.
-    ...{ segmentBytes: 64 * kib, snapshotChunkBytes: 64 * kib, linkFrames: 10_000 },
+    ...largeBuffers,
     ...choice,
     options: { electionTimeoutMs, heartbeatMs: electionTimeoutMs / 5, queueBytes: 16 * mib, ...choice.options },
     core: { maxUncommittedBytes: 64 * mib, maxInflightBytes: 16 * mib, ...choice.core },

@@ -1,7 +1,7 @@
 import { CoterieError } from '@coterie/errors';
 import type { NodeId } from '@coterie/raft';
 import { AddressSpace, AddressTransport } from '../membership/address-transport.js';
-import type { MemberChecks, SimMember } from '../sim-member.js';
+import { noChecks, type MemberChecks, type SimMember } from '../sim-member.js';
 import { SimWorld } from '../sim-world.js';
 import type { OperationsRun } from './draw-operations.js';
 import { Histories, type History } from './histories.js';
@@ -73,7 +73,9 @@ export class OperationsWorld extends SimWorld {
     return this.start(name, this.#checks, {
       transport: (process) => new AddressTransport(this.#space, this.links.get(name)!, process),
       parts: () => ({
-        ...{ ...build, peers: this.urlsOf(listed), join: join && (() => Object.values(this.urlsOf(join))) },
+        ...build,
+        peers: this.urlsOf(listed),
+        join: join && (() => Object.values(this.urlsOf(join))),
         joinTimeoutMs: joinTimeouts * electionTimeoutMs,
         autopilot: this.operations.autopilot ? autopilot : undefined,
       }),
@@ -124,13 +126,11 @@ export class OperationsWorld extends SimWorld {
   }
 
   readonly #checks: MemberChecks = {
+    ...noChecks,
     watchLog: (member, log, { uid, memberId }) => {
       if (!member.dead) this.#disks.set(member.name, { history: this.histories.opened(member, uid!), id: memberId! });
       return log;
     },
-    watchTransport: (_, transport) => transport,
-    logErased: () => undefined,
-    checkpointed: () => undefined,
   };
 
   /** Passes the changes that a process applies to the checks. A new watch follows when its replica is replaced. */

@@ -33,7 +33,9 @@ export async function runOperations(seed: number, options: SimOptions): Promise<
   // The static world declares events that cannot happen here.
   const counts = Object.entries(report.counts).filter(([name, times]) => times > 0 || declared.includes(name));
   return {
-    ...{ ...report, ...schedule.tally, counts: Object.fromEntries(counts) },
+    ...report,
+    ...schedule.tally,
+    counts: Object.fromEntries(counts),
     leaderChanges: all.reduce((sum, { leaders }) => sum + leaders.size, 0),
     entries: all.reduce((sum, history) => sum + history.states.size, 0),
   };

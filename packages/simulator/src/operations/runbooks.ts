@@ -30,9 +30,19 @@ export class Runbooks implements Record<RunbookName, () => Promise<void>> {
     this.#random = random;
     this.#tools = new OfflineTools(world, random);
     world.counts.declare([
-      ...['backup taken', 'backup restored', 'backup restored again', 'cluster recovered', 'cluster upgraded'],
-      ...['old member returned', 'directory of the old cluster joined', 'member restarted', 'disk replaced'],
-      ...['member left', 'leave() failed', 'dead member replaced', 'leaving member returned'],
+      'backup taken',
+      'backup restored',
+      'backup restored again',
+      'cluster recovered',
+      'cluster upgraded',
+      'old member returned',
+      'directory of the old cluster joined',
+      'member restarted',
+      'disk replaced',
+      'member left',
+      'leave() failed',
+      'dead member replaced',
+      'leaving member returned',
     ]);
   }
 

@@ -5,7 +5,7 @@ import type { RecipeProcess } from './recipe-process.js';
 const names = ['gate', 'gate2'];
 const keyOf = (name: string): string => `~recipes/barrier/${name}`;
 
-/** Barriers: put up, left standing, taken away by anybody, waited for. */
+/** Clients that hold, release and wait for barriers. */
 export class SimBarriers implements RecipeUse {
   readonly recipe = 'barrier';
   readonly #context: RecipeContext;
@@ -33,20 +33,20 @@ export class SimBarriers implements RecipeUse {
     });
     if (waited !== true) return;
     this.#context.count('barrier waited for');
-    this.#context.whenKnown(app, (until) => {
+    this.#context.whenRecorded(app, (until) => {
       const { log } = this.#context.world.recorder;
       const key = keyOf(name);
-      const went = log
+      const released = log
         .of(key)
         .some(({ revision, value }) => value === undefined && revision > since && revision <= until);
-      if (went || since === Infinity || log.state(key, since) === undefined) return;
+      if (released || since === Infinity || log.state(key, since) === undefined) return;
       this.#context.report(
         `barrier: ${app.member.name} went on at ${until}, and ${name} has stood since before ${since}`,
       );
     });
   }
 
-  /** Whoever waits still does so for one that nobody takes away any more. */
+  /** Releases the barriers, because no other client would for the remaining waiters. */
   async end(app: RecipeProcess): Promise<void> {
     for (const name of names) await app.barriers.barrier(name).release({ timeoutMs: 3000 });
   }

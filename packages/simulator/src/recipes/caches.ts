@@ -86,8 +86,11 @@ export class Caches implements RecipeUse {
       delete: () => undefined,
     };
     const cache = createCache<number>(app.kv, {
-      ...{ name: 'rows', clock: app.clock, l2: random.chance(0.8) ? l2 : undefined },
-      ...{ ttlMs: random.pick([300, 10_000]), staleWhileRevalidateMs: random.pick([0, 2000]) },
+      name: 'rows',
+      clock: app.clock,
+      l2: random.chance(0.8) ? l2 : undefined,
+      ttlMs: random.pick([300, 10_000]),
+      staleWhileRevalidateMs: random.pick([0, 2000]),
       maxStaleMs: random.pick([4000, Infinity]),
       load: async (key) => {
         this.#context.count('cache load');

@@ -39,10 +39,10 @@ export function checkedPick(
     context.report(`drained: ${who}, which has left, ${staleMs} ms after it has heard of the cluster`);
   if (since === Infinity) return;
   const { panic } = pick;
-  context.whenKnown(app, (until) => {
+  context.whenRecorded(app, (until) => {
     const statuses = new Set(ledger.statusesSince(nth, since));
     if (panic) {
-      // Whoever went without a word may only seem to be gone.
+      // An instance that disappeared without deregistering may only seem to be gone.
       const last = ledger.lastStatus(nth, until);
       if (last !== undefined) statuses.add(last);
       if (statuses.has('critical')) return;

@@ -42,13 +42,13 @@ export class Deletions implements RecipeUse {
     this.#context.count('job deleted');
   }
 
-  /** If the holder is never told, this call never ends, which the end of the run reports. */
+  /** If the holder is never notified, this call never ends, which the end of the run reports. */
   async #deleteOwnLock(app: RecipeProcess, random: SeededRandom): Promise<void> {
     const name = `doomed ${++this.#locks}`;
     await using lock = await app.locks.mutex(name).acquire(writeOptions);
     await app.rest(random.nextInt(200));
     await app.kv.delete({ prefix: queueAt('mutex', name) }, writeOptions);
-    if (!lock.signal.aborted) await new Promise((told) => lock.signal.addEventListener('abort', told));
+    if (!lock.signal.aborted) await new Promise((notified) => lock.signal.addEventListener('abort', notified));
     this.#context.count('holder told of a deletion');
   }
 }

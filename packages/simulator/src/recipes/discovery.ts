@@ -8,10 +8,10 @@ import type { RecipeProcess } from './recipe-process.js';
 const names = ['payments', 'payments/eu'];
 const stagesMax = 4;
 const picksMax = 6;
-const longestLookMs = 5000;
+const watchMsMax = 5000;
 const pollMs = 100;
 
-/** Instances that come, fail their checks, are taken out, drained or lost with their process; and who picks them. */
+/** Instances that register, fail their checks, go into maintenance, drain or crash, and clients that pick them. */
 export class Discovery implements RecipeUse {
   readonly recipe = 'registry';
   readonly #context: RecipeContext;
@@ -42,7 +42,7 @@ export class Discovery implements RecipeUse {
 
   async #serve(app: RecipeProcess, name: string, random: SeededRandom): Promise<void> {
     const nth = ++this.#registrations;
-    // One that its process registers again and again, as with a fixed port.
+    // Sometimes a fixed id that its process keeps reusing, as with a fixed port.
     const id = random.chance(0.2) ? { id: app.member.name } : {};
     const what = { name, ...id, address: '10.0.0.1', port: nth, meta: { nth } };
     const registration = await app.registry.register(
@@ -55,15 +55,15 @@ export class Discovery implements RecipeUse {
       if (random.chance(0.3))
         await registration.setStatus(random.pick(['maintenance', 'passing']), { timeoutMs: 3000 });
     }
-    if (id.id === undefined) await this.#comeBack(app, name, nth);
+    if (id.id === undefined) await this.#awaitRegistered(app, name, nth);
     const draw = random.next();
     if (draw < 0.5) await this.#drain(name, nth, registration, random);
-    // Some only end with their store.
+    // The others end only when their store closes.
     if (draw < 0.9) await registration.close();
   }
 
-  /** However its session fared: for as long as its process lives, an instance is there, or comes back. */
-  async #comeBack(app: RecipeProcess, name: string, nth: number): Promise<void> {
+  /** While its process lives, an instance must be registered or re-register, whatever happened to its session. */
+  async #awaitRegistered(app: RecipeProcess, name: string, nth: number): Promise<void> {
     const ledger = this.#ledgers.get(name)!;
     while (!ledger.has(nth) && !app.closing) await app.rest(pollMs);
     if (ledger.cameBack(nth)) this.#context.count('instance back after a lost session');
@@ -75,7 +75,7 @@ export class Discovery implements RecipeUse {
     this.#context.count('instance drained');
     this.#ledgers.get(name)!.drained(nth);
     const { status } = registration;
-    // Another one may have its id by now.
+    // Another registration may have its id by now.
     if (status !== 'draining' && status !== 'replaced')
       this.#context.report(`drained: ${id} says that it is ${status}`);
   }
@@ -91,10 +91,9 @@ export class Discovery implements RecipeUse {
     }
   }
 
-  /** Each view is a state that was, and no earlier one comes after a later one. */
+  /** Each view must be a state that existed, and views never go back in time. */
   async #watch(app: RecipeProcess, name: string, random: SeededRandom): Promise<void> {
-    const stop = new AbortController();
-    void app.rest(random.nextInt(longestLookMs)).then(() => stop.abort());
+    const signal = app.abortAfter(random.nextInt(watchMsMax));
     const ledger = this.#ledgers.get(name)!;
     await using service = app.registry.service<Numbered>(name);
     let at = 0;
@@ -106,9 +105,9 @@ export class Discovery implements RecipeUse {
           `discovery: ${app.member.name} is shown ${shown.map(({ meta }) => meta.nth).join(', ')} of ${name}, which was not so since`,
         );
     };
-    for await (const instances of service.watch({ signal: stop.signal })) {
+    for await (const instances of service.watch({ signal })) {
       this.#context.count('instances watched');
-      this.#context.whenKnown(app, () => check(instances));
+      this.#context.whenRecorded(app, () => check(instances));
     }
   }
 }

@@ -9,21 +9,21 @@ const name = 'round';
 const area = `~recipes/double-barrier/${name}/`;
 const count = 2;
 
-/** Some parties that have begun together. */
+/** Parties that entered together. */
 interface StoredRound {
   readonly revision: number;
-  /** Names of their members, by the revisions that made their entries. */
+  /** Their members' names, by the revision that created each entry. */
   readonly members: ReadonlyMap<number, string>;
-  /** Those who are in it still. */
+  /** The parties that have not left yet. */
   readonly inside: Set<number>;
   overAt?: number;
 }
 
-/** A double barrier: parties begin together and end together, and die on the way. */
+/** A double barrier whose parties enter and leave together, and may crash in between. */
 export class DoubleBarriers implements RecipeUse {
   readonly recipe = 'double barrier';
   readonly #context: RecipeContext;
-  readonly #there = new Map<string, { readonly token: number; readonly member: string }>();
+  readonly #present = new Map<string, { readonly token: number; readonly member: string }>();
   readonly #rounds: StoredRound[] = [];
   readonly #entered = new Map<string, number>();
   readonly #left = new Map<string, number>();
@@ -52,17 +52,17 @@ export class DoubleBarriers implements RecipeUse {
     this.#compare(app, this.#left, 'has ended a round', ({ overAt }, until) => (overAt ?? Infinity) <= until);
   }
 
-  /** No member is told of something more often than it has happened with a party of it. */
+  /** A member must not see more entries or exits than its parties really had. */
   #compare(
     app: RecipeProcess,
-    told: Map<string, number>,
+    seen: Map<string, number>,
     what: string,
     happened: (round: StoredRound, until: number) => boolean,
   ): void {
     const { name: member } = app.member;
-    const times = (told.get(member) ?? 0) + 1;
-    told.set(member, times);
-    this.#context.whenKnown(app, (until) => {
+    const times = (seen.get(member) ?? 0) + 1;
+    seen.set(member, times);
+    this.#context.whenRecorded(app, (until) => {
       const rounds = this.#rounds.filter((round) => round.revision <= until && happened(round, until));
       const parties = rounds.flatMap(({ members }) => [...members.values()]).filter((each) => each === member);
       if (times > parties.length)
@@ -72,18 +72,18 @@ export class DoubleBarriers implements RecipeUse {
     });
   }
 
-  /** @returns who is in a round from here on */
+  /** @returns the parties that enter a round with this event */
   #shown(revision: number, event: RawEvent): readonly number[] {
     const change = changeOf(event, revision);
     if (!change.key.startsWith(area)) return [];
     const id = change.key.slice(area.length);
     if (change.value !== undefined) {
       const { member, data } = JSON.parse(change.value) as StoredTicket & { readonly data?: number };
-      this.#there.set(id, { token: change.createRevision, member });
+      this.#present.set(id, { token: change.createRevision, member });
       return data === undefined ? [] : [change.createRevision];
     }
-    const gone = this.#there.get(id);
-    this.#there.delete(id);
+    const gone = this.#present.get(id);
+    this.#present.delete(id);
     for (const round of this.#rounds) {
       if (gone === undefined || !round.inside.delete(gone.token) || round.inside.size > 0) continue;
       round.overAt = revision;
@@ -92,14 +92,14 @@ export class DoubleBarriers implements RecipeUse {
   }
 
   #begin(revision: number, tokens: readonly number[]): void {
-    const there = new Map([...this.#there.values()].map(({ token, member }) => [token, member]));
-    const missing = tokens.filter((token) => !there.has(token));
+    const present = new Map([...this.#present.values()].map(({ token, member }) => [token, member]));
+    const missing = tokens.filter((token) => !present.has(token));
     if (tokens.length !== count || missing.length > 0)
       this.#context.report(`round: one begins at ${revision} with ${tokens.join(', ')}, without ${missing.join(', ')}`);
     const before = this.#rounds.at(-1);
     if (before !== undefined && before.overAt === undefined)
       this.#context.report(`round: one begins at ${revision} while that of ${before.revision} goes on`);
-    const members = new Map(tokens.map((token) => [token, there.get(token) ?? '']));
+    const members = new Map(tokens.map((token) => [token, present.get(token) ?? '']));
     this.#rounds.push({ revision, members, inside: new Set(tokens) });
   }
 }

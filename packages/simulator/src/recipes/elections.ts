@@ -9,7 +9,7 @@ import type { RecipeProcess } from './recipe-process.js';
 
 const names = ['billing', 'billing/eu'];
 
-/** Elections: leaders that say something, hand over, resign, or work; and who looks on. */
+/** Leaders that proclaim, transfer, resign or run work, and clients that observe them. */
 export class Elections implements RecipeUse {
   readonly recipe = 'election';
   readonly #context: RecipeContext;
@@ -32,7 +32,7 @@ export class Elections implements RecipeUse {
     else if (draw < 0.8) await this.#work(app, name, random);
     else {
       const observe = (opts: EndlessOptions) => app.elections.election(name).observe(opts);
-      await this.#context.lookOn(app, queueAt('election', name), random, observe, (leader) =>
+      await this.#context.observeHolders(app, queueAt('election', name), random, observe, (leader) =>
         leader === null ? undefined : { token: leader.token, member: leader.id },
       );
     }
@@ -58,7 +58,7 @@ export class Elections implements RecipeUse {
     }
   }
 
-  /** To somebody who waits, if anybody does. The next one to lead must be of that process. */
+  /** Transfers to a waiting candidate, if there is one. The next leader must be in that process. */
   async #handOver(app: RecipeProcess, { queue, token }: Grant, lead: Lead, random: SeededRandom): Promise<void> {
     const record = this.#context.ledger.queue(queue);
     const waiting = [...(record?.entries.values() ?? [])].filter((entry) => entry.token > token);
@@ -72,13 +72,13 @@ export class Elections implements RecipeUse {
     }
     this.#context.count('leadership handed over');
     if (lead.held) this.#context.report(`held: ${app.member.name} relies on ${queue}, which it has handed over`);
-    this.#context.whenKnown(app, () => {
+    this.#context.whenRecorded(app, () => {
       const next = record?.successor(token)?.ticket.member;
       if (next !== member) this.#context.report(`hand-over: ${queue} went to ${next} after ${token}, not to ${member}`);
     });
   }
 
-  /** Work that ends by itself, or fails, or is told to stop and takes a while to do so. */
+  /** Runs work that finishes, fails, or is aborted and takes a while to stop. */
   async #work(app: RecipeProcess, name: string, random: SeededRandom): Promise<void> {
     const stop = new AbortController();
     if (random.chance(0.4)) void app.rest(random.nextInt(3000)).then(() => stop.abort());

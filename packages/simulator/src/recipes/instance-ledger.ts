@@ -3,13 +3,13 @@ import type { InstanceStatus } from '@coterie/recipes';
 import { changeOf } from '../checks/change-log.js';
 import type { SimWorld } from '../sim-world.js';
 
-/** An instance as the store has it. */
+/** An instance as it is stored. */
 interface StoredInstance {
   readonly status: InstanceStatus;
   readonly meta: { readonly nth: number };
 }
 
-/** An instance as somebody was shown it. */
+/** An instance as a client saw it. */
 export interface ShownInstance {
   readonly status: InstanceStatus;
   readonly meta: { readonly nth: number };
@@ -22,14 +22,14 @@ interface State {
   readonly text: string;
 }
 
-/** Instances of one service in the committed history, by the numbers that registrations have in it. */
+/** The committed history of one service's instances, identified by their registration numbers. */
 export class InstanceLedger {
   readonly service: string;
   readonly #prefix: string;
   readonly #states: State[] = [{ revision: 0, instances: new Map(), text: '' }];
   /** Registrations that have left the store at some time. */
   readonly #gone = new Set<number>();
-  /** Registrations that nobody picks any more. */
+  /** Registrations that must no longer be picked. */
   readonly #drained = new Set<number>();
 
   constructor(world: SimWorld, service: string) {
@@ -43,7 +43,7 @@ export class InstanceLedger {
     return [...this.#states.at(-1)!.instances.values()].some(({ meta }) => meta.nth === nth);
   }
 
-  /** Whether it was there, went, and has come back. */
+  /** Whether a registration was removed and has returned. */
   cameBack(nth: number): boolean {
     return this.has(nth) && this.#gone.has(nth);
   }
@@ -56,7 +56,7 @@ export class InstanceLedger {
     return this.#drained.has(nth);
   }
 
-  /** The last status that a registration had up to a revision, also when it has gone since. */
+  /** A registration's last status up to a revision, even if it has since been removed. */
   lastStatus(nth: number, until: number): InstanceStatus | undefined {
     for (let at = this.#at(until); at > 0; at--)
       for (const { meta, status } of this.#states[at]!.instances.values()) if (meta.nth === nth) return status;
@@ -71,14 +71,14 @@ export class InstanceLedger {
     return statuses;
   }
 
-  /** @returns the first state from a place on that is what was shown; undefined: there was none */
+  /** @returns the index of the first state at or after `from` that equals `shown`, if there is one */
   find(shown: readonly ShownInstance[], from: number): number | undefined {
     const text = textOf(shown);
     for (let at = from; at < this.#states.length; at++) if (this.#states[at]!.text === text) return at;
     return undefined;
   }
 
-  /** The place of the state that held at a revision. */
+  /** The index of the state at a revision. */
   #at(revision: number): number {
     return Math.max(
       0,

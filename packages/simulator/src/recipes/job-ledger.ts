@@ -28,8 +28,16 @@ export interface SimJob {
 }
 
 const moves = new Set([
-  ...['new to waiting', 'new to delayed', 'delayed to waiting', 'waiting to running', 'running to waiting'],
-  ...['running to delayed', 'running to failed', 'running to gone', 'failed to waiting', 'failed to gone'],
+  'new to waiting',
+  'new to delayed',
+  'delayed to waiting',
+  'waiting to running',
+  'running to waiting',
+  'running to delayed',
+  'running to failed',
+  'running to gone',
+  'failed to waiting',
+  'failed to gone',
 ]);
 const isUnfinished = ({ state }: SimJob): boolean => state === 'waiting' || state === 'delayed' || state === 'running';
 const textOf = ({ value }: { readonly value: Uint8Array }): string => Buffer.from(value).toString();

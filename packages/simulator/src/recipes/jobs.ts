@@ -3,16 +3,16 @@ import { queueAt } from './queue-rules.js';
 import type { RecipeContext, RecipeUse } from './recipe-context.js';
 import type { RecipeProcess } from './recipe-process.js';
 
-/** By what becomes of a run whose process dies. */
+/** The two jobs, with the `claim` option that decides whether a crashed run is repeated. */
 const jobs = { once: 'before', again: 'after' } as const;
 const everyTwoSeconds = '*/2 * * * * *';
-const longestPartMs = 8000;
+const joinMsMax = 8000;
 
-/** Scheduled jobs, in which processes take part for a while. */
+/** Scheduled jobs that processes join for a while. */
 export class Jobs implements RecipeUse {
   readonly recipe = 'cron';
   readonly #context: RecipeContext;
-  /** Runs that were begun, of the job that runs each once at the most. */
+  /** The ids of the runs that have started. The at-most-once job must never repeat one. */
   readonly #begun = new Set<string>();
 
   constructor(context: RecipeContext) {
@@ -33,14 +33,14 @@ export class Jobs implements RecipeUse {
         if (again) this.#context.count('job run again');
         if (again && name === 'once') this.#context.report(`job: ${id} is run for the second time`);
         this.#begun.add(id);
-        // A run does not say whether it is held: the fence is what counts.
+        // A run has no `held` flag, so only its fence is checked.
         const grant = ledger.granted(queue, { token, kv, held: false }, app);
         await this.#context.work(app, grant, random);
       },
       { claim: jobs[name], timeoutMs: 3000 },
     );
     this.#context.count('part taken in a job');
-    await app.rest(random.nextInt(longestPartMs));
+    await app.rest(random.nextInt(joinMsMax));
     await job.close();
   }
 

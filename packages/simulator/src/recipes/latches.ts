@@ -14,11 +14,11 @@ interface StoredLatch {
   readonly done: readonly string[];
 }
 
-/** A latch: counted down, said twice, waited for, made anew. */
+/** A latch that clients count down, also twice for one party, wait for and recreate. */
 export class Latches implements RecipeUse {
   readonly recipe = 'latch';
   readonly #context: RecipeContext;
-  /** Revisions from which on it was open. */
+  /** The revisions at which it opened. */
   readonly #opened: number[] = [];
 
   constructor(context: RecipeContext) {
@@ -46,7 +46,7 @@ export class Latches implements RecipeUse {
     });
     if (waited !== true) return;
     this.#context.count('latch waited for');
-    this.#context.whenKnown(app, (until) => {
+    this.#context.whenRecorded(app, (until) => {
       const { log } = this.#context.world.recorder;
       const open = this.#opened.some((revision) => revision > since && revision <= until);
       if (open || since === Infinity || isOpen(log.state(key, since)?.value)) return;
@@ -67,7 +67,7 @@ export class Latches implements RecipeUse {
     }
   }
 
-  /** All parties are done, for whoever waits still. */
+  /** Counts down all parties, to release the remaining waiters. */
   async end(app: RecipeProcess): Promise<void> {
     const latch = app.barriers.latch(name);
     await latch.init(count, { timeoutMs: 3000 });

@@ -5,10 +5,10 @@ import { queueAt } from './queue-rules.js';
 import type { RecipeContext, RecipeUse } from './recipe-context.js';
 import type { RecipeProcess } from './recipe-process.js';
 
-/** Each begins as the one before it, or would lie within it if names were paths. */
+/** Names with a common prefix, one of which would be nested if names were paths. */
 const names = ['lock', 'lock2', 'lock/2'];
 
-/** Mutexes: waited for, tried, given up, taken together, taken again from inside, taken away by others. */
+/** Mutexes that clients acquire, try, time out on, acquire together, re-enter and force-release. */
 export class Mutexes implements RecipeUse {
   readonly recipe = 'mutex';
   readonly #context: RecipeContext;
@@ -27,17 +27,17 @@ export class Mutexes implements RecipeUse {
   async act(app: RecipeProcess, random: SeededRandom): Promise<void> {
     const name = random.pick(names);
     const draw = random.next();
-    if (draw < 0.5) await this.#take(app, name, random);
+    if (draw < 0.5) await this.#acquire(app, name, random);
     else if (draw < 0.65) await this.#try(app, name, random);
     else if (draw < 0.8) await this.#run(app, name, random);
-    else if (draw < 0.9) await this.#takeSeveral(app, random);
+    else if (draw < 0.9) await this.#acquireSeveral(app, random);
     else if (draw < 0.95) {
       const observe = (opts: EndlessOptions) => app.locks.mutex(name).observe(opts);
-      await this.#context.lookOn(app, queueAt('mutex', name), random, observe, ({ holder }) => holder);
-    } else await this.#takeAway(app, name, random);
+      await this.#context.observeHolders(app, queueAt('mutex', name), random, observe, ({ holder }) => holder);
+    } else await this.#forceRelease(app, name, random);
   }
 
-  async #take(app: RecipeProcess, name: string, random: SeededRandom): Promise<void> {
+  async #acquire(app: RecipeProcess, name: string, random: SeededRandom): Promise<void> {
     const lock = await this.#context.withRandomTimeout(app, random, (opts) => app.locks.mutex(name).acquire(opts));
     if (lock !== undefined) await this.#hold(app, [name], lock, random);
   }
@@ -48,7 +48,7 @@ export class Mutexes implements RecipeUse {
     else await this.#hold(app, [name], lock, random);
   }
 
-  async #takeSeveral(app: RecipeProcess, random: SeededRandom): Promise<void> {
+  async #acquireSeveral(app: RecipeProcess, random: SeededRandom): Promise<void> {
     const some = names.filter(() => random.chance(0.7));
     if (some.length < 2) return;
     if (random.chance(0.5)) some.reverse();
@@ -63,11 +63,11 @@ export class Mutexes implements RecipeUse {
     this.#context.count('lock acquired');
     const [first, ...rest] = some.map((name) => ledger.granted(queueAt('mutex', name), lock, app));
     await this.#context.work(app, first!, random);
-    for (const grant of rest) ledger.goesOn(grant);
+    for (const grant of rest) ledger.resumed(grant);
     await this.#context.release(app, lock, random);
   }
 
-  /** A function inside, which goes in again: both hold by the same token, one after the other. */
+  /** Re-enters the lock twice. Both inner calls must get the same token, and run one after the other. */
   async #run(app: RecipeProcess, name: string, random: SeededRandom): Promise<void> {
     const mutex = app.locks.mutex(name, { reentrant: true });
     await mutex.run(async (lock) => {
@@ -87,12 +87,12 @@ export class Mutexes implements RecipeUse {
     });
   }
 
-  /** As an operator does who has read the token somewhere. */
-  async #takeAway(app: RecipeProcess, name: string, random: SeededRandom): Promise<void> {
+  /** Force-releases a lock by its token, as an operator would. */
+  async #forceRelease(app: RecipeProcess, name: string, random: SeededRandom): Promise<void> {
     const entries = [...(this.#context.ledger.queue(queueAt('mutex', name))?.entries.values() ?? [])];
     if (entries.length === 0) return;
     const { token } = random.pick(entries);
-    this.#context.ledger.takingAway(token);
+    this.#context.ledger.forceReleasing(token);
     if (await app.locks.release({ name, token }, { timeoutMs: 3000 })) this.#context.count('lock released by others');
   }
 }

@@ -7,18 +7,18 @@ import { QueueRecord, type EntryRecord } from './queue-record.js';
 import type { QueueKind } from './queue-rules.js';
 import type { RecipeProcess } from './recipe-process.js';
 
-/** What a holder writes through its fence lies here, behind the prefix of the queue by which it holds. */
-const guardedArea = 'guarded/';
+/** A holder's fenced writes go to this prefix, followed by the prefix of its queue. */
+const guardedPrefix = 'guarded/';
 
 const queueKey = /^~recipes\/(?:(mutex|rw|semaphore|election)\/[^/]*|(cron|singleton)\/[^/]*\/(?:run|lead))\//;
 
-/** How much of what it holds a holder keeps others from. */
+/** What a holder has: exclusive access, shared access, or a number of permits. */
 export type Share = 'all' | 'read' | number;
 
-/** What a client has in its hands. */
+/** A client's handle on a grant. */
 export type Handle = Pick<Held<AnyKv>, 'token' | 'held' | 'kv'>;
 
-/** Something that a client was told it holds. */
+/** A lock, permit or leadership that a client was granted. */
 export interface Grant {
   readonly queue: string;
   readonly held: Handle;
@@ -27,7 +27,7 @@ export interface Grant {
   readonly member: ClientHost;
 }
 
-/** A grant that is held against the store when all is known that its process knew. */
+/** A grant to check against the store, once the ledger has caught up with its process. */
 interface Claim {
   readonly queue: string;
   readonly token: number;
@@ -39,27 +39,27 @@ interface Claim {
 }
 
 /**
- * Everything that is held by its place in a queue: what clients are told, and when, is held against the committed
- * history, from which this ledger finds out by itself who holds.
+ * Checks all queue-based recipes. It derives the holders independently from the committed history, and compares them
+ * with what clients were granted, and when.
  */
 export class QueueLedger {
   readonly #world: SimWorld;
   readonly #queues = new Map<string, QueueRecord>();
   readonly #grants = new Map<string, Set<Grant>>();
-  /** The newest grants of each queue: of all, and of those that shut others out. */
+  /** Each queue's newest grant, and its newest exclusive one. */
   readonly #newest = new Map<string, { any: Grant; alone?: Grant }>();
-  /** Leaders whose work goes on, by their tokens. */
+  /** Leaders whose work is running, by token. */
   readonly #working = new Map<number, ClientHost>();
   /** By guarded key. */
   readonly #written = new Map<string, number>();
-  /** Tokens that somebody else is taking away, or is handing on: those who had them hear of it later. */
-  readonly #takenAway = new Set<number>();
+  /** Tokens that are being force-released or transferred. Their holders find out later. */
+  readonly #forceReleased = new Set<number>();
   /** Tokens whose keys an operator deletes. */
   readonly #doomed = new Set<number>();
   #claims: Claim[] = [];
   #revision = 0;
 
-  /** Permits in use together, which are still to be held against the limits. */
+  /** Permits in concurrent use that have yet to be checked against the limits. */
   #uses: { readonly queue: string; readonly sum: number; readonly since: number; readonly revision: number }[] = [];
 
   constructor(world: SimWorld) {
@@ -69,14 +69,14 @@ export class QueueLedger {
 
   /** The key that a holder writes. */
   static guardedBy(queue: string): string {
-    return guardedArea + queue;
+    return guardedPrefix + queue;
   }
 
   queue(prefix: string): QueueRecord | undefined {
     return this.#queues.get(prefix);
   }
 
-  /** Entries that are there, of whatever queue. */
+  /** The existing entries of all queues. */
   get left(): readonly { readonly queue: string; readonly entry: EntryRecord }[] {
     return [...this.#queues.values()].flatMap(({ prefix: queue, entries }) =>
       [...entries.values()].map((entry) => ({ queue, entry })),
@@ -85,12 +85,12 @@ export class QueueLedger {
 
   // --------------------------------------------------------------------------------------------- what clients are told
 
-  /** A call has come back with something that is held. */
+  /** Records that a call has returned a grant. */
   granted(queue: string, held: Handle, app: RecipeProcess, share: Share = 'all'): Grant {
     const { member, revision } = app;
     const grant: Grant = { queue, held, token: held.token, share, member };
     this.#world.note(`${member.name} holds ${queue} ${held.token}`);
-    // A remote client may hear of a grant before the ledger does, but not before its member has applied it.
+    // A remote client may receive a grant before the ledger does, but not before its member has applied it.
     const applied = this.#world.alive.map((each) => each.applied?.revision ?? 0).filter(Number.isFinite);
     const dueAt = revision === Infinity ? Math.max(held.token, ...applied) : revision;
     this.#claims.push({ queue, token: held.token, member: member.name, revision, dueAt });
@@ -100,7 +100,7 @@ export class QueueLedger {
     for (const other of grants) if (other.member.dead || !other.held.held) grants.delete(other);
     for (const other of grants) if (!other.member.process.paused) this.#compare(other, grant);
     grants.add(grant);
-    this.goesOn(grant);
+    this.resumed(grant);
     const newest = this.#newest.get(queue) ?? { any: grant };
     this.#newest.set(queue, newest);
     if (grant.token > newest.any.token) newest.any = grant;
@@ -108,14 +108,14 @@ export class QueueLedger {
     return grant;
   }
 
-  /** Its holder goes on with it, maybe after it was away for long: on the first line it has to know. */
-  goesOn(grant: Grant): void {
+  /** Call it when a holder continues, possibly after a long pause. It must know immediately if it lost the grant. */
+  resumed(grant: Grant): void {
     const newest = this.#newest.get(grant.queue);
     for (const other of [newest?.any, newest?.alone]) if (other !== undefined) this.#compare(grant, other);
     if (typeof grant.share === 'number') this.#countPermits(grant);
   }
 
-  /** A holder goes on under another handle, by the same token. */
+  /** Replaces a grant's handle, and keeps its token. */
   changed(grant: Grant, held: Handle, share: Share): Grant {
     const next = { ...grant, held, share };
     this.#grants.get(grant.queue)?.delete(grant);
@@ -123,26 +123,26 @@ export class QueueLedger {
     return next;
   }
 
-  /** Something is done that only a leader may do. @returns how to say that it has ended */
+  /** Records the start of work that only a leader may do. @returns a function that records its end */
   works({ token, member }: Grant): () => void {
     this.#working.set(token, member);
     return () => this.#working.delete(token);
   }
 
-  /** Somebody takes this away from its holder, who will hear of it. */
-  takingAway(token: number): void {
-    this.#takenAway.add(token);
+  /** Another client force-releases this token. */
+  forceReleasing(token: number): void {
+    this.#forceReleased.add(token);
   }
 
   /** An operator deletes this entry's key. */
   deleting(token: number): void {
-    this.#takenAway.add(token);
+    this.#forceReleased.add(token);
     this.#doomed.add(token);
   }
 
   /**
-   * Holders count their time by their own clocks, which have to run at about the same rate. A machine that sleeps is
-   * known by its calendar, unless somebody sets that back meanwhile.
+   * Holders measure time by their own clocks, which must run at about the same rate. A suspended machine is detected by
+   * its wall clock, unless that is set back meanwhile.
    */
   get #clocksAgree(): boolean {
     const { parameters, counts } = this.#world;
@@ -151,21 +151,22 @@ export class QueueLedger {
     return counts.of('clock fast or slow') === 0 && !slept;
   }
 
-  /** Nobody may rely on the older one any more when the newer one is there, as far as they exclude each other. */
+  /** Of two grants that exclude each other, the older must no longer be held once the newer exists. */
   #compare(older: Grant, newer: Grant): void {
     if (older.token >= newer.token || typeof older.share === 'number') return;
     if (older.share === 'read' && newer.share === 'read') return;
-    if (!this.#clocksAgree || this.#takenAway.has(older.token) || !older.held.held) return;
+    if (!this.#clocksAgree || this.#forceReleased.has(older.token) || !older.held.held) return;
     this.#world.report(
       `held: ${older.member.name} relies on ${older.queue} by ${older.token}, and ${newer.member.name} has it by ${newer.token}`,
     );
   }
 
-  /** Held against the limits of all revisions that its holder may know of, as soon as those are known here. */
+  /** Queues a check against the limits of all revisions that the holder may have seen. */
   #countPermits({ queue, member }: Grant): void {
     if (!this.#clocksAgree) return;
     const using = [...(this.#grants.get(queue) ?? [])].filter(
-      ({ member, held, token }) => !member.dead && !member.process.paused && !this.#takenAway.has(token) && held.held,
+      ({ member, held, token }) =>
+        !member.dead && !member.process.paused && !this.#forceReleased.has(token) && held.held,
     );
     const sum = using.reduce((total, { share }) => total + (typeof share === 'number' ? share : 0), 0);
     const since = Math.min(...using.map(({ token }) => token));
@@ -193,7 +194,7 @@ export class QueueLedger {
     const guarded: { readonly key: string; readonly value: string }[] = [];
     for (const event of events) {
       const key = event.type === 'put' ? event.entry.key : event.key;
-      if (event.type === 'put' && key.startsWith(guardedArea))
+      if (event.type === 'put' && key.startsWith(guardedPrefix))
         guarded.push({ key, value: changeOf(event, revision).value! });
       const found = queueKey.exec(key);
       if (found === null) continue;
@@ -218,7 +219,7 @@ export class QueueLedger {
     return queue;
   }
 
-  /** What one write takes away is of one session: everybody removes what is his. A leader may move candidates. */
+  /** One write may delete the entries of only one session, except that a leader may move candidates. */
   #checkDeleted(
     revision: number,
     deleted: readonly { readonly entry: EntryRecord; readonly queue: QueueRecord }[],
@@ -234,10 +235,10 @@ export class QueueLedger {
     this.#world.report(`queue: revision ${revision} takes away entries of several sessions: ${ids.join(', ')}`);
   }
 
-  /** A write through a fence happens only while its writer holds, and never behind one of a later holder. */
+  /** A fenced write succeeds only while its writer holds the grant, and never after a later holder's write. */
   #checkWrite(revision: number, key: string, value: string): void {
     const token = Number(value.split(' ')[0]);
-    const queue = key.slice(guardedArea.length);
+    const queue = key.slice(guardedPrefix.length);
     const last = this.#written.get(key) ?? 0;
     const record = this.#queues.get(queue);
     if (record?.holds(token) !== true)
@@ -247,7 +248,7 @@ export class QueueLedger {
     this.#written.set(key, Math.max(last, token));
   }
 
-  /** Each client that was told that it holds must have held at a revision that its process knew. */
+  /** Each grant must have been held at a revision that its process had seen. */
   #settleClaims(): void {
     const due = this.#claims.filter(({ dueAt }) => dueAt <= this.#revision);
     if (due.length === 0) return;

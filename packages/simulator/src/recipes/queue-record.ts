@@ -1,29 +1,29 @@
 import type { Change } from '../checks/change-log.js';
-import { holders, leastLimit, type QueueKind, type StoredTicket } from './queue-rules.js';
+import { holders, lowestLimit, type QueueKind, type StoredTicket } from './queue-rules.js';
 
-/** An entry of a queue, from when it was made on. */
+/** A queue entry, from its creation on. */
 export interface EntryRecord {
   readonly id: string;
-  /** The revision that made it, which is its token. */
+  /** The revision that created it, which is its token. */
   readonly token: number;
-  /** The lease that it goes with. */
+  /** The lease that it is attached to. */
   readonly session: number;
   ticket: StoredTicket;
-  /** The first revision at which it held. */
+  /** The first revision at which it was a holder. */
   heldFrom?: number;
-  /** Some client was told that it holds by this. */
+  /** A client has received a grant for it. */
   claimed?: true;
 }
 
-/** One queue as the committed history has it. */
+/** One queue, according to the committed history. */
 export class QueueRecord {
   readonly kind: QueueKind;
   readonly prefix: string;
-  /** Those that are there, in the order in which they came. */
+  /** The existing entries, in order of arrival. */
   readonly entries = new Map<string, EntryRecord>();
-  /** All that ever were. */
+  /** All entries, including deleted ones. */
   readonly #byToken = new Map<number, EntryRecord>();
-  /** Whoever stood first, one after the other. */
+  /** The successive heads of the queue. */
   readonly #heads: EntryRecord[] = [];
   readonly #limits: { readonly revision: number; readonly limit: number }[] = [];
   #limit: number | undefined;
@@ -37,18 +37,18 @@ export class QueueRecord {
     return this.#byToken.get(token);
   }
 
-  /** Whether an entry is there and holds. */
+  /** Whether an entry exists and is a holder. */
   holds(token: number): boolean {
     const entry = this.#byToken.get(token);
     return entry?.heldFrom !== undefined && this.entries.get(entry.id) === entry;
   }
 
-  /** Who stood first after whoever had this token. */
+  /** The head of the queue after the entry with this token. */
   successor(token: number): EntryRecord | undefined {
     return this.#heads.find((entry) => entry.token > token);
   }
 
-  /** The limit that is set, or that the first one has brought along. */
+  /** The limit that was set, or else the one that the entries specify. */
   get limit(): number | undefined {
     return this.#limits.at(-1)?.limit;
   }
@@ -59,7 +59,7 @@ export class QueueRecord {
     return Math.max(...this.#limits.slice(Math.max(0, before)).map(({ limit }) => limit));
   }
 
-  /** One change of a revision; {@link settle} follows when all are known. @returns the entry that went */
+  /** Applies one change of a revision. Call {@link settle} after the last. @returns the deleted entry, if any */
   take({ key, value, createRevision, lease }: Change): EntryRecord | undefined {
     const id = key.slice(this.prefix.length);
     if (id === 'limit') {
@@ -82,12 +82,12 @@ export class QueueRecord {
     return undefined;
   }
 
-  /** A revision is complete. */
+  /** Updates the holders at the end of a revision. */
   settle(revision: number): void {
     const entries = [...this.entries.values()];
     if (entries[0] !== undefined && entries[0] !== this.#heads.at(-1)) this.#heads.push(entries[0]);
     const tickets = entries.map(({ ticket }) => ticket);
-    const limit = this.#limit ?? (this.kind === 'semaphore' ? leastLimit(tickets) : undefined);
+    const limit = this.#limit ?? (this.kind === 'semaphore' ? lowestLimit(tickets) : undefined);
     if (limit !== undefined && limit !== this.#limits.at(-1)?.limit) this.#limits.push({ revision, limit });
     for (const entry of entries.slice(0, holders[this.kind](tickets, this.#limit))) entry.heldFrom ??= revision;
   }

@@ -1,4 +1,4 @@
-/** What waits for its turn in a queue of recipes, as it is stored. */
+/** A stored entry of a recipe's queue. */
 export interface StoredTicket {
   readonly member: string;
   readonly mode?: 'read';
@@ -6,12 +6,12 @@ export interface StoredTicket {
   readonly limit?: number;
 }
 
-/** Recipes that are made of a queue. */
+/** The recipes that are built on a queue. */
 export type QueueKind = 'mutex' | 'rw' | 'semaphore' | 'election' | 'cron' | 'singleton';
 
 /**
- * How many of those who stand in a queue hold, from its head on. Said once more and in other words than the recipes say
- * it: what they believe is held against this.
+ * How many entries at the head of a queue are holders. This is written independently of the recipes, which are checked
+ * against it.
  */
 export const holders: Readonly<
   Record<QueueKind, (tickets: readonly StoredTicket[], limit: number | undefined) => number>
@@ -26,19 +26,19 @@ export const holders: Readonly<
     return writer < 0 ? tickets.length : Math.max(1, writer);
   },
   semaphore: (tickets, limit) => {
-    let free = limit ?? leastLimit(tickets) ?? 0;
+    let free = limit ?? lowestLimit(tickets) ?? 0;
     const refused = tickets.findIndex(({ permits = 1 }) => (free -= permits) < 0);
     return refused < 0 ? tickets.length : refused;
   },
 };
 
-/** Where the entries of a queue lie. Names are data: what separates keys is escaped in them. */
+/** The key prefix of a queue's entries. Separators in the name are escaped. */
 export function queueAt(kind: QueueKind, name: string): string {
   const below = kind === 'cron' ? 'run/' : kind === 'singleton' ? 'lead/' : '';
   return `~recipes/${kind}/${name.replaceAll('%', '%25').replaceAll('/', '%2F')}/${below}`;
 }
 
-/** The least limit that anybody brought along: with another one nobody is let in. */
-export function leastLimit(tickets: readonly StoredTicket[]): number | undefined {
+/** The lowest limit of any entry. A higher one admits no further holders. */
+export function lowestLimit(tickets: readonly StoredTicket[]): number | undefined {
   return tickets.length === 0 ? undefined : Math.min(...tickets.map(({ limit = 1 }) => limit));
 }

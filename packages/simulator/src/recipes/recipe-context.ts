@@ -7,25 +7,24 @@ import { QueueLedger, type Grant, type Handle } from './queue-ledger.js';
 import { recipeNames, type RecipeName } from './recipe-names.js';
 import type { RecipeProcess } from './recipe-process.js';
 
-/** One recipe, as clients use it. */
+/** The workload for one recipe. */
 export interface RecipeUse {
-  /** Which recipe, in reports. */
+  /** The recipe's name in reports. */
   readonly recipe: RecipeName;
-  /** What one client does with it, from the beginning to the end. Errors of the store are no fault. */
+  /** Runs one client's use of the recipe from start to end. Errors from the store are expected. */
   act(app: RecipeProcess, random: SeededRandom): Promise<void>;
-  /** Nobody new comes: whoever waits for others must not wait for ever. Asked again and again until all have gone. */
+  /** Releases clients that wait for others, once no new ones start. Called repeatedly until all have finished. */
   end?(app: RecipeProcess): Promise<void>;
-  /** Takes away what is to stay until somebody does that. */
+  /** Deletes the keys that would otherwise stay forever. */
   clear?(app: RecipeProcess): Promise<void>;
 }
 
-/** A recipe, made for a world. */
 export type RecipeUseClass = new (context: RecipeContext) => RecipeUse;
 
-/** Writes that a client makes while it holds something, at the most. */
+/** The most writes that a client makes under one grant. */
 const writesMax = 3;
-const area = '~recipes/';
-const longestRestMs = 400;
+const recipePrefix = '~recipes/';
+const sleepMsMax = 400;
 
 /** A recipe's `randomBytes`. The first call is for its id, which `serial` makes unique. Later ones are for jitter. */
 export function serialBytes(serial: number): (length: number) => Uint8Array {
@@ -34,11 +33,11 @@ export function serialBytes(serial: number): (length: number) => Uint8Array {
     calls++ === 0 ? Buffer.from(String(serial).padStart(length, '0')) : Buffer.alloc(length, 97 * (serial + calls));
 }
 
-/** What all clients of recipes share. */
+/** The state that all recipe clients share. */
 export class RecipeContext {
   readonly world: SimWorld;
   readonly ledger: QueueLedger;
-  /** What recipes have in the store. */
+  /** The recipes' keys in the store. */
   readonly keys = new Set<string>();
   #checks: { readonly revision: number; readonly check: (revision: number) => void }[] = [];
 
@@ -54,7 +53,7 @@ export class RecipeContext {
     world.onRevision((_revision, events) => {
       for (const event of events) {
         const key = event.type === 'put' ? event.entry.key : event.key;
-        if (!key.startsWith(area)) continue;
+        if (!key.startsWith(recipePrefix)) continue;
         if (event.type === 'put') this.keys.add(key);
         else this.keys.delete(key);
       }
@@ -69,15 +68,15 @@ export class RecipeContext {
     this.world.report(problem);
   }
 
-  /** Runs a check when all is known that a process knows now. */
-  whenKnown(app: RecipeProcess, check: (revision: number) => void): void {
+  /** Runs a check once the recorder has caught up with a process's current revision. */
+  whenRecorded(app: RecipeProcess, check: (revision: number) => void): void {
     const shown = this.world.recorder.log.next - 1;
     const revision = app.revision === Infinity ? shown : app.revision;
     if (revision <= shown) check(revision);
     else this.#checks.push({ revision, check });
   }
 
-  /** A revision is known to everybody who keeps a record of his own. */
+  /** Runs the checks that wait for this revision. Call it after all ledgers have seen it. */
   shown(shown: number): void {
     const due = this.#checks.filter(({ revision }) => revision <= shown);
     if (due.length === 0) return;
@@ -85,7 +84,7 @@ export class RecipeContext {
     for (const { revision, check } of due) check(revision);
   }
 
-  /** Waits for ever, or for a while, or until it is told to stop. @returns undefined when it has given up */
+  /** Calls `take` without a limit, with a timeout, or with an abort signal. @returns undefined if it gave up */
   async withRandomTimeout<T>(
     app: RecipeProcess,
     random: SeededRandom,
@@ -93,9 +92,7 @@ export class RecipeContext {
   ): Promise<T | undefined> {
     const ms = 1 + random.nextInt(random.pick([20, 500, 3000]));
     const how = random.pick(['for ever', 'for ever', 'a while', 'until told'] as const);
-    const stop = new AbortController();
-    if (how === 'until told') void app.rest(ms).then(() => stop.abort());
-    const opts = how === 'a while' ? { timeoutMs: ms } : how === 'until told' ? { signal: stop.signal } : {};
+    const opts = how === 'a while' ? { timeoutMs: ms } : how === 'until told' ? { signal: app.abortAfter(ms) } : {};
     try {
       return await take(opts);
     } catch (error) {
@@ -106,25 +103,24 @@ export class RecipeContext {
     }
   }
 
-  /** Looks on for a while. Nobody is shown an earlier holder after a later one, nor one that never held. */
-  async lookOn<T>(
+  /** Observes a queue for a while. Holders must appear in order, and each must really have been one. */
+  async observeHolders<T>(
     app: RecipeProcess,
     queue: string,
     random: SeededRandom,
     observe: (opts: EndlessOptions) => AsyncIterable<T>,
     holderIn: (seen: T) => { readonly token: number; readonly member: string } | undefined,
   ): Promise<void> {
-    const stop = new AbortController();
-    void app.rest(random.nextInt(5000)).then(() => stop.abort());
+    const signal = app.abortAfter(random.nextInt(5000));
     let last = 0;
-    for await (const seen of observe({ signal: stop.signal })) {
+    for await (const seen of observe({ signal })) {
       const holder = holderIn(seen);
       if (holder === undefined) continue;
       const { token, member } = holder;
       this.count('holder observed');
       if (token < last) this.report(`observed: ${queue} had ${last} and then ${token}`);
       last = token;
-      this.whenKnown(app, () => {
+      this.whenRecorded(app, () => {
         const entry = this.ledger.queue(queue)?.entry(token);
         if (entry?.heldFrom === undefined || entry.ticket.member !== member)
           this.report(`observed: ${member} has ${queue} by ${token}, which it never had`);
@@ -138,33 +134,33 @@ export class RecipeContext {
     if (!(await released)) this.count('lock gone before its release');
   }
 
-  /** Works under something that is held: rests, blocks the process, writes what only a holder may write. */
+  /** Works under a grant: sleeps, blocks the process, and makes fenced writes. */
   async work(app: RecipeProcess, grant: Grant, random: SeededRandom): Promise<void> {
     const { held, token, queue } = grant;
     for (let n = random.nextInt(writesMax + 1); n > 0; n--) {
       await this.pass(app, random);
-      this.ledger.goesOn(grant);
+      this.ledger.resumed(grant);
       if (!(await this.write(app, held, queue, `${token} ${app.member.name} ${n}`))) return;
     }
   }
 
-  /** Time passes: as a rest, or in a loop that lets nothing else run, often for longer than the session lives. */
+  /** Sleeps, or blocks the event loop, often for longer than the session's TTL. */
   async pass(app: RecipeProcess, random: SeededRandom): Promise<void> {
     const ms = random.nextInt(2.5 * app.ttlMs);
     const untilMs = this.world.time.now + ms;
     if (!random.chance(0.15) || untilMs > this.world.parameters.simulatedMs) {
-      await app.rest(random.nextInt(longestRestMs));
+      await app.rest(random.nextInt(sleepMsMax));
       return;
     }
     this.count('event loop blocked');
     await app.block(ms);
   }
 
-  /** @returns false when the writer does not hold any more */
+  /** @returns false if the writer has lost its grant */
   async write(app: RecipeProcess, held: Handle, queue: string, value: string): Promise<boolean> {
     try {
       const key = QueueLedger.guardedBy(queue);
-      // Two ways to the same: the second one pauses between its tries.
+      // Two equivalent writes. The second backs off between its attempts.
       if (value.length % 3 > 0) await held.kv.put(key, value, { timeoutMs: 3000 });
       else await held.kv.update(key, () => value, { timeoutMs: 3000 });
       this.count('write through a fence');

@@ -1,4 +1,4 @@
-/** What clients of a simulated cluster use. */
+/** The recipes that simulated clients can use. */
 export const recipeNames = [
   'mutex',
   'read-write lock',

@@ -55,7 +55,7 @@ export class RecipeProcess {
     const { process } = member;
     const clock: Required<Omit<RecipeClock, 'forCalls' | 'waitFor'>> = {
       now: () => process.clock.now(),
-      // Set by others: it goes on while the machine sleeps.
+      // Set externally, so it keeps running while the machine is suspended.
       wallNow: () => epochMs + process.wallOffsetMs + world.time.now,
       setInterval: (fn, ms) => {
         const handle = process.clock.setInterval(fn, ms);
@@ -69,7 +69,10 @@ export class RecipeProcess {
     };
     this.clock = clock;
     this.kv = createKv(engine, {
-      ...{ clock, lifecycle: this.#lifecycle, scheduler: process.turns, member: member.name },
+      clock,
+      lifecycle: this.#lifecycle,
+      scheduler: process.turns,
+      member: member.name,
       random: () => random.next(),
       trackLeases,
     });
@@ -82,31 +85,38 @@ export class RecipeProcess {
     this.registry = createRegistry(this.kv, { ttlMs, clock });
   }
 
-  /** It is about to end, or has: what is asked of it is refused. */
+  /** Whether it is closing or closed, and so refuses calls. */
   get closing(): boolean {
     return this.#closing;
   }
 
-  /** How many timers run for it. */
+  /** The number of its active timers. */
   get timers(): number {
     return this.#timers.size;
   }
 
-  /** What the process has applied, as far as that can be said. */
+  /** The revision that the process has applied, or Infinity if unknown. */
   get revision(): number {
     return this.member.applied?.revision ?? Infinity;
   }
 
-  /** Rests, and longer where the process stands still meanwhile. */
+  /** Sleeps, for longer if the process is paused meanwhile. */
   rest(ms: number): Promise<void> {
     return new Promise((resolve) => {
       this.#world.time.schedule(ms, () => this.member.process.run(resolve));
     });
   }
 
+  /** A signal that aborts after a {@link rest} of `ms`. */
+  abortAfter(ms: number): AbortSignal {
+    const stop = new AbortController();
+    void this.rest(ms).then(() => stop.abort());
+    return stop.signal;
+  }
+
   /**
-   * Holds the event loop: time passes, and timers and messages wait. Whoever waits for this goes on first, as the line
-   * behind a long computation does.
+   * Blocks the event loop: time passes while timers and messages wait. The caller resumes first, like the line after a
+   * long computation.
    */
   block(ms: number): Promise<void> {
     const { process } = this.member;
@@ -119,21 +129,19 @@ export class RecipeProcess {
     });
   }
 
-  /** As a store closes: what stands on it first, then what it keeps alive; it does not wait for ever for that. */
+  /** Closes like a real store: first the close handlers, with a timeout, and then the keep-alives. */
   async close(): Promise<void> {
     this.#closing = true;
-    const closeTimeout = new AbortController();
-    void this.rest(closeTimeoutMs).then(() => closeTimeout.abort());
     await this.#lifecycle.runHandlers((error) => {
       if (!(error instanceof CoterieError)) this.#world.report(`recipes: closing failed: ${String(error)}`);
-    }, closeTimeout.signal);
+    }, this.abortAfter(closeTimeoutMs));
     this.#lifecycle.close();
   }
 }
 
 /**
- * Loads what recipes load when it is first needed. That takes turns of the real event loop, for which a simulated world
- * does not wait.
+ * Preloads the modules that recipes import lazily. That takes iterations of the real event loop, which a simulated
+ * world does not wait for.
  */
 export async function loadRecipes(): Promise<void> {
   const refused = createCron(createKv(new ModelEngine())).schedule('none', 'never', () => undefined);

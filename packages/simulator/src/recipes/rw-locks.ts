@@ -8,7 +8,7 @@ import type { RecipeProcess } from './recipe-process.js';
 
 const names = ['page', 'page/2'];
 
-/** Read–write locks: readers together, writers alone, and writers that go on as readers. */
+/** Read–write locks: shared readers, exclusive writers, and writers that downgrade. */
 export class ReadWriteLocks implements RecipeUse {
   readonly recipe = 'read-write lock';
   readonly #context: RecipeContext;
@@ -40,7 +40,7 @@ export class ReadWriteLocks implements RecipeUse {
     const grant = ledger.granted(queueAt('rw', name), lock, app);
     await this.#context.work(app, grant, random);
     if (random.chance(0.5)) await this.#downgrade(app, grant, lock, random);
-    // Where it was changed there is nothing left to give back.
+    // After a downgrade, there is nothing left to release.
     await this.#context.release(app, lock, random);
   }
 

@@ -10,11 +10,11 @@ const names = ['gpu', 'gpu2'];
 const firstLimit = 3;
 const limitMax = 5;
 
-/** Semaphores whose limit the cluster holds, and changes. */
+/** Semaphores whose limit is stored in the cluster, and changes. */
 export class Semaphores implements RecipeUse {
   readonly recipe = 'semaphore';
   readonly #context: RecipeContext;
-  /** As an application keeps them: they follow the limit. */
+  /** Cached as an application would, so that they follow the stored limit. */
   readonly #kept = new WeakMap<RecipeProcess, Map<string, Semaphore<Kv>>>();
 
   constructor(context: RecipeContext) {
@@ -24,15 +24,15 @@ export class Semaphores implements RecipeUse {
 
   async act(app: RecipeProcess, random: SeededRandom): Promise<void> {
     const name = random.pick(names);
-    // Some were started with another limit, as in a rolling deploy that changes it.
+    // Some use another limit, as during a rolling deploy that changes it.
     const semaphore = random.chance(0.1)
       ? app.locks.semaphore(name, { limit: 1 + random.nextInt(limitMax) })
       : this.#semaphoreOf(app, name);
     try {
       if (random.chance(0.1)) await this.#setLimit(semaphore, random);
-      else await this.#take(app, name, semaphore, random);
+      else await this.#acquire(app, name, semaphore, random);
     } catch (error) {
-      // Another limit was set before this process had heard of any.
+      // Another limit was set before this process had seen any.
       if (error instanceof CoterieError && error.code === 'ERR_CONFLICT') this.#kept.get(app)?.delete(name);
       throw error;
     }
@@ -53,7 +53,7 @@ export class Semaphores implements RecipeUse {
     this.#context.count('limit of permits set');
   }
 
-  async #take(app: RecipeProcess, name: string, semaphore: Semaphore<Kv>, random: SeededRandom): Promise<void> {
+  async #acquire(app: RecipeProcess, name: string, semaphore: Semaphore<Kv>, random: SeededRandom): Promise<void> {
     const permits = random.pick([1, 1, 2, 3]);
     const tries = random.chance(0.2);
     const lock = tries

@@ -5,16 +5,16 @@ import type { RecipeContext, RecipeUse } from './recipe-context.js';
 import type { RecipeProcess } from './recipe-process.js';
 
 const name = 'desk';
-const longestPartMs = 8000;
-/** How long a process serves those who still wait when nobody new comes. */
-const lastPartMs = 1000;
+const joinMsMax = 8000;
+/** How long a process serves the remaining callers at the end of the run. */
+const finalServeMs = 1000;
 
-/** What is called: it says to whom it answers. */
-interface Desk {
+/** A service that returns the caller's ticket. */
+interface EchoService {
   serve(args: { readonly ticket: number }, call: ServedCall): Promise<number>;
 }
 
-/** A service that runs on one process at a time: processes take part for a while, and call it. */
+/** A singleton service. Processes join as candidates for a while, and call it. */
 export class Services implements RecipeUse {
   readonly recipe = 'singleton';
   readonly #context: RecipeContext;
@@ -28,17 +28,17 @@ export class Services implements RecipeUse {
   }
 
   async act(app: RecipeProcess, random: SeededRandom): Promise<void> {
-    if (random.chance(0.4)) await this.#takePart(app, random, random.nextInt(longestPartMs));
+    if (random.chance(0.4)) await this.#join(app, random, random.nextInt(joinMsMax));
     else await this.#call(app, random);
   }
 
-  async #takePart(app: RecipeProcess, random: SeededRandom, ms: number): Promise<void> {
+  async #join(app: RecipeProcess, random: SeededRandom, ms: number): Promise<void> {
     const service = app.singletons.singleton(name, (lead) => this.#begin(app, lead, random));
     await app.rest(ms);
     await service.close();
   }
 
-  #begin(app: RecipeProcess, lead: Lead, random: SeededRandom): Desk {
+  #begin(app: RecipeProcess, lead: Lead, random: SeededRandom): EchoService {
     this.#context.count('service begun');
     const queue = queueAt('singleton', name);
     const grant = this.#context.ledger.granted(queue, lead, app);
@@ -57,7 +57,7 @@ export class Services implements RecipeUse {
   async #call(app: RecipeProcess, random: SeededRandom): Promise<void> {
     const ticket = ++this.#tickets;
     const answer = await this.#context.withRandomTimeout(app, random, (opts) =>
-      app.singletons.singleton<Desk>(name).call('serve', { ticket }, opts),
+      app.singletons.singleton<EchoService>(name).call('serve', { ticket }, opts),
     );
     if (answer === undefined) return;
     this.#context.count('call of a service answered');
@@ -65,12 +65,12 @@ export class Services implements RecipeUse {
       this.#context.report(`service: call ${ticket} of ${app.member.name} is answered by ${answer}`);
   }
 
-  /** Whoever still waits is served. */
+  /** Serves the remaining callers. */
   async end(app: RecipeProcess): Promise<void> {
-    const service = app.singletons.singleton<Desk>(name, {
+    const service = app.singletons.singleton<EchoService>(name, {
       serve: ({ ticket }) => Promise.resolve(this.#serve(ticket)),
     });
-    await app.rest(lastPartMs);
+    await app.rest(finalServeMs);
     await service.close();
   }
 

@@ -46,31 +46,31 @@ const uses: Readonly<Record<RecipeName, RecipeUseClass>> = {
 
 /** In ms. */
 const timesToLive = [400, 2000, 10_000];
-/** Longest rest of a client between two things that it does, in ms. */
+/** A client's longest sleep between two operations, in ms. */
 const paces = [20, 100, 300];
-/** How long a client waits before it may turn to something else; the call goes on. */
+/** How long a client waits for a call before it may move on. The call stays open. */
 const pollMs = 500;
 const reopenChance = 0.02;
-/** Things that are under way at once: beyond them clients wait. */
+/** The most concurrent operations. Beyond it, clients wait. */
 const openMax = 40;
-/** How long the last calls, and the entries of those that are over, may take on a healthy cluster, in ms. */
+/** How long the last calls, and the cleanup of their entries, may take on a healthy cluster, in ms. */
 const waitLimitMs = 60_000;
-const ghostMs = 5000;
-const letGoMs = 1000;
-/** A lock that nobody else uses. */
+const orphanMs = 5000;
+const releaseEveryMs = 1000;
+/** A lock that no other client uses. */
 const inUse = 'in use';
 
-/** What an application may never be told, whatever goes wrong around it. */
-const never: ReadonlySet<ErrorCode> = new Set(['ERR_INVALID_ARGUMENT', 'ERR_DEADLOCK', 'ERR_TOO_MANY_OPS']);
+/** Error codes that no fault may cause. */
+const unexpectedCodes: ReadonlySet<ErrorCode> = new Set(['ERR_INVALID_ARGUMENT', 'ERR_DEADLOCK', 'ERR_TOO_MANY_OPS']);
 
-/** Something that a client does with a recipe. */
-interface Stay {
+/** A client's pending use of a recipe. */
+interface Operation {
   readonly app: RecipeProcess;
   readonly what: string;
   readonly sinceMs: number;
 }
 
-/** Clients that use recipes, in every process of the cluster, each over a store of its own. */
+/** Recipe clients in every process of the cluster. Each process has its own store handle. */
 export class SimRecipes {
   readonly #world: SimWorld;
   readonly #context: RecipeContext;
@@ -78,7 +78,7 @@ export class SimRecipes {
   readonly #leases: NotedLeases;
   readonly #apps = new Map<ClientHost, RecipeProcess>();
   readonly #closed: RecipeProcess[] = [];
-  readonly #open = new Set<Stay>();
+  readonly #open = new Set<Operation>();
   readonly #random: SeededRandom;
   readonly #ttlMs: number;
   readonly #paceMs: number;
@@ -90,7 +90,7 @@ export class SimRecipes {
     const used = recipeNames.filter((name) => world.parameters.recipesUsed.includes(name));
     this.#uses = used.map((name) => new uses[name](this.#context));
     world.counts.declare(this.#uses.map(operationsOf));
-    // Behind all of them.
+    // Registered last, so that all ledgers see a revision first.
     world.onRevision((revision) => this.#context.shown(revision));
     this.#random = new SeededRandom(Math.imul(seed, 0x9e3779b1) ^ 0x4ec1);
     this.#ttlMs = this.#random.pick(timesToLive);
@@ -113,23 +113,23 @@ export class SimRecipes {
     const act = (): void => {
       if (time.now >= parameters.simulatedMs) return;
       const alive = this.#world.clientHosts.filter(({ process }) => !process.paused);
-      if (alive.length === 0 || this.#stays().length >= openMax) {
+      if (alive.length === 0 || this.#pending().length >= openMax) {
         again();
         return;
       }
       const app = this.#appOf(random.pick(alive));
       if (random.chance(reopenChance)) this.#reopen(app);
-      const stay = this.#begin(app, random);
-      const look = (): void => {
-        if (!this.#open.has(stay) || app.member.dead || random.chance(0.2)) again();
-        else time.schedule(pollMs, look);
+      const operation = this.#begin(app, random);
+      const poll = (): void => {
+        if (!this.#open.has(operation) || app.member.dead || random.chance(0.2)) again();
+        else time.schedule(pollMs, poll);
       };
-      time.schedule(1 + random.nextInt(pollMs), look);
+      time.schedule(1 + random.nextInt(pollMs), poll);
     };
     again();
   }
 
-  /** An application closes its store, with all that goes on there, and others of its process go on with a new one. */
+  /** Closes an application's store with its pending work. Later clients in that process get a new one. */
   #reopen(app: RecipeProcess): void {
     this.#apps.delete(app.member);
     this.#context.count('store closed in the middle');
@@ -141,66 +141,66 @@ export class SimRecipes {
     });
   }
 
-  #begin(app: RecipeProcess, random: SeededRandom): Stay {
+  #begin(app: RecipeProcess, random: SeededRandom): Operation {
     const use = random.pick(this.#uses);
-    const stay = { app, what: use.recipe, sinceMs: this.#world.time.now };
-    this.#open.add(stay);
+    const operation = { app, what: use.recipe, sinceMs: this.#world.time.now };
+    this.#open.add(operation);
     use.act(app, random).then(
       () => {
-        this.#open.delete(stay);
+        this.#open.delete(operation);
         this.#context.count(operationsOf(use));
       },
       (error: unknown) => {
-        this.#open.delete(stay);
-        if (error instanceof CoterieError && !never.has(error.code)) return;
+        this.#open.delete(operation);
+        if (error instanceof CoterieError && !unexpectedCodes.has(error.code)) return;
         this.#world.report(
-          `recipes: a client of ${stay.what} saw ${error instanceof Error ? error.stack : String(error)}`,
+          `recipes: a client of ${operation.what} saw ${error instanceof Error ? error.stack : String(error)}`,
         );
       },
     );
-    return stay;
+    return operation;
   }
 
-  /** What is under way where processes live. */
-  #stays(): readonly Stay[] {
-    for (const stay of this.#open) if (stay.app.member.dead) this.#open.delete(stay);
+  /** The pending operations of running processes. */
+  #pending(): readonly Operation[] {
+    for (const operation of this.#open) if (operation.app.member.dead) this.#open.delete(operation);
     return [...this.#open];
   }
 
   /**
-   * The cluster is healthy and nobody comes any more: every call ends, who does not wait or hold has no entry, and when
-   * the processes let go of their stores nothing is left.
+   * On the healed cluster: every call ends, only waiters and holders have entries, and closing the stores leaves
+   * nothing behind.
    */
   async finish(runUntil: RunUntil): Promise<void> {
     const { recipeClients } = this.#world.parameters;
     if (recipeClients === 0 || this.#world.problems.length > 0) return;
-    this.#letGo();
-    if (!(await runUntil(() => this.#stays().length === 0, waitLimitMs))) {
+    this.#releaseWaiters();
+    if (!(await runUntil(() => this.#pending().length === 0, waitLimitMs))) {
       if (this.#world.problems.length > 0) return;
-      const waiting = this.#stays().map(
+      const waiting = this.#pending().map(
         ({ app, what, sinceMs }) => `${what} at ${app.member.name} since ${sinceMs} ms`,
       );
       this.#world.report(`endless: calls do not end: ${waiting.join(', ')}`);
       return;
     }
-    await this.#checkGhosts(runUntil);
+    await this.#checkOrphans(runUntil);
     await this.#close(runUntil);
   }
 
-  /** Whoever waits for others who do not come any more gets what it waits for. */
-  #letGo(): void {
+  /** Releases clients that wait for others who will no longer come. */
+  #releaseWaiters(): void {
     const [member] = this.#world.alive;
-    if (member === undefined || this.#stays().length === 0) return;
+    if (member === undefined || this.#pending().length === 0) return;
     const app = this.#appOf(member);
     for (const use of this.#uses) use.end?.(app).catch(() => undefined);
-    this.#world.time.schedule(letGoMs, () => this.#letGo());
+    this.#world.time.schedule(releaseEveryMs, () => this.#releaseWaiters());
   }
 
   /**
-   * Who neither waits nor holds has no entry. Sessions are kept in use meanwhile: an idle one ends, and would take with
-   * it what somebody has left behind.
+   * Checks that only waiters and holders have entries. Sessions are kept busy meanwhile, because an idle one would end
+   * and delete any leaked entries.
    */
-  async #checkGhosts(runUntil: RunUntil): Promise<void> {
+  async #checkOrphans(runUntil: RunUntil): Promise<void> {
     const { ledger } = this.#context;
     let over = false;
     const keepInUse = async (app: RecipeProcess): Promise<void> => {
@@ -211,8 +211,8 @@ export class SimRecipes {
     };
     const ends = this.#living().map(keepInUse);
     const left = () => ledger.left.filter(({ queue }) => queue !== queueAt('mutex', inUse));
-    // Sessions of the dead end in that time.
-    if (!(await runUntil(() => left().length === 0, 3 * this.#ttlMs + ghostMs)))
+    // Enough time for the sessions of dead processes to expire.
+    if (!(await runUntil(() => left().length === 0, 3 * this.#ttlMs + orphanMs)))
       this.#world.report(
         `ghosts: nobody waits or holds, and there are ${left()
           .map(({ queue, entry }) => queue + entry.id)
@@ -248,7 +248,7 @@ export class SimRecipes {
     for (const each of apps) void each.close().then(() => closed++);
     if (!(await this.#ends('a store does not close', () => closed === apps.length, runUntil))) return;
     const left = (): readonly string[] => [
-      ...[...this.#context.keys].filter((key) => !isToStay(key)),
+      ...[...this.#context.keys].filter((key) => !isPermanent(key)),
       ...[...this.#closed, ...apps]
         .filter(({ member, timers }) => !member.dead && timers > 0)
         .map(({ member, timers }) => `${timers} timers of ${member.name}`),
@@ -264,12 +264,12 @@ export class SimRecipes {
   }
 }
 
-/** The name by which what clients have done with a recipe, from the beginning to the end, is counted. */
+/** The name of the counter for a recipe's completed operations. */
 function operationsOf({ recipe }: RecipeUse): string {
   return `operations of ${recipe}`;
 }
 
-/** The limit of a semaphore is set for good. */
-function isToStay(key: string): boolean {
+/** A semaphore's limit is permanent. */
+function isPermanent(key: string): boolean {
   return /^~recipes\/semaphore\/[^/]*\/limit$/.test(key);
 }

@@ -100,7 +100,7 @@ export class SimTopics implements RecipeUse {
   async #listen(app: RecipeProcess, random: SeededRandom): Promise<void> {
     const stream: Stream = { from: this.#stored.at(-1 - random.nextInt(20))?.revision, received: [] };
     this.#streams.push(stream);
-    const signal = stopAfter(app, random.nextInt(6000));
+    const signal = app.abortAfter(random.nextInt(6000));
     for await (const { data } of this.#topicIn(app).subscribe({ from: stream.from, signal })) {
       stream.received.push(data);
       this.#context.count('message broadcast');
@@ -109,7 +109,7 @@ export class SimTopics implements RecipeUse {
   }
 
   async #work(app: RecipeProcess, group: Group, random: SeededRandom): Promise<void> {
-    const signal = stopAfter(app, random.nextInt(6000));
+    const signal = app.abortAfter(random.nextInt(6000));
     for await (const message of this.#topicIn(app).subscribe({ ...group.options, signal })) {
       this.#delivered(group, message);
       if (random.chance(0.7)) await app.rest(random.nextInt(random.chance(0.05) ? 3000 : 30));
@@ -183,10 +183,4 @@ export class SimTopics implements RecipeUse {
     this.#topics.set(app, topic);
     return topic;
   }
-}
-
-function stopAfter(app: RecipeProcess, ms: number): AbortSignal {
-  const stop = new AbortController();
-  void app.rest(ms).then(() => stop.abort());
-  return stop.signal;
 }

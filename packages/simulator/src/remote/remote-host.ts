@@ -2,7 +2,6 @@ import { RemoteEngine, type ClientPorts, type MemberLink } from '@coterie/client
 import type { ProcessTime, SeededRandom, VirtualTime } from '@coterie/raft/testing';
 import type { ClientHost } from '../clients/client-host.js';
 
-/** What one process without a replica is made of. */
 export interface RemoteHostOptions {
   readonly time: VirtualTime;
   readonly random: SeededRandom;
@@ -12,7 +11,7 @@ export interface RemoteHostOptions {
   readonly report: (problem: string) => void;
 }
 
-/** One run of a process that has the `Kv` of the cluster, and no replica. */
+/** One run of a remote client's process, which has the cluster's `Kv` but no replica. */
 export class RemoteHost implements ClientHost {
   readonly name: string;
   readonly process: ProcessTime;

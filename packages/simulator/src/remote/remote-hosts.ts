@@ -10,11 +10,11 @@ import type { SimParameters } from '../sim-swarm.js';
 import { RemoteHost } from './remote-host.js';
 import { joinEnds, type WireEnd } from './sim-wire.js';
 
-/** What is counted, so that a batch shows whether remote clients were tested at all. */
+/** Counted, so that a batch shows whether remote clients were tested. */
 const remoteCounts = ['client connected', 'client refused', 'client connection lost with its member'] as const;
 
 const dialTimeoutMs = 2000;
-/** A member finds out later than its client that the connection is dead: the client is back before that. */
+/** A member detects a dead connection later than its client, which reconnects before that. */
 const clientKeepAliveMs = 1000;
 const memberKeepAliveMs = 5000;
 const closeTimeoutMs = 10_000;
@@ -39,16 +39,16 @@ interface Wire {
   readonly ends: readonly [client: WireEnd, member: WireEnd];
 }
 
-/** The processes without a replica, and the network between them and the members. */
+/** The remote clients' processes, and the network between them and the members. */
 export class RemoteHosts {
-  /** Those that run, by their names. */
+  /** The running processes, by name. */
   readonly running = new Map<string, RemoteHost>();
   /** A firewall: other connections are refused. */
   reaches = (client: string, member: string): boolean =>
     !this.confined.has(client) || this.confined.get(client) === member;
   /** Clients that reach only this member, or none. Their connections are not reset, so that timeouts can expire. */
   readonly confined = new Map<string, string | undefined>();
-  /** The mean, one way. */
+  /** The mean one-way latency. */
   latencyMs = 1;
   readonly #world: Cluster;
   readonly #random: SeededRandom;
@@ -79,7 +79,8 @@ export class RemoteHosts {
     const share = this.#world.parameters.operations === undefined ? 0.8 : 1;
     const urls = Object.values(this.#world.peers).filter(() => random.chance(share));
     const host = new RemoteHost(name, {
-      ...{ time: this.#world.time, random },
+      time: this.#world.time,
+      random,
       urls: urls.length > 0 ? urls : Object.values(this.#world.peers),
       idleTimeoutMs: random.pick([300, 5000, 300_000]),
       dial: (from, url, signal) => this.#dial(from, url, signal),
@@ -89,7 +90,7 @@ export class RemoteHosts {
     this.#world.note(`boot ${name}`);
   }
 
-  /** The process is gone from one moment to the next; its sockets say so, unless its machine went with it. */
+  /** Kills a process. Its sockets close, unless `silently` simulates the loss of its machine. */
   kill(name: string, silently: boolean): void {
     const host = this.running.get(name);
     if (host === undefined) return;
@@ -99,18 +100,18 @@ export class RemoteHosts {
     host.die();
   }
 
-  /** One direction between a client and a member: nothing arrives until `heal`. */
+  /** Cuts one direction between a client and a member until `heal`. */
   cut(from: string, to: string): void {
     this.#cuts.add(`${from}>${to}`);
   }
 
-  /** Without arguments: every way. */
+  /** Without arguments, heals all directions. */
   heal(from?: string, to?: string): void {
     if (from === undefined || to === undefined) this.#cuts.clear();
     else this.#cuts.delete(`${from}>${to}`);
   }
 
-  /** Connections of a client break in the middle of what they carry. @returns whether there was one */
+  /** Breaks a client's connections mid-transfer. @returns whether it had any */
   reset(host: RemoteHost): boolean {
     if (this.confined.has(host.name)) return false;
     const wires = this.#wires.filter((wire) => wire.host === host && !wire.ends[0].closed);
@@ -121,7 +122,7 @@ export class RemoteHosts {
     return wires.length > 0;
   }
 
-  /** They close as applications do: in time, and nothing of theirs is left. */
+  /** Closes the clients, which must finish in time and leave no calls or timers behind. */
   async finish(openCalls: (host: RemoteHost) => number, runUntil: RunUntil): Promise<void> {
     const { alive } = this;
     let closed = 0;
@@ -182,7 +183,7 @@ export class RemoteHosts {
     });
   }
 
-  /** As the member does for whoever has proved who he is. @returns the client's end */
+  /** Serves a connection as a member does after authentication. @returns the client's end */
   #accept(host: RemoteHost, member: SimMember): WireEnd {
     const world = { time: this.#world.time, latencyMs: () => this.#latency() };
     this.#connections.set(host, this.connections(host) + 1);
@@ -204,7 +205,7 @@ export class RemoteHosts {
     return this.latencyMs * (0.5 + this.#random.next());
   }
 
-  /** Of a process that ends, its machine tells the far end; of a machine without power nobody does. */
+  /** The OS closes a killed process's sockets. After a power loss, the far end is not notified. */
   #memberDied(member: SimMember, how: Death): void {
     for (const wire of this.#wires) {
       if (wire.member !== member) continue;

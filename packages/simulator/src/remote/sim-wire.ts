@@ -3,10 +3,9 @@ import type { ProcessTime, VirtualTime } from '@coterie/raft/testing';
 
 type Listener = (message: unknown) => void;
 
-/** What a wire needs of the world between its two processes. */
 export interface WireWorld {
   readonly time: VirtualTime;
-  /** One way, in ms, drawn anew. */
+  /** Draws a one-way latency, in ms. */
   readonly latencyMs: () => number;
 }
 
@@ -22,15 +21,15 @@ interface Frame {
   readonly dueMs: number;
 }
 
-/** How often it is tried again to get a frame over a way that is cut, in ms. */
+/** The retransmission interval on a cut link, in ms. */
 const resendMs = 50;
-/** Signs of life that may be missing in a row before a connection is given up. */
+/** Consecutive keepalives that may be missed before a connection is dropped. */
 const missesMax = 1;
 const beatsPerKeepAlive = 2;
 
 type Signal = 'ping' | 'pong' | 'end';
 
-/** One direction: all that is sent arrives, in order and late where the way was cut, until an end breaks off. */
+/** One direction of a connection. Until it breaks, everything arrives in order, late if the link was cut. */
 class WireDirection {
   readonly #world: WireWorld;
   readonly #cut: () => boolean;
@@ -44,7 +43,7 @@ class WireDirection {
     this.#arrived = arrived;
   }
 
-  /** What is sent at one moment travels as one. */
+  /** Messages sent at the same moment share one frame. */
   send(message: unknown): void {
     const { now } = this.#world.time;
     const last = this.#frames.at(-1);
@@ -79,7 +78,7 @@ class WireDirection {
 export class WireEnd implements EnginePort {
   readonly #owner: WireProcess;
   readonly #listeners: Record<'message' | 'close', Listener[]> = { message: [], close: [] };
-  #way: WireDirection | undefined;
+  #outgoing: WireDirection | undefined;
   #closed = false;
   #misses = 0;
 
@@ -92,8 +91,8 @@ export class WireEnd implements EnginePort {
   }
 
   /** @param keepAliveMs how long the far end may be silent */
-  open(world: WireWorld, way: WireDirection, keepAliveMs: number): void {
-    this.#way = way;
+  open(world: WireWorld, outgoing: WireDirection, keepAliveMs: number): void {
+    this.#outgoing = outgoing;
     const beat = (): void => {
       if (this.#closed || this.#owner.dead) return;
       world.time.schedule(keepAliveMs / beatsPerKeepAlive, () => this.#owner.process.run(beat));
@@ -112,22 +111,22 @@ export class WireEnd implements EnginePort {
   }
 
   postMessage(message: unknown): void {
-    if (!this.#closed) this.#way?.send({ data: structuredClone(message) });
+    if (!this.#closed) this.#outgoing?.send({ data: structuredClone(message) });
   }
 
-  /** What was posted before goes out first. */
+  /** Earlier messages are sent first. */
   close(): void {
     this.terminate();
   }
 
-  /** The far end hears of it, if anything gets there. */
+  /** Notifies the far end, if it can be reached. */
   terminate(): void {
     if (this.#closed) return;
     this.#signal('end');
     this.#end();
   }
 
-  /** From the far end, at the socket of this process. */
+  /** Handles a frame from the far end. */
   receive(frame: unknown): void {
     this.#owner.process.run(() => {
       if (this.#closed) return;
@@ -147,7 +146,7 @@ export class WireEnd implements EnginePort {
   }
 
   #signal(signal: Signal): void {
-    this.#way?.send(signal);
+    this.#outgoing?.send(signal);
   }
 
   #end(): void {
@@ -160,7 +159,7 @@ interface Data {
   readonly data: unknown;
 }
 
-/** A connection that is open, as a socket is: it breaks as a whole, and each end finds out by itself. */
+/** Creates an open connection. Like a socket, it breaks as a whole, and each end detects that separately. */
 export function joinEnds(
   world: WireWorld,
   client: { readonly owner: WireProcess; readonly cut: () => boolean; readonly keepAliveMs: number },
