@@ -219,7 +219,11 @@ async function bundleCode(order) {
   ]);
 }
 
-/** @param {Order} order */
+/**
+ * This needs Rollup. rolldown-plugin-dts 0.23, the last for Node 20, exports some functions and classes as types only.
+ *
+ * @param {Order} order
+ */
 async function bundleTypes({ from, to, typed, commonJs, whole }) {
   const bundle = await rollup({
     input: inputs(from, typed, '.d.ts'),
