@@ -177,6 +177,8 @@ async function fill(
   let bytes = 0;
   let batchBytes = 0;
   let slice = job.slices();
+  // Reused, because V8 answers many large allocations with full garbage collections.
+  let space: Uint8Array | undefined;
   for (const { key, record } of job.frozen.versions()) {
     job.counters.diskWrites++;
     const before = bytes;
@@ -186,7 +188,8 @@ async function fill(
     if (record === undefined) {
       batch.delete(stored);
     } else {
-      const encoded = encodeRecord(record);
+      const encoded = encodeRecord(record, space);
+      if (encoded.length > (space?.length ?? 0)) space = encoded;
       batch.put(stored, encoded);
       bytes += encoded.length;
     }

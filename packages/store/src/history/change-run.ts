@@ -25,8 +25,12 @@ export interface ChangeRun {
   /** Bytes of all their frames. */
   readonly frameBytes: number;
   revisionAt(at: number): number;
-  /** The frames of events from a position on, before change `end`: about `maxBytes` of them, one event at least. */
-  frames(from: EventPosition, end: number, maxBytes: number): EncodedFrames;
+  /**
+   * The frames of events from a position on, before change `end`: about `maxBytes` of them, one event at least.
+   *
+   * @param allocate provides the memory, if the run has to encode them
+   */
+  frames(from: EventPosition, end: number, maxBytes: number, allocate?: (size: number) => Buffer): EncodedFrames;
   /** The changes from one on: about `maxBytes` of frames, one change at least. */
   read(from: number, maxBytes: number): ReadChanges;
 }
@@ -87,7 +91,7 @@ export class ListedRun implements ChangeRun {
     return (this.#changes[at] as RevisionEvents).revision;
   }
 
-  frames(from: EventPosition, end: number, maxBytes: number): EncodedFrames {
+  frames(from: EventPosition, end: number, maxBytes: number, allocate?: (size: number) => Buffer): EncodedFrames {
     const chosen: { readonly change: RevisionEvents; readonly sub: number }[] = [];
     let { at, sub } = from;
     let size = 0;
@@ -100,7 +104,7 @@ export class ListedRun implements ChangeRun {
         sub = 0;
       }
     }
-    const target = frameTarget(Buffer.allocUnsafe(size));
+    const target = frameTarget(allocate?.(size) ?? Buffer.allocUnsafe(size));
     let offset = 0;
     for (const { change, sub: position } of chosen) offset = writeFrame(target, offset, change, position);
     return { bytes: target.bytes, next: { at, sub } };

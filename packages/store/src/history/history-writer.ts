@@ -24,7 +24,8 @@ export class HistoryWriter {
   /** Frames for the open segment that are not written yet. */
   #gathered: Uint8Array[] = [];
   #gatheredBytes = 0;
-  #space: Uint8Array = new Uint8Array(0);
+  /** Writes are sequential, so they reuse one buffer. Otherwise each would leave half a megabyte of garbage. */
+  #space = Buffer.alloc(0);
   /** The last revision with gathered frames. */
   #gatheredRevision = 0;
   #nextOrdinal: number;
@@ -133,7 +134,7 @@ export class HistoryWriter {
       if (this.#open === undefined) await this.#create(run.revisionAt(position.at));
       // Cut where the file is full, but only between two revisions: a revision never spans two files.
       const room = Math.max(1, Math.min(this.#sliceBytes, this.#segmentRoom));
-      const { bytes, next } = run.frames(position, to, room);
+      const { bytes, next } = run.frames(position, to, room, (size) => this.#spaceAt(this.#gatheredBytes, size));
       this.#gathered.push(bytes);
       this.#gatheredBytes += bytes.length;
       this.#gatheredRevision = run.revisionAt(next.sub === 0 ? next.at - 1 : next.at);
@@ -174,17 +175,21 @@ export class HistoryWriter {
     this.#open = { file, segment: { ...segment, lastRevision, bytes: segment.bytes + bytes.length } };
   }
 
-  /** Writes are sequential, so they reuse one buffer. Otherwise each would leave half a megabyte of garbage. */
+  #spaceAt(at: number, size: number): Buffer {
+    if (this.#space.length < at + size) this.#space = Buffer.allocUnsafeSlow(at + size);
+    return this.#space.subarray(at, at + size);
+  }
+
   #together(): Uint8Array {
-    const [only, ...others] = this.#gathered;
-    if (others.length === 0) return only!;
-    if (this.#space.length < this.#gatheredBytes) this.#space = Buffer.allocUnsafeSlow(this.#gatheredBytes);
+    if (this.#gathered.length === 1) return this.#gathered[0]!;
+    const whole = this.#spaceAt(0, this.#gatheredBytes);
     let at = 0;
     for (const bytes of this.#gathered) {
-      this.#space.set(bytes, at);
+      // Frames that were encoded into the space are in place.
+      if (bytes.buffer !== whole.buffer) whole.set(bytes, at);
       at += bytes.length;
     }
-    return this.#space.subarray(0, at);
+    return whole;
   }
 
   #forget(): void {

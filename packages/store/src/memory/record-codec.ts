@@ -46,9 +46,10 @@ export function checkRecord(key: BinaryKey, record: KeyRecord): void {
 const head = new Uint8Array(recordHeadBytes);
 const headView = new DataView(head.buffer);
 
-/** The value of a key in LevelDB. */
-export function encodeRecord(record: KeyRecord): Uint8Array {
-  const bytes = Buffer.allocUnsafe(recordHeadBytes + record.value.length);
+/** The value of a key in LevelDB. @param space is overwritten if the record fits */
+export function encodeRecord(record: KeyRecord, space?: Uint8Array): Uint8Array {
+  const size = recordHeadBytes + record.value.length;
+  const bytes = space !== undefined && size <= space.length ? space.subarray(0, size) : Buffer.allocUnsafe(size);
   writeRecordHead(headView, 0, record);
   bytes.set(head);
   bytes.set(record.value, recordHeadBytes);

@@ -37,7 +37,7 @@ export interface OrderedCursor {
 
 /** Changes that become visible and durable atomically. A batch may be filled over many event-loop iterations. */
 export interface OrderedBatch {
-  /** The bytes of `value` must not change until the batch is written. */
+  /** Copies the value. */
   put(key: OrderedKey, value: Uint8Array): void;
   delete(key: OrderedKey): void;
   /**
