@@ -12,6 +12,7 @@ import { History } from './history/history.js';
 import type { DiskImage } from './images/disk-image.js';
 import { DiskImages } from './images/disk-images.js';
 import { Layers } from './memory/layers.js';
+import { ScannedKeys } from './memory/scanned-keys.js';
 import type { Memtable } from './memory/memtable.js';
 import { RecentChanges } from './memory/recent-changes.js';
 import { RecordCache } from './memory/record-cache.js';
@@ -106,7 +107,8 @@ export class StoreInstance {
     // Damage fails the store as well as the read. A member with a damaged state must not continue, least of all as
     // leader: it could neither serve that record nor send its state to another member.
     this.#images = new DiskImages({ directory, store, ordered, counters, damaged: this.fail });
-    this.layers = new Layers(this.#nextCheckpointImage(), new RecordCache(limits.cacheBytes), checkpoint.state.keys);
+    const [cache, scanned] = [new RecordCache(limits.cacheBytes), new ScannedKeys(limits.cacheBytes / 4)];
+    this.layers = new Layers(this.#nextCheckpointImage(), cache, scanned, checkpoint.state.keys);
     this.prefetch = new Prefetch(this.layers, limits, this.fail);
     this.reads = new PointReads(this.layers, limits.pendingReads, defer);
     this.recent = new RecentChanges(checkpoint.state.revision, limits);

@@ -21,7 +21,7 @@ export interface StoreLimits {
   readonly sliceRecords: number;
   /** Bytes that one turn handles, and that one read or write of a file moves; default 512 KiB. */
   readonly sliceBytes: number;
-  /** Bytes of clean records kept for reading; default 64 MiB. */
+  /** Bytes of cached records; default 64 MiB. The keys that range reads found may take a quarter more. */
   readonly cacheBytes: number;
   /** Bytes of ranges loaded for entries that will be applied; default 32 MiB. One range is always taken. */
   readonly prefetchBytes: number;

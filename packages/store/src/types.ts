@@ -91,6 +91,8 @@ export interface WantedRange {
 export interface ViewRange {
   readonly range: KeyRange;
   readonly reverse: boolean;
+  /** Whether a repeated scan may be answered from memory. By default it reads and verifies the disk. */
+  readonly cached?: boolean;
 }
 
 /** The size of a scan's pages. */

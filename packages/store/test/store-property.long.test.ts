@@ -172,7 +172,7 @@ class Life {
     const range = this.#range();
     const reverse = this.#n(2) === 0;
     const found: KeyedRecord[] = [];
-    for await (const page of view.scan({ range, reverse, ...this.#pageSize() })) found.push(...page);
+    for await (const page of view.scan({ range, reverse, cached: true, ...this.#pageSize() })) found.push(...page);
     expect(show(found)).toEqual(show(this.model.range(view.revision, range, reverse)));
     if (view.count !== undefined) expect(await view.count(range)).toBe(found.length);
     await view.close();

@@ -217,7 +217,7 @@ export class Reads {
     let sent = { entries: 0, bytes: 0 };
     // One extra record shows whether there are more.
     const pageRecords = limit > 0 ? limit + 1 : undefined;
-    for await (const page of view.scan({ range, reverse, pageBytes, pageRecords })) {
+    for await (const page of view.scan({ range, reverse, pageBytes, pageRecords, cached: true })) {
       checkWanted(request);
       for (const { key, record } of page) {
         if (request.part !== undefined && bytes - sent.bytes >= pageBytes) {

@@ -2,6 +2,7 @@ import type { DiskImage } from '../images/disk-image.js';
 import { Memtable } from './memtable.js';
 import { MemtableStack } from './memtable-stack.js';
 import type { RecordCache } from './record-cache.js';
+import type { ScannedKeys } from './scanned-keys.js';
 import type { BinaryKey } from '@coterie/kv/commands';
 import type { KeyEvent, KeyRecord } from '../types.js';
 
@@ -12,10 +13,11 @@ export class Layers {
   revision = 0;
   #keys: number;
 
-  /** @param keys the number of keys on disk */
+  /** @param scanned of the current image @param keys the number of keys on disk */
   constructor(
     public image: DiskImage,
     readonly cache: RecordCache,
+    readonly scanned: ScannedKeys,
     keys: number,
   ) {
     this.#keys = keys;
@@ -79,6 +81,7 @@ export class Layers {
     const old = this.image;
     this.image = image;
     this.memtables = memtables;
+    this.scanned.clear();
     old.release();
   }
 }

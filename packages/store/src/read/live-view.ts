@@ -1,10 +1,12 @@
 import { CoterieError } from '@coterie/errors';
 import { nextTurn, type Defer } from '../completion.js';
 import { behind } from '../images/deleted-runs.js';
-import type { DiskImage, RecordCursor } from '../images/disk-image.js';
+import type { DiskImage } from '../images/disk-image.js';
+import type { Layers } from '../memory/layers.js';
 import { mergeOrdered, type MemtableStack } from '../memory/memtable-stack.js';
 import { nextPageRecords } from '../ordered/checked-cursor.js';
 import type { PointReads } from './point-reads.js';
+import type { ScanPacer } from './scan-pacer.js';
 import type { BinaryKey } from '@coterie/kv/commands';
 import type { KeyedRecord, KeyRecord, PageSize, StoreView, ViewRange } from '../types.js';
 
@@ -12,10 +14,19 @@ import type { KeyedRecord, KeyRecord, PageSize, StoreView, ViewRange } from '../
 export interface ViewSource {
   readonly image: DiskImage;
   readonly memtables: MemtableStack;
+  /** The current state, for its caches. */
+  readonly layers: Layers;
   readonly revision: number;
   readonly reads: PointReads;
+  readonly pacer: ScanPacer;
   readonly defer: Defer;
   readonly closed: (error: () => Error) => void;
+}
+
+/** The first keys of a range in an image, and the records of those that the view still has. */
+interface StoredPage {
+  readonly keys: readonly BinaryKey[];
+  readonly live: readonly KeyedRecord[];
 }
 
 const viewClosed = (): Error => new CoterieError('ERR_CLOSED', { message: 'the view is closed' });
@@ -32,8 +43,6 @@ export const pageRecordBytes = 64;
 export class LiveView implements StoreView {
   readonly revision: number;
   readonly #source: ViewSource;
-  /** The cursors of unfinished scans. Each holds the image. */
-  readonly #cursors = new Set<RecordCursor>();
   /** Creates the error for reads after the end. Lazy, because most views are never read after that. */
   #ended: (() => Error) | undefined;
 
@@ -64,26 +73,22 @@ export class LiveView implements StoreView {
     let rest = what.range;
     let stored: readonly KeyedRecord[] = [];
     let more = true;
-    try {
-      for (;;) {
-        if (stored.length === 0 && more) {
-          stored = (await storedPages.next()).value ?? [];
-          this.#check();
-          more = stored.length > 0;
-        }
-        const remembered = memtables.created(rest, reverse, this.revision);
-        const page = fillPage(stored, more, remembered, { ...what, pageRecords });
-        const last = page.at(-1);
-        if (last === undefined) return;
-        stored = stored.slice(page.reduce((count, entry) => (entry === stored[count] ? count + 1 : count), 0));
-        rest = behind(rest, last.key, reverse);
-        pageRecords = nextPageRecords(pageRecords);
-        yield page;
-        await nextTurn(defer);
+    for (;;) {
+      if (stored.length === 0 && more) {
+        stored = (await storedPages.next()).value ?? [];
         this.#check();
+        more = stored.length > 0;
       }
-    } finally {
-      await storedPages.return();
+      const remembered = memtables.created(rest, reverse, this.revision);
+      const page = fillPage(stored, more, remembered, { ...what, pageRecords });
+      const last = page.at(-1);
+      if (last === undefined) return;
+      stored = stored.slice(page.reduce((count, entry) => (entry === stored[count] ? count + 1 : count), 0));
+      rest = behind(rest, last.key, reverse);
+      pageRecords = nextPageRecords(pageRecords);
+      yield page;
+      await nextTurn(defer);
+      this.#check();
     }
   }
 
@@ -96,9 +101,6 @@ export class LiveView implements StoreView {
   end(error: () => Error): void {
     if (this.#ended !== undefined) return;
     this.#ended = error;
-    // A caller that stopped between two pages may never resume.
-    for (const cursor of this.#cursors) cursor.close();
-    this.#cursors.clear();
     this.#source.memtables.active.closeView();
     this.#source.image.release();
     this.#source.closed(error);
@@ -106,31 +108,59 @@ export class LiveView implements StoreView {
 
   /** The records on disk with the memtables' changes, in pages that are not empty. Skips known runs of deleted keys. */
   async *#storedPages(what: ViewRange & PageSize): AsyncGenerator<readonly KeyedRecord[], void> {
-    const { memtables, image, revision } = this.#source;
-    const { range, reverse, pageBytes, pageRecords } = what;
+    const { image, layers, revision } = this.#source;
+    const { range, reverse } = what;
+    let { pageRecords } = what;
     // What follows the last live record.
     let gap = range;
-    for (;;) {
-      const cursor = image.iterate(image.deletedRuns.rest(gap, reverse, revision), reverse, pageBytes, pageRecords);
-      this.#cursors.add(cursor);
-      try {
-        for (let skips = false; !skips;) {
-          const page = await this.#read(cursor.next());
-          this.#check();
-          if (page.length === 0) return;
-          const live = [...memtables.visible(page, revision)];
-          const deleted = live.length === 0 ? page.length : page.findIndex(({ key }) => key === live[0]!.key);
-          if (deleted > 0) image.deletedRuns.remember(gap, reverse, page[deleted - 1]!.key, revision);
-          if (live.length === 0) continue;
-          gap = behind(range, live.at(-1)!.key, reverse);
-          yield live;
-          skips = image.deletedRuns.rest(gap, reverse, revision) !== gap;
-        }
-      } finally {
-        this.#cursors.delete(cursor);
-        cursor.close();
-      }
+    for (let rest = image.deletedRuns.rest(gap, reverse, revision); ; pageRecords = nextPageRecords(pageRecords)) {
+      const known = what.cached === true && image === layers.image ? layers.scanned.get(rest, reverse) : undefined;
+      const { keys, live } =
+        (known && (await this.#pageInMemory(known.slice(0, pageRecords)))) ??
+        (await this.#pageOnDisk({ ...what, range: rest, pageRecords }, known !== undefined));
+      if (keys.length === 0) return;
+      const deleted = live.length === 0 ? keys.length : keys.indexOf(live[0]!.key);
+      if (deleted > 0) image.deletedRuns.remember(gap, reverse, keys[deleted - 1]!, revision);
+      rest = behind(range, keys.at(-1)!, reverse);
+      if (live.length === 0) continue;
+      gap = behind(range, live.at(-1)!.key, reverse);
+      yield live;
+      const skipped = image.deletedRuns.rest(gap, reverse, revision);
+      if (skipped !== gap) rest = skipped;
     }
+  }
+
+  /** Undefined unless the records of all these keys of the image are in memory. */
+  async #pageInMemory(keys: readonly BinaryKey[]): Promise<StoredPage | undefined> {
+    const { layers, memtables, revision, pacer } = this.#source;
+    await pacer.take(keys.length);
+    this.#check();
+    const live: KeyedRecord[] = [];
+    for (const key of keys) {
+      // The cache has the newest version, which is the view's if it is not newer than the view.
+      let record = layers.cache.get(key);
+      if (typeof record !== 'object' || record.modRevision > revision) {
+        const version = memtables.at(key, revision);
+        if (version === undefined) return undefined;
+        ({ record } = version);
+      }
+      if (record !== undefined) live.push({ key, record });
+    }
+    return { keys, live };
+  }
+
+  async #pageOnDisk(what: ViewRange & PageSize, repeated: boolean): Promise<StoredPage> {
+    const { layers, memtables, image, revision } = this.#source;
+    const { range, reverse, pageBytes, pageRecords, cached } = what;
+    this.#check();
+    const cursor = image.iterate(range, reverse, pageBytes, pageRecords);
+    const page = await this.#read(cursor.next()).finally(() => cursor.close());
+    this.#check();
+    // A scan that runs only once must not evict the cache.
+    if (repeated) for (const { key, record } of page) layers.admit(image, key, record);
+    const keys = page.map(({ key }) => key);
+    if (cached === true && image === layers.image) layers.scanned.set(range, reverse, keys);
+    return { keys, live: [...memtables.visible(page, revision)] };
   }
 
   /** Ending a view can make its pending reads fail. They then report why the view ended. */

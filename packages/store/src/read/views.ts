@@ -5,6 +5,7 @@ import { OpenList } from '../open-list.js';
 import { LiveView } from './live-view.js';
 import type { Memtable } from '../memory/memtable.js';
 import type { PointReads } from './point-reads.js';
+import { ScanPacer } from './scan-pacer.js';
 import type { StoreLimits } from '../store-limits.js';
 
 const heldTooLong = (): Error =>
@@ -18,6 +19,7 @@ export class Views {
   readonly #reads: PointReads;
   readonly #limits: StoreLimits;
   readonly #defer: Defer;
+  readonly #pacer: ScanPacer;
   readonly #open = new OpenList<LiveView>();
   /** Memtables that are on disk and that a view may still read. */
   #retired: Memtable[] = [];
@@ -27,6 +29,7 @@ export class Views {
     this.#reads = reads;
     this.#limits = limits;
     this.#defer = defer;
+    this.#pacer = new ScanPacer(defer);
   }
 
   /** @throws CoterieError ERR_OVERLOADED */
@@ -38,8 +41,10 @@ export class Views {
     const view = new LiveView({
       image,
       memtables,
+      layers: this.#layers,
       revision,
       reads: this.#reads,
+      pacer: this.#pacer,
       defer: this.#defer,
       closed: (error) => {
         remove();

@@ -1,0 +1,103 @@
+import { expect, test, vi } from 'vitest';
+import { ScannedKeys } from '../src/memory/scanned-keys.js';
+import { DiskImage } from '../src/images/disk-image.js';
+import { ScanPacer } from '../src/read/scan-pacer.js';
+import type { StoreView } from '../src/types.js';
+import { World, Writer, bytes, settled, text, tinyLimits } from './fixture.js';
+
+const roomy = { ...tinyLimits, cacheBytes: 200_000 };
+
+async function read(view: StoreView, options: object = {}): Promise<string[]> {
+  const found: string[] = [];
+  for await (const page of view.scan({
+    range: { start: '' },
+    reverse: false,
+    pageBytes: 400,
+    cached: true,
+    ...options,
+  }))
+    found.push(...page.map(({ key, record }) => `${key}=${text(record.value)}`));
+  return found;
+}
+
+async function checkpoint(world: World, writer: Writer): Promise<void> {
+  writer.store.logDurable(writer.index);
+  await world.schedule.until(writer.store.checkpointNow());
+}
+
+test('a repeated scan reads the disk only until its records are cached, unless it must verify the disk', async () => {
+  const world = new World(1);
+  const first = new Writer(await world.open(roomy));
+  for (let at = 10; at < 40; at++) first.apply([[`k${at}`, bytes(`${at}`)]]);
+  await checkpoint(world, first);
+  await world.schedule.until(first.store.close());
+  const view = (await world.open(roomy)).view();
+  const iterate = vi.spyOn(DiskImage.prototype, 'iterate');
+  const diskReads = async (options?: object): Promise<number> => {
+    iterate.mockClear();
+    expect(await world.schedule.until(read(view, options))).toHaveLength(30);
+    return iterate.mock.calls.length;
+  };
+  expect(await diskReads()).toBeGreaterThan(1);
+  expect(await diskReads()).toBeGreaterThan(1);
+  expect(await diskReads()).toBe(0);
+  expect(await diskReads({ cached: false })).toBeGreaterThan(1);
+  iterate.mockRestore();
+});
+
+test.each([1, 2, 3, 4, 5, 6])('cached scans of old and new views are exact under writes, seed %i', async (seed) => {
+  const world = new World(seed);
+  const writer = new Writer(await world.open(seed % 2 === 0 ? roomy : { ...roomy, cacheBytes: 8_000 }));
+  const n = (bound: number): number => world.random.nextInt(bound);
+  const model = new Map<string, string>();
+  const views: { view: StoreView; state: [string, string][] }[] = [];
+  for (let step = 0; step < 400; step++) {
+    const [key, value] = [`k${10 + n(40)}`, n(3) === 0 ? undefined : `${step}`];
+    if (value === undefined) model.delete(key);
+    else model.set(key, value);
+    writer.apply([[key, value === undefined ? undefined : bytes(value)]]);
+    writer.store.logDurable(writer.index);
+    if (n(40) === 0) writer.store.checkpointSoon();
+    views.push({ view: writer.store.view(), state: [...model].sort() });
+    if (views.length > 5) await views.splice(n(5), 1)[0]!.view.close();
+    const { view, state } = views[n(views.length)]!;
+    const [range, reverse] = [[{ start: '' }, { start: 'k2', end: 'k3' }, { start: 'k2' }][n(3)]!, n(2) === 0];
+    const within = state
+      .filter(([key]) => key >= range.start && key < (range.end ?? 'z'))
+      .map((pair) => pair.join('='));
+    const found = await world.schedule.until(read(view, { range, reverse, pageRecords: [1, 4, undefined][n(3)] }));
+    expect(found).toEqual(reverse ? within.reverse() : within);
+  }
+  expect(writer.checkpoints.length).toBeGreaterThan(3);
+});
+
+test('the remembered keys are bounded, and ranges are told apart', () => {
+  const scanned = new ScannedKeys(1_000);
+  scanned.set({ start: 'a b' }, false, ['a b']);
+  expect(scanned.get({ start: 'a b' }, false)).toEqual(['a b']);
+  expect([scanned.get({ start: 'a', end: 'b' }, false), scanned.get({ start: 'a b' }, true)]).toEqual([
+    undefined,
+    undefined,
+  ]);
+  scanned.set({ start: 'b' }, false, ['b'.repeat(500)]);
+  expect(scanned.get({ start: 'a b' }, false)).toBeUndefined();
+  scanned.set({ start: 'c' }, false, ['c'.repeat(1_000)]);
+  expect(scanned.get({ start: 'c' }, false)).toBeUndefined();
+});
+
+test('scans from memory yield to the event loop, and start in call order', async () => {
+  const deferred: (() => void)[] = [];
+  const pacer = new ScanPacer((fn) => deferred.push(fn));
+  const started: number[] = [];
+  for (const [at, records] of [1_500, 1_000, 3_000, 0].entries()) void pacer.take(records).then(() => started.push(at));
+  for (const expected of [
+    [0, 1],
+    [0, 1, 2],
+    [0, 1, 2, 3],
+  ]) {
+    await settled();
+    expect(started).toEqual(expected);
+    deferred.shift()!();
+  }
+  expect(deferred).toEqual([]);
+});
