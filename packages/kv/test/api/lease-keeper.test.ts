@@ -131,3 +131,13 @@ test('a store that closes revokes what it keeps alive, and nothing else', async 
   expect(engine.state.history.at(-1)?.events[0]?.reason).toBe('revoked');
   expect([kept.held, other.held]).toEqual([false, false]);
 });
+
+test('explicit renewals of one moment share a command, and each has its own result', async () => {
+  const { kv, engine } = setUp();
+  const leases = await Promise.all([1, 2, 3, 4].map(() => kv.lease({ ttlMs: 1_000, keepAlive: false })));
+  await engine.write({ kind: 'revokeLease', id: leases[1]!.id, generation: 0 }, {});
+  const renewals = leases.map((lease, at) => lease.renew(at === 3 ? { timeoutMs: 500 } : undefined));
+  const outcomes = await Promise.allSettled(renewals);
+  expect(outcomes.map(({ status }) => status)).toEqual(['fulfilled', 'rejected', 'fulfilled', 'fulfilled']);
+  expect(engine.renewals.map((renewal) => renewal.leases)).toEqual([1, 3]);
+});

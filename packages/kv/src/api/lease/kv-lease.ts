@@ -35,6 +35,7 @@ export interface LeaseOwner {
   readonly epoch: number;
   now(): Moment;
   renew(leases: readonly KvLease[], control: CallControl): Promise<void>;
+  renewWithOthers(lease: KvLease): Promise<void>;
   forget(lease: KvLease): void;
 }
 
@@ -112,7 +113,9 @@ export class KvLease implements Lease {
   async renew(opts?: CallOptions): Promise<void> {
     const control = callControl(opts);
     if (!this.held) throw notFound(this.id, 'it has ended, or may have expired');
-    await this.#keeper.renew([this], control);
+    // A handle that only observes its lease may lack the permission, which only a command of its own reports.
+    const shares = this.#closeRevokes && control.signal === undefined && control.timeoutMs === undefined;
+    await (shares ? this.#keeper.renewWithOthers(this) : this.#keeper.renew([this], control));
     if (!this.held) throw notFound(this.id, 'it has ended, or may have expired');
   }
 

@@ -33,6 +33,8 @@ export class LeaseKeeper implements LeaseOwner {
   #timerMs = 0;
   #sentMs = -Infinity;
   #epoch = 0;
+  /** The explicit renewals that wait for the next microtask. */
+  #merged: { readonly leases: KvLease[]; readonly done: Promise<void> } | undefined;
 
   constructor(engine: KvEngine, clock: KvClock, lifecycle: KvLifecycle) {
     this.engine = engine;
@@ -126,6 +128,22 @@ export class LeaseKeeper implements LeaseOwner {
       // Other errors are retried. If no retry succeeds, the handles expire.
       if (isForbidden(error)) for (const lease of due) lease.lose('this process is not permitted to renew it');
     });
+  }
+
+  /** Calls that are made together share one command. */
+  renewWithOthers(lease: KvLease): Promise<void> {
+    if (this.#merged === undefined || this.#merged.leases.length >= replicatedLimits.renewalsPerCommand) {
+      const leases: KvLease[] = [];
+      const send = (): Promise<void> | undefined => {
+        this.#merged = undefined;
+        // The id of a lease that was lost meanwhile may belong to another one.
+        const held = leases.filter(({ signal }) => !signal.aborted);
+        return held.length === 0 ? undefined : this.renew(held, {});
+      };
+      this.#merged = { leases, done: Promise.resolve().then(send) };
+    }
+    this.#merged.leases.push(lease);
+    return this.#merged.done;
   }
 
   async renew(leases: readonly KvLease[], control: CallControl): Promise<void> {
