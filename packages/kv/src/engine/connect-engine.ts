@@ -1,7 +1,7 @@
 import { CoterieError, fromPlainError, toPlainError, type Outcome, type PlainError } from '@coterie/errors';
 import type { CallControl, EngineStream, KvEngine } from './engine.js';
 import { onceAborted } from '../api/runtime/abort-listeners.js';
-import { ofParts } from './answer-parts.js';
+import { ofParts, type SentEntries } from './answer-parts.js';
 import { forPort, type FromEngine, type ToEngine } from './port-messages.js';
 import { PortStream } from './port-stream.js';
 import { defaultPortLimits, kvSurface, type EnginePort, type PortLimits, type Surface } from './surface.js';
@@ -46,7 +46,7 @@ export interface EngineConnection<E> {
 interface PendingCall extends WaitingCall {
   readonly unlisten: (() => void) | undefined;
   /** Of a large answer, what has come. */
-  readonly parts: (readonly unknown[])[];
+  readonly parts: SentEntries[];
   resolve(value: unknown): void;
   reject(error: unknown): void;
 }
@@ -105,14 +105,9 @@ class Connection {
       });
     });
     try {
-      this.#post({
-        kind: 'call',
-        id,
-        method,
-        request: forPort(this.#port, request),
-        timeoutMs,
-        cancellable: signal !== undefined,
-      });
+      const [sent, cancellable] = [forPort(this.#port, request), signal !== undefined];
+      const message = { kind: 'call', id, method, request: sent, timeoutMs, cancellable } as const;
+      this.#post(method === 'range' ? { ...message, packed: true } : message);
     } catch (cause) {
       this.#take(id)?.reject(uncloneable(cause, write));
     }
@@ -191,8 +186,10 @@ class Connection {
   }
 
   #answer(id: number, value: unknown): void {
-    const call = this.#take(id);
-    call?.resolve(call.parts.length === 0 ? value : ofParts(call.parts, value));
+    // Before the call is taken: if this throws, closing the port rejects it.
+    const call = this.#calls.get(id);
+    const whole = call?.method === 'range' || call?.parts.length ? ofParts(call.parts, value) : value;
+    this.#take(id)?.resolve(whole);
   }
 
   #take(id: number): PendingCall | undefined {

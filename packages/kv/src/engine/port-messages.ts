@@ -1,5 +1,6 @@
 import { isUint8Array } from 'node:util/types';
 import type { PlainError } from '@coterie/errors';
+import type { SentEntries } from './answer-parts.js';
 import type { EnginePort } from './surface.js';
 
 /**
@@ -14,6 +15,8 @@ export type ToEngine =
       readonly timeoutMs: number | undefined;
       /** A `cancel` may come. */
       readonly cancellable: boolean;
+      /** The caller also reads packed entries. Releases up to 0.3.0 neither send nor honour it. */
+      readonly packed?: true;
     }
   | { readonly kind: 'notice'; readonly id: 0; readonly method: string; readonly request: unknown }
   | { readonly kind: 'open'; readonly id: number; readonly method: string; readonly request: unknown }
@@ -28,7 +31,7 @@ export type ToEngine =
 export type FromEngine =
   | { readonly kind: 'result'; readonly id: number; readonly value: unknown }
   /** Of a large result: its first entries, or the next ones. The result that ends them has the last. */
-  | { readonly kind: 'part'; readonly id: number; readonly entries: readonly unknown[] }
+  | { readonly kind: 'part'; readonly id: number; readonly entries: SentEntries }
   /** To a pull; without items the stream has ended. */
   | { readonly kind: 'items'; readonly id: number; readonly items: readonly unknown[] | undefined }
   /** Of a call, or of a stream at its next pull. */

@@ -2,7 +2,7 @@ import { CoterieError, toPlainError, toPlainErrorWithCause, type PlainError } fr
 import { throwIfAborted } from '../api/options/call-control.js';
 import { systemScheduler } from '../api/runtime/system-time.js';
 import type { RawEntry } from '../command/operation.js';
-import { hasEntries, inParts } from './answer-parts.js';
+import { hasEntries, inParts, packEntries, type SentEntries } from './answer-parts.js';
 import type { CallControl, EngineStream, KvEngine } from './engine.js';
 import { forPort, type FromEngine, type ToEngine } from './port-messages.js';
 import {
@@ -36,6 +36,7 @@ export interface EngineServer {
 /** `part` sends the first entries of an answer ahead of it, and resolves when the port has room for more. */
 type Control = CallControl & { readonly part: (entries: readonly RawEntry[]) => Promise<void> };
 type Call = (request: unknown, control: Control) => Promise<unknown>;
+type CallMessage = Extract<ToEngine, { kind: 'call' }>;
 type Notice = (request: unknown) => void;
 type Open = (request: unknown) => EngineStream<unknown>;
 
@@ -127,7 +128,7 @@ class Server implements EngineServer {
       : undefined;
   }
 
-  async #call(message: Extract<ToEngine, { kind: 'call' }>): Promise<void> {
+  async #call(message: CallMessage): Promise<void> {
     const { id, method, request, timeoutMs, cancellable } = message;
     const kind = this.#kindOf(method);
     if (kind !== 'read' && kind !== 'write') {
@@ -141,7 +142,7 @@ class Server implements EngineServer {
     // A read that may wait for long must not keep what it holds after the port has closed.
     const lingers = this.#hold !== undefined && kind === 'read' && !(timeoutMs! > 0 && timeoutMs! <= lingerMsMax);
     const controller = cancellable || lingers ? new AbortController() : undefined;
-    const part: Control['part'] = (entries) => this.#sendParts(id, inParts(entries), controller?.signal);
+    const part: Control['part'] = (entries) => this.#sendParts(message, inParts(entries), controller?.signal);
     this.#calls.set(id, controller);
     let release: (() => void) | undefined;
     try {
@@ -149,8 +150,8 @@ class Server implements EngineServer {
       // Called before the first await: the engine sees calls in the order in which they were made.
       const value = await (this.#engine[method] as Call)(request, { timeoutMs, signal: controller?.signal, part });
       const parts = hasEntries(value) ? inParts(value.entries) : [];
-      if (parts.length > 1) await this.#sendParts(id, parts.slice(0, -1), controller?.signal);
-      const last = parts.length > 1 ? { ...(value as object), entries: parts.at(-1) } : value;
+      if (parts.length > 1) await this.#sendParts(message, parts.slice(0, -1), controller?.signal);
+      const last = parts.length > 0 ? { ...(value as object), entries: asAsked(message, parts.at(-1)!) } : value;
       this.#post({ kind: 'result', id, value: forPort(this.#port, last) });
     } catch (error) {
       const unchanged = kind === 'read' || (this.#inProcess && error instanceof CoterieError);
@@ -162,11 +163,12 @@ class Server implements EngineServer {
   }
 
   /** At most one in a turn of the event loop: the application has work of its own. */
-  async #sendParts(id: number, parts: readonly (readonly RawEntry[])[], signal?: AbortSignal): Promise<void> {
+  async #sendParts(call: CallMessage, parts: readonly (readonly RawEntry[])[], signal?: AbortSignal): Promise<void> {
+    const { id } = call;
     for (const entries of parts) {
       // A read goes on after its call has timed out, unless this ends it.
       if (this.#closed || !this.#calls.has(id)) throw cancelled;
-      this.#post({ kind: 'part', id, entries: forPort(this.#port, entries) as typeof entries });
+      this.#post({ kind: 'part', id, entries: forPort(this.#port, asAsked(call, entries)) as SentEntries });
       await (this.#port.room?.() ?? new Promise<void>((resolve) => systemScheduler.defer(resolve)));
       throwIfAborted(signal);
     }
@@ -252,6 +254,11 @@ class Server implements EngineServer {
       this.#forget(id);
     }
   }
+}
+
+/** A single entry is not packed: it may be large, and packing would copy it once more. */
+function asAsked({ packed }: CallMessage, entries: readonly RawEntry[]): SentEntries {
+  return packed === true && entries.length > 1 ? packEntries(entries) : entries;
 }
 
 /** A fault without an outcome (a broken invariant, an answer that cannot be cloned) says nothing about the write. */

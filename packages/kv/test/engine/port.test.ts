@@ -13,6 +13,7 @@ import type {
   RawBatch,
   WatchRequest,
 } from '../../src/engine/engine.js';
+import { ofParts, packEntries } from '../../src/engine/answer-parts.js';
 import { connectEngine, type EngineConnection } from '../../src/engine/connect-engine.js';
 import { ownBytes } from '../../src/engine/port-messages.js';
 import { serveEngine, type EngineServer } from '../../src/engine/serve-engine.js';
@@ -428,6 +429,30 @@ describe('a large answer', () => {
     deepStrictEqual(await engine.range(ask, {}), { revision: 7, entries, more: true });
     expect(sizes.length).toBeGreaterThan(30);
     expect(Math.max(...sizes)).toBeLessThan(300_000);
+  });
+
+  it('has packed entries only for a caller that asks for them', async () => {
+    const { port1, port2 } = new MessageChannel();
+    serveEngine(new LargeEngine(), port1);
+    ends.push(() => port2.close());
+    const firstPart = (id: number, packed?: true): Promise<unknown> =>
+      new Promise((resolve) => {
+        port2.on('message', (part: { id: number; entries: unknown }) => part.id === id && resolve(part.entries));
+        port2.postMessage({ kind: 'call', id, method: 'range', request: ask, packed });
+      });
+    expect(await firstPart(1)).toBeInstanceOf(Array);
+    expect(await firstPart(2, true)).toBeInstanceOf(Uint8Array);
+  });
+
+  it('keeps binary keys, empty values and large numbers when it is packed', () => {
+    const numbers = { createRevision: 2 ** 40, modRevision: 2 ** 53 - 1, version: 3, lease: 2 ** 50 };
+    const two = [
+      { key: '\0\xff', value: new Uint8Array(), ...numbers },
+      { key: 'k', value: Uint8Array.of(1, 2), ...numbers },
+    ];
+    const packed = packEntries(two);
+    expect(ofParts([packed], { more: false, entries: two })).toEqual({ more: false, entries: [...two, ...two] });
+    expect(() => ofParts([], { entries: packed.subarray(0, -1) })).toThrow(RangeError);
   });
 
   it('ends where its call is aborted, or its port closed', async () => {
