@@ -97,6 +97,7 @@ export class RemoteEngine implements KvEngine {
       ...{ replica: session, clock, requestTimeoutMs, patient, leaderKnown, sentBytesMax },
       random: { nextInt: (n) => Math.floor(random() * n) },
       submit: (commands, traces) => session.submit(commands, traces),
+      later: (submit) => void Promise.resolve().then(submit),
       whyPaused: () => this.pool.refusal,
       errorOf: (sequence, code) => session.errorOf(sequence, code),
     });

@@ -28,10 +28,11 @@ function feed<T>(first: T) {
 function world(options: { requestTimeoutMs?: number; patient?: boolean } = {}) {
   const time = new VirtualTime();
   const { clock, turns } = new ProcessTime(time, () => false);
-  const member = { losing: true, refusing: false, backlogBytes: 0, last: 0, received: [] as number[] };
+  const member = { losing: true, refusing: false, backlogBytes: 0, last: 0, received: [] as number[], messages: 0 };
   const news = feed({ name: 'a', state: 'ready', leader: 'a', members: [], featureLevel: 6 });
   const session = feed<SessionNews>({ kind: 'state', last: 0, outcomes: [] });
   const submit = ({ commands }: { commands: Uint8Array[] }) => {
+    member.messages++;
     for (const command of commands.map(decodeCommand)) {
       if (command.kind === 'openSession')
         session.push({ kind: 'opened', nonce: command.nonce, session: 7, last: 0, full: false });
@@ -86,6 +87,15 @@ function world(options: { requestTimeoutMs?: number; patient?: boolean } = {}) {
   };
   return { engine, member, session, pass, put, done, warmUp };
 }
+
+it('sends writes that are issued together in one message, in order', async () => {
+  const { member, pass, put, warmUp } = world();
+  await warmUp();
+  member.messages = 0;
+  put(3);
+  await pass(1);
+  expect([member.messages, member.received]).toEqual([1, [1, 2, 3].map((n) => member.last + n)]);
+});
 
 it('resends a full window that was lost, and sends nothing beyond it', async () => {
   const { member, pass, put, done, warmUp } = world();

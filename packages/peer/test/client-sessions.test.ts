@@ -15,3 +15,13 @@ it('queues at most resultBytes of entries for a client that does not read', asyn
   clients.settled(1, 21, { ...kept, prev });
   expect((await subscriber.next())?.[0]?.kind).toBe('settled');
 });
+
+it('answers a waiting client with all outcomes of an entry at once', async () => {
+  const sessions = { has: () => true, find: () => 1, lastSequence: () => 0, outcome: () => 'gone' as const };
+  const clients = new ClientSessions({ sessions, revision: 2 });
+  const subscriber = clients.follow('nonce');
+  await subscriber.next();
+  const waiting = subscriber.next();
+  for (const sequence of [1, 2, 3]) clients.settled(1, sequence, { kind: 'put', ok: true, revision: 2 });
+  expect(await waiting).toHaveLength(3);
+});

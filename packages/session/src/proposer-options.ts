@@ -22,6 +22,8 @@ export interface ProposerOptions {
    * @returns whether all were accepted; otherwise none was, and the reason explains a later timeout
    */
   readonly submit: (commands: readonly Uint8Array[], traces?: readonly (WriteTrace | null)[]) => SubmitResult;
+  /** If set, it schedules the `submit` of a new write, so that writes issued meanwhile go with it. Default: at once. */
+  readonly later?: (submit: () => void) => void;
   /** Whether a leader is known. Without one, an unsent write times out with ERR_NO_LEADER. Default: always. */
   readonly leaderKnown?: () => boolean;
   /** Why the member refuses all writes, if it does. Writes that were not submitted yet then fail with this error. */

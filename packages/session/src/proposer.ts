@@ -27,6 +27,7 @@ const sweepMs = 25;
 const quietSweeps = 40;
 /** An idle session sends a keepalive four times per TTL, so three may be lost. */
 const keepaliveMs = replicatedLimits.sessionTtlMs / 4;
+const atOnce = (run: () => void): void => run();
 
 /**
  * The client side of an exactly-once session: the writes of one process.
@@ -124,7 +125,7 @@ export class Proposer implements SessionListener {
       window.push({ bytes, call, skipped: false, trace: request.trace });
       this.#awake();
       if (this.#session === 0) this.#openSession();
-      else if (window.unsent === sequence) this.#submitFrom(sequence);
+      else if (window.unsent === sequence) (this.#options.later ?? atOnce)(this.#submitUnsent);
     });
   }
 
@@ -365,6 +366,10 @@ export class Proposer implements SessionListener {
     return result.ok;
   }
 
+  readonly #submitUnsent = (): void => {
+    if (this.#session !== 0 && this.#window.unsent < this.#window.next) this.#submitFrom(this.#window.unsent);
+  };
+
   get #whyNotSubmitted(): SubmitRefusal | 'crowded' | undefined {
     if (this.#options.leaderKnown?.() === false) return 'noLeader';
     if (this.#tableFull) return 'crowded';
@@ -444,7 +449,7 @@ export class Proposer implements SessionListener {
       this.#resends.resetBackoff();
       this.#resends.postpone(now);
     }
-    if (this.#session !== 0 && window.unsent < window.next) this.#submitFrom(window.unsent);
+    this.#submitUnsent();
     if (this.#resends.due(now)) this.#resend(now);
   }
 }

@@ -13,7 +13,7 @@ export class SessionSubscriber implements EngineStream<SessionNews> {
   #nonce: string | undefined;
   #news: SessionNews[] = [];
   #resultBytes = 0;
-  #waiting: ((news: readonly SessionNews[] | undefined) => void) | undefined;
+  #wake: (() => void) | undefined;
   #ended: { readonly error: CoterieError | undefined } | undefined;
 
   constructor(host: ClientSessions) {
@@ -49,16 +49,17 @@ export class SessionSubscriber implements EngineStream<SessionNews> {
       this.end(new CoterieError('ERR_OVERLOADED', { message }));
       return;
     }
-    const waiting = this.#waiting;
-    this.#waiting = undefined;
-    waiting?.(this.#take());
+    this.#wake?.();
+    this.#wake = undefined;
   }
 
-  next(): Promise<readonly SessionNews[] | undefined> {
-    if (this.#news.length > 0) return Promise.resolve(this.#take());
-    const ended = this.#ended;
-    if (ended === undefined) return new Promise((resolve) => (this.#waiting = resolve));
-    return ended.error === undefined ? Promise.resolve(undefined) : Promise.reject(ended.error);
+  async next(): Promise<readonly SessionNews[] | undefined> {
+    if (this.#news.length === 0) {
+      if (this.#ended?.error !== undefined) throw this.#ended.error;
+      // An entry is applied synchronously, so the outcomes of all its commands go into one response.
+      if (this.#ended === undefined) await new Promise<void>((resolve) => (this.#wake = resolve));
+    }
+    return this.#news.length > 0 ? this.#take() : undefined;
   }
 
   close(): void {
@@ -69,7 +70,7 @@ export class SessionSubscriber implements EngineStream<SessionNews> {
     if (this.#ended !== undefined) return;
     this.#ended = { error };
     this.#host.left(this, this.#sessions);
-    this.#waiting?.(undefined);
+    this.#wake?.();
   }
 
   /** Beyond `resultBytes` of undelivered entries, the client reads them from history, as after a reconnect. */
