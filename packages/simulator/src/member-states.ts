@@ -10,7 +10,7 @@ export function states(world: SimWorld): string {
       if (replica === undefined) return `${name}: ${status.state}, no member yet`;
       const { id, role, term, leader, commit, applied, lastIndex, conf } = replica.node.status();
       const outgoing = conf.votersOutgoing.length === 0 ? '' : ` from ${conf.votersOutgoing.join()}`;
-      const paused = member.process.paused ? ', standing still' : '';
+      const paused = member.process.paused ? ', paused' : '';
       return (
         `${name}: ${id}, ${status.state}${paused}, ${role} of term ${term}, leader ${leader}, last ${lastIndex}, commit ${commit}, ` +
         `applied ${applied}, voters ${conf.voters.join()}${outgoing}, learners ${conf.learners.join()}`
