@@ -37,7 +37,7 @@ function linkModules(from, to) {
   fs.mkdirSync(to, { recursive: true });
   for (const name of fs.readdirSync(from)) {
     // What one checkout remembers of its own builds.
-    if (['.cache', '.coterie-install', '.vite'].includes(name)) continue;
+    if (['.cache', '.vite'].includes(name)) continue;
     const file = path.join(from, name);
     if (name === '@coterie') linkModules(file, path.join(to, name));
     else fs.symlinkSync(fs.lstatSync(file).isSymbolicLink() ? fs.readlinkSync(file) : file, path.join(to, name));

@@ -1,16 +1,6 @@
-import { createHash } from 'node:crypto';
 import fs from 'node:fs';
 import path from 'node:path';
 import { run, runNode } from './child.mjs';
-
-/** @param {string} root */
-const stampFile = (root) => path.join(root, 'node_modules', '.coterie-install');
-
-/** What an install depends on: the lock file, and the platform whose binaries it picked. @param {string} root */
-function wantedStamp(root) {
-  const lock = fs.readFileSync(path.join(root, 'package-lock.json'));
-  return `${createHash('sha256').update(lock).digest('hex')} ${process.platform} ${process.arch}\n`;
-}
 
 /**
  * Whether node_modules holds what the lock file asks for, whoever put it there: a tree made by the developer's own `npm
@@ -18,7 +8,7 @@ function wantedStamp(root) {
  *
  * @param {string} root
  */
-function treeMatchesLock(root) {
+export function isInstalled(root) {
   try {
     const read = (/** @type {string} */ file) => JSON.parse(fs.readFileSync(path.join(root, file), 'utf8')).packages;
     const wanted = read('package-lock.json');
@@ -33,15 +23,6 @@ function treeMatchesLock(root) {
   }
 }
 
-/** @param {string} root */
-export function isInstalled(root) {
-  const stamp = fs.existsSync(stampFile(root)) ? fs.readFileSync(stampFile(root), 'utf8') : '';
-  if (stamp === wantedStamp(root)) return true;
-  if (!treeMatchesLock(root)) return false;
-  fs.writeFileSync(stampFile(root), wantedStamp(root));
-  return true;
-}
-
 /** @param {string} output */
 function explain(output) {
   if (/ENOTFOUND|EAI_AGAIN|ECONNREFUSED|ECONNRESET|ETIMEDOUT|ENETUNREACH|ERR_SOCKET_TIMEOUT|ENOTCACHED/.test(output))
@@ -49,7 +30,7 @@ function explain(output) {
   if (/EUSAGE|out of sync|in sync/.test(output))
     return 'package.json and package-lock.json disagree: run `npm install --package-lock-only` and commit the lock file.';
   if (/ENOSPC/.test(output)) return 'The disk is full.';
-  return 'npm ci failed; its output stands above.';
+  return 'npm ci failed; its output is above.';
 }
 
 /**
@@ -61,7 +42,6 @@ function explain(output) {
 export async function install(root) {
   console.error('installing the locked dependencies …');
   const started = performance.now();
-  fs.rmSync(stampFile(root), { force: true });
   const args = ['ci', '--ignore-scripts', '--prefer-offline', '--no-audit', '--no-fund', '--loglevel=error'];
   const npm = process.env['npm_execpath'];
   const options = { cwd: root, capture: true };
@@ -72,6 +52,5 @@ export async function install(root) {
     process.stderr.write(result.output);
     throw new Error(explain(result.output));
   }
-  fs.writeFileSync(stampFile(root), wantedStamp(root));
   console.error(`installed in ${((performance.now() - started) / 1000).toFixed(1)} s`);
 }
