@@ -5,7 +5,7 @@ import { Folder } from '../install/folder.mjs';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 
-/** The fields and the export condition that only a checkout can use. `private` keeps a checkout from being published. */
+/** What only a checkout can use. `private` keeps a checkout from being published. */
 const checkoutOnly = ['private', 'files', 'workspaces', 'scripts', 'devDependencies', '@coterie/source'];
 
 /**
