@@ -27,7 +27,6 @@ const sweepMs = 25;
 const quietSweeps = 40;
 /** An idle session sends a keepalive four times per TTL, so three may be lost. */
 const keepaliveMs = replicatedLimits.sessionTtlMs / 4;
-const atOnce = (run: () => void): void => run();
 
 /**
  * The client side of an exactly-once session: the writes of one process.
@@ -125,7 +124,7 @@ export class Proposer implements SessionListener {
       window.push({ bytes, call, skipped: false, trace: request.trace });
       this.#awake();
       if (this.#session === 0) this.#openSession();
-      else if (window.unsent === sequence) (this.#options.later ?? atOnce)(this.#submitUnsent);
+      else if (window.unsent === sequence) (this.#options.later ?? ((submit) => submit()))(this.#submitUnsent);
     });
   }
 
@@ -288,12 +287,9 @@ export class Proposer implements SessionListener {
   // ----------------------------------------------------------------------------------------------------------- session
 
   #openSession(): void {
-    if (this.#opening.nonce !== undefined) {
-      // All earlier calls were abandoned, and the open command sent for them may be late or lost.
-      if (this.#window.count === 1) this.#resendSoon();
-      return;
-    }
-    this.#submitOpening(this.#opening.begin());
+    if (this.#opening.nonce === undefined) this.#submitOpening(this.#opening.begin());
+    // All earlier calls were abandoned, and the open command sent for them may be late or lost.
+    else if (this.#window.count === 1) this.#resendSoon();
   }
 
   /** @returns whether it was accepted */
@@ -418,16 +414,10 @@ export class Proposer implements SessionListener {
 
   #tick(): void {
     this.#window.pace(this.#options.clock.now());
-    if (this.#window.count > 0) {
-      this.#sweep();
-      return;
-    }
-    if (this.#timerMs === keepaliveMs) {
+    if (this.#window.count > 0) this.#sweep();
+    else if (this.#timerMs === keepaliveMs) {
       if (this.#session !== 0) this.#submit([encodeTouch(this.#session, this.#window.lowest)]);
-      return;
-    }
-    this.#quiet++;
-    if (this.#quiet >= quietSweeps) this.#setTimer(this.#session === 0 ? 0 : keepaliveMs);
+    } else if (++this.#quiet >= quietSweeps) this.#setTimer(this.#session === 0 ? 0 : keepaliveMs);
   }
 
   #sweep(): void {
