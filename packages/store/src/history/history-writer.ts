@@ -47,6 +47,11 @@ export class HistoryWriter {
     this.#finished = [...manifest.segments];
   }
 
+  /** The files as the last append left them. A checkpoint may reference fewer. */
+  get segments(): readonly HistorySegment[] {
+    return this.#finished.concat(this.#open?.segment ?? []);
+  }
+
   /** The number of completed writes and syncs. */
   get steps(): number {
     return this.#steps;
@@ -68,8 +73,7 @@ export class HistoryWriter {
     } catch (error) {
       throw storageError('cannot write the history', error);
     }
-    const segments = this.#open === undefined ? this.#finished : [...this.#finished, this.#open.segment];
-    return { nextOrdinal: this.#nextOrdinal, segments: [...segments] };
+    return { nextOrdinal: this.#nextOrdinal, segments: this.segments };
   }
 
   /**
@@ -82,7 +86,7 @@ export class HistoryWriter {
    */
   async rollBack(manifest: HistoryManifest): Promise<void> {
     const named = new Set(manifest.segments.map(({ ordinal }) => ordinal));
-    const written = this.#open === undefined ? this.#finished : [...this.#finished, this.#open.segment];
+    const written = this.segments;
     await this.close();
     this.#finished = [...manifest.segments];
     for (const { ordinal } of written) {

@@ -49,8 +49,6 @@ export class History {
   #checkpointed: HistoryManifest;
   /** What readers see. */
   #manifest: HistoryManifest;
-  /** What the last append made durable. A checkpoint may reference fewer files. */
-  #written: HistoryManifest;
 
   constructor(
     files: BackgroundFiles,
@@ -62,7 +60,6 @@ export class History {
     this.#segmentFiles = new SegmentFiles(files, directory, limits.sliceBytes);
     this.#checkpointed = manifest;
     this.#manifest = manifest;
-    this.#written = manifest;
     this.#failed = failed;
     this.#writer = new HistoryWriter(files, directory, manifest, limits);
   }
@@ -80,8 +77,7 @@ export class History {
    */
   async append(changes: readonly RunPart[], keepFrom: number, slices?: () => number): Promise<HistoryManifest> {
     try {
-      this.#written = await this.#writer.append(changes, keepFrom, slices);
-      return this.#written;
+      return await this.#writer.append(changes, keepFrom, slices);
     } catch (error) {
       const { cause } = error as Error;
       const noDescriptor = isOutOfDescriptors(cause);
@@ -99,7 +95,6 @@ export class History {
 
   /** Discards what was appended and is not readable yet. @throws CoterieError ERR_STORAGE */
   rollBack(): Promise<void> {
-    this.#written = this.#manifest;
     return this.#writer.rollBack(this.#manifest);
   }
 
@@ -130,10 +125,10 @@ export class History {
     else this.#waiting.push(done);
   }
 
-  /** Called when the checkpoint with this manifest is durable. */
+  /** Called when the checkpoint with this manifest is durable. No append has begun since its own. */
   publish(manifest: HistoryManifest): void {
     const named = new Set(manifest.segments.map(({ ordinal }) => ordinal));
-    for (const { segments } of [this.#manifest, this.#written])
+    for (const { segments } of [this.#manifest, this.#writer])
       for (const { ordinal } of segments) if (!named.has(ordinal)) this.#unreferenced.add(ordinal);
     for (const ordinal of this.#busy) this.#unreferenced.add(ordinal);
     this.#busy.clear();
