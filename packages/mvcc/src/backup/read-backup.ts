@@ -76,7 +76,7 @@ class BackupReader {
       this.#need = trailerBytesMax + 1;
       if (bytes.length - at >= this.#need) throw corruptBackup('it has extra bytes after its end');
     }
-    this.#unread = Uint8Array.from(bytes.subarray(at));
+    this.#unread = new Uint8Array(bytes.subarray(at));
   }
 
   finish(): void {

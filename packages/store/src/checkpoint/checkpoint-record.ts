@@ -113,7 +113,7 @@ function layOut({ state, history }: CheckpointRecord): Uint8Array {
 /** Reads what `encodeCheckpoint` wrote. @throws CoterieError ERR_CORRUPT */
 export function decodeCheckpoint(given: Uint8Array): CheckpointRecord {
   // Copied, because the parts live as long as the store and would keep the whole buffer in memory.
-  const bytes = Uint8Array.from(given);
+  const bytes = new Uint8Array(given);
   const view = new DataView(bytes.buffer);
   const end = bytes.length - checksumBytes;
   if (end < headBytes || view.getUint32(end, true) !== crc32c(bytes, 0, 0, end))

@@ -102,8 +102,9 @@ export async function writeCheckpoint(job: CheckpointJob): Promise<CheckpointRec
   const write = batchWriter(job, recordBytes);
   const last = await fill(job, unfinished, write);
   if (last === undefined) return undefined;
-  last.batch.put(checkpointKey, sealed);
   last.batch.delete(unfinishedKey);
+  // A record may have many megabytes. It goes last, because a batch that grows further copies it again.
+  last.batch.put(checkpointKey, sealed);
   await write(last);
   return record;
 }
@@ -172,7 +173,7 @@ async function fill(
   const { sliceRecords, sliceBytes, checkpointBatchBytes } = job.limits;
   let batch = job.store.batch();
   let keys: OrderedKey[] = [];
-  if (unfinished !== undefined) batch.put(unfinishedKey, unfinished);
+  let first = true;
   let records = 0;
   let bytes = 0;
   let batchBytes = 0;
@@ -200,6 +201,8 @@ async function fill(
     records = 0;
     bytes = 0;
     if (full) {
+      if (first) batch.put(unfinishedKey, unfinished);
+      first = false;
       await write({ batch, keys });
       batch = job.store.batch();
       keys = [];

@@ -85,7 +85,8 @@ async function openClassicOrderedStore(directory: string, bytesMax: number): Pro
   if (version !== undefined) await checkFreeSpace(directory, version);
   const { ClassicLevel } = await loadClassicLevel();
   const level: Level = new ClassicLevel(directory, {
-    ...{ keyEncoding: 'utf8', valueEncoding: 'view' },
+    keyEncoding: 'utf8',
+    valueEncoding: 'view',
     writeBufferSize: writeBufferBytes,
     compression: false,
   });

@@ -89,7 +89,7 @@ export class SnapshotImport implements SnapshotSink {
       if (this.#offset + chunk.length > this.meta.size)
         throw corruptSnapshot(`it is longer than ${this.meta.size} bytes`);
       if (chunk.length < this.#missing) {
-        this.#unread.push(Uint8Array.from(chunk));
+        this.#unread.push(new Uint8Array(chunk));
         this.#missing -= chunk.length;
         this.#offset += chunk.length;
         return;
@@ -102,7 +102,7 @@ export class SnapshotImport implements SnapshotSink {
         bytes = bytes.subarray(blockHeadBytes + block.content.length);
       }
       // Copied: the chunk belongs to the transport's frame.
-      this.#unread = bytes.length === 0 ? [] : [Uint8Array.from(bytes)];
+      this.#unread = bytes.length === 0 ? [] : [new Uint8Array(bytes)];
       this.#missing = missingBytes(bytes);
       this.#offset += chunk.length;
     });

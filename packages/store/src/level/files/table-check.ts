@@ -75,7 +75,7 @@ export class TableCheck {
     const { metaindex, index } = readFooter(await this.#read(file, bytes - footerBytes, footerBytes));
     const end = index.offset + index.size + trailerBytes;
     if (end !== bytes - footerBytes) throw corruptLevel(`its index ends at byte ${end} of ${bytes - footerBytes}`);
-    const stored = Uint8Array.from(await this.#read(file, index.offset, end - index.offset));
+    const stored = new Uint8Array(await this.#read(file, index.offset, end - index.offset));
     await checkInSlices(stored, index);
     return { entries: indexEntries(stored, index.size), metaindex, index };
   }
