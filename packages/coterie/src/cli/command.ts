@@ -17,6 +17,8 @@ export interface Request {
 /** What a command's implementation receives. */
 export interface Call extends Request {
   readonly out: Output;
+  /** The path of this program. */
+  readonly script: string;
   /** Call it after validating all input. The connection is closed automatically. @throws CoterieError as `connect` */
   readonly connect: (tuning?: Tuning) => Promise<Connection>;
 }

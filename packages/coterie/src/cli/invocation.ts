@@ -10,9 +10,12 @@ export function shellWord(text: string): string {
   return `'${text.replaceAll("'", String.raw`'\''`)}'`;
 }
 
-/** How to run this program from another terminal in the same directory, for commands that are printed as examples. */
-export function invocation(): string {
-  const script = process.argv[1] ?? '';
+/**
+ * How to run this program from another terminal in the same directory, for commands that are printed as examples.
+ *
+ * @param script the path of this program
+ */
+export function invocation(script: string): string {
   const isThis = (directory: string): boolean => realPath(join(directory, 'coterie')) === (realPath(script) ?? script);
   // npm adds its own directories to PATH only for the command that it runs.
   const path = (environment['PATH'] ?? '').split(delimiter).filter((each) => !each.includes('node_modules'));

@@ -2,12 +2,18 @@
 // `env -S node --` would hide a locked command's `--env-file` from Node, but BusyBox (Alpine) has no `env -S`, and a
 // `/bin/sh` launcher breaks npm's Windows shims. Users write `--` before the command instead.
 import { readFileSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
+import type { Action, Connection, Request, Tuning } from './command.js';
 import { checkCommandLine, parseCommandLine, unknownCommand, type CommandLine } from './command-line.js';
 import { findCommand } from './command-table.js';
 import { exitCodes, printError, report } from './errors.js';
 import { helpPage, overview } from './help.js';
-import { runCommand } from './run-command.js';
+import { Output } from './output.js';
+import { explainTimeout } from './quorum.js';
 import { keepPipesBlocking } from './system-process.js';
+
+/** Under a process manager such as PM2, `process.argv[1]` is the manager's own script. */
+const script = fileURLToPath(import.meta.url);
 
 async function main(line: CommandLine): Promise<number> {
   const { command } = line;
@@ -19,6 +25,27 @@ async function main(line: CommandLine): Promise<number> {
     return checked === 'help' ? print(helpPage(spec)) : await runCommand(checked.action, checked.request);
   } catch (error) {
     return report(error, command);
+  }
+}
+
+/** Runs a command and closes its connection. @returns the exit code */
+async function runCommand(action: Action, request: Request): Promise<number> {
+  let connection: Promise<Connection> | undefined;
+  let established: Connection | undefined;
+  const open = async (tuning?: Tuning): Promise<Connection> => {
+    const { connectWith } = await import('./connection.js');
+    const client = await connectWith(request.options, tuning);
+    return (established = { client, kv: client.withEncoding({ key: 'bytes', value: 'bytes' }) });
+  };
+  const command = await action.load();
+  const out = new Output(request.options.json === true);
+  try {
+    return await command({ ...request, out, script, connect: (tuning) => (connection ??= open(tuning)) });
+  } catch (error) {
+    throw established === undefined ? error : await explainTimeout(established.client, error);
+  } finally {
+    // The result is already decided, and a session that cannot be closed expires.
+    await established?.client.close().catch(() => undefined);
   }
 }
 

@@ -4,7 +4,7 @@ import { spawn, type ChildProcessByStdio } from 'node:child_process';
 import type { Readable, Writable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
 
-const bin = fileURLToPath(new URL('../../dist/cli/main.js', import.meta.url));
+export const bin = fileURLToPath(new URL('../../dist/cli/main.js', import.meta.url));
 
 export const secret = 'the secret of this test';
 export const readerSecret = 'what one client knows';

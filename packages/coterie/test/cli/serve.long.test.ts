@@ -6,7 +6,9 @@ import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
 import { Dnsmasq, hasDnsmasq } from '@coterie/examples/dnsmasq';
 import { lacks } from '../../../system/test/requirements.js';
-import { readerSecret, run, secret } from './command.js';
+import { ownPm2 } from '../shared-peer/own-pm2.js';
+import { temporaryFolder } from '../thread/threaded.js';
+import { bin, readerSecret, run, secret } from './command.js';
 import { ready, servedMembers, stop } from './served-members.js';
 
 const { directory, serve } = servedMembers();
@@ -26,6 +28,22 @@ test.skipIf(lacks('signals', 'shell'))(
     // Another first try may occupy the default port meanwhile.
     await ready(serve(''));
     expect(await typed((await commands(serve('', {}, cwd)))[1])).toBe('hello');
+  },
+);
+
+// On Windows, all PM2 daemons of a machine use the same named pipes, whatever their PM2_HOME.
+test.skipIf(process.platform === 'win32').each(['fork', 'cluster'])(
+  'under PM2 in %s mode, it prints commands that work',
+  async (mode) => {
+    const cwd = temporaryFolder();
+    const [log, apps] = [path.join(cwd, 'out.log'), path.join(cwd, 'apps.json')];
+    const app = { script: bin, args: `serve --advertise ${await freeUrl()}`, cwd, exec_mode: mode, out_file: log };
+    fs.writeFileSync(apps, JSON.stringify({ apps: [{ ...app, merge_logs: true }] }));
+    await ownPm2(cwd)('start', apps);
+    await expect.poll(() => fs.readFileSync(log, 'utf8'), { timeout: 30_000 }).toContain('Ctrl-C');
+    const commands = fs.readFileSync(log, 'utf8').match(/.*--urls.*/g)!;
+    const { stdout } = await promisify(execFile)('sh', ['-c', commands.join(' && ')], { cwd });
+    expect(stdout).toMatch(/^revision \d+\nhello$/);
   },
 );
 

@@ -1,33 +1,17 @@
-import { execFile } from 'node:child_process';
 import fs from 'node:fs';
 import http from 'node:http';
-import { createRequire } from 'node:module';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { promisify } from 'node:util';
 import { freePorts } from '@coterie/examples/free-ports';
-import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { openSharedPeer } from '../../src/index.js';
 import { temporaryFolder } from '../thread/threaded.js';
 import { hostOptions, pauseReport, workerFile } from './hosts.js';
+import { ownPm2 } from './own-pm2.js';
 
 /** The full size is 10 reloads of 4 workers on each host. */
 const reloads = Number(process.env.PM2_RELOADS ?? 2);
 const instances = Number(process.env.PM2_WORKERS ?? 2);
-
-/** Runs commands of a PM2 daemon that belongs to this test, and never contacts PM2's servers. */
-function ownPm2(home: string): (...args: string[]) => Promise<string> {
-  const bin = createRequire(import.meta.url).resolve('pm2/bin/pm2');
-  const offline = { PM2_DISCRETE_MODE: 'true', PM2_DISABLE_VERSION_CHECK: 'true', PM2_NO_INTERACTION: 'true' };
-  const outside = Object.entries(process.env).filter(([name]) => !/^(PM2|KEYMETRICS)_/.test(name));
-  const env = { ...Object.fromEntries(outside), ...offline, PM2_HOME: home };
-  const pm2 = async (...args: string[]): Promise<string> =>
-    (await promisify(execFile)(process.execPath, [bin, ...args], { env })).stdout;
-  onTestFinished(async () => {
-    await pm2('kill');
-  });
-  return pm2;
-}
 
 /** Resolves with what went wrong, if anything. */
 function request(port: number): Promise<string | undefined> {

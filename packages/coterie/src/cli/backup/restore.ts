@@ -19,7 +19,7 @@ import { keysText } from './summary.js';
 const moreMembers =
   'For more members, give all the same --peers from the first start, or start the others with --join.';
 
-export const restore: Command = async ({ operands: [file = ''], options, out }) => {
+export const restore: Command = async ({ operands: [file = ''], options, out, script }) => {
   const settings = await serveSettings(options);
   const name = settings.text('name') ?? defaultName;
   const dataDir = settings.path('data-dir') ?? defaultDataDir(name);
@@ -37,7 +37,7 @@ export const restore: Command = async ({ operands: [file = ''], options, out }) 
     const place = `--name ${name} --cluster ${id} --data-dir=${shellWord(dataDir)}`;
     const text = `Restored ${keysText(report.keys)} into ${dataDir}. Revisions continue from ${report.revision}.
 Start this member with its usual settings, and then the others with empty directories. For example:
-  ${invocation()} serve${config} ${place}${list}${peers === undefined ? `\n${moreMembers}` : ''}`;
+  ${invocation(script)} serve${config} ${place}${list}${peers === undefined ? `\n${moreMembers}` : ''}`;
     await out.line([text], { name, dataDir, clusterId: id, ...report });
   });
 };

@@ -13,7 +13,7 @@ export interface Served {
 }
 
 /** What is printed once the member is ready. A single unsecured member is a first try, so it also shows commands. */
-export function greeting({ name, url, http, etcd, consoles }: Served, options: PeerOptions): string {
+export function greeting({ name, url, http, etcd, consoles }: Served, options: PeerOptions, script: string): string {
   const { cluster, listen, dataDir = '' } = options;
   const lines = [
     `Member '${name}' of cluster '${cluster.id}' is ready.`,
@@ -26,7 +26,7 @@ export function greeting({ name, url, http, etcd, consoles }: Served, options: P
   const alone = Object.keys(cluster.peers ?? {}).length === 1 && cluster.join === undefined;
   if (alone && url !== undefined && cluster.secret === undefined && listen?.tls === undefined) {
     const target = `--urls ${shellWord(url)} --cluster ${cluster.id}${cluster.insecure === true ? ' --insecure' : ''}`;
-    const coterie = invocation();
+    const coterie = invocation(script);
     lines.push(
       ...['', 'Try it in another terminal:'],
       ...[`  ${coterie} put greeting hello ${target}`, `  ${coterie} get greeting ${target}`],

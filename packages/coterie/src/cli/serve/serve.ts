@@ -21,7 +21,7 @@ type Opened = { close(): Promise<void> }[];
 /** A terminal sends Ctrl-C to the whole process group, and `npx` forwards it once more. */
 const sameSignalMs = 1_000;
 
-export const serve: Command = async ({ ownArguments = [] }) => {
+export const serve: Command = async ({ ownArguments = [], script }) => {
   const warnings: string[] = [];
   const settings = await readSettings(ownArguments, environment, (message) => warnings.push(message));
   const logger = createLogger(settings);
@@ -29,7 +29,7 @@ export const serve: Command = async ({ ownArguments = [] }) => {
   const opened: Opened = [];
   const stop = stopSignal(logger);
   try {
-    const peer = await start(settings, logger, opened);
+    const peer = await start(settings, logger, opened, script);
     const ended = await Promise.race([peer.closed, stop]);
     return ended?.error === undefined ? exitCodes.success : report(ended.error, 'serve');
   } catch (error) {
@@ -40,7 +40,7 @@ export const serve: Command = async ({ ownArguments = [] }) => {
 };
 
 /** Opens the member and its servers, and adds each to `opened`. Does not wait for a leader. */
-async function start(settings: Settings, logger: Logger, opened: Opened): Promise<Peer> {
+async function start(settings: Settings, logger: Logger, opened: Opened, script: string): Promise<Peer> {
   const plan = await planOf(settings, logger);
   const listeners: HttpListener[] = [];
   for (const { origin, address, tls } of plan.http) {
@@ -74,7 +74,7 @@ async function start(settings: Settings, logger: Logger, opened: Opened): Promis
         logger.error({ error }, `${settings.origin('quota-backend-bytes')} could not be applied`);
       });
       const url = served.url ?? peer.status().members.find(({ name }) => name === peer.name)?.url;
-      process.stdout.write(greeting({ ...served, url }, plan.peer));
+      process.stdout.write(greeting({ ...served, url }, plan.peer, script));
     },
     // The member keeps running: `peer.closed` reports a failure that it cannot recover from.
     (error: unknown) => {
