@@ -1,7 +1,20 @@
 import type { PeerCertificate } from 'node:tls';
-import type { User } from './access/user.js';
+import type { CallControl } from '@coterie/kv';
+import type { Peer } from '@coterie/peer';
+import type { GatewayEngine, GatewayUser } from '@coterie/peer/gateway';
 import type { Allowance, Holder } from './budget/budget.js';
 import type { KeyValue } from './wire/messages.js';
+
+export type User = GatewayUser;
+
+/** For reads. The peer's `requestTimeoutMs` applies, and a client enforces its own deadline. */
+export const defaultControl: CallControl = {};
+
+/** The member behind a gateway. */
+export interface Backend {
+  readonly peer: Peer;
+  readonly engine: GatewayEngine;
+}
 
 /** A client's connection. */
 export interface Connection extends Holder {
@@ -14,7 +27,7 @@ export interface Connection extends Holder {
 }
 
 /** What a method knows about a call, over gRPC or JSON. */
-export interface Call {
+export interface Call extends Backend {
   readonly connection: Connection;
   /** Everything that it holds is released when the call ends. */
   readonly memory: Allowance;

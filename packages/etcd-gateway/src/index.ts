@@ -15,4 +15,4 @@
  */
 export type { EtcdLimits, EtcdOptions, EtcdTlsOptions } from './options.js';
 export { serveEtcd, type EtcdGateway } from './serve-etcd.js';
-export { createHealthHandler } from './server/health-handler.js';
+export { createHealthHandler } from './server/json-transport.js';

@@ -96,48 +96,39 @@ const defaultLimits = (memoryBytes: number): Required<EtcdLimits> => ({
   tokenTtlMs: 86_400_000,
 });
 
-const optionNames: Record<keyof EtcdOptions, true> = {
-  ...{ port: true, host: true, tls: true, open: true, insecure: true },
-  ...{ advertise: true, origins: true, limits: true, fallback: true, splitDeletes: true },
-};
-const tlsNames: Record<keyof EtcdTlsOptions, true> = {
-  ...{ cert: true, key: true, ca: true, certFile: true, keyFile: true, caFile: true, requireClientCert: true },
-};
-
 /** Client URLs travel in control messages between members, which are small. */
 const advertisedMax = 16;
 const urlLengthMax = 300;
 
 /** @throws CoterieError ERR_INVALID_ARGUMENT that names the option */
 export function settingsOf(options: EtcdOptions): Settings {
-  checkObject('options', options, optionNames);
-  const { port = 2379, host = '127.0.0.1', open = false, insecure = false, tls, fallback, origins = [] } = options;
+  checkObject('options', options);
+  const { port = 2379, host = '127.0.0.1', tls, open = false, insecure = false, origins = [] } = options;
+  const { advertise: urls, limits, fallback, splitDeletes = false } = options;
+  const given = { port, host, tls, open, insecure, advertise: urls, origins, limits, fallback, splitDeletes };
+  checkOptionNames('', options, given);
   if (!Number.isInteger(port) || port < 0 || port > 65_535)
     throw invalid('port', `must be an integer from 0 to 65535, not ${shown(port)}`);
   if (typeof host !== 'string' || host === '') throw invalid('host', `must be a name or address, not ${shown(host)}`);
-  checkFlag('open', open);
-  checkFlag('insecure', insecure);
-  const { splitDeletes = false } = options;
-  checkFlag('splitDeletes', splitDeletes);
+  for (const name of ['open', 'insecure', 'splitDeletes'] as const) checkFlag(name, given[name]);
   if (fallback !== undefined && typeof fallback !== 'function')
     throw invalid('fallback', `must be a function, not ${shown(fallback)}`);
   if (tls !== undefined) checkTls(tls);
   if (!Array.isArray(origins)) throw invalid('origins', `must be a list, not ${shown(origins)}`);
-  const advertise = [options.advertise ?? []].flat();
+  const advertise = [urls ?? []].flat();
   if (advertise.length > advertisedMax) throw invalid('advertise', `must have at most ${advertisedMax} URLs`);
   for (const url of advertise) parseUrl('advertise', url);
   return {
-    ...{ port, open, insecure, splitDeletes, tls, fallback },
+    ...given,
     host: host.replace(/^\[(.*)\]$/, '$1'),
     advertise: advertise.map((url) => url.replace(/\/$/, '')),
     origins: new Set(origins.map((origin) => parseUrl('origins', origin).origin)),
-    limits: limitsOf(options.limits ?? {}),
+    limits: limitsOf(limits ?? {}),
   };
 }
 
-function checkObject(argument: string, value: unknown, names: object): void {
+function checkObject(argument: string, value: unknown): void {
   if (!isPlainObject(value)) throw invalid(argument, `must be an object, not ${shown(value)}`);
-  checkOptionNames(argument === 'options' ? '' : `${argument}.`, value, names);
 }
 
 function checkFlag(argument: string, value: unknown): void {
@@ -145,8 +136,10 @@ function checkFlag(argument: string, value: unknown): void {
 }
 
 function checkTls(tls: EtcdTlsOptions): void {
-  checkObject('tls', tls, tlsNames);
-  checkFlag('tls.requireClientCert', tls.requireClientCert ?? false);
+  checkObject('tls', tls);
+  const { cert, key, ca, certFile, keyFile, caFile, requireClientCert } = tls;
+  checkOptionNames('tls.', tls, { cert, key, ca, certFile, keyFile, caFile, requireClientCert });
+  checkFlag('tls.requireClientCert', requireClientCert ?? false);
   for (const name of ['cert', 'key', 'ca'] as const) {
     const given = [tls[name], tls[`${name}File`]].filter((each) => each !== undefined);
     const required = name !== 'ca' || tls.requireClientCert === true;
@@ -163,7 +156,8 @@ function parseUrl(argument: string, text: unknown): URL {
 }
 
 function limitsOf(given: NonNullable<EtcdOptions['limits']>): Required<EtcdLimits> {
-  checkObject('limits', given, defaultLimits(0));
+  checkObject('limits', given);
+  checkOptionNames('limits.', given, defaultLimits(0));
   const memoryBytes = given.memoryBytes ?? Math.floor(getHeapStatistics().heap_size_limit / 4);
   const limits: Record<keyof EtcdLimits, number> = { ...defaultLimits(memoryBytes) };
   for (const name of Object.keys(limits) as (keyof EtcdLimits)[]) {

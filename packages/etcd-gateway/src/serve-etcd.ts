@@ -3,13 +3,12 @@ import { hostname } from 'node:os';
 import type { Peer } from '@coterie/peer';
 import { gatewayHostOf, type GatewayEngine } from '@coterie/peer/gateway';
 import { Authenticator } from './access/authenticator.js';
-import { defaultControl } from './access/user.js';
+import { defaultControl } from './call.js';
 import { settingsOf, type EtcdOptions, type Settings } from './options.js';
 import { Dispatcher } from './server/dispatcher.js';
 import { GrpcTransport } from './server/grpc-transport.js';
 import { JsonTransport } from './server/json-transport.js';
 import { Listener } from './server/listener.js';
-import { HealthService } from './services/health-service.js';
 import { routesOf } from './services/routes.js';
 
 /** A running etcd gateway. It keeps the process alive until it is closed. */
@@ -42,12 +41,11 @@ export async function serveEtcd(peer: Peer, options: EtcdOptions = {}): Promise<
   const { engine, logger } = host;
   const settings = settingsOf(options);
   const authenticator = new Authenticator(peer, host, settings);
-  const health = new HealthService(engine, peer);
   const stopping = new AbortController();
-  const routes = routesOf({ ...settings, peer, host, authenticator, health, stopping: stopping.signal });
+  const routes = routesOf(host, settings, authenticator, stopping.signal);
   const dispatcher = new Dispatcher(peer, authenticator, settings, host);
-  const http2 = new GrpcTransport(routes, dispatcher, settings.limits);
-  const http1 = new JsonTransport(routes, dispatcher, health, settings);
+  const http2 = new GrpcTransport(routes.grpc, dispatcher, settings.limits);
+  const http1 = new JsonTransport(routes.json, dispatcher, settings);
   let listener: Listener | undefined;
   let hook: Disposable | undefined;
   let closing: Promise<void> | undefined;

@@ -2,13 +2,13 @@ import type { GatewayEngine } from '@coterie/peer/gateway';
 import { expect, test } from 'vitest';
 import type { Call } from '../src/call.js';
 import { RangeReader } from '../src/kv/range-reader.js';
-import { LeaseService } from '../src/services/lease-service.js';
+import { listLeases, timeToLive } from '../src/services/lease-service.js';
 
 const count = { range: { start: '' }, countOnly: true } as never;
-const reads: Record<string, (engine: GatewayEngine, call: Call) => Promise<unknown>> = {
-  'a lease': (engine, call) => new LeaseService(engine).timeToLive({ ID: 1, keys: false }, call),
-  'all leases': (engine, call) => new LeaseService(engine).list(call),
-  'a count': (engine, call) => new RangeReader(engine, {} as never).read(count, 'linearizable', { call, bytes: 0 }),
+const reads: Record<string, (call: Call) => Promise<unknown>> = {
+  'a lease': (call) => timeToLive({ ID: 1, keys: false }, call),
+  'all leases': (call) => listLeases({}, call),
+  'a count': (call) => new RangeReader({} as never).read(count, 'linearizable', { call, bytes: 0 }),
 };
 
 test.each(Object.keys(reads))('reading %s waits for the quorum before it enters its lane', async (name) => {
@@ -22,7 +22,7 @@ test.each(Object.keys(reads))('reading %s waits for the quorum before it enters 
     steps.push('lane');
     return work({});
   };
-  const call = { user: () => ({}), memory: { fetch } } as unknown as Call;
-  await expect(reads[name]!(engine, call)).rejects.toThrow('reached the read');
+  const call = { engine, user: () => ({}), memory: { fetch } } as unknown as Call;
+  await expect(reads[name]!(call)).rejects.toThrow('reached the read');
   expect(steps).toEqual(['linearizable', 'lane', 'serializable']);
 });

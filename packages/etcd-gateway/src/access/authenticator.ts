@@ -2,12 +2,11 @@ import { createHash, createHmac, timingSafeEqual } from 'node:crypto';
 import { checkServerIdentity, type PeerCertificate } from 'node:tls';
 import { invalid } from '@coterie/errors';
 import type { Peer } from '@coterie/peer';
-import { Rights, type GatewayHost } from '@coterie/peer/gateway';
+import { GatewayUser as User, Rights, type GatewayHost } from '@coterie/peer/gateway';
 import { wallNow } from '@coterie/system';
 import { isLoopback, normalizeSecret } from '@coterie/transport-ws';
 import type { Settings } from '../options.js';
 import { etcdError, gatewayError } from '../wire/status.js';
-import { User } from './user.js';
 
 interface Account {
   readonly user: User;
@@ -24,9 +23,10 @@ const verifiedMax = 1_000;
  * the account's name and an expiry time, signed with the secret. Removing that secret invalidates it.
  */
 export class Authenticator {
+  /** Whether calls need credentials. */
+  readonly enabled: boolean;
   readonly #accounts = new Map<string, Account>();
   readonly #unrestricted: User;
-  readonly #open: boolean;
   readonly #acceptsPasswords: boolean;
   readonly #tokenTtlMs: number;
   readonly #verified = new Map<string, { readonly user: User; readonly expiresMs: number }>();
@@ -40,13 +40,11 @@ export class Authenticator {
   ) {
     for (const [name, account] of Object.entries(accounts)) {
       const secrets = [account.secret ?? []].flat().map(normalizeSecret);
-      this.#accounts.set(name, {
-        user: new User(engine, peer, new Rights(name, account), {}, requestTimeoutMs),
-        secrets,
-      });
+      const user = new User(engine, peer, new Rights(name, account), {}, requestTimeoutMs);
+      this.#accounts.set(name, { user, secrets });
     }
     this.#unrestricted = new User(engine, peer);
-    this.#open = open;
+    this.enabled = !open;
     this.#acceptsPasswords = tls !== undefined || insecure || isLoopback(host);
     this.#tokenTtlMs = limits.tokenTtlMs;
     if (open) return;
@@ -57,11 +55,6 @@ export class Authenticator {
       );
     if (!this.#acceptsPasswords)
       throw invalid('tls', `is required for passwords on ${host}, which is not loopback: set tls, or insecure: true`);
-  }
-
-  /** Whether calls need credentials. */
-  get enabled(): boolean {
-    return !this.#open;
   }
 
   /** Exchanges a password for a token. @throws StatusError */
@@ -79,9 +72,9 @@ export class Authenticator {
   /** @param certificate a verified client certificate. @throws StatusError */
   identify(token: string | undefined, certificate: PeerCertificate | undefined): User {
     if (this.#accounts.size === 0) {
-      if (this.#open || certificate !== undefined) return this.#unrestricted;
+      if (!this.enabled || certificate !== undefined) return this.#unrestricted;
     } else if (token !== undefined && token !== '') return this.#ofToken(token.replace(/^Bearer /i, ''));
-    const user = (certificate && this.#ofCertificate(certificate)) ?? (this.#open ? this.#unrestricted : undefined);
+    const user = (certificate && this.#ofCertificate(certificate)) ?? (this.enabled ? undefined : this.#unrestricted);
     if (user === undefined) throw etcdError(certificate === undefined ? 'userEmpty' : 'permissionDenied');
     return user;
   }

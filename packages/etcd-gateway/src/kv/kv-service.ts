@@ -1,10 +1,9 @@
 import { onlyKey, replicatedLimits, type BinaryKey, type KeyRange } from '@coterie/kv/commands';
 import type { Operation, WriteRequest, WriteResult } from '@coterie/kv/commands';
 import { deleteInSlices, type ListKeys } from '@coterie/kv/parts';
-import type { GatewayEngine, Position, Positioned } from '@coterie/peer/gateway';
+import type { Position, Positioned } from '@coterie/peer/gateway';
 import { setTimeout, systemRandom } from '@coterie/system';
-import { defaultControl, type User } from '../access/user.js';
-import type { Call } from '../call.js';
+import { defaultControl, type Call } from '../call.js';
 import type { EtcdLimits } from '../options.js';
 import { headerOf, numberOf } from '../wire/messages.js';
 import type { DeleteRangeRequest, Int64, PutRequest, RangeRequest, TxnRequest } from '../wire/messages.js';
@@ -13,7 +12,7 @@ import { queryOf } from './range-query.js';
 import { despiteCompaction, RangeReader } from './range-reader.js';
 import { checkWrite, deleteOperation, leavesOf, needsPreview, planOf, putStep, txnOperation } from './txn-plan.js';
 import { responseBytesOf, resultBytesOf, type TxnPlan } from './txn-plan.js';
-import { TxnPreview } from './txn-preview.js';
+import { checkLease, TxnPreview } from './txn-preview.js';
 import { deleteResponse, putResponse, returnedBytesOf, txnResponse, type TxnResult } from './txn-response.js';
 
 type Done<Kind> = Exclude<Extract<WriteResult, { kind: Kind }>, { ok: false }>;
@@ -34,14 +33,12 @@ function withRemedy(error: unknown): unknown {
 
 /** The KV service. */
 export class KvService {
-  readonly #engine: GatewayEngine;
   readonly #reader: RangeReader;
   readonly #splitDeletes: boolean;
 
-  constructor(engine: GatewayEngine, limits: EtcdLimits, splitDeletes = false) {
+  constructor(limits: EtcdLimits, splitDeletes: boolean) {
     this.#splitDeletes = splitDeletes;
-    this.#engine = engine;
-    this.#reader = new RangeReader(engine, limits);
+    this.#reader = new RangeReader(limits);
   }
 
   async range(request: RangeRequest, call: Call): Promise<object> {
@@ -65,13 +62,9 @@ export class KvService {
     }
     await call.user().authorize(step.operation);
     // Outside a transaction, etcd reports a missing lease before a missing key.
-    const { lease } = step.operation;
-    if (typeof lease === 'number' && (await this.#engine.lease({ id: lease }, defaultControl)).result === undefined)
-      throw etcdError('leaseNotFound');
-    const { result, position } = await this.#previewAndWrite(
-      { kind: 'txn', compare: [], success: [step], failure: [] },
-      call,
-    );
+    await checkLease(step.operation, call);
+    const plan: TxnPlan = { kind: 'txn', compare: [], success: [step], failure: [] };
+    const { result, position } = await this.#previewAndWrite(plan, call);
     return putResponse(headerOf(position, result.revision), result.txn.results[0] as Done<'put'>);
   }
 
@@ -83,16 +76,17 @@ export class KvService {
       return deleteResponse(headerOf(position, result.revision), result as Done<'delete'>);
     } catch (error) {
       if (!hasCode(error, 'ERR_TOO_LARGE') || !this.#splitDeletes || operation.prev) throw withRemedy(error);
-      return this.#deleteInSlices(operation.range, call.user());
+      return this.#deleteInSlices(operation.range, call);
     }
   }
 
-  async #deleteInSlices(whole: KeyRange, user: User): Promise<object> {
+  async #deleteInSlices(whole: KeyRange, call: Call): Promise<object> {
+    const user = call.user();
     let position!: Position;
     const list: ListKeys<BinaryKey> = async (after, read) => {
       const range = after === undefined ? whole : { ...whole, start: `${after}\0` };
       const shape = { consistency: 'linearizable', reverse: false, countOnly: false } as const;
-      const page = await this.#engine.range({ range, ...shape, ...read }, user.control);
+      const page = await call.engine.range({ range, ...shape, ...read }, user.control);
       position = page.position;
       return page.result;
     };
@@ -134,15 +128,15 @@ export class KvService {
     return txnResponse(call, headerOf(position, result.revision), plan, result.txn, result.preview);
   }
 
-  async compact(request: { readonly revision: Int64; readonly physical: boolean }, user: User): Promise<object> {
+  async compact(request: { readonly revision: Int64; readonly physical: boolean }, call: Call): Promise<object> {
     const write = { kind: 'compact', revision: numberOf(request.revision), physical: request.physical } as const;
     if (write.revision > 0) {
-      const { result, position } = await user.write(write);
+      const { result, position } = await call.user().write(write);
       return { header: headerOf(position, result.revision) };
     }
-    await user.authorize(write);
+    await call.user().authorize(write);
     // etcd accepts revision 0 until the first compaction.
-    const position = await this.#engine.position({ consistency: 'linearizable' }, defaultControl);
+    const position = await call.engine.position({ consistency: 'linearizable' }, defaultControl);
     if (write.revision < 0 || position.compactRevision > 0) throw etcdError('compacted');
     return { header: headerOf(position) };
   }
@@ -150,8 +144,8 @@ export class KvService {
   #preview(plan: TxnPlan, readOnly: boolean, serializable: boolean, call: Call): Promise<Positioned<TxnPreview>> {
     return despiteCompaction(async () => {
       const consistency = serializable ? 'serializable' : 'linearizable';
-      const position = await this.#engine.position({ consistency }, defaultControl);
-      const preview = new TxnPreview(this.#engine, this.#reader, position.revision, this.#reader.newReply(call));
+      const position = await call.engine.position({ consistency }, defaultControl);
+      const preview = new TxnPreview(this.#reader, position.revision, this.#reader.newReply(call));
       await preview.run(plan, readOnly);
       return { result: preview, position };
     });

@@ -1,7 +1,7 @@
 import { compareKeys, type KeyRange, type RawEntry } from '@coterie/kv/commands';
 import { keyValueOf, numberOf, sizeOf, type Int64, type KeyValue, type RangeRequest } from '../wire/messages.js';
+import { rangeOf } from '../wire/messages.js';
 import { etcdError } from '../wire/status.js';
-import { rangeOf } from './key-interval.js';
 
 type Order = (a: RawEntry, b: RawEntry) => number;
 

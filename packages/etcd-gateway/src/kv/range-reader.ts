@@ -1,6 +1,6 @@
 import type { Consistency } from '@coterie/kv';
 import { replicatedLimits, type KeyRange, type RawRange } from '@coterie/kv/commands';
-import type { GatewayEngine, Positioned } from '@coterie/peer/gateway';
+import type { Positioned } from '@coterie/peer/gateway';
 import type { Call } from '../call.js';
 import type { EtcdLimits } from '../options.js';
 import { lengthOf } from '../wire/codec.js';
@@ -10,13 +10,8 @@ import { Selection, type RangeBody, type RangeQuery } from './range-query.js';
 type Page = Positioned<{ readonly revision: number } & RawRange>;
 
 /** The first page, or any later one. */
-interface PageRequest {
-  readonly range: KeyRange;
-  readonly revision: number | undefined;
+interface PageRequest extends Pick<RangeQuery, 'range' | 'revision' | 'limit' | 'reverse' | 'keysOnly'> {
   readonly consistency: Consistency;
-  readonly limit: number;
-  readonly reverse: boolean;
-  readonly keysOnly: boolean;
 }
 
 /** The response that ranges are read for. */
@@ -59,13 +54,11 @@ export async function encodePages(selection: Selection, call: Call): Promise<Uin
 
 /** Reads ranges of any size in pages of one revision. The caller has authorized the read. */
 export class RangeReader {
-  readonly #engine: GatewayEngine;
   readonly #limits: EtcdLimits;
   /** The latest count of each listing, by its revision and end key, oldest first. */
   readonly #counts = new Map<string, { readonly start: string; readonly count: number }>();
 
-  constructor(engine: GatewayEngine, limits: EtcdLimits) {
-    this.#engine = engine;
+  constructor(limits: EtcdLimits) {
     this.#limits = limits;
   }
 
@@ -129,7 +122,7 @@ export class RangeReader {
       const request = { range, consistency, countOnly: false, bytesMax: pageBytes, ...shape, ...at };
       const lane = consistency === 'serializable' ? 'local' : 'quorum';
       const page = await call.memory.fetch(lane, replicatedLimits.valueBytes, async (time) => {
-        const result = await this.#engine.range(request, time);
+        const result = await call.engine.range(request, time);
         await call.memory.turn();
         return result;
       });
@@ -180,10 +173,10 @@ export class RangeReader {
     const request = { range, limit: 0, reverse: false, keysOnly: true, countOnly: true, ...at };
     const { memory } = call;
     // In the lane, only a few calls could share the round trip.
-    if (consistency !== 'serializable') await this.#engine.position({ consistency }, { signal: memory.signal });
+    if (consistency !== 'serializable') await call.engine.position({ consistency }, { signal: memory.signal });
     // A count returns little, but it reads pages too.
     return memory.fetch('count', replicatedLimits.valueBytes, (time) =>
-      this.#engine.range({ ...request, consistency: 'serializable' }, { ...time, signal: memory.signal }),
+      call.engine.range({ ...request, consistency: 'serializable' }, { ...time, signal: memory.signal }),
     );
   }
 }

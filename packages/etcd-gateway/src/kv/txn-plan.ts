@@ -11,10 +11,9 @@ import {
   type TxnOperation,
   type WriteRequest,
 } from '@coterie/kv/commands';
-import { bufferOf, keyOf, leaseIdOf, numberOf } from '../wire/messages.js';
+import { bufferOf, keyOf, leaseIdOf, numberOf, rangeOf } from '../wire/messages.js';
 import type { Compare, DeleteRangeRequest, PutRequest, RequestOp, TxnRequest } from '../wire/messages.js';
 import { etcdError, gatewayError, hasCode } from '../wire/status.js';
-import { rangeOf } from './key-interval.js';
 import { queryOf, type RangeQuery } from './range-query.js';
 
 /** A validated operation. */
@@ -43,9 +42,6 @@ const targets = [
   ['lease', 'lease'],
 ] as const;
 
-/** Replaces an id that no lease can have, so that it fails where etcd looks it up. The gateway never grants it. */
-export const noSuchLease = Number.MAX_SAFE_INTEGER;
-
 /** @throws StatusError */
 export function putStep(request: PutRequest): Extract<Step, { kind: 'put' }> {
   const leased = numberOf(request.lease) !== 0;
@@ -53,7 +49,7 @@ export function putStep(request: PutRequest): Extract<Step, { kind: 'put' }> {
   if (request.ignore_value && request.value.length > 0) throw etcdError('valueProvided');
   if (request.ignore_lease && leased) throw etcdError('leaseProvided');
   const put = { kind: 'put', key: keyOf(request.key), value: bufferOf(request.value), prev: request.prev_kv } as const;
-  const lease = request.ignore_lease ? 'keep' : leased ? (leaseIdOf(request.lease) ?? noSuchLease) : undefined;
+  const lease = request.ignore_lease ? 'keep' : leased ? leaseIdOf(request.lease) : undefined;
   return { kind: 'put', operation: lease === undefined ? put : { ...put, lease }, keepsValue: request.ignore_value };
 }
 

@@ -1,7 +1,7 @@
 import { keyAlone, type Comparison, type Operation, type RawEntry, type TxnOperation } from '@coterie/kv/commands';
+import type { PutOperation } from '@coterie/kv/commands';
 import { recordHolds } from '@coterie/mvcc';
-import type { GatewayEngine } from '@coterie/peer/gateway';
-import { defaultControl } from '../access/user.js';
+import { defaultControl, type Call } from '../call.js';
 import { etcdError, hasCode } from '../wire/status.js';
 import type { RangeBody } from './range-query.js';
 import type { RangeReader, Reply } from './range-reader.js';
@@ -20,15 +20,13 @@ export class TxnPreview {
   readonly bodies = new Map<Step, RangeBody>();
   /** The outcome of each transaction on the chosen path. */
   readonly outcomes = new Map<TxnPlan, boolean>();
-  readonly #engine: GatewayEngine;
   readonly #reader: RangeReader;
   readonly #revision: number;
   readonly #reply: Reply;
   readonly #guards: Comparison[] = [];
   readonly #keptValues = new Map<Step, Uint8Array>();
 
-  constructor(engine: GatewayEngine, reader: RangeReader, revision: number, reply: Reply) {
-    this.#engine = engine;
+  constructor(reader: RangeReader, revision: number, reply: Reply) {
     this.#reader = reader;
     this.#revision = revision;
     this.#reply = reply;
@@ -96,8 +94,7 @@ export class TxnPreview {
         this.#keptValues.set(step, entry.value);
       }
     }
-    if (typeof lease === 'number' && (await this.#engine.lease({ id: lease }, defaultControl)).result === undefined)
-      throw etcdError('leaseNotFound');
+    await checkLease(step.operation, this.#reply.call);
   }
 
   async #read(step: Extract<Step, { kind: 'range' }>): Promise<void> {
@@ -116,6 +113,12 @@ export class TxnPreview {
     const at = { revision: this.#revision, consistency: 'serializable' } as const;
     return this.#reader.pages({ range, ...at, limit: comparePageEntries, reverse: false, keysOnly }, this.#reply);
   }
+}
+
+/** @throws StatusError if a put names a lease that does not exist */
+export async function checkLease({ lease }: PutOperation, { engine }: Call): Promise<void> {
+  if (typeof lease === 'number' && (await engine.lease({ id: lease }, defaultControl)).result === undefined)
+    throw etcdError('leaseNotFound');
 }
 
 function unchanged({ key, modRevision }: RawEntry): Comparison {

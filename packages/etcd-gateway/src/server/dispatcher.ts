@@ -1,14 +1,15 @@
 import type { Logger } from '@coterie/kv';
 import type { Peer } from '@coterie/peer';
-import type { GatewayHost } from '@coterie/peer/gateway';
+import type { GatewayEngine, GatewayHost } from '@coterie/peer/gateway';
 import { clearTimeout, setTimeout } from '@coterie/system';
 import type { Authenticator } from '../access/authenticator.js';
-import type { User } from '../access/user.js';
 import { Budget } from '../budget/budget.js';
+import type { User } from '../call.js';
 import type { Settings } from '../options.js';
+import type { Route } from '../services/routes.js';
 import type { SizeLimit } from '../wire/codec.js';
 import { etcdError, gatewayError, statusOf, StatusError } from '../wire/status.js';
-import { Exchange, type Channel, type ExchangeHost, type ServedRoute } from './exchange.js';
+import { Exchange, type Channel, type ExchangeHost } from './exchange.js';
 
 /** Calls that start without credentials. As in etcd, a watch stream reports their absence when it creates a watch. */
 const publicCalls = /^(?:grpc\.health\.|etcdserverpb\.(?:Auth|Watch)\/)/;
@@ -21,7 +22,8 @@ const leaderlessMs = 3_000;
 export class Dispatcher implements ExchangeHost {
   readonly budget: Budget;
   readonly streams = new Set<Exchange>();
-  readonly #peer: Peer;
+  readonly peer: Peer;
+  readonly engine: GatewayEngine;
   readonly #authenticator: Authenticator;
   readonly #origins: ReadonlySet<string>;
   readonly #limit: SizeLimit;
@@ -30,7 +32,8 @@ export class Dispatcher implements ExchangeHost {
 
   constructor(peer: Peer, authenticator: Authenticator, { origins, limits }: Settings, host: GatewayHost) {
     this.budget = new Budget(limits.memoryBytes, host.requestTimeoutMs);
-    this.#peer = peer;
+    this.peer = peer;
+    this.engine = host.engine;
     this.#authenticator = authenticator;
     this.#origins = origins;
     this.#limit = { bytes: limits.requestBytes, name: 'requestBytes' };
@@ -48,11 +51,11 @@ export class Dispatcher implements ExchangeHost {
   }
 
   /** Checks the headers of a call before any of its body is read, and runs it. */
-  serve(route: ServedRoute, channel: Channel): void {
+  serve(route: Route, channel: Channel): void {
     try {
       if (this.#closing.signal.aborted) throw etcdError('stopped');
       this.checkOrigin(channel.origin);
-      if (channel.requiresLeader && this.#peer.status().leader === undefined) throw etcdError('noLeader');
+      if (channel.requiresLeader && this.peer.status().leader === undefined) throw etcdError('noLeader');
       const caller = this.#identify(route, channel);
       const anonymous = caller instanceof StatusError && anonymousLimit.bytes < this.#limit.bytes;
       void new Exchange(this, route, channel, caller, anonymous ? anonymousLimit : this.#limit).run();
@@ -74,7 +77,7 @@ export class Dispatcher implements ExchangeHost {
     for (const stream of this.streams) stream.end(etcdError('stopped'));
   }
 
-  #identify({ name }: ServedRoute, { token, connection }: Channel): User | StatusError {
+  #identify({ name }: Route, { token, connection }: Channel): User | StatusError {
     try {
       return (connection.account = this.#authenticator.identify(token, connection.certificate));
     } catch (error) {
@@ -89,7 +92,7 @@ export class Dispatcher implements ExchangeHost {
       for (const stream of this.streams) if (stream.channel.requiresLeader) stream.end(etcdError('noLeader'));
     };
     try {
-      for await (const { leader } of this.#peer.statusChanges({ signal: this.#closing.signal })) {
+      for await (const { leader } of this.peer.statusChanges({ signal: this.#closing.signal })) {
         if (leader !== undefined) clearTimeout(timer);
         timer = leader === undefined ? (timer ?? setTimeout(endStreams, leaderlessMs)) : undefined;
       }

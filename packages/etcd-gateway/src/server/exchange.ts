@@ -1,11 +1,10 @@
 import type { Readable, Writable } from 'node:stream';
 import { clearTimeout, setTimeout } from '@coterie/system';
-import type { User } from '../access/user.js';
 import { ExhaustedError, type Allowance, type Budget } from '../budget/budget.js';
-import type { Call, Connection, Method } from '../call.js';
+import type { Backend, Call, Connection, Method, User } from '../call.js';
+import type { Route } from '../services/routes.js';
 import { lengthOf, type Codec, type LongResponse, type SizeLimit } from '../wire/codec.js';
 import type { KeyValue } from '../wire/messages.js';
-import type { MethodSchema } from '../wire/schema.js';
 import { gatewayError, StatusError } from '../wire/status.js';
 import { Inbox } from './inbox.js';
 import { joined, Outbox } from './outbox.js';
@@ -30,10 +29,8 @@ export interface Channel {
   expired(): StatusError | undefined;
 }
 
-export type ServedRoute = Method & MethodSchema & { readonly name: string };
-
 /** What an exchange needs of its gateway. */
-export interface ExchangeHost {
+export interface ExchangeHost extends Backend {
   readonly budget: Budget;
   /** The open streams, locks and campaigns. */
   readonly streams: Set<Exchange>;
@@ -50,11 +47,13 @@ const timeoutUnitsMs: Partial<Record<string, number>> = { H: 3_600_000, M: 60_00
 
 /** One call, from its headers until its work has stopped and its response has left. */
 export class Exchange implements Call {
+  readonly peer: Backend['peer'];
+  readonly engine: Backend['engine'];
   readonly connection: Connection;
   readonly memory: Allowance;
   readonly channel: Channel;
   readonly #host: ExchangeHost;
-  readonly #route: ServedRoute;
+  readonly #route: Route;
   readonly #caller: User | StatusError;
   readonly #inbox: Inbox;
   readonly #abort = new AbortController();
@@ -69,8 +68,10 @@ export class Exchange implements Call {
   #holders = 2;
 
   /** @param caller the account, or why there is none */
-  constructor(host: ExchangeHost, route: ServedRoute, channel: Channel, caller: User | StatusError, limit: SizeLimit) {
+  constructor(host: ExchangeHost, route: Route, channel: Channel, caller: User | StatusError, limit: SizeLimit) {
     this.#host = host;
+    this.peer = host.peer;
+    this.engine = host.engine;
     this.#route = route;
     this.#caller = caller;
     this.channel = channel;

@@ -4,13 +4,11 @@ import type { Socket } from 'node:net';
 import { clearTimeout, monotonicNow, Pacer, setTimeout } from '@coterie/system';
 import type { Connection } from '../call.js';
 import type { EtcdLimits } from '../options.js';
-import type { Route } from '../services/routes.js';
-import { unimplementedCalls } from '../services/unimplemented.js';
+import type { Routes } from '../services/routes.js';
 import { grpcCodec } from '../wire/grpc-codec.js';
-import { schemaOf } from '../wire/schema.js';
 import { gatewayError, StatusError } from '../wire/status.js';
 import type { Dispatcher } from './dispatcher.js';
-import { waitingCalls, type Channel, type ServedRoute } from './exchange.js';
+import { waitingCalls, type Channel } from './exchange.js';
 import { PacedSocket } from './paced-socket.js';
 
 /** The receive windows. Requests are read as they arrive, so a window limits the rate and holds no memory. */
@@ -45,18 +43,17 @@ const ignore = (): void => undefined;
 /** Serves gRPC on connections that the listener has accepted. */
 export class GrpcTransport {
   readonly #server: Http2Server;
-  readonly #routes = new Map<string | undefined, ServedRoute | StatusError>();
+  readonly #routes: Routes;
   readonly #dispatcher: Dispatcher;
   readonly #sessions = new Set<ServerHttp2Session>();
   readonly #pacer = new Pacer();
   readonly #streams: { readonly first: number; readonly max: number };
 
-  constructor(routes: readonly Route[], dispatcher: Dispatcher, limits: Required<EtcdLimits>) {
+  constructor(routes: Routes, dispatcher: Dispatcher, limits: Required<EtcdLimits>) {
+    this.#routes = routes;
     this.#dispatcher = dispatcher;
     const first = Math.min(limits.streams, Math.max(streamsMin, Math.floor(limits.memoryBytes / bytesPerStream)));
     this.#streams = { first, max: limits.streams };
-    for (const { name, error } of unimplementedCalls()) this.#routes.set(`/${name}`, error);
-    for (const route of routes) this.#routes.set(`/${route.name}`, { ...route, ...schemaOf(route.name) });
     this.#server = createServer({
       // In MB. The budget limits responses. Node's own limit would reset new streams without a reason.
       maxSessionMemory: 2 ** 20,

@@ -1,18 +1,17 @@
 import { createServer, STATUS_CODES, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
+import type { Peer } from '@coterie/peer';
+import { gatewayHostOf } from '@coterie/peer/gateway';
 import { answerAfterHalfClose, discardBody, limitPipelining, Pacer, paceRequests } from '@coterie/system';
 import { clearTimeout, setTimeout } from '@coterie/system';
-import type { Connection } from '../call.js';
+import type { Backend, Connection } from '../call.js';
 import type { Settings } from '../options.js';
-import type { HealthService } from '../services/health-service.js';
+import { whyUnhealthy } from '../services/health-service.js';
 import { etcdVersion } from '../services/maintenance-service.js';
-import type { Route } from '../services/routes.js';
-import { unimplementedCalls } from '../services/unimplemented.js';
+import type { Routes } from '../services/routes.js';
 import { jsonCodec } from '../wire/json-codec.js';
-import { schemaOf } from '../wire/schema.js';
 import { etcdError, gatewayError, StatusError } from '../wire/status.js';
 import type { Dispatcher } from './dispatcher.js';
-import type { ServedRoute } from './exchange.js';
 
 interface Client {
   readonly connection: Connection;
@@ -40,20 +39,16 @@ const streamHeaders = { ...contentType, 'x-accel-buffering': 'no' };
 /** Serves etcd's JSON API, `/version` and `/health` over HTTP/1.1, on connections that the listener has accepted. */
 export class JsonTransport {
   readonly #server: Server;
-  readonly #routes = new Map<string, ServedRoute | StatusError>();
+  readonly #routes: Routes;
   readonly #dispatcher: Dispatcher;
-  readonly #health: HealthService;
   readonly #settings: Settings;
   readonly #connections = new Map<Socket, Client>();
   #closing = false;
 
-  constructor(routes: readonly Route[], dispatcher: Dispatcher, health: HealthService, settings: Settings) {
+  constructor(routes: Routes, dispatcher: Dispatcher, settings: Settings) {
+    this.#routes = routes;
     this.#dispatcher = dispatcher;
-    this.#health = health;
     this.#settings = settings;
-    for (const { path, error } of unimplementedCalls()) if (path !== '') this.#routes.set(path, error);
-    for (const route of routes)
-      for (const path of route.paths) this.#routes.set(path, { ...route, ...schemaOf(route.name) });
     this.#server = createServer({ keepAliveTimeout: idleMs }, (request, response) => {
       const connection = this.#track(request.socket, response);
       if (connection === undefined) return;
@@ -94,7 +89,7 @@ export class JsonTransport {
     if (this.#answerBrowser(request, response)) return;
     if (name !== undefined) this.#call(name, request, response, connection);
     else if (path === '/version') respond(response, 200, versions);
-    else await respondWithHealth(response, this.#health, query);
+    else await respondWithHealth(response, this.#dispatcher, query);
   }
 
   /** Returns undefined if the connection is closed. */
@@ -137,7 +132,11 @@ export class JsonTransport {
     const { headers } = request;
     const waitMs = 'stream' in route && headers['content-length'] === undefined ? openBodyMs : undefined;
     this.#dispatcher.serve(route, {
-      ...{ connection, origin: headers.origin, codec: jsonCodec, source: request, sink: response },
+      connection,
+      origin: headers.origin,
+      codec: jsonCodec,
+      source: request,
+      sink: response,
       token: headers.authorization ?? headers['grpc-metadata-token']?.toString(),
       requiresLeader: headers['grpc-metadata-hasleader'] === 'true',
       timeout: headers['grpc-timeout']?.toString(),
@@ -162,9 +161,20 @@ function errorLine({ code, httpStatus, message }: StatusError): string {
   return `${JSON.stringify({ error })}\n`;
 }
 
-/** Answers `/health`. */
-export async function respondWithHealth(response: ServerResponse, health: HealthService, query: string): Promise<void> {
-  const reason = await health.whyUnhealthy(new URLSearchParams(query));
+/** Serves etcd's `/health` on another HTTP server, such as a metrics port. Other paths go to `next`. */
+export function createHealthHandler(
+  peer: Peer,
+): (request: IncomingMessage, response: ServerResponse, next: () => void) => void {
+  const backend = { peer, engine: gatewayHostOf(peer).engine };
+  return ({ url = '' }, response, next) => {
+    const [path, query = ''] = url.split('?', 2);
+    if (path === '/health') respondWithHealth(response, backend, query).catch(() => response.destroy());
+    else next();
+  };
+}
+
+async function respondWithHealth(response: ServerResponse, backend: Backend, query: string): Promise<void> {
+  const reason = await whyUnhealthy(backend, new URLSearchParams(query));
   respond(response, reason === undefined ? 200 : 503, { health: String(reason === undefined), reason });
 }
 

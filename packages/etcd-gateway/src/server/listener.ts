@@ -8,10 +8,8 @@ import type { Connection } from '../call.js';
 import type { EtcdTlsOptions, Settings } from '../options.js';
 import { sniff } from './sniff.js';
 
-/** Serves one protocol on accepted connections. */
-export interface ConnectionSink {
-  accept(socket: Socket, connection: Connection): void;
-}
+/** What serves each protocol on accepted connections. */
+type Sinks = Readonly<Record<'http1' | 'http2', { accept(socket: Socket, connection: Connection): void }>>;
 
 const handshakeMs = 10_000;
 /** The idle time after which TCP probes a client, so that the watches of a vanished host are released. */
@@ -23,20 +21,14 @@ export class Listener {
   readonly #server: Server;
   readonly #settings: Settings;
   readonly #logger: Logger;
-  readonly #sinks: { readonly http2: ConnectionSink; readonly http1: ConnectionSink };
+  readonly #sinks: Sinks;
   /** By their addresses, which a TLS socket shares with its TCP socket. Oldest first. */
   readonly #open = new Map<string, { readonly socket: Socket; readonly connection: Connection }>();
   /** Connections whose protocol is not known yet. */
   readonly #undecided = new Set<Socket>();
-  #reload: (() => void) | undefined;
-  #reloadTimer: NodeJS.Timeout | undefined;
 
   /** @throws CoterieError ERR_INVALID_ARGUMENT for an unusable certificate or key */
-  constructor(
-    settings: Settings,
-    sinks: { readonly http2: ConnectionSink; readonly http1: ConnectionSink },
-    logger: Logger,
-  ) {
+  constructor(settings: Settings, sinks: Sinks, logger: Logger) {
     this.#settings = settings;
     this.#sinks = sinks;
     this.#logger = logger;
@@ -70,13 +62,11 @@ export class Listener {
     server.on('error', (error) =>
       this.#logger.warn({ error: error.message }, 'the etcd gateway cannot accept a connection'),
     );
-    if (this.#reload !== undefined) this.#reloadTimer = setInterval(this.#reload, reloadMs);
     return server.address() as AddressInfo;
   }
 
   /** Stops listening, and destroys the connections that are still open after `graceMs`. */
   async close(graceMs: number): Promise<void> {
-    clearInterval(this.#reloadTimer);
     const closed = new Promise((resolve) => this.#server.close(resolve));
     for (const socket of this.#undecided) socket.destroy();
     const timer = setTimeout(() => this.#open.forEach(({ socket }) => socket.destroy()), graceMs);
@@ -99,10 +89,11 @@ export class Listener {
       this.#logger.debug({ error: error.message }, 'the TLS handshake of an etcd client failed');
       socket.destroy();
     });
-    this.#reload = () => {
+    const reload = (): void => {
       if (credentials.refresh()) server.setSecureContext(credentials.options);
     };
-    return server;
+    const timer = setInterval(reload, reloadMs);
+    return server.once('close', () => clearInterval(timer));
   }
 
   /**

@@ -1,16 +1,11 @@
+// The Cluster service, on the peer's membership calls. etcd addresses members by id, and Coterie by name.
 import { createHash } from 'node:crypto';
 import { checkServerIdentity } from 'node:tls';
-import type { Peer } from '@coterie/peer';
-import { refuseSelfAdmission, type GatewayEngine, type GatewayHost, type RosterMember } from '@coterie/peer/gateway';
-import { defaultControl, type User } from '../access/user.js';
-import type { Call } from '../call.js';
-import { headerOf, type Header, type Int64 } from '../wire/messages.js';
+import { gatewayHostOf, refuseSelfAdmission, type RosterMember } from '@coterie/peer/gateway';
+import { defaultControl, type Call } from '../call.js';
+import { headerOf, type ById, type Header, type Int64 } from '../wire/messages.js';
 import { etcdError, gatewayError, hasCode } from '../wire/status.js';
 import { listedId, memberWithId } from './member-ids.js';
-
-interface ById {
-  readonly ID: Int64;
-}
 
 interface WithUrls {
   readonly peerURLs: readonly string[];
@@ -21,94 +16,83 @@ interface MemberList {
   readonly members: readonly ReturnType<typeof memberOf>[];
 }
 
-/** The Cluster service, on the peer's membership calls. etcd addresses members by id, and Coterie by name. */
-export class ClusterService {
-  readonly #engine: GatewayEngine;
-  readonly #peer: Peer;
-  readonly #peersProveSecret: boolean;
+export async function listMembers(
+  { linearizable }: { readonly linearizable: boolean },
+  call: Call,
+): Promise<MemberList> {
+  const consistency = linearizable ? 'linearizable' : 'any';
+  const { result, position } = await call.engine.roster({ consistency, poll: true }, defaultControl);
+  // As in etcd, the header of a Cluster call has no revision.
+  return { header: headerOf(position, 0), members: result.members.map(memberOf) };
+}
 
-  constructor({ engine, secrets }: GatewayHost, peer: Peer) {
-    this.#peersProveSecret = secrets.length > 0;
-    this.#engine = engine;
-    this.#peer = peer;
-  }
+export async function addMember(request: WithUrls & { readonly isLearner: boolean }, call: Call): Promise<object> {
+  call.user().rights?.checkManage('add a member');
+  const url = peerUrlOf(request);
+  const members = await rosterOf(call);
+  if (members.some((member) => isSameUrl(member.url, url))) throw etcdError('peerUrlExists');
+  // The request has no name. The member takes its real name when it joins with this URL.
+  const name = `unnamed-${createHash('sha256').update(url).digest('hex').slice(0, 8)}`;
+  checkAdmission({ name, url }, members, call);
+  await call.peer.members.add(name, url, { ...call.user().control, learner: request.isLearner });
+  const list = await listMembers({ linearizable: true }, call);
+  return { ...list, member: list.members.find(({ peerURLs }) => peerURLs[0] === asHttp(url)) };
+}
 
-  async list(linearizable: boolean): Promise<MemberList> {
-    const consistency = linearizable ? 'linearizable' : 'any';
-    const { result, position } = await this.#engine.roster({ consistency, poll: true }, defaultControl);
-    // As in etcd, the header of a Cluster call has no revision.
-    return { header: headerOf(position, 0), members: result.members.map(memberOf) };
-  }
+export async function removeMember({ ID }: ById, call: Call): Promise<MemberList> {
+  call.user().rights?.checkManage('remove a member');
+  const removed = find(await rosterOf(call), ID);
+  // Read first, because a member that removes itself cannot answer afterwards.
+  const { header, members } = await listMembers({ linearizable: false }, call);
+  await call.peer.members.remove(removed.name, call.user().control).catch((error: unknown) => {
+    // etcd has one error for every change that would cost the quorum.
+    throw isConflict(error, /lose its quorum|last voter/) ? etcdError('unhealthy') : error;
+  });
+  return { header, members: members.filter((member) => member.ID !== listedId(removed)) };
+}
 
-  async add(request: WithUrls & { readonly isLearner: boolean }, call: Call): Promise<object> {
-    call.user().rights?.checkManage('add a member');
-    const url = peerUrlOf(request);
-    const members = await this.#members();
-    if (members.some((member) => isSameUrl(member.url, url))) throw etcdError('peerUrlExists');
-    // The request has no name. The member takes its real name when it joins with this URL.
-    const name = `unnamed-${createHash('sha256').update(url).digest('hex').slice(0, 8)}`;
-    this.#refuseSelfAdmission({ name, url }, members, call);
-    await this.#peer.members.add(name, url, { ...call.user().control, learner: request.isLearner });
-    const list = await this.list(true);
-    return { ...list, member: list.members.find(({ peerURLs }) => peerURLs[0] === asHttp(url)) };
-  }
+export async function updateMember(request: ById & WithUrls, call: Call): Promise<MemberList> {
+  call.user().rights?.checkManage('update a member');
+  const url = peerUrlOf(request);
+  const members = await rosterOf(call);
+  const { id, name } = find(members, request.ID);
+  if (members.some((other) => other.id !== id && isSameUrl(other.url, url))) throw etcdError('peerUrlExists');
+  checkAdmission({ name, url }, members, call);
+  await call.peer.members.update(name, { url }, call.user().control);
+  return listMembers({ linearizable: true }, call);
+}
 
-  async remove({ ID }: ById, { rights, control }: User): Promise<MemberList> {
-    rights?.checkManage('remove a member');
-    const removed = find(await this.#members(), ID);
-    // Read first, because a member that removes itself cannot answer afterwards.
-    const { header, members } = await this.list(false);
-    await keepingQuorum(this.#peer.members.remove(removed.name, control));
-    return { header, members: members.filter((member) => member.ID !== listedId(removed)) };
+export async function promoteMember({ ID }: ById, call: Call): Promise<MemberList> {
+  call.user().rights?.checkManage('promote a member');
+  const { name, voter } = find(await rosterOf(call), ID);
+  if (voter) throw etcdError('notLearner');
+  try {
+    await call.peer.members.promote(name, call.user().control);
+  } catch (error) {
+    // Tools repeat the call for as long as they receive this error.
+    throw isConflict(error, /not caught up|does not respond/) ? etcdError('learnerNotReady') : error;
   }
+  return listMembers({ linearizable: true }, call);
+}
 
-  async update(request: ById & WithUrls, call: Call): Promise<MemberList> {
-    call.user().rights?.checkManage('update a member');
-    const url = peerUrlOf(request);
-    const members = await this.#members();
-    const { id, name } = find(members, request.ID);
-    if (members.some((other) => other.id !== id && isSameUrl(other.url, url))) throw etcdError('peerUrlExists');
-    this.#refuseSelfAdmission({ name, url }, members, call);
-    await this.#peer.members.update(name, { url }, call.user().control);
-    return this.list(true);
-  }
+function checkAdmission(
+  member: Pick<RosterMember, 'name' | 'url'>,
+  members: readonly RosterMember[],
+  call: Call,
+): void {
+  const { certificate } = call.connection;
+  const peersProveSecret = gatewayHostOf(call.peer).secrets.length > 0;
+  if (peersProveSecret || certificate === undefined || call.user().rights === undefined) return;
+  refuseSelfAdmission(member, members, (host) => checkServerIdentity(host, certificate) === undefined);
+}
 
-  async promote({ ID }: ById, { rights, control }: User): Promise<MemberList> {
-    rights?.checkManage('promote a member');
-    const { name, voter } = find(await this.#members(), ID);
-    if (voter) throw etcdError('notLearner');
-    try {
-      await this.#peer.members.promote(name, control);
-    } catch (error) {
-      // Tools repeat the call for as long as they receive this error.
-      throw isConflict(error, /not caught up|does not respond/) ? etcdError('learnerNotReady') : error;
-    }
-    return this.list(true);
-  }
-
-  #refuseSelfAdmission(member: Pick<RosterMember, 'name' | 'url'>, members: readonly RosterMember[], call: Call): void {
-    const { certificate } = call.connection;
-    if (this.#peersProveSecret || certificate === undefined || call.user().rights === undefined) return;
-    refuseSelfAdmission(member, members, (host) => checkServerIdentity(host, certificate) === undefined);
-  }
-
-  async #members(): Promise<readonly RosterMember[]> {
-    const { result } = await this.#engine.roster({ consistency: 'linearizable', poll: false }, defaultControl);
-    return result.members;
-  }
+async function rosterOf(call: Call): Promise<readonly RosterMember[]> {
+  const { result } = await call.engine.roster({ consistency: 'linearizable', poll: false }, defaultControl);
+  return result.members;
 }
 
 function isConflict(error: unknown, cause: RegExp): boolean {
   return hasCode(error, 'ERR_CONFLICT') && cause.test(error.message);
-}
-
-/** etcd has one error for every change that would cost the quorum. */
-async function keepingQuorum(change: Promise<unknown>): Promise<void> {
-  try {
-    await change;
-  } catch (error) {
-    throw isConflict(error, /lose its quorum|last voter/) ? etcdError('unhealthy') : error;
-  }
 }
 
 function find(members: readonly RosterMember[], id: Int64): RosterMember {

@@ -1,7 +1,7 @@
+// The gRPC health service and `/health`. Both work without credentials, for load balancers.
 import type { CallOptions } from '@coterie/kv';
 import type { Peer, PeerStatus } from '@coterie/peer';
-import type { GatewayEngine } from '@coterie/peer/gateway';
-import type { MessageStream } from '../call.js';
+import type { Backend, MessageStream } from '../call.js';
 import { gatewayError } from '../wire/status.js';
 import { alarmsOf, whySecondCluster } from './maintenance-service.js';
 
@@ -21,58 +21,47 @@ function isJoining({ name, members }: PeerStatus): boolean {
 const mayServe = (status: PeerStatus): boolean =>
   status.state === 'ready' && !isJoining(status) && whySecondCluster(status) === undefined;
 
-/** The gRPC health service and `/health`. Both work without credentials, for load balancers. */
-export class HealthService {
-  readonly #engine: GatewayEngine;
-  readonly #peer: Peer;
+export async function checkHealth({ service }: HealthRequest, { peer }: Backend): Promise<object> {
+  if (service !== '') throw gatewayError('NotFound', 'unknown service: use the empty name');
+  return { status: await servingStatus(peer, { timeoutMs: probeTimeoutMs }) };
+}
 
-  constructor(engine: GatewayEngine, peer: Peer) {
-    this.#engine = engine;
-    this.#peer = peer;
-  }
-
-  async check({ service }: HealthRequest): Promise<object> {
-    if (service !== '') throw gatewayError('NotFound', 'unknown service: use the empty name');
-    return { status: await this.#servingStatus({ timeoutMs: probeTimeoutMs }) };
-  }
-
-  async watch(stream: MessageStream<HealthRequest>): Promise<void> {
-    for await (const { service } of stream.requests) {
-      let sent: number | undefined;
-      const { signal } = stream;
-      for await (const current of this.#peer.statusChanges({ signal })) {
-        // The status may not change when the member becomes ready, so the second attempt has no timeout.
-        for (const timeoutMs of [probeTimeoutMs, 0]) {
-          if (sent === serving && mayServe(current)) break;
-          const status = service === '' ? await this.#servingStatus({ timeoutMs, signal }) : serviceUnknown;
-          if (status !== sent) await stream.send({ status });
-          sent = status;
-        }
+export async function watchHealth(stream: MessageStream<HealthRequest>, { peer }: Backend): Promise<void> {
+  for await (const { service } of stream.requests) {
+    let sent: number | undefined;
+    const { signal } = stream;
+    for await (const current of peer.statusChanges({ signal })) {
+      // The status may not change when the member becomes ready, so the second attempt has no timeout.
+      for (const timeoutMs of [probeTimeoutMs, 0]) {
+        if (sent === serving && mayServe(current)) break;
+        const status = service === '' ? await servingStatus(peer, { timeoutMs, signal }) : serviceUnknown;
+        if (status !== sent) await stream.send({ status });
+        sent = status;
       }
     }
   }
+}
 
-  /** Tools take the next member down once this one is healthy. The status alone can be from before a restart. */
-  async #servingStatus(control: CallOptions): Promise<number> {
-    if (!mayServe(this.#peer.status())) return notServing;
-    return this.#peer.ready(control).then(
-      () => (mayServe(this.#peer.status()) ? serving : notServing),
-      () => notServing,
-    );
-  }
+/** Tools take the next member down once this one is healthy. The status alone can be from before a restart. */
+async function servingStatus(peer: Peer, control: CallOptions): Promise<number> {
+  if (!mayServe(peer.status())) return notServing;
+  return peer.ready(control).then(
+    () => (mayServe(peer.status()) ? serving : notServing),
+    () => notServing,
+  );
+}
 
-  /** Returns why `/health` fails, or undefined. The query takes etcd's `serializable` and `exclude`. */
-  async whyUnhealthy(query: URLSearchParams): Promise<string | undefined> {
-    const status = this.#peer.status();
-    const alarm = alarmsOf(status).find((each) => !query.getAll('exclude').includes(each));
-    if (alarm !== undefined) return `ALARM ${alarm}`;
-    const consistency = query.get('serializable') === 'true' ? 'any' : 'linearizable';
-    if (consistency === 'linearizable' && status.leader === undefined) return 'RAFT NO LEADER';
-    if (consistency === 'linearizable' && whySecondCluster(status) !== undefined) return 'SECOND CLUSTER';
-    const control = { timeoutMs: probeTimeoutMs };
-    return (consistency === 'any' ? this.#engine.position({ consistency }, control) : this.#peer.ready(control)).then(
-      () => undefined,
-      () => (isJoining(this.#peer.status()) ? 'JOINING' : 'RANGE ERROR'),
-    );
-  }
+/** Returns why `/health` fails, or undefined. The query takes etcd's `serializable` and `exclude`. */
+export async function whyUnhealthy({ peer, engine }: Backend, query: URLSearchParams): Promise<string | undefined> {
+  const status = peer.status();
+  const alarm = alarmsOf(status).find((each) => !query.getAll('exclude').includes(each));
+  if (alarm !== undefined) return `ALARM ${alarm}`;
+  const consistency = query.get('serializable') === 'true' ? 'any' : 'linearizable';
+  if (consistency === 'linearizable' && status.leader === undefined) return 'RAFT NO LEADER';
+  if (consistency === 'linearizable' && whySecondCluster(status) !== undefined) return 'SECOND CLUSTER';
+  const control = { timeoutMs: probeTimeoutMs };
+  return (consistency === 'any' ? engine.position({ consistency }, control) : peer.ready(control)).then(
+    () => undefined,
+    () => (isJoining(peer.status()) ? 'JOINING' : 'RANGE ERROR'),
+  );
 }

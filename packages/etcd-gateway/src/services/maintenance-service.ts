@@ -1,6 +1,6 @@
-import type { Peer, PeerStatus } from '@coterie/peer';
-import type { GatewayEngine } from '@coterie/peer/gateway';
-import { defaultControl, type User } from '../access/user.js';
+// The Maintenance service.
+import type { PeerStatus } from '@coterie/peer';
+import { defaultControl, type Call } from '../call.js';
 import { headerOf, type Header, type Int64 } from '../wire/messages.js';
 import { etcdError, gatewayError } from '../wire/status.js';
 import { memberWithId } from './member-ids.js';
@@ -25,54 +25,53 @@ export function whySecondCluster({ doubt }: PeerStatus): string | undefined {
   return doubt?.fields['reason'] === 'second-cluster' ? doubt.message : undefined;
 }
 
-/** The Maintenance service. */
-export class MaintenanceService {
-  readonly #engine: GatewayEngine;
-  readonly #peer: Peer;
+export async function currentHeader(call: Call): Promise<Header> {
+  return headerOf(await call.engine.position({ consistency: 'any' }, defaultControl));
+}
 
-  constructor(engine: GatewayEngine, peer: Peer) {
-    this.#engine = engine;
-    this.#peer = peer;
-  }
+export async function memberStatus(_request: unknown, call: Call): Promise<object> {
+  const { result, position } = await call.engine.roster({ consistency: 'any', poll: false }, defaultControl);
+  const { memberId, term } = position;
+  const status = call.peer.status();
+  const errors = alarmsOf(status).map((alarm) => `memberID:${memberId} alarm:${alarm} `);
+  const refusal = whySecondCluster(status);
+  if (refusal !== undefined) errors.push(`coterie: ${refusal}`);
+  // As with quotas in `status()`, the size is shown only to a client that may read all keys.
+  const size = Math.max(dbSizeMin, call.user().rights?.sees('') === false ? 0 : result.liveBytes);
+  return {
+    header: headerOf(position),
+    version: etcdVersion,
+    dbSize: size,
+    dbSizeInUse: size,
+    leader: result.leader,
+    raftIndex: result.commitIndex,
+    raftTerm: term,
+    raftAppliedIndex: result.appliedIndex,
+    errors: result.leader === 0 ? [etcdError('noLeader').message, ...errors] : errors,
+    isLearner: result.members.some(({ id, voter }) => id === memberId && !voter),
+  };
+}
 
-  async header(): Promise<Header> {
-    return headerOf(await this.#engine.position({ consistency: 'any' }, defaultControl));
-  }
+export async function alarms(
+  request: { readonly action: number; readonly alarm: number },
+  call: Call,
+): Promise<object> {
+  if (request.action !== getAlarms && request.action !== deactivateAlarm)
+    throw gatewayError('Unimplemented', 'alarms cannot be raised by hand: each one lasts as long as its cause');
+  const header = await currentHeader(call);
+  const active = (request.action === getAlarms ? alarmsOf(call.peer.status()) : [])
+    .map((name) => ({ memberID: header.member_id, alarm: alarmTypes[name] }))
+    .filter(({ alarm }) => request.alarm === 0 || request.alarm === alarm);
+  return { header, alarms: active };
+}
 
-  async status({ rights }: User): Promise<object> {
-    const { result, position } = await this.#engine.roster({ consistency: 'any', poll: false }, defaultControl);
-    const { memberId, term } = position;
-    const status = this.#peer.status();
-    const errors = alarmsOf(status).map((alarm) => `memberID:${memberId} alarm:${alarm} `);
-    const refusal = whySecondCluster(status);
-    if (refusal !== undefined) errors.push(`coterie: ${refusal}`);
-    // As with quotas in `status()`, the size is shown only to a client that may read all keys.
-    const size = Math.max(dbSizeMin, rights?.sees('') === false ? 0 : result.liveBytes);
-    return {
-      ...{ header: headerOf(position), version: etcdVersion, dbSize: size, dbSizeInUse: size, leader: result.leader },
-      ...{ raftIndex: result.commitIndex, raftTerm: term, raftAppliedIndex: result.appliedIndex },
-      errors: result.leader === 0 ? [etcdError('noLeader').message, ...errors] : errors,
-      isLearner: result.members.some(({ id, voter }) => id === memberId && !voter),
-    };
-  }
-
-  async alarm(request: { readonly action: number; readonly alarm: number }): Promise<object> {
-    if (request.action !== getAlarms && request.action !== deactivateAlarm)
-      throw gatewayError('Unimplemented', 'alarms cannot be raised by hand: each one lasts as long as its cause');
-    const header = await this.header();
-    const alarms = (request.action === getAlarms ? alarmsOf(this.#peer.status()) : [])
-      .map((name) => ({ memberID: header.member_id, alarm: alarmTypes[name] }))
-      .filter(({ alarm }) => request.alarm === 0 || request.alarm === alarm);
-    return { header, alarms };
-  }
-
-  async moveLeader({ targetID }: { readonly targetID: Int64 }, { rights, control }: User): Promise<object> {
-    rights?.checkManage('transfer leadership');
-    const { result, position } = await this.#engine.roster({ consistency: 'any', poll: false }, defaultControl);
-    if (result.leader !== position.memberId) throw etcdError('notLeader');
-    const target = memberWithId(result.members, targetID);
-    if (target?.voter !== true) throw etcdError('badTransferee');
-    await this.#peer.transferLeadership({ ...control, to: target.name });
-    return {};
-  }
+export async function moveLeader({ targetID }: { readonly targetID: Int64 }, call: Call): Promise<object> {
+  const { rights, control } = call.user();
+  rights?.checkManage('transfer leadership');
+  const { result, position } = await call.engine.roster({ consistency: 'any', poll: false }, defaultControl);
+  if (result.leader !== position.memberId) throw etcdError('notLeader');
+  const target = memberWithId(result.members, targetID);
+  if (target?.voter !== true) throw etcdError('badTransferee');
+  await call.peer.transferLeadership({ ...control, to: target.name });
+  return {};
 }

@@ -1,111 +1,105 @@
-import type { Peer } from '@coterie/peer';
 import type { GatewayHost } from '@coterie/peer/gateway';
 import type { Authenticator } from '../access/authenticator.js';
-import type { User } from '../access/user.js';
-import type { Method } from '../call.js';
+import type { Call, MessageStream, Method } from '../call.js';
 import { KvService } from '../kv/kv-service.js';
-import type { EtcdLimits } from '../options.js';
+import type { Settings } from '../options.js';
 import { WatchStream } from '../watch/watch-stream.js';
-import { ClusterService } from './cluster-service.js';
-import type { HealthService } from './health-service.js';
-import { LeaseService } from './lease-service.js';
-import { MaintenanceService } from './maintenance-service.js';
+import { schemaOf, type MethodSchema } from '../wire/schema.js';
+import type { StatusError } from '../wire/status.js';
+import { addMember, listMembers, promoteMember, removeMember, updateMember } from './cluster-service.js';
+import { checkHealth, watchHealth } from './health-service.js';
+import { grantLease, keepAlive, listLeases, revokeLease, timeToLive } from './lease-service.js';
+import { alarms, currentHeader, memberStatus, moveLeader } from './maintenance-service.js';
 import { LockService } from './queues/lock-service.js';
 import { SnapshotService } from './snapshot-service.js';
+import { unimplementedCalls } from './unimplemented.js';
 
-/** A call: its gRPC name, its JSON paths below `/v3/`, and its implementation. */
-export type Route = Method & { readonly name: string; readonly paths: readonly string[] };
+/** A call: its gRPC name, its JSON paths below `/v3/`, its messages and its implementation. */
+export type Route = Method & MethodSchema & { readonly name: string; readonly paths: readonly string[] };
 
-export interface RouteParts {
-  readonly peer: Peer;
-  readonly host: GatewayHost;
-  readonly authenticator: Authenticator;
-  readonly health: HealthService;
-  readonly limits: EtcdLimits;
-  /** Aborts when the gateway closes. */
-  readonly stopping: AbortSignal;
-  readonly splitDeletes?: boolean;
+/** Calls by the path of one transport. Those that are not served have an error. */
+export type Routes = Map<string | undefined, Route | StatusError>;
+
+/** @param call without a package, a call of `etcdserverpb` */
+function route(call: string, paths: string | readonly string[], method: Method): Route {
+  const name = call.includes('.') ? call : `etcdserverpb.${call}`;
+  return { name, paths: [paths].flat(), ...method, ...schemaOf(name) };
 }
 
-/** @param name without a package, a call of `etcdserverpb` */
-function route(name: string, paths: string | readonly string[], method: Method): Route {
-  return { name: name.includes('.') ? name : `etcdserverpb.${name}`, paths: [paths].flat(), ...method };
-}
+const unary = (call: string, paths: string | readonly string[], run: (request: never, call: Call) => Promise<object>) =>
+  route(call, paths, { unary: run });
 
-/** A unary call that needs an authenticated user. */
-function unary(
-  name: string,
-  paths: string | readonly string[],
-  run: (request: never, user: User) => Promise<object>,
-): Route {
-  return route(name, paths, { unary: (request, call) => run(request, call.user()) });
-}
+const streaming = (
+  call: string,
+  paths: string | [],
+  run: (stream: MessageStream<never>, call: Call) => Promise<void>,
+) => route(call, paths, { stream: run });
 
-/** All calls that the gateway serves. */
-export function routesOf(parts: RouteParts): readonly Route[] {
-  const { peer, host, authenticator, health, limits, splitDeletes, stopping } = parts;
-  const { engine, accountWatches = Infinity } = host;
-  const kv = new KvService(engine, limits, splitDeletes);
-  const leases = new LeaseService(engine);
-  const cluster = new ClusterService(host, peer);
-  const maintenance = new MaintenanceService(engine, peer);
-  const snapshots = new SnapshotService(engine, peer);
-  const locks = new LockService(engine, leases, stopping);
-  const watchParts = { engine, limits, accountWatches, term: () => peer.status().term };
+/**
+ * All calls that the gateway knows. The dispatcher has authenticated the caller, except for Auth, Watch and Health.
+ *
+ * @param stopping aborts when the gateway closes
+ */
+export function routesOf(
+  { engine, accountWatches = Infinity }: GatewayHost,
+  { limits, splitDeletes }: Settings,
+  authenticator: Authenticator,
+  stopping: AbortSignal,
+): { readonly grpc: Routes; readonly json: Routes } {
+  const kv = new KvService(limits, splitDeletes);
+  const snapshots = new SnapshotService();
+  const locks = new LockService(engine, stopping);
   const leasePaths = (name: string): string[] => [`lease/${name}`, `kv/lease/${name}`];
-  return [
-    route('KV/Range', 'kv/range', { unary: (request, call) => kv.range(request, call) }),
-    route('KV/Put', 'kv/put', { unary: (request, call) => kv.put(request, call) }),
-    route('KV/DeleteRange', 'kv/deleterange', { unary: (request, call) => kv.deleteRange(request, call) }),
-    route('KV/Txn', 'kv/txn', { unary: (request, call) => kv.txn(request, call) }),
-    unary('KV/Compact', 'kv/compaction', (request, user) => kv.compact(request, user)),
+  const election = 'v3electionpb.Election';
+  const served = [
+    unary('KV/Range', 'kv/range', (request, call) => kv.range(request, call)),
+    unary('KV/Put', 'kv/put', (request, call) => kv.put(request, call)),
+    unary('KV/DeleteRange', 'kv/deleterange', (request, call) => kv.deleteRange(request, call)),
+    unary('KV/Txn', 'kv/txn', (request, call) => kv.txn(request, call)),
+    unary('KV/Compact', 'kv/compaction', (request, call) => kv.compact(request, call)),
     // As in etcd, a watch stream authenticates when it creates a watch.
-    route('Watch/Watch', 'watch', { stream: (stream, call) => new WatchStream(watchParts, stream, call).run() }),
-    unary('Lease/LeaseGrant', 'lease/grant', (request, user) => leases.grant(request, user)),
-    unary('Lease/LeaseRevoke', leasePaths('revoke'), (request, user) => leases.revoke(request, user)),
-    route('Lease/LeaseKeepAlive', 'lease/keepalive', {
-      stream: (stream, call) => leases.keepAlive(stream, call),
-    }),
-    route('Lease/LeaseTimeToLive', leasePaths('timetolive'), {
-      unary: (request, call) => leases.timeToLive(request, call),
-    }),
-    route('Lease/LeaseLeases', leasePaths('leases'), { unary: (_, call) => leases.list(call) }),
-    unary('Cluster/MemberList', 'cluster/member/list', (request: { linearizable: boolean }) =>
-      cluster.list(request.linearizable),
-    ),
-    route('Cluster/MemberAdd', 'cluster/member/add', { unary: (request, call) => cluster.add(request, call) }),
-    unary('Cluster/MemberRemove', 'cluster/member/remove', (request, user) => cluster.remove(request, user)),
-    route('Cluster/MemberUpdate', 'cluster/member/update', { unary: (request, call) => cluster.update(request, call) }),
-    unary('Cluster/MemberPromote', 'cluster/member/promote', (request, user) => cluster.promote(request, user)),
-    unary('Maintenance/Status', 'maintenance/status', (_, user) => maintenance.status(user)),
-    unary('Maintenance/Alarm', 'maintenance/alarm', (request) => maintenance.alarm(request)),
+    streaming('Watch/Watch', 'watch', (stream, call) => new WatchStream(limits, accountWatches, stream, call).run()),
+    unary('Lease/LeaseGrant', 'lease/grant', (request, call) => grantLease(request, call.user())),
+    unary('Lease/LeaseRevoke', leasePaths('revoke'), (request, call) => revokeLease(request, call.user())),
+    streaming('Lease/LeaseKeepAlive', 'lease/keepalive', keepAlive),
+    unary('Lease/LeaseTimeToLive', leasePaths('timetolive'), timeToLive),
+    unary('Lease/LeaseLeases', leasePaths('leases'), listLeases),
+    unary('Cluster/MemberList', 'cluster/member/list', listMembers),
+    unary('Cluster/MemberAdd', 'cluster/member/add', addMember),
+    unary('Cluster/MemberRemove', 'cluster/member/remove', removeMember),
+    unary('Cluster/MemberUpdate', 'cluster/member/update', updateMember),
+    unary('Cluster/MemberPromote', 'cluster/member/promote', promoteMember),
+    unary('Maintenance/Status', 'maintenance/status', memberStatus),
+    unary('Maintenance/Alarm', 'maintenance/alarm', alarms),
     // The store reclaims space in the background, so there is nothing to do.
     unary('Maintenance/Defragment', 'maintenance/defragment', async () => ({})),
-    unary('Maintenance/MoveLeader', 'maintenance/transfer-leadership', (request, user) =>
-      maintenance.moveLeader(request, user),
-    ),
-    route('Maintenance/Snapshot', 'maintenance/snapshot', {
-      stream: (stream, call) => snapshots.snapshot(stream, call.user()),
+    unary('Maintenance/MoveLeader', 'maintenance/transfer-leadership', moveLeader),
+    streaming('Maintenance/Snapshot', 'maintenance/snapshot', (stream, call) => snapshots.snapshot(stream, call)),
+    unary('v3lockpb.Lock/Lock', 'lock/lock', (request, call) => locks.lock(request, call.user())),
+    unary('v3lockpb.Lock/Unlock', 'lock/unlock', (request, call) => locks.unlock(request, call.user())),
+    unary(`${election}/Campaign`, 'election/campaign', (request, call) => locks.campaign(request, call.user())),
+    unary(`${election}/Proclaim`, 'election/proclaim', (request, call) => locks.proclaim(request, call.user())),
+    unary(`${election}/Leader`, 'election/leader', (request, call) => locks.leader(request, call)),
+    unary(`${election}/Resign`, 'election/resign', (request, call) => locks.resign(request, call.user())),
+    streaming(`${election}/Observe`, 'election/observe', (stream, call) => locks.observe(stream, call)),
+    unary('Auth/AuthStatus', 'auth/status', async (_, call) => {
+      return { header: await currentHeader(call), enabled: authenticator.enabled, authRevision: 1 };
     }),
-    unary('v3lockpb.Lock/Lock', 'lock/lock', (request, user) => locks.lock(request, user)),
-    unary('v3lockpb.Lock/Unlock', 'lock/unlock', (request, user) => locks.unlock(request, user)),
-    unary('v3electionpb.Election/Campaign', 'election/campaign', (request, user) => locks.campaign(request, user)),
-    unary('v3electionpb.Election/Proclaim', 'election/proclaim', (request, user) => locks.proclaim(request, user)),
-    route('v3electionpb.Election/Leader', 'election/leader', { unary: (request, call) => locks.leader(request, call) }),
-    unary('v3electionpb.Election/Resign', 'election/resign', (request, user) => locks.resign(request, user)),
-    route('v3electionpb.Election/Observe', 'election/observe', {
-      stream: (stream, call) => locks.observe(stream, call),
+    unary('Auth/Authenticate', 'auth/authenticate', async ({ name, password }, call) => {
+      const token = authenticator.login(name, password);
+      return { header: await currentHeader(call), token };
     }),
-    route('Auth/AuthStatus', 'auth/status', {
-      unary: async () => ({ header: await maintenance.header(), enabled: authenticator.enabled, authRevision: 1 }),
-    }),
-    route('Auth/Authenticate', 'auth/authenticate', {
-      unary: async ({ name, password }: { name: string; password: string }) => {
-        const token = authenticator.login(name, password);
-        return { header: await maintenance.header(), token };
-      },
-    }),
-    { name: 'grpc.health.v1.Health/Check', paths: [], unary: (request) => health.check(request) },
-    { name: 'grpc.health.v1.Health/Watch', paths: [], stream: (stream) => health.watch(stream) },
+    unary('grpc.health.v1.Health/Check', [], checkHealth),
+    streaming('grpc.health.v1.Health/Watch', [], watchHealth),
   ];
+  const [grpc, json]: [Routes, Routes] = [new Map(), new Map()];
+  for (const { name, path, error } of unimplementedCalls()) {
+    grpc.set(`/${name}`, error);
+    if (path !== '') json.set(path, error);
+  }
+  for (const each of served) {
+    grpc.set(`/${each.name}`, each);
+    for (const path of each.paths) json.set(path, each);
+  }
+  return { grpc, json };
 }

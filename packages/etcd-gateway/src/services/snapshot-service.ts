@@ -1,9 +1,6 @@
 import { Writable } from 'node:stream';
 import { SnapshotTrailer } from '@coterie/mvcc';
-import type { Peer } from '@coterie/peer';
-import type { GatewayEngine } from '@coterie/peer/gateway';
-import type { User } from '../access/user.js';
-import type { MessageStream } from '../call.js';
+import type { Call, MessageStream, User } from '../call.js';
 import { gatewayError, hasCode } from '../wire/status.js';
 
 /** Each snapshot holds a view of the store. One account gets only a part, so that it cannot block the others. */
@@ -13,16 +10,10 @@ const blobBytesMax = 128 * 1024;
 
 /** Streams a Coterie backup in the form that `etcdctl snapshot save` accepts. */
 export class SnapshotService {
-  readonly #engine: GatewayEngine;
-  readonly #peer: Peer;
   readonly #running = new Map<MessageStream<unknown>, User['rights']>();
 
-  constructor(engine: GatewayEngine, peer: Peer) {
-    this.#engine = engine;
-    this.#peer = peer;
-  }
-
-  async snapshot(stream: MessageStream<unknown>, { rights }: User): Promise<void> {
+  async snapshot(stream: MessageStream<unknown>, call: Call): Promise<void> {
+    const { rights } = call.user();
     rights?.check([{ role: 'read', range: { start: '' } }]);
     const own = [...this.#running.values()].filter((each) => each === rights).length;
     if (own >= accountSnapshotsMax || this.#running.size >= snapshotsMax) {
@@ -31,22 +22,22 @@ export class SnapshotService {
     }
     this.#running.set(stream, rights);
     try {
-      await this.#catchUp(stream.signal);
-      await this.#send(stream);
+      await this.#catchUp(call, stream.signal);
+      await this.#send(call, stream);
     } finally {
       this.#running.delete(stream);
     }
   }
 
   /** Without a quorum, the local state is the best backup that exists, and the one that etcd sends. */
-  async #catchUp(signal: AbortSignal): Promise<void> {
-    if (this.#peer.status().state !== 'ready') return;
-    await this.#engine.position({ consistency: 'linearizable' }, { signal }).catch((error: unknown) => {
+  async #catchUp({ peer, engine }: Call, signal: AbortSignal): Promise<void> {
+    if (peer.status().state !== 'ready') return;
+    await engine.position({ consistency: 'linearizable' }, { signal }).catch((error: unknown) => {
       if (!hasCode(error, 'ERR_NO_LEADER') && !hasCode(error, 'ERR_TIMEOUT')) throw error;
     });
   }
 
-  async #send(stream: MessageStream<unknown>): Promise<void> {
+  async #send({ peer }: Call, stream: MessageStream<unknown>): Promise<void> {
     const trailer = new SnapshotTrailer();
     const send = async (bytes: Uint8Array): Promise<void> => {
       trailer.add(bytes);
@@ -63,6 +54,6 @@ export class SnapshotService {
       },
     });
     // Reads a page only when the previous one was sent, and gives up on a client that stalls.
-    await this.#peer.backup(sink, { consistency: 'serializable', signal: stream.signal });
+    await peer.backup(sink, { consistency: 'serializable', signal: stream.signal });
   }
 }

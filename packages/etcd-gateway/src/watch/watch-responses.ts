@@ -8,12 +8,6 @@ interface Event {
   readonly prev_kv: KeyValue | undefined;
 }
 
-/** The events of one response, and the revision of the last one. */
-export interface EventGroup {
-  readonly revision: number;
-  readonly batches: readonly RawBatch[];
-}
-
 /** Well below the 4 MiB that gRPC clients accept by default. */
 const responseBytes = 1 << 20;
 /** A larger response is encoded and written in runs. Over JSON, it then has several HTTP chunks. */
@@ -49,17 +43,18 @@ function* runsOf<T>(items: readonly T[], size: (item: T) => number): Generator<r
 }
 
 /** Groups revisions into responses. A revision is never split. */
-export function* groupsOf(batches: readonly RawBatch[]): Generator<EventGroup, void> {
-  for (const run of runsOf(batches, batchBytes)) yield { revision: run.at(-1)!.revision, batches: run };
-}
+export const groupsOf = (batches: readonly RawBatch[]): Iterable<readonly RawBatch[]> => runsOf(batches, batchBytes);
+
+export const groupBytes = (group: readonly RawBatch[]): number =>
+  group.reduce((sum, each) => sum + batchBytes(each), 0);
 
 /**
  * The `events` and `fragment` fields of a group's responses. There is one response unless the client asked for
  * fragments.
  */
-export function* fragmentsOf({ batches }: EventGroup, fragment: boolean): Generator<object, void> {
+export function* fragmentsOf(batches: readonly RawBatch[], fragment: boolean): Generator<object, void> {
   const events = batches.flatMap((batch) => batch.events);
-  const whole = !fragment && batches.reduce((sum, batch) => sum + batchBytes(batch), 0) <= wholeBytesMax;
+  const whole = !fragment && groupBytes(batches) <= wholeBytesMax;
   const parts = whole ? [events] : [...runsOf(events, bytesOf)];
   if (whole || fragment)
     for (const [at, part] of parts.entries()) yield { events: part.map(eventOf), fragment: at < parts.length - 1 };

@@ -1,10 +1,10 @@
-import type { WatchRequest as EngineWatchRequest } from '@coterie/kv';
-import type { GatewayEngine, Position } from '@coterie/peer/gateway';
+import type { RawBatch } from '@coterie/kv';
+import type { KeyRange } from '@coterie/kv/commands';
+import type { Position } from '@coterie/peer/gateway';
 import { clearInterval, clearTimeout, setInterval, setTimeout } from '@coterie/system';
-import { defaultControl } from '../access/user.js';
-import type { Call, MessageStream } from '../call.js';
-import { rangeOf } from '../kv/key-interval.js';
+import { defaultControl, type Call, type MessageStream } from '../call.js';
 import type { EtcdLimits } from '../options.js';
+import { rangeOf } from '../wire/messages.js';
 import {
   headerOf,
   numberOf,
@@ -14,8 +14,8 @@ import {
   type WatchRequest,
 } from '../wire/messages.js';
 import { gatewayError, hasCode, statusOf } from '../wire/status.js';
-import { batchBytes, fragmentsOf, type EventGroup } from './watch-responses.js';
-import { Watcher, type WatcherParts } from './watcher.js';
+import { fragmentsOf, groupBytes } from './watch-responses.js';
+import { Watcher } from './watcher.js';
 
 /** The id in a refusal, and in progress that applies to the whole stream. */
 const noWatchId = -1;
@@ -28,18 +28,11 @@ const compactedMax = 1_000;
 /** The objects of an idle watch, here and in the engine. */
 const watchBytes = 4 << 10;
 
-export interface WatchParts {
-  readonly engine: GatewayEngine;
-  readonly limits: EtcdLimits;
-  /** The most watches of a named account. */
-  readonly accountWatches: number;
-  /** The member's current term. */
-  readonly term: () => number;
-}
-
 /** One `Watch` call, which carries any number of watches. */
 export class WatchStream {
-  readonly #parts: WatchParts;
+  readonly #limits: EtcdLimits;
+  /** The most watches of a named account. */
+  readonly #accountWatches: number;
   readonly #stream: MessageStream<WatchRequest>;
   readonly #call: Call;
   /** By the client's id in decimal. */
@@ -54,15 +47,16 @@ export class WatchStream {
   #notifying = false;
   #fail: (error: unknown) => void = () => undefined;
 
-  constructor(parts: WatchParts, stream: MessageStream<WatchRequest>, call: Call) {
-    this.#parts = parts;
+  constructor(limits: EtcdLimits, accountWatches: number, stream: MessageStream<WatchRequest>, call: Call) {
+    this.#limits = limits;
+    this.#accountWatches = accountWatches;
     this.#stream = stream;
     this.#call = call;
   }
 
   /** Serves until the call ends. A client that has sent its last request still receives events. */
   async run(): Promise<void> {
-    const timer = setInterval(() => this.#onInterval(), this.#parts.limits.progressIntervalMs);
+    const timer = setInterval(() => this.#onInterval(), this.#limits.progressIntervalMs);
     try {
       await new Promise<void>((resolve, reject) => {
         this.#fail = reject;
@@ -91,23 +85,24 @@ export class WatchStream {
   }
 
   async #refresh(): Promise<number> {
-    this.#position = await this.#parts.engine.position({ consistency: 'serializable' }, defaultControl);
+    this.#position = await this.#call.engine.position({ consistency: 'serializable' }, defaultControl);
     return this.#position.revision;
   }
 
   #header(revision: number): Header {
-    return { ...headerOf(this.#position, revision), raft_term: Math.max(this.#position.term, this.#parts.term()) };
+    const term = Math.max(this.#position.term, this.#call.peer.status().term);
+    return { ...headerOf(this.#position, revision), raft_term: term };
   }
 
   #send(revision: number, watch_id: Int64, body: object): Promise<void> {
     return this.#stream.send({ header: this.#header(revision), watch_id, ...body });
   }
 
-  #sendEvents(watch_id: Int64, group: EventGroup, fragment: boolean): Promise<void> {
-    const header = this.#header(group.revision);
+  #sendEvents(watch_id: Int64, group: readonly RawBatch[], fragment: boolean): Promise<void> {
+    const header = this.#header(group.at(-1)!.revision);
     return this.#stream.send({
       // Base64 and the names of JSON fields add up to a half.
-      bytes: group.batches.reduce((sum, batch) => sum + batchBytes(batch), 0) * 1.5,
+      bytes: groupBytes(group) * 1.5,
       *build() {
         for (const body of fragmentsOf(group, fragment)) yield { header, watch_id, ...body };
       },
@@ -136,7 +131,7 @@ export class WatchStream {
   }
 
   /** Returns etcd's reason for not creating the watch. Otherwise holds its memory. */
-  #whyRefuse(request: WatchCreateRequest, range: EngineWatchRequest['ranges'][number]): string | undefined {
+  #whyRefuse(request: WatchCreateRequest, range: KeyRange): string | undefined {
     try {
       this.#call.user().rights?.check([{ role: 'read', range }]);
     } catch (error) {
@@ -144,15 +139,15 @@ export class WatchStream {
       const { status, message } = statusOf(error);
       return `rpc error: code = ${status} desc = ${message}`;
     }
-    const { watches } = this.#parts.limits;
+    const { watches } = this.#limits;
     if (range.end === range.start) return 'mvcc: watcher range is empty';
     if (numberOf(request.start_revision) < 0) return 'etcdserver: mvcc: required revision has been compacted';
     if (numberOf(request.watch_id) !== 0 && this.#isTaken(request.watch_id))
       return 'mvcc: duplicate watch ID provided on the WatchStream';
     if (this.#call.connection.watches >= watches)
       return `coterie: the connection has ${watches} watches (limit watches)`;
-    if (this.#call.user().rights !== undefined && this.#call.memory.account.watches >= this.#parts.accountWatches)
-      return `coterie: the account has its share of ${this.#parts.accountWatches} watches (limit watches)`;
+    if (this.#call.user().rights !== undefined && this.#call.memory.account.watches >= this.#accountWatches)
+      return `coterie: the account has its share of ${this.#accountWatches} watches (limit watches)`;
     try {
       this.#call.memory.hold(heldBytesOf(range), watchBytes);
     } catch (error) {
@@ -165,7 +160,7 @@ export class WatchStream {
     return this.#watchers.has(id.toString()) || this.#compacted.has(id.toString());
   }
 
-  #open(request: WatchCreateRequest, range: EngineWatchRequest['ranges'][number], fromRevision: number): Watcher {
+  #open(request: WatchCreateRequest, range: KeyRange, fromRevision: number): Watcher {
     let id = request.watch_id;
     if (numberOf(id) === 0) {
       do id = this.#nextId++;
@@ -174,15 +169,16 @@ export class WatchStream {
     const [puts, deletes] = [!request.filters.includes(noPut), !request.filters.includes(noDelete)];
     // The request itself would keep the buffer alive in which it arrived.
     const { fragment, progress_notify, prev_kv: prev } = request;
-    const open: WatcherParts['open'] = (engineId, revision) =>
-      this.#parts.engine.watch({
-        ...{ id: engineId, ranges: [range], fromRevision: revision, prev },
-        ...{ initial: false, progress: false, overflow: 'resume' },
-        ...(puts && deletes ? undefined : { only: puts ? 'put' : 'delete' }),
-      });
+    const only = puts && deletes ? undefined : ({ only: puts ? 'put' : 'delete' } as const);
+    const shape = { ranges: [range], prev, initial: false, progress: false, overflow: 'resume', ...only } as const;
     const watcher = new Watcher({
-      ...{ id, fromRevision, request: { progress_notify }, open, muted: !puts && !deletes },
-      ...{ memory: this.#call.memory, heldBytes: heldBytesOf(range) },
+      id,
+      fromRevision,
+      notifiesProgress: progress_notify,
+      muted: !puts && !deletes,
+      memory: this.#call.memory,
+      heldBytes: heldBytesOf(range),
+      open: (engineId, revision) => this.#call.engine.watch({ ...shape, id: engineId, fromRevision: revision }),
       send: (group) => this.#sendEvents(id, group, fragment),
     });
     this.#watchers.set(id.toString(), watcher);
@@ -241,7 +237,7 @@ export class WatchStream {
     this.#notifying = true;
     void this.#inTurn(async () => {
       const watchers = [...this.#watchers.values()];
-      const due = watchers.filter(({ quiet, parts }) => quiet && parts.request.progress_notify);
+      const due = watchers.filter(({ quiet, parts }) => quiet && parts.notifiesProgress);
       for (const watcher of watchers) watcher.quiet = true;
       if (due.length > 0) {
         await this.#whilePaused(due, false, (paused, revision) => {
@@ -267,7 +263,7 @@ export class WatchStream {
     const pauses = new Map(watchers.map((watcher) => [watcher.engineId, { watcher, ...watcher.pauseAtProgress() }]));
     try {
       const request = { watches: [...pauses.keys()], all };
-      const { result, position } = await this.#parts.engine.requestProgress(request, defaultControl);
+      const { result, position } = await this.#call.engine.requestProgress(request, defaultControl);
       const marked = result.map((id) => pauses.get(id)!);
       const caughtUp = await Promise.all(marked.map(({ reached }) => reached));
       this.#position = position;
@@ -282,7 +278,7 @@ export class WatchStream {
   }
 }
 
-function heldBytesOf({ start, end = '' }: EngineWatchRequest['ranges'][number]): number {
+function heldBytesOf({ start, end = '' }: KeyRange): number {
   return watchBytes + start.length + end.length;
 }
 

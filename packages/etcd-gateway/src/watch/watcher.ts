@@ -1,21 +1,21 @@
 import type { EngineStream, RawBatch } from '@coterie/kv';
 import type { Allowance } from '../budget/budget.js';
-import type { Int64, WatchCreateRequest } from '../wire/messages.js';
+import type { Int64 } from '../wire/messages.js';
 import { etcdError } from '../wire/status.js';
-import { batchBytes, groupsOf, type EventGroup } from './watch-responses.js';
+import { batchBytes, groupsOf } from './watch-responses.js';
 
 export interface WatcherParts {
   /** The id that the client knows. */
   readonly id: Int64;
   readonly fromRevision: number;
-  readonly request: Pick<WatchCreateRequest, 'progress_notify'>;
+  readonly notifiesProgress: boolean;
   readonly memory: Allowance;
   /** What the watch holds while it is idle. */
   readonly heldBytes: number;
   /** True if the client filters out both puts and deletes. */
   readonly muted: boolean;
   readonly open: (engineId: number, fromRevision: number) => EngineStream<RawBatch>;
-  readonly send: (group: EventGroup) => Promise<void>;
+  readonly send: (group: readonly RawBatch[]) => Promise<void>;
 }
 
 /** Makes a watcher pause at its next progress batch. */
@@ -35,7 +35,7 @@ export class Watcher {
   quiet = true;
   engineId = ++lastEngineId;
   batches: EngineStream<RawBatch>;
-  #closed = false;
+  closed = false;
   /** Events that were dropped for lack of memory. The engine's watch is closed until they can be read again. */
   #dropped: { readonly revision: number; readonly bytes: number } | undefined;
   #pause: { readonly reach: (caughtUp: boolean) => void; readonly resumed: Promise<void> } | undefined;
@@ -45,17 +45,13 @@ export class Watcher {
     this.batches = parts.open(this.engineId, parts.fromRevision);
   }
 
-  get closed(): boolean {
-    return this.#closed;
-  }
-
   /** Resolves after `close`. @param first the batches that were read when the watch opened */
   async run(first: readonly RawBatch[]): Promise<void> {
     // An idle watch must not keep its last batches in a variable.
     let more = await this.#deliver(first);
-    while (more && !this.#closed) more = await this.#next().then((batches) => this.#deliver(batches));
+    while (more && !this.closed) more = await this.#next().then((batches) => this.#deliver(batches));
     // The replica is gone. After this error, clients resume their watches on another member.
-    if (!this.#closed) throw etcdError('stopped');
+    if (!this.closed) throw etcdError('stopped');
   }
 
   pauseAtProgress(): Pause {
@@ -68,7 +64,7 @@ export class Watcher {
   }
 
   close(): void {
-    this.#closed = true;
+    this.closed = true;
     this.#pause?.reach(true);
     this.batches.close();
   }
@@ -84,13 +80,13 @@ export class Watcher {
       do batches = await this.batches.next();
       while (batches?.every(({ kind }) => kind === 'opened') === true);
     };
-    await this.parts.memory.waitForEvents(bytes, () => this.#closed, readAgain);
+    await this.parts.memory.waitForEvents(bytes, () => this.closed, readAgain);
     return batches;
   }
 
   /** @returns false at the end of the engine's stream */
   async #deliver(batches: readonly RawBatch[] | undefined): Promise<boolean> {
-    if (batches === undefined || this.#closed) return false;
+    if (batches === undefined || this.closed) return false;
     const progressAt = batches.findIndex(({ kind }) => kind === 'progress');
     if (progressAt >= 0) {
       await this.#forward(batches.slice(0, progressAt));
@@ -109,7 +105,7 @@ export class Watcher {
     const changes = batches.filter(({ kind }) => kind === 'change');
     const sent = memory.pinEvents(changes, heapBytesOf, async () => {
       for (const group of groupsOf(changes)) {
-        if (this.#closed) return;
+        if (this.closed) return;
         this.quiet = false;
         await send(group);
       }

@@ -2,7 +2,7 @@
  * The messages of `proto/` that several modules handle. In a decoded request, a missing field has its zero value, and a
  * missing message is null. In a response, zero values may be left out.
  */
-import type { RawEntry } from '@coterie/kv/commands';
+import { keyAlone, type KeyRange, type RawEntry } from '@coterie/kv/commands';
 import type { Position } from '@coterie/peer/gateway';
 
 /** A decoded 64-bit integer. */
@@ -24,6 +24,10 @@ export interface KeyValue {
   readonly version?: number;
   readonly value?: Uint8Array | undefined;
   readonly lease?: number | undefined;
+}
+
+export interface ById {
+  readonly ID: Int64;
 }
 
 export interface KeyInterval {
@@ -102,10 +106,12 @@ export function numberOf(value: Int64): number {
   return Math.max(-Number.MAX_SAFE_INTEGER, Math.min(number, Number.MAX_SAFE_INTEGER));
 }
 
-/** Returns undefined for a value that no lease can have as its id. */
-export function leaseIdOf(value: Int64): number | undefined {
-  const id = typeof value === 'number' ? value : value.toNumber();
-  return id > 0 && Number.isSafeInteger(id) ? id : undefined;
+/** Replaces an id that no lease can have, so that it fails where etcd looks it up. The gateway never grants it. */
+export const noSuchLease = Number.MAX_SAFE_INTEGER;
+
+export function leaseIdOf(value: Int64): number {
+  const id = numberOf(value);
+  return id > 0 ? id : noSuchLease;
 }
 
 const noBytes = Buffer.alloc(0);
@@ -141,4 +147,13 @@ export function keyValueOf(entry: RawEntry, withValue = true): KeyValue {
 /** An upper bound for the encoded size of an entry. */
 export function sizeOf(entry: RawEntry): number {
   return entry.key.length + entry.value.length + 64;
+}
+
+/** No `range_end` selects one key, and a zero byte selects all keys from `key` on. */
+export function rangeOf({ key, range_end }: KeyInterval): KeyRange {
+  const [start, end] = [keyOf(key), keyOf(range_end)];
+  if (end === '') return keyAlone(start);
+  if (end !== '\0') return { start, end: end < start ? start : end };
+  // No key is empty, so this is the whole key space, which a role on the empty prefix covers.
+  return { start: start === '\0' ? '' : start };
 }

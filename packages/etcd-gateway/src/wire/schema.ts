@@ -6,7 +6,6 @@ import { protoTexts } from './proto-texts.js';
 export interface MethodSchema {
   readonly request: Type;
   readonly response: Type;
-  readonly requestStream: boolean;
 }
 
 let root: Root | undefined;
@@ -24,9 +23,5 @@ export function schemaOf(name: string): MethodSchema {
   root ??= parseAll();
   const [service, methodName] = name.split('/') as [string, string];
   const method: Method = root.lookupService(service).methods[methodName]!;
-  return {
-    request: method.resolvedRequestType!,
-    response: method.resolvedResponseType!,
-    requestStream: method.requestStream === true,
-  };
+  return { request: method.resolvedRequestType!, response: method.resolvedResponseType! };
 }

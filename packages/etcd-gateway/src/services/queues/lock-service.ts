@@ -2,14 +2,13 @@ import { keyAlone, prefixRange, replicatedLimits } from '@coterie/kv/commands';
 import type { KeyRange, Operation, RawEntry, TxnOperation, WriteResult } from '@coterie/kv/commands';
 import type { GatewayEngine, Position } from '@coterie/peer/gateway';
 import { setTimeout } from '@coterie/system';
-import { defaultControl, type User } from '../../access/user.js';
-import type { Call, MessageStream } from '../../call.js';
-import { checkWrite, noSuchLease } from '../../kv/txn-plan.js';
+import { defaultControl, type Call, type MessageStream, type User } from '../../call.js';
+import { checkWrite } from '../../kv/txn-plan.js';
 import { heapBytesOf } from '../../watch/watcher.js';
 import { bufferOf, headerOf, keyBytes, keyOf, keyValueOf, leaseIdOf, numberOf, sizeOf } from '../../wire/messages.js';
-import type { Bytes, Header, Int64 } from '../../wire/messages.js';
+import { noSuchLease, type Bytes, type Header, type Int64 } from '../../wire/messages.js';
 import { etcdError, hasCode, statusOf, StatusError } from '../../wire/status.js';
-import type { LeaseService } from '../lease-service.js';
+import { grantLease } from '../lease-service.js';
 import { QueueReader } from './queue-reader.js';
 import { WaitQueues, type Place, type Ticket } from './wait-queue.js';
 
@@ -60,15 +59,13 @@ const leaseNotFound = etcdError('leaseNotFound').message;
  */
 export class LockService {
   readonly #engine: GatewayEngine;
-  readonly #leases: LeaseService;
   readonly #stopping: AbortSignal;
   /** By account. */
   readonly #queues = new WeakMap<object, WaitQueues>();
   readonly #users = new Map<string, Users>();
 
-  constructor(engine: GatewayEngine, leases: LeaseService, stopping: AbortSignal) {
+  constructor(engine: GatewayEngine, stopping: AbortSignal) {
     this.#engine = engine;
-    this.#leases = leases;
     this.#stopping = stopping;
   }
 
@@ -207,10 +204,10 @@ export class LockService {
 
   /** Grants a lease if the request has none, unless the write that needs it would be refused. */
   async #leaseFor(given: Int64, txnFor: (lease: number) => TxnOperation, user: User): Promise<number> {
-    if (numberOf(given) !== 0) return leaseIdOf(given) ?? noSuchLease;
+    if (numberOf(given) !== 0) return leaseIdOf(given);
     checkWrite(txnFor(noSuchLease));
     await user.authorize(txnFor(noSuchLease));
-    return (await this.#leases.grant({ ID: 0, TTL: defaultTtlSeconds }, user)).ID;
+    return (await grantLease({ ID: 0, TTL: defaultTtlSeconds }, user)).ID;
   }
 
   #queuesOf({ rights }: User): WaitQueues {

@@ -2,14 +2,15 @@ import { onceAborted, type RangeRequest, type RawBatch } from '@coterie/kv';
 import { keyAlone, replicatedLimits, type KeyRange, type RawEntry } from '@coterie/kv/commands';
 import type { GatewayEngine, Position, Positioned } from '@coterie/peer/gateway';
 import { Pacer } from '@coterie/system';
-import { defaultControl } from '../../access/user.js';
 import { Lane } from '../../budget/lane.js';
+import { defaultControl } from '../../call.js';
 import { despiteCompaction } from '../../kv/range-reader.js';
 import { etcdError, hasCode } from '../../wire/status.js';
 
 const page = { limit: 1_000, bytesMax: 256 << 10 } as const;
 const readsMax = 8;
 const forward = { ...page, reverse: false, countOnly: false, consistency: 'serializable' } as const;
+const changesOnly = { prev: false, initial: false, progress: false, overflow: 'resume' } as const;
 
 /** Negative, because the watches of the Watch service count up. */
 let lastWatchId = 0;
@@ -68,8 +69,10 @@ export class QueueReader {
   async *changes(range: KeyRange, revision: number, signal: AbortSignal): AsyncGenerator<readonly RawBatch[], void> {
     if (signal.aborted) return;
     const stream = this.#engine.watch({
-      ...{ id: --lastWatchId, ranges: [range], fromRevision: revision + 1 },
-      ...{ prev: false, initial: false, progress: false, overflow: 'resume' },
+      ...changesOnly,
+      id: --lastWatchId,
+      ranges: [range],
+      fromRevision: revision + 1,
     });
     const unlisten = onceAborted(signal, () => stream.close());
     try {
