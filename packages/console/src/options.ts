@@ -48,16 +48,11 @@ export interface Settings {
   readonly configOf: (namespace: string) => ConfigNamespaceOptions | undefined;
 }
 
-const known: Record<keyof ConsoleOptions, true> = {
-  ...{ prefix: true, authenticate: true, open: true, readOnly: true },
-  ...{ insecure: true, hosts: true, config: true },
-};
-
 /** @throws CoterieError ERR_INVALID_ARGUMENT */
 export function settingsOf(given: unknown = {}): Settings {
   if (!isPlainObject(given)) throw invalid('options', 'must be an object');
-  checkOptionNames('', given, known);
   const { prefix, authenticate, open, readOnly, insecure, hosts = [], config } = given as ConsoleOptions<unknown>;
+  checkOptionNames('', given, { prefix, authenticate, open, readOnly, insecure, hosts, config });
   for (const [name, flag] of Object.entries({ open, readOnly, insecure }))
     if (flag !== undefined && typeof flag !== 'boolean') throw invalid(name, 'must be true or false');
   if (prefix !== undefined && (typeof prefix !== 'string' || !/^(\/[^?#\s]*)?$/.test(prefix)))
@@ -71,7 +66,9 @@ export function settingsOf(given: unknown = {}): Settings {
     // Browsers send other characters percent-encoded.
     prefix: prefix?.replace(/\/$/, '').replace(/[^!-~]+/g, encodeURIComponent),
     authenticate,
-    ...{ open: open === true, readOnly: readOnly === true, insecure: insecure === true },
+    open: open === true,
+    readOnly: readOnly === true,
+    insecure: insecure === true,
     hosts: hostsOf(hosts),
     configOf: typeof config === 'function' ? config : () => config,
   };

@@ -69,8 +69,7 @@ function Shell({ user, signsOut }: { user: SessionUser; signsOut: boolean }): VN
     void post('sign-out', {}).then(
       () => location.reload(),
       (error: unknown) =>
-        ask({
-          title: 'Sign-out failed',
+        ask('Sign-out failed', {
           body: <Notice tone="bad">You are still signed in: {(error as ApiError).message}.</Notice>,
         }),
     );

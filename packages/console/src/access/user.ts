@@ -76,7 +76,7 @@ export class User {
         return entries[0] === undefined ? { revision } : { revision, entry: entries[0] };
       },
       write: async (request) => (await this.#writer.write(request, this.control)).result,
-      ...{ iterate: refuse, watch: refuse, lease: refuse, leases: refuse },
+      ...refused,
     };
     // Recipes name the member in their messages, such as who force-released a lock.
     const kv = createKv(engine, { member: `${this.name} in the console` });
@@ -85,6 +85,8 @@ export class User {
 }
 
 /** Streams and leases would outlive the request. */
+const refused = { iterate: refuse, watch: refuse, lease: refuse, leases: refuse };
+
 function refuse(): never {
   throw new CoterieError('ERR_PERMISSION', { message: 'a console request can only read and write keys' });
 }

@@ -7,13 +7,11 @@ import { parseJson } from '../http/request-body.js';
 import { limits } from '../limits.js';
 import type { Actions, DraftInput, Edit } from '../protocol.js';
 import { Input, type ActionRoutes, type Call, type ReadRoutes } from './call.js';
-import { changeOf, rangeOfNamespace } from './config-reads.js';
+import { changeOf, rangeOfNamespace, type Located } from './config-reads.js';
 import { fieldText } from './listing.js';
 
 type Names =
   'publish' | 'save-draft' | 'discard-draft' | 'rollback' | `${'start' | 'widen' | 'promote' | 'abandon'}-gray`;
-
-type Located = Input<{ scope: string; namespace: string }>;
 
 const editsPerStep = 1_000;
 
@@ -72,21 +70,16 @@ export const configActions: Pick<ActionRoutes, Names> = {
 
   async rollback(input, call) {
     const { author, comment: reason } = authorship(input, call);
-    await namespaceOf(input, call).rollback({
-      to: input.integer('to'),
-      expect: input.integer('expect'),
-      author,
-      reason,
-    });
+    const namespace = namespaceOf(input, call);
+    await namespace.rollback({ to: input.integer('to'), expect: input.integer('expect'), author, reason });
   },
 
   async 'start-gray'(input, call) {
     const namespace = namespaceOf(input, call);
-    await namespace.gray.start({
-      ...{ ...authorship(input, call), name: input.text('name'), expect: input.integer('expect') },
-      // `start` validates the rules.
-      ...{ draft: await draftOf(namespace, input, call), rules: input.list('rules') as GrayRule[] },
-    });
+    const gray = { ...authorship(input, call), name: input.text('name'), expect: input.integer('expect') };
+    const draft = await draftOf(namespace, input, call);
+    // `start` validates the rules.
+    await namespace.gray.start({ ...gray, draft, rules: input.list('rules') as GrayRule[] });
   },
 
   'widen-gray': async (input, call) =>

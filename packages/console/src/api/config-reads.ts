@@ -5,13 +5,13 @@ import { configArea, configKeysOf } from '@coterie/recipes/layout';
 import type { User } from '../access/user.js';
 import { HttpError } from '../http/http-error.js';
 import { limits } from '../limits.js';
-import type { ConfigInstance, Item, ItemChange, Namespace, ReleaseSummary } from '../protocol.js';
+import type { AuditRow, ConfigInstance, Item, ItemChange, Namespace, ReleaseSummary } from '../protocol.js';
 import { binaryOf, parseKey } from './bytes-as-text.js';
 import type { Call, Input, ReadRoutes } from './call.js';
-import { fieldText, rangeFrom, recordOf, Scanner } from './listing.js';
+import { fieldText, fieldTexts, rangeFrom, recordOf, Scanner } from './listing.js';
 import { pageOfNamed } from './named-things.js';
 
-type Located = Input<{ scope: string; namespace: string }>;
+export type Located = Input<{ scope: string; namespace: string }>;
 type Names = 'namespaces' | 'namespace' | 'items' | 'export' | 'releases' | 'diff' | 'rollout' | 'followers' | 'audit';
 
 /** A handle without a cipher, so that no view can contain a secret. */
@@ -79,10 +79,7 @@ export const configReads: Pick<ReadRoutes, Names> = {
     const range = from === '' ? prefixRange(prefix) : { start: prefix, end: prefix + binaryOf(from) };
     const { entries, more } = await user.read(range, { reverse: true, limit: limits.pageRows });
     const records = entries.flatMap((each) => recordOf<AuditEntry>(each)?.value ?? []);
-    const items = (records as AuditEntry[]).map(({ sequence, at, actor, action, comment, keys, changed, ...rest }) => ({
-      ...{ sequence, at, actor, action, comment, changed, keys: Array.isArray(keys) ? keys.slice(0, 5) : [] },
-      ...{ from: rest.from, to: rest.to, gray: rest.gray, draft: rest.draft, rules: rest.rules },
-    }));
+    const items = (records as AuditEntry[]).map(auditRowOf);
     return { items, next: more ? entries.at(-1)?.key.slice(prefix.length) : undefined };
   },
 };
@@ -101,7 +98,8 @@ async function overviewOf({ user, settings }: Call, scope: string, name: string)
     namespace.drafts.list(),
   ]);
   return {
-    ...{ current: current && summaryOf(current), grays },
+    current: current && summaryOf(current),
+    grays,
     drafts: drafts.map((draft) => ({ ...draft, keys: draft.keys.slice(0, 5) })),
     writable: user.may('write', rangeOfNamespace(scope, name)),
     setsSecrets: settings.configOf(name)?.cipher !== undefined,
@@ -118,6 +116,12 @@ function summaryOf({ version, author, comment, at, baseVersion, restores }: Rele
   return { version, author, comment, at, baseVersion, restores };
 }
 
+function auditRowOf(entry: AuditEntry): AuditRow {
+  const { sequence, at, actor, action, comment, changed, from, to, gray, draft, rules } = entry;
+  const keys = Array.isArray(entry.keys) ? entry.keys.slice(0, 5) : [];
+  return { sequence, at, actor, action, comment, changed, keys, from, to, gray, draft, rules };
+}
+
 function releaseOf({ version, gray }: Partial<Report>): string {
   if (version === undefined) return 'no release';
   return `v${fieldText(version)}${gray === undefined ? '' : ` (gray ${fieldText(gray)})`}`;
@@ -126,8 +130,8 @@ function releaseOf({ version, gray }: Partial<Report>): string {
 function followerOf(report: Partial<Report>): ConfigInstance {
   const labels = Object.entries(report.labels ?? {}).map(([name, value]) => `${name}=${fieldText(value)}`);
   return {
-    ...{ instanceId: fieldText(report.instanceId), labels: fieldText(labels.join(', ')) },
-    ...{ release: releaseOf(report), reason: fieldText(report.reason) },
+    ...fieldTexts({ instanceId: report.instanceId, labels: labels.join(', '), reason: report.reason }),
+    release: releaseOf(report),
     problem: fieldText(report.problem) || (report.stale === true ? 'It has lost contact with the cluster.' : undefined),
   };
 }

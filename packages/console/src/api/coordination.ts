@@ -54,13 +54,11 @@ function queues(call: Call, input: Input<Reads['locks'][0]>, kinds: readonly Que
   const { user } = call;
   const leases = new Map<number, QueuePlace['lease']>();
   const untilMs = monotonicNow() + limits.leasesMs;
-  const reader: Reader = {
-    ...{ user, scanner: new Scanner(user) },
-    async leaseOf(id) {
-      if (!leases.has(id) && monotonicNow() < untilMs) leases.set(id, await leaseOf(call, id));
-      return id === 0 ? undefined : (leases.get(id) ?? { id });
-    },
+  const sharedLease: Reader['leaseOf'] = async (id) => {
+    if (!leases.has(id) && monotonicNow() < untilMs) leases.set(id, await leaseOf(call, id));
+    return id === 0 ? undefined : (leases.get(id) ?? { id });
   };
+  const reader = { user, scanner: new Scanner(user), leaseOf: sharedLease };
   const kindOf = ({ area }: Named): Queue['kind'] => kinds.find((kind) => areaOf(kind) === area)!;
   return pageOfNamed(user, input, kinds.map(areaOf), (thing) => queueOf(reader, thing, kindOf(thing)));
 }
@@ -75,7 +73,8 @@ async function queueOf({ user, scanner, leaseOf }: Reader, { name, key }: Named,
   const holderCount = partial ? 0 : [...rules[kind](state)].length;
   const places = (from: number, to: number): QueuePlace[] =>
     state.entries.slice(from, Math.min(to, from + limits.pageGroups)).map(({ revision, ticket }) => ({
-      ...{ member: fieldText(ticket.member), token: revision },
+      member: fieldText(ticket.member),
+      token: revision,
       detail: detailOf(kind, ticket),
       ageMs: typeof ticket.at === 'number' ? Math.max(0, wallNow() - ticket.at) : undefined,
     }));
@@ -84,12 +83,10 @@ async function queueOf({ user, scanner, leaseOf }: Reader, { name, key }: Named,
     const id = stored.find((entry) => entry.key === state.entries[at]!.key)?.lease;
     holders.push({ ...place, lease: await leaseOf(id ?? 0) });
   }
-  return {
-    ...{ name, kind, partial, holderCount, waiterCount: state.entries.length - holderCount },
-    ...{ holders, waiters: places(holderCount, Infinity) },
-    limit: kind === 'semaphore' ? limitOf(state) : undefined,
-    writable: user.may('write', prefixRange(key)),
-  };
+  const [waiters, waiterCount] = [places(holderCount, Infinity), state.entries.length - holderCount];
+  const limit = kind === 'semaphore' ? limitOf(state) : undefined;
+  const writable = user.may('write', prefixRange(key));
+  return { name, kind, partial, holderCount, waiterCount, holders, waiters, limit, writable };
 }
 
 function detailOf(kind: Queue['kind'], { mode, permits: count = 1, data }: Ticket): string | undefined {
@@ -110,7 +107,10 @@ async function jobOf(user: User, scope: string, name: string): Promise<Job | und
   const [expression, tz] = [fieldText(state.expression), fieldText(state.tz) || undefined];
   const times = await timesOf(expression, tz).catch(() => undefined);
   return {
-    ...{ name, expression, tz, nextAt: times?.next(wallNow()) },
+    name,
+    expression,
+    tz,
+    nextAt: times?.next(wallNow()),
     running: running.slice(0, limits.pageGroups).map(runOf),
     runs: runs.map((run) => ({ ...runOf(run), ok: run.ok === true, error: fieldText(run.error) })),
   };

@@ -5,7 +5,7 @@ import { HttpError } from '../http/http-error.js';
 import type { Actions, FailedJob } from '../protocol.js';
 import { binaryOf, keyTextOf, parseKey, utf8Of } from './bytes-as-text.js';
 import type { ActionRoutes, Call, Input, ReadRoutes } from './call.js';
-import { fieldText, rangeFrom, Scanner } from './listing.js';
+import { fieldTexts, rangeFrom, Scanner } from './listing.js';
 import { pageOfNamed } from './named-things.js';
 
 export const queueReads: Pick<ReadRoutes, 'queues' | 'failed-jobs'> = {
@@ -24,10 +24,10 @@ export const queueReads: Pick<ReadRoutes, 'queues' | 'failed-jobs'> = {
       rangeFrom(prefix, parseKey('from', input.text('from'))),
       ({ used = 0, failedAt = 0, error, stack, data }, key) => ({
         cursor: utf8Of(key.slice(prefix.length)),
-        ...{ key: keyTextOf(key), id: unescaped(utf8Of(key.slice(prefix.length)).split('/')[0]!) },
-        ...{ attempts: fieldText(used), failedAt: typeof failedAt === 'number' ? failedAt : 0 },
-        ...{ error: fieldText(error), stack: fieldText(stack) },
-        data: fieldText(typeof data === 'string' ? JSON.stringify(data) : data),
+        key: keyTextOf(key),
+        id: unescaped(utf8Of(key.slice(prefix.length)).split('/')[0]!),
+        failedAt: typeof failedAt === 'number' ? failedAt : 0,
+        ...fieldTexts({ attempts: used, error, stack, data: typeof data === 'string' ? JSON.stringify(data) : data }),
       }),
     );
     return { ...page, writable: user.may('write', prefixRange(queue)) };

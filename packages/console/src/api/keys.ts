@@ -42,8 +42,11 @@ export const keyReads: Pick<ReadRoutes, 'keys' | 'key' | 'changes'> = {
       const value = wanted ? (await user.read(keyAlone(key))).entries[0]?.value : undefined;
       bytes += value?.length ?? 0;
       items.push({
-        ...{ key: keyTextOf(key), name: keyTextOf(key.slice(parent) || key), folder: entry === undefined },
-        ...{ modRevision: entry?.modRevision, leased: Boolean(entry?.lease) },
+        key: keyTextOf(key),
+        name: keyTextOf(key.slice(parent) || key),
+        folder: entry === undefined,
+        modRevision: entry?.modRevision,
+        leased: Boolean(entry?.lease),
         value: value && valueOf(value, limits.previewBytes),
       });
     }

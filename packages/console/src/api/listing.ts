@@ -141,3 +141,9 @@ export function fieldText(field: unknown): string {
     return '(nested too deeply)';
   }
 }
+
+/** The same fields, each as bounded text. */
+export function fieldTexts<Name extends string>(fields: Record<Name, unknown>): Record<Name, string> {
+  const texts = Object.entries(fields).map(([name, field]) => [name, fieldText(field)]);
+  return Object.fromEntries(texts) as Record<Name, string>;
+}

@@ -1,5 +1,5 @@
 import { prefixRange, type BinaryKey } from '@coterie/kv/commands';
-import { escaped } from '@coterie/recipes/layout';
+import { escaped, unescaped } from '@coterie/recipes/layout';
 import type { User } from '../access/user.js';
 import { limits } from '../limits.js';
 import type { Page, Reads } from '../protocol.js';
@@ -44,7 +44,7 @@ export async function pageOfNamed<R>(
   const { items, next } = pageOf(found, limits.pageGroups);
   const rows: R[] = [];
   for (const thing of items) {
-    const name = thing.name.slice(0, -1).replaceAll('%2F', '/').replaceAll('%25', '%');
+    const name = unescaped(thing.name.slice(0, -1));
     // Other keys in the area, such as the participants of a job, are not things of their own.
     const isThing = name !== '' && `${escaped(name)}/` === thing.name && user.may('read', prefixRange(thing.key));
     const row = isThing ? await rowOf({ ...thing, name }) : undefined;

@@ -4,7 +4,7 @@ import { HttpError } from '../http/http-error.js';
 import type { ServiceInstance } from '../protocol.js';
 import { binaryOf, parseKey } from './bytes-as-text.js';
 import type { ActionRoutes, ReadRoutes } from './call.js';
-import { fieldText, rangeFrom, recordOf, Scanner } from './listing.js';
+import { fieldText, fieldTexts, rangeFrom, recordOf, Scanner } from './listing.js';
 import { pageOfNamed } from './named-things.js';
 
 type Order = NonNullable<InstanceRecord['order']>;
@@ -58,8 +58,9 @@ export const serviceActions: Pick<ActionRoutes, Order> = {
 function instanceOf(record: Partial<InstanceRecord>): ServiceInstance {
   const { id, protocol, address, port, status, reason, held, weight, zone, version } = record;
   return {
-    ...{ id: fieldText(id), status: fieldText(status), reason: fieldText(reason), weight: Number(weight) },
-    ...{ zone: fieldText(zone), version: fieldText(version), held: typeof held === 'boolean' ? held : undefined },
-    url: urlOf({ protocol: fieldText(protocol), address: fieldText(address), port: Number(port) }),
+    ...fieldTexts({ id, status, reason, zone, version }),
+    weight: Number(weight),
+    held: typeof held === 'boolean' ? held : undefined,
+    url: urlOf({ ...fieldTexts({ protocol, address }), port: Number(port) }),
   };
 }

@@ -46,7 +46,9 @@ function optionsOf(element: HTMLElement, series: ChartProps['series'], unit: str
   const axis = { stroke: color('color'), font: '11px system-ui, sans-serif', ticks: { show: false } };
   const grid = { stroke: color('border-top-color'), width: 1 };
   const lines = Object.values(series).map((label, at): uPlot.Series => ({
-    ...{ label, width: 2, points: { show: false } },
+    label,
+    width: 2,
+    points: { show: false },
     stroke: color(at === 0 ? 'border-left-color' : 'border-right-color'),
     value: (chart, value: number | null, index, hovered) => {
       const shown = hovered === null ? chart.data[index]?.at(-1) : value;
@@ -54,7 +56,9 @@ function optionsOf(element: HTMLElement, series: ChartProps['series'], unit: str
     },
   }));
   return {
-    ...{ width: element.clientWidth, height, cursor: { drag: { x: false, y: false }, y: false } },
+    width: element.clientWidth,
+    height,
+    cursor: { drag: { x: false, y: false }, y: false },
     padding: [10, 24, 0, 0],
     scales: {
       x: { range: (_, min, max) => [Math.min(min, max - spanSecondsMin), max] },

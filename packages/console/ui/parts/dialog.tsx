@@ -7,7 +7,6 @@ import { Notice } from './states.js';
 
 /** A modal form. It shows the data of the moment it was opened, so that the user confirms what they have seen. */
 export interface Question {
-  readonly title: string;
   readonly body: ComponentChildren;
   /** The label of the submit button. Without it, the dialog only informs. */
   readonly confirm?: string | undefined;
@@ -18,28 +17,26 @@ export interface Question {
   readonly done?: string;
 }
 
-const toastMs = 4_000;
-let show: ((question: Question) => void) | undefined;
+type Titled = Question & { readonly title: string };
 
-export function ask(question: Question): void {
-  show?.(question);
+const toastMs = 4_000;
+let show: ((question: Titled) => void) | undefined;
+
+export function ask(title: string, question: Question): void {
+  show?.({ ...question, title });
 }
 
 /** Opens a dialog whose content must be read first. */
-export function askAfter<T>(
-  title: string,
-  loading: Promise<T>,
-  questionOf: (data: T) => Omit<Question, 'title'>,
-): void {
+export function askAfter<T>(title: string, loading: Promise<T>, questionOf: (data: T) => Question): void {
   loading.then(
-    (data) => ask({ title, ...questionOf(data) }),
-    (error: unknown) => ask({ title, body: <Notice tone="bad">{sentence((error as Error).message)}</Notice> }),
+    (data) => ask(title, questionOf(data)),
+    (error: unknown) => ask(title, { body: <Notice tone="bad">{sentence((error as Error).message)}</Notice> }),
   );
 }
 
 /** Renders the open dialog, and the message of the last completed action. */
 export function Dialogs(): VNode {
-  const [open, setOpen] = useState<{ question: Question; id: number }>();
+  const [open, setOpen] = useState<{ question: Titled; id: number }>();
   const [toast, setToast] = useState<{ text: string }>();
   show = (question) => setOpen((last) => ({ question, id: (last?.id ?? 0) + 1 }));
   useEffect(() => listen(window, 'hashchange', () => setOpen(undefined)), []);
@@ -63,7 +60,7 @@ function Dialog({
   onClose,
   onDone,
 }: {
-  question: Question;
+  question: Titled;
   onClose: () => void;
   onDone: (text: string) => void;
 }): VNode {
@@ -82,7 +79,7 @@ function Dialog({
       const message = sentence((cause as Error).message);
       // The user may have closed the dialog meanwhile, and must still learn of the failure.
       if (dialog.current?.open === true) setState({ error: message });
-      else ask({ title, body: <Notice tone="bad">{message}</Notice> });
+      else ask(title, { body: <Notice tone="bad">{message}</Notice> });
     }
   };
   return (

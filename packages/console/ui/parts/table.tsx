@@ -45,6 +45,16 @@ export function Table<T>({ rows, columns, idOf, empty, kind }: TableProps<T> & {
   );
 }
 
+/** A button of one row. Its accessible name says which. */
+export function RowButton(props: { label: string; row: string; danger?: boolean; onClick: () => void }): VNode {
+  const { label, row, danger, onClick } = props;
+  return (
+    <button class={danger === true ? 'danger' : undefined} aria-label={`${label}: ${row}`} onClick={onClick}>
+      {label}
+    </button>
+  );
+}
+
 /** One page of a list, with the cursors that led to it. */
 export interface Paging<P> {
   readonly live: Live<P>;

@@ -6,7 +6,7 @@ import { Chart } from '../parts/chart.js';
 import { ask } from '../parts/dialog.js';
 import { Card, Facts, Heading } from '../parts/layout.js';
 import { Badge, Empty, Loaded, Notice } from '../parts/states.js';
-import { Table, type Columns } from '../parts/table.js';
+import { RowButton, Table, type Columns } from '../parts/table.js';
 
 export function ClusterView({ user }: { user: SessionUser }): VNode {
   const live = useRead('cluster', {}, { everyMs: 400, paced: false });
@@ -143,17 +143,9 @@ function MemberActions({ member: { name, role, healthy }, self }: { member: Memb
         {effect} {danger && name === self && 'This page is served by it, and will stop working.'}
       </p>
     );
-    const question = { title: `${title}?`, body, confirm: label, danger, done: `${name} ${result}.` };
-    return (
-      <button
-        key={change}
-        class={danger ? 'danger' : undefined}
-        aria-label={`${label}: ${name}`}
-        onClick={() => ask({ ...question, run: () => act(change, { name }) })}
-      >
-        {label}
-      </button>
-    );
+    const run = () => act(change, { name });
+    const onClick = (): void => ask(`${title}?`, { body, confirm: label, danger, done: `${name} ${result}.`, run });
+    return <RowButton key={change} label={label} row={name} danger={danger} onClick={onClick} />;
   };
   return (
     <div class="actions">

@@ -5,7 +5,7 @@ import { count, duration, time } from '../format.js';
 import { ask } from '../parts/dialog.js';
 import { Card, Heading, Search, Tabs } from '../parts/layout.js';
 import { Badge, Loaded } from '../parts/states.js';
-import { PagedTable, Table, usePages, type Columns } from '../parts/table.js';
+import { PagedTable, RowButton, Table, usePages, type Columns } from '../parts/table.js';
 import { go, href, type Route } from '../route.js';
 import { FailedJobs, JobQueues } from './job-queues.js';
 import { ScopeField } from './scope.js';
@@ -94,8 +94,10 @@ const waitersCell = ({ waiters, waiterCount }: Queue): VNode => (
 
 function Locks(listing: Listing): VNode {
   const release = (name: string, { member, token }: QueuePlace): void =>
-    ask({
-      ...{ title: 'Release the lock by force?', confirm: 'Release', danger: true, done: 'The lock was released.' },
+    ask('Release the lock by force?', {
+      confirm: 'Release',
+      danger: true,
+      done: 'The lock was released.',
       body: (
         <p>
           <strong>{member}</strong> loses <strong>{name}</strong> (token {token}). Its fenced writes are refused from
@@ -121,13 +123,12 @@ function Locks(listing: Listing): VNode {
           total={holderCount}
           action={(place) =>
             writable && (
-              <button
-                class="danger"
-                aria-label={`Release: ${name}, token ${place.token}`}
+              <RowButton
+                label="Release"
+                row={`${name}, token ${place.token}`}
+                danger
                 onClick={() => release(name, place)}
-              >
-                Release
-              </button>
+              />
             )
           }
         />

@@ -5,7 +5,7 @@ import { count, time } from '../format.js';
 import { ask } from '../parts/dialog.js';
 import { Card } from '../parts/layout.js';
 import { Badge } from '../parts/states.js';
-import { PagedTable, usePages, type Columns } from '../parts/table.js';
+import { PagedTable, RowButton, usePages, type Columns } from '../parts/table.js';
 import { href } from '../route.js';
 
 /** Counting takes time in proportion to the backlog. */
@@ -23,13 +23,8 @@ function button(action: keyof typeof actions, scope: string, queue: string, name
   const [label, body, done] = actions[action];
   const danger = action === 'remove-job';
   const run = () => act(action, { scope, queue, name, cursor });
-  const onClick = (): void =>
-    ask({ title: `${label} ${name}?`, body: <p>{body}</p>, confirm: label, danger, done, run });
-  return (
-    <button class={danger ? 'danger' : undefined} aria-label={`${label}: ${name}`} onClick={onClick}>
-      {label}
-    </button>
-  );
+  const onClick = (): void => ask(`${label} ${name}?`, { body: <p>{body}</p>, confirm: label, danger, done, run });
+  return <RowButton label={label} row={name} danger={danger} onClick={onClick} />;
 }
 
 export function JobQueues({ scope, filter }: { scope: string; filter: string }): VNode {

@@ -58,8 +58,10 @@ export function KeyView({ name }: { name: string }): VNode {
 function factsOf({ value, version, createRevision, modRevision, lease }: KeyDetail): Record<string, string> {
   const { ttlMs, remainingMs = 0 } = lease ?? {};
   return {
-    ...{ Size: size(value.bytes), Version: count(version) },
-    ...{ 'Created at revision': count(createRevision), 'Changed at revision': count(modRevision) },
+    Size: size(value.bytes),
+    Version: count(version),
+    'Created at revision': count(createRevision),
+    'Changed at revision': count(modRevision),
     Lease: lease === undefined ? 'none' : String(lease.id),
     ...(ttlMs !== undefined && { 'Expires in': `${duration(remainingMs)} (TTL ${duration(ttlMs)})` }),
   };
@@ -100,8 +102,9 @@ function KeyActions({
   // A text area reports every line break as a line feed.
   const withLineBreaks = (text: string): string => text.replace(/\r?\n/g, value.text.includes('\r') ? '\r\n' : '\n');
   const edit = (): void =>
-    ask({
-      ...{ title: 'Edit key', confirm: 'Save', done: 'The key was saved.' },
+    ask('Edit key', {
+      confirm: 'Save',
+      done: 'The key was saved.',
       body: (
         <>
           <p>
@@ -114,8 +117,10 @@ function KeyActions({
       run: (field) => act('put', { key, ifRevision, text: withLineBreaks(field('value')), hex: field('hex') !== '' }),
     });
   const remove = (): void =>
-    ask({
-      ...{ title: 'Delete key?', confirm: 'Delete', danger: true, done: 'The key was deleted.' },
+    ask('Delete key?', {
+      confirm: 'Delete',
+      danger: true,
+      done: 'The key was deleted.',
       body: (
         <>
           <p>
@@ -137,8 +142,9 @@ function KeyActions({
 }
 
 export function askToCreate(prefix: string): void {
-  ask({
-    ...{ title: 'New key', confirm: 'Create', done: 'The key was created.' },
+  ask('New key', {
+    confirm: 'Create',
+    done: 'The key was created.',
     body: (
       <>
         <Field label="Key" hint="For binary data, write hex: and then the bytes, such as hex:00ff.">

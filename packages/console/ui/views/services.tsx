@@ -6,7 +6,7 @@ import { plural } from '../format.js';
 import { ask } from '../parts/dialog.js';
 import { Card, Choice, Heading, Search } from '../parts/layout.js';
 import { Badge, TallyBadges, type Tone } from '../parts/states.js';
-import { PagedTable, usePages, type Columns } from '../parts/table.js';
+import { PagedTable, RowButton, usePages, type Columns } from '../parts/table.js';
 import { go, href, type Route } from '../route.js';
 import { ScopeField, scopesOf } from './scope.js';
 
@@ -95,16 +95,9 @@ function InstanceActions(props: { scope: string; service: string; instance: Serv
       </p>
     );
     const run = () => act(order, { scope, service, name: id });
-    return (
-      <button
-        key={order}
-        class={danger ? 'danger' : undefined}
-        aria-label={`${label}: ${id}`}
-        onClick={() => ask({ title: `${label}?`, body, confirm: label, danger, done: `The instance ${result}.`, run })}
-      >
-        {label}
-      </button>
-    );
+    const onClick = (): void =>
+      ask(`${label}?`, { body, confirm: label, danger, done: `The instance ${result}.`, run });
+    return <RowButton key={order} label={label} row={id} danger={danger} onClick={onClick} />;
   };
   return (
     <div class="actions">

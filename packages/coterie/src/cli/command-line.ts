@@ -1,9 +1,8 @@
 import { invalid } from '@coterie/errors';
-import { dashHint, excerpt, unknownOption } from './argument-errors.js';
+import { closest, dashHint, excerpt, unknownOption } from './argument-errors.js';
 import type { Action, CommandSpec, Request, Subcommands } from './command.js';
 import { commandTable, findCommand } from './command-table.js';
-import { commonOptions, optionTable, takesValue, type OptionName, type Options } from './options.js';
-import { closest } from './suggestion.js';
+import { commonOptions, takesValue, type OptionName, type Options } from './options.js';
 import { checkArgumentText } from './text-encoding.js';
 
 /** The arguments, split but not validated. */
@@ -29,19 +28,16 @@ interface GivenOption {
 }
 
 /** The names that similar tools use for our commands. */
-const synonyms: ReadonlyMap<string, string> = new Map(
-  Object.entries({
-    ...{ set: 'put', delete: 'del', rm: 'del', ls: 'range', list: 'range', keys: 'range', scan: 'range' },
-    ...{
-      subscribe: 'watch',
-      multi: 'txn',
-      member: 'members',
-      'move-leader': 'transfer',
-      endpoint: 'status',
-      info: 'status',
-    },
-  }),
-);
+const synonyms: Readonly<Record<string, readonly string[]>> = {
+  put: ['set'],
+  del: ['delete', 'rm'],
+  range: ['ls', 'list', 'keys', 'scan'],
+  watch: ['subscribe'],
+  txn: ['multi'],
+  members: ['member'],
+  transfer: ['move-leader'],
+  status: ['endpoint', 'info'],
+};
 
 /**
  * Splits the arguments. `util.parseArgs` is unsuitable: it reads a value such as `-Dhttp.port=80` as a group of short
@@ -118,7 +114,7 @@ function checkOptions(command: string, known: readonly OptionName[], given: read
   for (const { name, rawName, value, inline } of given) {
     const option = known.find((each) => each === name);
     if (option === undefined) throw unknownOption(command, name, rawName, known);
-    if (optionTable[option].type === 'boolean') {
+    if (!takesValue(option)) {
       if (value !== undefined) throw invalid(rawName, 'takes no value');
       options[option] = true;
       continue;
@@ -143,7 +139,8 @@ function checkOperands(command: string, action: Action, operands: readonly strin
 
 /** The error for an unknown command, and the command that was probably meant. */
 export function unknownCommand(given: string): { readonly error: Error; readonly suggestion: string | undefined } {
-  const suggestion = synonyms.get(given) ?? closest(given, [...Object.keys(commandTable), 'help']);
+  const synonym = Object.keys(synonyms).find((command) => synonyms[command]!.includes(given));
+  const suggestion = synonym ?? closest(given, [...Object.keys(commandTable), 'help']);
   const hint = suggestion === undefined ? '' : `: did you mean ${suggestion}?`;
   return { error: invalid(excerpt(given), `is not a command${hint}`), suggestion };
 }

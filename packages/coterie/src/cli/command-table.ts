@@ -1,5 +1,4 @@
 import { backupCommand, restoreCommand, verifyCommand } from './backup/commands.js';
-import { membersCommand, transferCommand } from './members-command.js';
 import type { CommandSpec } from './command.js';
 import { configCommand } from './config/commands.js';
 import { queueCommand } from './queue/commands.js';
@@ -9,6 +8,7 @@ const keys = () => import('./keys.js');
 const leases = () => import('./leases.js');
 const members = () => import('./members.js');
 const offline = () => import('./offline.js');
+const permission = 'A named client needs manage: true in its account.';
 const ofStoppedPeer = { 'data-dir': 'data directory of a stopped peer' };
 
 /** Every command. Parsing, validation, help and dispatch are all derived from this table and from `optionTable`. */
@@ -78,7 +78,7 @@ Exits with 1 if there are none.`,
     description: `Prints revision, event (put, deleted, expired or revoked), key and, for a put, the value,
 separated by tabs. Runs until SIGINT, then exits with 130.`,
     examples: ['coterie watch --prefix seat/ --initial'],
-    load: async () => (await import('./watch.js')).watch,
+    load: async () => (await keys()).watch,
   },
   txn: {
     summary: 'run a transaction from a JSON document',
@@ -144,8 +144,40 @@ Options go before COMMAND. The -- is required if ARGS contain --env-file, which 
   },
   config: configCommand,
   queue: queueCommand,
-  members: membersCommand,
-  transfer: transferCommand,
+  members: {
+    summary: 'list or change the cluster members',
+    description: `The list has these columns, separated by tabs: name, role (leader, voter or learner), health (healthy or
+silent), address, and lag (committed entries that the member lacks, or - if unknown).
+
+add registers a member before its process starts with --join. It becomes a voter once it has caught up.
+remove is permanent. update changes the address at which the others dial a member.
+Every change is safe to repeat. One that would lose the quorum is refused with exit code 1.
+${permission}`,
+    examples: ['coterie members', 'coterie members add d wss://d.example.internal:7001', 'coterie members remove a'],
+    defaultSubcommand: 'list',
+    subcommands: {
+      list: { usage: ['members [list]'], operands: [0, 0], load: async () => (await members()).list },
+      add: {
+        usage: ['members add NAME URL [--learner]'],
+        options: ['learner'],
+        operands: [2, 2],
+        load: async () => (await members()).add,
+      },
+      remove: { usage: ['members remove NAME'], operands: [1, 1], load: async () => (await members()).remove },
+      promote: { usage: ['members promote NAME'], operands: [1, 1], load: async () => (await members()).promote },
+      demote: { usage: ['members demote NAME'], operands: [1, 1], load: async () => (await members()).demote },
+      update: { usage: ['members update NAME URL'], operands: [2, 2], load: async () => (await members()).update },
+    },
+  },
+  transfer: {
+    summary: 'transfer leadership to another voter',
+    usage: ['transfer [NAME]'],
+    operands: [0, 1],
+    description: `Makes NAME the leader, by default the most up-to-date other voter, and prints the new leader's name.
+${permission}`,
+    examples: ['coterie transfer', 'coterie transfer b'],
+    load: async () => (await members()).transfer,
+  },
   status: {
     summary: 'show the status of the responding member',
     usage: ['status'],

@@ -1,4 +1,4 @@
-import type { ClientOptions, ClusterClient } from '@coterie/client';
+import type { ClusterClient } from '@coterie/client';
 import type { Kv } from '@coterie/kv';
 import type { OptionName, Options } from './options.js';
 import type { Output } from './output.js';
@@ -20,11 +20,8 @@ export interface Call extends Request {
   /** The path of this program. */
   readonly script: string;
   /** Call it after validating all input. The connection is closed automatically. @throws CoterieError as `connect` */
-  readonly connect: (tuning?: Tuning) => Promise<Connection>;
+  readonly connect: (keepAliveMs?: number) => Promise<Connection>;
 }
-
-/** The client options that a command may choose. */
-export type Tuning = Pick<ClientOptions, 'keepAliveMs'>;
 
 /** A connection that lasts until the command ends. */
 export interface Connection {
@@ -33,8 +30,8 @@ export interface Connection {
   readonly kv: Kv<Uint8Array, Uint8Array>;
 }
 
-/** The implementation of a command or subcommand. @returns the exit code */
-export type Command = (call: Call) => Promise<number>;
+/** The implementation of a command or subcommand. @returns the exit code, or nothing for success */
+export type Command = (call: Call) => Promise<number> | Promise<void>;
 
 /** The syntax and implementation of a command or subcommand. */
 export interface Action {

@@ -2,7 +2,6 @@ import fs from 'node:fs';
 import { connect, connectLocal, type ClientOptions, type ClusterClient } from '@coterie/client';
 import { CoterieError, invalid } from '@coterie/errors';
 import { monotonicNow, setTimeout } from '@coterie/system';
-import type { Tuning } from './command.js';
 import { readSecretFile } from './input.js';
 import { credentialOptions, type Options } from './options.js';
 import { requestTimeoutMs } from './quantities.js';
@@ -13,17 +12,19 @@ import { environment } from './system-process.js';
  *
  * @throws CoterieError as `connect`; ERR_INVALID_ARGUMENT that names the option and the variable
  */
-export async function connectWith(options: Options, tuning?: Tuning): Promise<ClusterClient> {
-  if (options['data-dir'] !== undefined) return attach(options['data-dir'], options, tuning);
+export async function connectWith(options: Options, keepAliveMs?: number): Promise<ClusterClient> {
+  if (options['data-dir'] !== undefined) return attach(options['data-dir'], options, keepAliveMs);
   const urls = options.urls ?? variable('COTERIE_URLS') ?? '';
   const id = options.cluster ?? variable('COTERIE_CLUSTER') ?? '';
   if (urls === '')
     throw invalid('--urls', 'is missing: pass addresses such as ws://127.0.0.1:7001, or set COTERIE_URLS');
   if (id === '') throw invalid('--cluster', 'is missing: pass the cluster id, or set COTERIE_CLUSTER');
+  const file = options['secret-file'];
+  const secret = file === undefined ? variable('COTERIE_SECRET') : await readSecretFile('--secret-file', file);
   return connect({
-    ...tuning,
+    keepAliveMs,
     urls: urls.split(',').map((url) => url.trim()),
-    cluster: { id, secret: await secretOf(options), insecure: options.insecure },
+    cluster: { id, secret, insecure: options.insecure },
     name: options.name,
     tls: tlsOf(options),
     requestTimeoutMs: requestTimeoutMs(options),
@@ -34,7 +35,7 @@ export async function connectWith(options: Options, tuning?: Tuning): Promise<Cl
 const takeoverMs = 1_500;
 
 /** The directory names the cluster and grants full access, so the variables are ignored. */
-async function attach(given: string, options: Options, tuning: Tuning | undefined): Promise<ClusterClient> {
+async function attach(given: string, options: Options, keepAliveMs?: number): Promise<ClusterClient> {
   const other = (['urls', 'cluster', 'insecure', ...credentialOptions] as const).find((name) => name in options);
   if (other !== undefined) throw invalid('--data-dir', `cannot be combined with --${other}`);
   if (given === '') throw invalid('--data-dir', 'is empty: pass the dataDir of a running shared peer');
@@ -46,7 +47,7 @@ async function attach(given: string, options: Options, tuning: Tuning | undefine
       throw new CoterieError('ERR_NO_LEADER', { message: `no process hosts the shared peer of ${given}` });
     await new Promise((resolve) => setTimeout(resolve, 25));
   }
-  return connectLocal({ ...tuning, dataDir, argument: '--data-dir', requestTimeoutMs: requestTimeoutMs(options) });
+  return connectLocal({ keepAliveMs, dataDir, argument: '--data-dir', requestTimeoutMs: requestTimeoutMs(options) });
 }
 
 /** An empty variable counts as unset. */
@@ -66,9 +67,4 @@ function tlsOf(options: Options): ClientOptions<'secret'>['tls'] {
     keyFile: options['key-file'] ?? variable('COTERIE_KEY_FILE'),
   };
   return Object.values(files).some((file) => file !== undefined) ? files : undefined;
-}
-
-async function secretOf({ 'secret-file': file }: Options): Promise<string | undefined> {
-  if (file === undefined) return variable('COTERIE_SECRET');
-  return readSecretFile('--secret-file', file);
 }

@@ -4,9 +4,9 @@ import { unlessTooLarge } from '@coterie/kv/parts';
 import type { Command } from './command.js';
 import { exitCodes, printError } from './errors.js';
 import { selectedKeys, type KeyRange } from './key-selection.js';
+import { reportMismatch } from './keys.js';
 import { numberOption } from './quantities.js';
 import { countRecipeKeys, rangesWithoutRecipes, recipeAreaOf, warnOfDeletedRecipeKeys } from './recipe-keys.js';
-import { reportMismatch } from './revision-mismatch.js';
 
 type Bytes = Uint8Array;
 

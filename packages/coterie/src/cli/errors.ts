@@ -39,10 +39,8 @@ const remedies: Partial<Record<ErrorCode, string>> = {
 
 /** Prints one line with the error code and a remedy. @returns the exit code */
 export function report(error: unknown, command: string | undefined): number {
-  if (!(error instanceof CoterieError)) {
-    printError(error instanceof Error ? error.message : String(error));
-    return exitCodes.unavailable;
-  }
+  if (!(error instanceof CoterieError))
+    return fail(error instanceof Error ? error.message : String(error), exitCodes.unavailable);
   const unknown = error.outcome === 'unknown';
   const help = `see 'coterie help${command === undefined ? '' : ` ${command}`}'`;
   const unhosted = error.code === 'ERR_NO_LEADER' && error.message.includes('the shared peer of');
@@ -52,6 +50,12 @@ export function report(error: unknown, command: string | undefined): number {
     : (known ?? (error.code === 'ERR_INVALID_ARGUMENT' ? help : 'see docs/errors.md'));
   printError(`${error.code}: ${error.message.replace(/[.\s]+$/, '')}; ${remedy}`);
   return unknown ? exitCodes.unavailable : (exitCodeOfError[error.code] ?? exitCodes.unavailable);
+}
+
+/** Reports why a command ends. @returns the exit code */
+export function fail(message: string, exitCode: number = exitCodes.failure): number {
+  printError(message);
+  return exitCode;
 }
 
 /** Prints one line on standard error. */

@@ -1,14 +1,12 @@
-import type { Entry, KeyEntry, PutOptions, Range } from '@coterie/kv';
+import type { Entry, KeyEntry, PutOptions, Range, Refused, WatchEvent } from '@coterie/kv';
 import { replicatedLimits } from '@coterie/kv/commands';
-import type { Command } from './command.js';
-import { consistencyOf } from './consistency.js';
-import { exitCodes, printError } from './errors.js';
+import type { Call, Command } from './command.js';
+import { exitCodes, fail, printError } from './errors.js';
 import { readStandardInput } from './input.js';
 import { selectedKeys } from './key-selection.js';
-import { entryLine, jsonLine } from './output.js';
-import { duration, numberOption } from './quantities.js';
-import { reportMismatch } from './revision-mismatch.js';
-import { eventLine } from './watch.js';
+import { entryLine, jsonLine, textLine } from './output.js';
+import { consistencyOf, duration, numberOption } from './quantities.js';
+import { onInterruption } from './system-process.js';
 
 type Bytes = Uint8Array;
 
@@ -18,15 +16,13 @@ export const get: Command = async ({ operands, options, out, connect }) => {
   const consistency = consistencyOf(options);
   const { kv } = await connect();
   const entry = await kv.get(Buffer.from(key), { revision, consistency });
-  if (out.json) await out.write(jsonLine(entry));
-  if (entry === undefined) {
-    if (!out.json) printError(`key '${key}' not found`);
-    return exitCodes.failure;
+  if (out.json) {
+    await out.write(jsonLine(entry));
+    return entry === undefined ? exitCodes.failure : exitCodes.success;
   }
-  if (!out.json) {
-    await out.write(entry.value);
-    if (process.stdout.isTTY) await out.write('\n');
-  }
+  if (entry === undefined) return fail(`key '${key}' not found`);
+  await out.write(entry.value);
+  if (process.stdout.isTTY) await out.write('\n');
   return exitCodes.success;
 };
 
@@ -86,5 +82,37 @@ export const range: Command = async (call) => {
     const bound = reverse === true ? { lt: last.key } : { gt: last.key };
     rest = whole.prefix === undefined ? bound : { prefix: whole.prefix, ...bound };
   }
-  return exitCodes.success;
 };
+
+export const watch: Command = async (call) => {
+  const { options, out } = call;
+  const what = selectedKeys(call);
+  const fromRevision = numberOption(options, 'from');
+  const { kv } = await call.connect();
+  using interruption = onInterruption();
+  const signal = AbortSignal.any([interruption.signal, out.closed]);
+  for await (const batch of kv.watch(what, { fromRevision, initial: options.initial, signal })) {
+    if (out.json) await out.write(jsonLine(batch));
+    else await out.write(Buffer.concat(batch.events.map((event) => eventLine(batch.revision, event))));
+  }
+  return interruption.signal.aborted ? interruption.exitCode : exitCodes.success;
+};
+
+function eventLine(revision: number, event: WatchEvent<Uint8Array, Uint8Array>): Uint8Array {
+  const { key } = event.entry;
+  return textLine(event.type === 'put' ? [revision, 'put', key, event.entry.value] : [revision, event.reason, key]);
+}
+
+/** Reports that `--if-revision` did not match. @returns the exit code */
+export async function reportMismatch(
+  { operands, options, out }: Call,
+  refusal: Refused<Uint8Array, Uint8Array>,
+): Promise<number> {
+  const { current } = refusal;
+  if (out.json) await out.write(jsonLine(refusal));
+  else {
+    const state = current === undefined ? 'does not exist' : `was last changed at revision ${current.modRevision}`;
+    printError(`nothing was changed: --if-revision is ${options['if-revision']}, but '${operands[0]}' ${state}`);
+  }
+  return exitCodes.failure;
+}

@@ -5,7 +5,7 @@ import path from 'node:path';
 import { createInterface } from 'node:readline';
 import type { Duplex } from 'node:stream';
 import { printError } from './errors.js';
-import { environment, exitCodeOfSignal, terminatingSignals } from './system-process.js';
+import { environment, exitCodeOfSignal, terminatingSignals, type Environment } from './system-process.js';
 import { windowsCommand, type Spawnable } from './windows-command.js';
 
 /** A command that shares this process's standard streams and process group. */
@@ -15,8 +15,6 @@ export interface Launched {
   /** As in a shell: 126 if it cannot be executed, 127 if it is not found, 128 + n if signal n killed it. */
   readonly exitCode: Promise<number>;
 }
-
-type Environment = Readonly<Record<string, string | undefined>>;
 
 /**
  * Starts a command. Its arguments are never interpreted by a shell.

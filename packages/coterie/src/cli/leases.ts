@@ -15,7 +15,6 @@ export const grant: Command = async ({ operands: [time = ''], out, connect }) =>
   const { client } = await connect();
   const { id, ttlMs } = await client.lease({ ttlMs: requestedMs, keepAlive: false });
   await out.line([id], { id, ttlMs });
-  return exitCodes.success;
 };
 
 /** Renews explicitly, because a closing client revokes the leases that it keeps alive automatically. */
@@ -39,18 +38,15 @@ export const revoke: Command = async (call) => {
   const lease = await attach(call);
   await lease.revoke();
   await call.out.line([`revoked ${lease.id}`], { id: lease.id });
-  return exitCodes.success;
 };
 
 export const list: Command = async ({ out, connect }) => {
   const { client } = await connect();
   for (const lease of await client.leases())
     await out.line([lease.id, `${lease.ttlMs}ms`, `${Math.round(lease.remainingMs)}ms`], lease);
-  return exitCodes.success;
 };
 
 export const keys: Command = async (call) => {
   const lease = await attach(call);
   for (const key of await lease.keys()) await call.out.line([key], { key });
-  return exitCodes.success;
 };

@@ -3,7 +3,7 @@ import { CoterieError } from '@coterie/errors';
 import type { Kv } from '@coterie/kv';
 import { createLocks, type Lock, type Mutex } from '@coterie/recipes';
 import type { Call } from './command.js';
-import { exitCodes, printError, report } from './errors.js';
+import { fail, report } from './errors.js';
 import { runProgram } from './program.js';
 import { duration, requestTimeoutMs } from './quantities.js';
 import { explainTimeout } from './quorum.js';
@@ -28,10 +28,7 @@ export async function lock({ operands: [name = ''], program, options, out, conne
     if (signal.aborted) return interruption.exitCode;
     throw error;
   }
-  if (held === undefined) {
-    printError(`the lock '${name}' is held by another process`);
-    return exitCodes.failure;
-  }
+  if (held === undefined) return fail(`the lock '${name}' is held by another process`);
   try {
     using watchdog = program.length > 0 ? await Watchdog.start() : undefined;
     if (signal.aborted) return interruption.exitCode;

@@ -3,7 +3,7 @@
 // `/bin/sh` launcher breaks npm's Windows shims. Users write `--` before the command instead.
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import type { Action, Connection, Request, Tuning } from './command.js';
+import type { Action, Call, Connection, Request } from './command.js';
 import { checkCommandLine, parseCommandLine, unknownCommand, type CommandLine } from './command-line.js';
 import { findCommand } from './command-table.js';
 import { exitCodes, printError, report } from './errors.js';
@@ -32,15 +32,16 @@ async function main(line: CommandLine): Promise<number> {
 async function runCommand(action: Action, request: Request): Promise<number> {
   let connection: Promise<Connection> | undefined;
   let established: Connection | undefined;
-  const open = async (tuning?: Tuning): Promise<Connection> => {
+  const open = async (keepAliveMs?: number): Promise<Connection> => {
     const { connectWith } = await import('./connection.js');
-    const client = await connectWith(request.options, tuning);
+    const client = await connectWith(request.options, keepAliveMs);
     return (established = { client, kv: client.withEncoding({ key: 'bytes', value: 'bytes' }) });
   };
   const command = await action.load();
   const out = new Output(request.options.json === true);
   try {
-    return await command({ ...request, out, script, connect: (tuning) => (connection ??= open(tuning)) });
+    const connect: Call['connect'] = (keepAliveMs) => (connection ??= open(keepAliveMs));
+    return (await command({ ...request, out, script, connect })) ?? exitCodes.success;
   } catch (error) {
     throw established === undefined ? error : await explainTimeout(established.client, error);
   } finally {

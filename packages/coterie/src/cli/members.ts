@@ -1,6 +1,5 @@
 import type { Members } from '@coterie/peer';
 import type { Call, Command } from './command.js';
-import { exitCodes } from './errors.js';
 import type { Status } from './quorum.js';
 
 export const list: Command = async ({ out, connect }) => {
@@ -10,7 +9,6 @@ export const list: Command = async ({ out, connect }) => {
     // Lag comes last, so that scripts written for four columns find theirs in the same places.
     await out.line([name, role, healthy ? 'healthy' : 'silent', url, lag ?? '-'], member);
   }
-  return exitCodes.success;
 };
 
 /** A subcommand that changes one member, and then prints its name and the result. */
@@ -20,7 +18,6 @@ function changing(result: string, change: (members: Members, name: string, call:
     const { client } = await call.connect();
     await change(client.members, name, call);
     await call.out.line([name, result], { name, result });
-    return exitCodes.success;
   };
 }
 
@@ -40,7 +37,6 @@ export const remove: Command = async ({ operands, out, connect }) => {
   const result = (await client.members.list()).some((member) => member.name === name) ? 'removed' : 'absent';
   await client.members.remove(name);
   await out.line([name, result], { name, result });
-  return exitCodes.success;
 };
 
 export const transfer: Command = async ({ operands: [to], out, connect }) => {
@@ -48,7 +44,6 @@ export const transfer: Command = async ({ operands: [to], out, connect }) => {
   await client.transferLeadership({ to });
   const leader = to ?? (await client.members.list()).find(({ role }) => role === 'leader')?.name;
   await out.line([leader ?? '-'], { leader });
-  return exitCodes.success;
 };
 
 export const status: Command = async ({ out, connect }) => {
@@ -68,5 +63,4 @@ export const status: Command = async ({ out, connect }) => {
     ...(now.problems ?? []).map(({ name, message }) => ['problem', `${name}: ${message}`] as const),
   ];
   await out.line([rows.map(([name, value]) => `${name.padEnd(11)} ${value}`).join('\n')], now);
-  return exitCodes.success;
 };

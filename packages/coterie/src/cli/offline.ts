@@ -1,7 +1,7 @@
 import { CoterieError, invalid } from '@coterie/errors';
 import { type DataDirReport, inspectDataDir, recoverCluster } from '@coterie/peer';
 import type { Command } from './command.js';
-import { exitCodes, printError } from './errors.js';
+import { exitCodes, fail } from './errors.js';
 import type { Options } from './options.js';
 import { numberOption } from './quantities.js';
 
@@ -49,8 +49,7 @@ async function withDataDir(options: Options, run: (dataDir: string) => Promise<n
     return await run(dataDir);
   } catch (error) {
     if (!(error instanceof CoterieError)) throw error;
-    printError(`${error.code}: ${error.message}`);
-    return exitCodes.failure;
+    return fail(`${error.code}: ${error.message}`);
   }
 }
 

@@ -47,3 +47,9 @@ export function requestTimeoutMs({ timeout = '10s' }: Options): number {
   if (ms > timerMsMax) throw invalid('--timeout', `must be at most ${timerMsMax}ms (about 24 days)`);
   return ms;
 }
+
+/** The value of `--consistency`. @throws CoterieError ERR_INVALID_ARGUMENT */
+export function consistencyOf({ consistency = 'linearizable' }: Options): 'linearizable' | 'serializable' {
+  if (consistency === 'linearizable' || consistency === 'serializable') return consistency;
+  throw invalid('--consistency', 'must be linearizable or serializable');
+}

@@ -1,20 +1,9 @@
 import type { Client } from '@coterie/client';
 import { CoterieError } from '@coterie/errors';
+import type { PeerStatus } from '@coterie/peer';
 
-/** The part of `peer.status()` that the command line uses. Newer members may report more. */
-export interface Status {
-  readonly name: string;
-  readonly state: string;
-  readonly role: string;
-  readonly leader?: string;
-  readonly term: number;
-  readonly revision: number;
-  readonly commitIndex: number;
-  readonly appliedIndex: number;
-  readonly members: readonly { name: string; url: string; voter: boolean; healthy: boolean }[];
-  readonly problems?: readonly { name: string; message: string }[];
-  readonly quotas?: readonly { prefix: string; bytes: number; used: number }[];
-}
+/** What a member reports. Older ones have no quotas. */
+export type Status = Omit<PeerStatus, 'quotas'> & Partial<Pick<PeerStatus, 'quotas'>>;
 
 /** A member reports its status from memory, so a short timeout is enough. */
 const statusTimeoutMs = 1_000;

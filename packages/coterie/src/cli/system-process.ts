@@ -2,8 +2,10 @@ import { clearTimeout, setTimeout } from '@coterie/system';
 import { createWriteStream } from 'node:fs';
 import { constants } from 'node:os';
 
+export type Environment = Readonly<Record<string, string | undefined>>;
+
 /** The environment of this process, which is part of a command line's input. */
-export const environment: Readonly<Record<string, string | undefined>> = process.env;
+export const environment: Environment = process.env;
 
 /** Waits for any duration, or until the signal aborts. */
 export function pause(ms: number, signal: AbortSignal): Promise<void> {

@@ -1,5 +1,5 @@
 import { CoterieError, invalid } from '@coterie/errors';
-import { cmp, op, type AnyOp, type Compare, type CompareSign, type Range } from '@coterie/kv';
+import { cmp, isPlainObject, op, type AnyOp, type Compare, type CompareSign, type Range } from '@coterie/kv';
 import { nestingMax, replicatedLimits } from '@coterie/kv/commands';
 import type { KeySelection } from './key-selection.js';
 import { utf8Of } from './text-encoding.js';
@@ -122,7 +122,7 @@ const operations: Readonly<Record<string, OperationSpec>> = {
 };
 
 function opOf(value: unknown, at: string, context: Context): AnyOp {
-  const name = isObject(value) ? value['op'] : undefined;
+  const name = isPlainObject(value) ? value['op'] : undefined;
   const operation = typeof name === 'string' && Object.hasOwn(operations, name) ? operations[name] : undefined;
   if (operation === undefined) throw invalid(`${at}op`, `must be one of ${Object.keys(operations).join(', ')}`);
   return operation.make(fieldsOf(value, at, ['op', ...operation.takes]), at, context);
@@ -155,7 +155,7 @@ const only = (fields: Fields, names: readonly string[]): object =>
   Object.fromEntries(names.map((name) => [name, fields[name]]));
 
 function fieldsOf(value: unknown, at: string, known: readonly string[]): Fields {
-  if (!isObject(value)) throw invalid(placeOf(at), 'must be an object');
+  if (!isPlainObject(value)) throw invalid(placeOf(at), 'must be an object');
   for (const [name, field] of Object.entries(value)) {
     if (!known.includes(name)) throw invalid(`${at}${name}`, `is not a known field: use ${known.join(', ')}`);
     // Formatting a deeply nested value for a later error message would overflow the stack.
@@ -166,6 +166,3 @@ function fieldsOf(value: unknown, at: string, known: readonly string[]): Fields 
 }
 
 const placeOf = (at: string): string => (at === '' ? 'the document' : at.slice(0, -1));
-
-const isObject = (value: unknown): value is Fields =>
-  typeof value === 'object' && value !== null && !Array.isArray(value);

@@ -1,7 +1,6 @@
 import { statSync } from 'node:fs';
 import path from 'node:path';
-
-type Environment = Readonly<Record<string, string | undefined>>;
+import type { Environment } from './system-process.js';
 
 /** The arguments of `spawn`. */
 export interface Spawnable {

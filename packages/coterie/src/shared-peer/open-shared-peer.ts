@@ -113,7 +113,13 @@ function attach(options: HostingOptions, prepared: Prepared, openTimeoutMs: numb
   const untilMs = monotonicNow() + openTimeoutMs;
   const link = (): Promise<ClusterClient> =>
     connectLocal({
-      ...{ dataDir, logger, requestTimeoutMs, closeTimeoutMs, expected, member: name, limits: prepared.limits.kv },
+      dataDir,
+      logger,
+      requestTimeoutMs,
+      closeTimeoutMs,
+      expected,
+      member: name,
+      limits: prepared.limits.kv,
       others: otherMembers(prepared.options, prepared.discovery?.dialling.serviceName),
       whyUnhosted: () => hosting.fault,
     });
@@ -148,10 +154,9 @@ function otherMembers(
 ): Parameters<typeof connectLocal>[0]['others'] {
   if (cluster.solo === true) return undefined;
   const lenient = cluster.lenient === true;
-  return {
-    ...{ clusterId: cluster.id, secrets: [cluster.secret ?? []].flat(), tls: listen?.tls, serviceName },
-    ...{ insecure: cluster.insecure === true || lenient, plain: listen?.tls === undefined || lenient },
-  };
+  const secrets = [cluster.secret ?? []].flat();
+  const [insecure, plain] = [cluster.insecure === true || lenient, listen?.tls === undefined || lenient];
+  return { clusterId: cluster.id, secrets, tls: listen?.tls, serviceName, insecure, plain };
 }
 
 /** A view, and not a client of its own: a handle that is never closed then costs nothing. */

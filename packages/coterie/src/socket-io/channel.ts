@@ -1,8 +1,8 @@
 import { CoterieError } from '@coterie/errors';
 import type { Kv } from '@coterie/kv';
 import { clearTimeout, setImmediate, setTimeout, systemRandom } from '@coterie/system';
-import type { Backlog, Kept, Offset } from './backlog.js';
-import { MessageLog } from './message-log.js';
+import type { Kept, Offset } from './backlog.js';
+import { MessageLog, type MessageLogParts } from './message-log.js';
 import { fromText, toText } from './message-text.js';
 
 /** What servers send each other. Servers of other releases ignore the types that they do not know. */
@@ -24,12 +24,7 @@ export interface Message {
 export type Receiver = (message: Message, sender: string) => readonly unknown[] | Promise<readonly unknown[]>;
 
 /** What a {@link Channel} needs. */
-export interface ChannelParts {
-  readonly kv: Kv;
-  readonly ttlMs: number;
-  readonly report: (what: string, error: unknown) => void;
-  readonly backlog: Backlog | undefined;
-}
+export type ChannelParts = Pick<MessageLogParts, 'ttlMs' | 'report' | 'backlog'> & { readonly kv: Kv };
 
 interface Request {
   /** The servers that have not replied. Known once the request is seen in the log. */

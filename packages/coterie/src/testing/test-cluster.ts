@@ -88,7 +88,11 @@ function clusterOf(members: TestMembers, names: readonly string[]) {
   };
   const close = (): Promise<void> => (closing ??= closeAll());
   return {
-    ...{ peers, now: () => time.wallMs, heal, close, [Symbol.asyncDispose]: close },
+    peers,
+    now: () => time.wallMs,
+    heal,
+    close,
+    [Symbol.asyncDispose]: close,
     async advance(ms: number): Promise<void> {
       assertOpen();
       if (!Number.isFinite(ms) || ms < 0) throw invalid('ms', `must be a finite number from 0, not ${shown(ms)}`);

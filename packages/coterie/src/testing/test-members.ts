@@ -30,11 +30,9 @@ export class TestMembers implements TimedCluster {
   }
 
   start(at: number): Promise<void> {
-    const started = new TestProcess({
-      ...{ name: this.#names[at]!, time: this.time, random: this.#random, previous: this.processes[at] },
-      urls: Object.fromEntries(this.#names.map((name) => [name, `memory://${name}`])),
-      transport: this.#network.transport(),
-    });
+    const [name, previous, transport] = [this.#names[at]!, this.processes[at], this.#network.transport()];
+    const urls = Object.fromEntries(this.#names.map((each) => [each, `memory://${each}`]));
+    const started = new TestProcess({ name, urls, time: this.time, random: this.#random, transport, previous });
     [this.processes[at], this.peers[at]] = [started, started.peer];
     return started.engine.start();
   }

@@ -50,15 +50,25 @@ export class TestProcess {
     this.#ports = memoryPorts(defer, previous && previous.#ports);
     const shared = { name, limits: {}, closeTimeoutMs: 5_000 };
     this.engine = new PeerEngine({
-      ...{ ...shared, clusterId: 'test', url: urls[name]!, peers: urls, transport, requestTimeoutMs: 10_000 },
-      ...{ options: defaultNodeOptions, history: defaultHistoryLimits, featureLevel: newestFeatureLevel },
+      ...shared,
+      clusterId: 'test',
+      url: urls[name]!,
+      peers: urls,
+      transport,
+      requestTimeoutMs: 10_000,
+      options: defaultNodeOptions,
+      history: defaultHistoryLimits,
+      featureLevel: newestFeatureLevel,
       ports: { clock, turns: { defer }, random, wall: { wallMs: () => time.wallMs } },
       storage: new PortStorage(this.#ports),
       logger: guardedLogger(undefined),
     });
     this.peer = new PeerHandle({
-      ...{ ...shared, engine: this.#tracked(), initial: this.engine.status },
-      ...{ onHandlerError: () => undefined, keepAlive: () => undefined },
+      ...shared,
+      engine: this.#tracked(),
+      initial: this.engine.status,
+      onHandlerError: () => undefined,
+      keepAlive: () => undefined,
       kv: {
         clock: { ...clock, forCalls: time.recipeClock.forCalls },
         recipeClock: time.recipeClock,

@@ -11,7 +11,7 @@ export type Place = { readonly scope: string; readonly namespace: string };
 export type TabProps = { readonly place: Place; readonly info: Namespace };
 
 export const mask = '••••••••';
-export const changeTones = { added: 'good', changed: 'warn', deleted: 'bad' } as const;
+const changeTones = { added: 'good', changed: 'warn', deleted: 'bad' } as const;
 const changesShown = 500;
 
 export function Diff({ changes }: { changes: readonly ItemChange[] }): VNode {

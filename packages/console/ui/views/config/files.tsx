@@ -33,8 +33,8 @@ function formatOf({ name }: File): string {
 
 /** Turns a file into edits of the draft, which the user then reviews as usual. */
 export function askToImport(place: Place, edits: readonly Edit[], setEdits: (edits: readonly Edit[]) => void): void {
-  ask({
-    ...{ title: 'Import a file', confirm: 'Add to draft' },
+  ask('Import a file', {
+    confirm: 'Add to draft',
     body: (
       <>
         <Field label="File" hint="Each top-level key becomes an item. Nothing is published until you review the draft.">
@@ -67,9 +67,7 @@ export function askToImport(place: Place, edits: readonly Edit[], setEdits: (edi
       const notes = [...warnings.map(({ line, message }) => `line ${line}: ${message}`), ...preview.warnings];
       if (preview.changes.length === 0) notes.push('the file changes no item');
       if (notes.length > 0)
-        ask({
-          title:
-            preview.changes.length === 0 ? 'Nothing to import' : `Imported with ${plural(notes.length, 'warning')}`,
+        ask(preview.changes.length === 0 ? 'Nothing to import' : `Imported with ${plural(notes.length, 'warning')}`, {
           body: notes.map((note) => <Notice tone="warn">{sentence(note)}</Notice>),
         });
     },
@@ -77,8 +75,8 @@ export function askToImport(place: Place, edits: readonly Edit[], setEdits: (edi
 }
 
 export function askToExport(place: Place): void {
-  ask({
-    ...{ title: 'Export the main release', confirm: 'Download' },
+  ask('Export the main release', {
+    confirm: 'Download',
     body: (
       <Field label="Format" hint="Secrets and unpublished edits are not exported.">
         <select name="format">{formatOptions()}</select>

@@ -5,7 +5,7 @@ import { ruleText, time } from '../../format.js';
 import { askAfter } from '../../parts/dialog.js';
 import { Card } from '../../parts/layout.js';
 import { Badge } from '../../parts/states.js';
-import { PagedTable, usePages, type Columns } from '../../parts/table.js';
+import { PagedTable, RowButton, usePages, type Columns } from '../../parts/table.js';
 import { CommentField, Diff, type TabProps } from './changes.js';
 
 export function Releases({ place, info }: TabProps): VNode {
@@ -16,7 +16,9 @@ export function Releases({ place, info }: TabProps): VNode {
     }));
   const rollBack = (to: number): void =>
     askAfter(`Roll back to v${to}?`, read('diff', { ...place, before: current, after: to }), (changes) => ({
-      ...{ confirm: 'Roll back', danger: true, done: `The items of v${to} were published again.` },
+      confirm: 'Roll back',
+      danger: true,
+      done: `The items of v${to} were published again.`,
       body: (
         <>
           <p>Its items are published as a new release. Gray releases keep running.</p>
@@ -39,17 +41,9 @@ export function Releases({ place, info }: TabProps): VNode {
     Actions: (release) => (
       <div class="actions">
         {info.writable && release.version < current && (
-          <button
-            class="danger"
-            aria-label={`Roll back: v${release.version}`}
-            onClick={() => rollBack(release.version)}
-          >
-            Roll back
-          </button>
+          <RowButton label="Roll back" row={`v${release.version}`} danger onClick={() => rollBack(release.version)} />
         )}
-        <button aria-label={`Changes: v${release.version}`} onClick={() => showChanges(release)}>
-          Changes
-        </button>
+        <RowButton label="Changes" row={`v${release.version}`} onClick={() => showChanges(release)} />
       </div>
     ),
   };

@@ -6,7 +6,7 @@ import { plural, time } from '../../format.js';
 import { ask } from '../../parts/dialog.js';
 import { Card, Field, Search, type Fields } from '../../parts/layout.js';
 import { Badge, Empty } from '../../parts/states.js';
-import { PagedTable, Table, usePages, type Columns } from '../../parts/table.js';
+import { PagedTable, RowButton, Table, usePages, type Columns } from '../../parts/table.js';
 import { mask, type Place, type TabProps } from './changes.js';
 import { askToExport, askToImport } from './files.js';
 import { DraftButtons } from './review.js';
@@ -59,16 +59,12 @@ export function Items({ place, info }: TabProps): VNode {
   const put = (edit: Edit): void => setEdits([...without(edit.key), edit]);
   const editOf = (key: string): Edit | undefined => edits.find((each) => each.key === key);
   const edit = (item?: Item): void =>
-    ask({
-      ...{ title: item ? 'Edit item' : 'Add item', confirm: 'Add to draft' },
+    ask(item ? 'Edit item' : 'Add item', {
+      confirm: 'Add to draft',
       body: <ItemFields item={item} setsSecrets={info.setsSecrets} />,
       run: (field) => put(editFrom(field)),
     });
-  const button = (label: string, key: string, onClick: () => void): VNode => (
-    <button aria-label={`${label}: ${key}`} onClick={onClick}>
-      {label}
-    </button>
-  );
+  const editLatest = (item: Item): void => edit({ ...item, json: editOf(item.key)?.json ?? item.json });
   const columns: Columns<Item> = {
     Key: ({ key }) => (
       <>
@@ -79,9 +75,10 @@ export function Items({ place, info }: TabProps): VNode {
     ...(info.writable && {
       Actions: (item: Item) => (
         <div class="actions">
-          {(item.json !== undefined || info.setsSecrets) &&
-            button('Edit', item.key, () => edit({ ...item, json: editOf(item.key)?.json ?? item.json }))}
-          {button('Delete', item.key, () => put({ key: item.key }))}
+          {(item.json !== undefined || info.setsSecrets) && (
+            <RowButton label="Edit" row={item.key} onClick={() => editLatest(item)} />
+          )}
+          <RowButton label="Delete" row={item.key} onClick={() => put({ key: item.key })} />
         </div>
       ),
     }),
@@ -89,7 +86,7 @@ export function Items({ place, info }: TabProps): VNode {
   const editColumns: Columns<Edit> = {
     Key: ({ key }) => <code>{key}</code>,
     'New value': (each) => (deletes(each) ? <Badge tone="bad">deleted</Badge> : <ItemValue {...each} />),
-    Actions: ({ key }) => button('Undo', key, () => setEdits(without(key))),
+    Actions: ({ key }) => <RowButton label="Undo" row={key} onClick={() => setEdits(without(key))} />,
   };
   const actions = (
     <>
@@ -216,8 +213,10 @@ function editFrom(field: Fields): Edit {
 
 function SavedDrafts({ place, info }: TabProps): VNode {
   const discard = (name: string): void =>
-    ask({
-      ...{ title: 'Discard the draft?', confirm: 'Discard', danger: true, done: 'The draft was discarded.' },
+    ask('Discard the draft?', {
+      confirm: 'Discard',
+      danger: true,
+      done: 'The draft was discarded.',
       body: (
         <p>
           The edits in <strong>{name}</strong> are lost.

@@ -43,8 +43,8 @@ function Namespaces({ scope, filter, user }: { scope: string; filter: string; us
     Drafts: ({ drafts }) => drafts.length || '–',
   };
   const create = (): void =>
-    ask({
-      ...{ title: 'New namespace', confirm: 'Continue' },
+    ask('New namespace', {
+      confirm: 'Continue',
       body: (
         <Field label="Name" hint="For example payments/prod. It is stored with its first release.">
           <input name="name" required autocomplete="off" />

@@ -34,16 +34,22 @@ export function DraftButtons({ input, onDone }: { input: DraftInput; onDone?: ()
         run: (field) => run(field, expect).then(onDone),
       }));
   const save = review('Save the draft for review', {
-    ...{ confirm: 'Save', done: 'The draft was saved.', fields: <NameField /> },
+    confirm: 'Save',
+    done: 'The draft was saved.',
+    fields: <NameField />,
     run: (field) => act('save-draft', { ...input, name: field('name') }),
   });
   const gray = review('Start a gray release', {
-    ...{ confirm: 'Start', done: 'The gray release has started.', fields: <GrayFields /> },
+    confirm: 'Start',
+    done: 'The gray release has started.',
+    fields: <GrayFields />,
     run: (field, expect) =>
       act('start-gray', { ...input, expect, name: field('name'), comment: field('comment'), rules: [ruleOf(field)] }),
   });
   const publish = review('Publish to all instances?', {
-    ...{ confirm: 'Publish', done: 'The release was published.', fields: <CommentField /> },
+    confirm: 'Publish',
+    done: 'The release was published.',
+    fields: <CommentField />,
     run: (field, expect) => act('publish', { ...input, expect, comment: field('comment') }),
   });
   return (

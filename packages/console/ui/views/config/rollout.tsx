@@ -87,8 +87,9 @@ function GrayActions({ place, gray }: { place: Place; gray: Gray }): VNode {
   const target = { ...place, name, version };
   const percent = rules.find((rule) => rule.percent !== undefined)?.percent;
   const widen = (): void =>
-    ask({
-      ...{ title: `Widen ${name}`, confirm: 'Set percent', done: 'The percentage was changed.' },
+    ask(`Widen ${name}`, {
+      confirm: 'Set percent',
+      done: 'The percentage was changed.',
       body: (
         <>
           <p>A higher percentage only adds instances. A lower one returns some to the main release.</p>
@@ -103,7 +104,8 @@ function GrayActions({ place, gray }: { place: Place; gray: Gray }): VNode {
       `Promote ${name} to all instances?`,
       read('diff', { ...place, before: baseVersion, after: version }).catch(() => undefined),
       (changes) => ({
-        ...{ confirm: 'Promote', done: 'The gray release was promoted.' },
+        confirm: 'Promote',
+        done: 'The gray release was promoted.',
         body: (
           <>
             {behind && (
@@ -123,8 +125,10 @@ function GrayActions({ place, gray }: { place: Place; gray: Gray }): VNode {
       }),
     );
   const abandon = (): void =>
-    ask({
-      ...{ title: `Abandon ${name}?`, confirm: 'Abandon', danger: true, done: 'The gray release was abandoned.' },
+    ask(`Abandon ${name}?`, {
+      confirm: 'Abandon',
+      danger: true,
+      done: 'The gray release was abandoned.',
       body: (
         <>
           <p>Its instances return to the main release.</p>

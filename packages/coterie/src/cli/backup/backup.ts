@@ -1,20 +1,20 @@
 import { streamBackup, type Client } from '@coterie/client';
 import { readAll } from '@coterie/mvcc';
 import type { Command } from '../command.js';
-import { consistencyOf } from '../consistency.js';
-import { exitCodes, printError } from '../errors.js';
+import { exitCodes, fail, printError } from '../errors.js';
+import { consistencyOf } from '../quantities.js';
 import type { Status } from '../quorum.js';
 import { onInterruption } from '../system-process.js';
 import { openTarget, type BackupTarget } from './backup-target.js';
 import { withProgress } from './progress-bar.js';
-import { summaryText, verified } from './summary.js';
+import { summaryText, verified } from './verify.js';
 
 /** A backup cannot move to another member, so it outlasts a pause of its member that other commands would not. */
 const keepAliveMs = 30_000;
 
 export const backup: Command = async ({ operands: [file = ''], options, out, connect }) => {
   const consistency = consistencyOf(options);
-  const { client, kv } = await connect({ keepAliveMs });
+  const { client, kv } = await connect(keepAliveMs);
   // Unlike the backup itself, a read respects --timeout, and moves the client to a member that has a leader.
   await kv.range({ all: true }, { limit: 1, keysOnly: true, consistency });
   using interruption = onInterruption();
@@ -30,8 +30,7 @@ export const backup: Command = async ({ operands: [file = ''], options, out, con
     return exitCodes.success;
   } catch (error) {
     if (!signal.aborted) throw error;
-    printError('The backup was interrupted.');
-    return interruption.exitCode;
+    return fail('The backup was interrupted.', interruption.exitCode);
   }
 };
 

@@ -6,14 +6,13 @@ import { printError } from '../errors.js';
 import { invocation, shellWord } from '../invocation.js';
 import type { Options } from '../options.js';
 import { numberOption } from '../quantities.js';
-import { defaultClusterId, defaultDataDir, defaultName } from '../serve/defaults.js';
 import { withFlagNames } from '../serve/flag-names.js';
-import { peersOf } from '../serve/placement.js';
+import { defaultClusterId, defaultDataDir, defaultName, peersOf } from '../serve/placement.js';
 import { Settings } from '../serve/settings.js';
 import { coterieVariables, fileOf } from '../serve/sources.js';
 import { environment } from '../system-process.js';
 import { withBackup } from './backup-source.js';
-import { keysText } from './summary.js';
+import { keysText } from './verify.js';
 
 /** A member that first starts without a list keeps a list of one, and refuses members that have a longer one. */
 const moreMembers =

@@ -8,12 +8,12 @@ import {
   type Draft,
 } from '@coterie/recipes';
 import type { Call, Command } from '../command.js';
-import { exitCodes, printError } from '../errors.js';
+import { exitCodes, fail, printError } from '../errors.js';
 import { readInputFile, readStandardInput } from '../input.js';
 import { wholeNumber } from '../quantities.js';
 import { documentText } from '../text-encoding.js';
 import { changeOf, formatNamed, formatOfFile, namespaceOf, type Change } from './arguments.js';
-import { notFound, printChanges, printRow } from './printing.js';
+import { printChanges, printRow } from './printing.js';
 
 const inputLimit = { bytes: configFileLimits.bytes, of: 'a configuration file' };
 
@@ -70,7 +70,7 @@ export const rollback: Command = async (call) => {
   const { author, comment, expect } = changeOf(call.options);
   const namespace = await namespaceOf(call);
   if ((await namespace.release(to)) === undefined)
-    return notFound(`the namespace '${namespace.name}' has no release ${to}`);
+    return fail(`the namespace '${namespace.name}' has no release ${to}`);
   const from = await intactVersion(namespace);
   if (from !== undefined) await checkExpected(call, expect ?? from, from);
   const changes = await namespace.diff(from ?? 0, to);

@@ -1,7 +1,7 @@
 import { invalid } from '@coterie/errors';
 import type { Gray, GrayInfo } from '@coterie/recipes';
 import type { Call, Command } from '../command.js';
-import { exitCodes, printError } from '../errors.js';
+import { printError } from '../errors.js';
 import type { OptionName } from '../options.js';
 import { changeOf, labelsOf, namespaceOf } from './arguments.js';
 import { applyItems, readItems } from './editing.js';
@@ -33,7 +33,6 @@ export const gray: Command = async (call) => {
   const stray = allOptions.find((option) => call.options[option] !== undefined && !action.options.includes(option));
   if (stray !== undefined) throw invalid(`--${stray}`, `is not an option of config gray ${name}`);
   await action.run({ ...call, operands });
-  return exitCodes.success;
 };
 
 async function list(call: Call): Promise<void> {

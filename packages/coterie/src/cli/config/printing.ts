@@ -1,5 +1,4 @@
 import type { ConfigChange, Release } from '@coterie/recipes';
-import { exitCodes, printError } from '../errors.js';
 import type { Output } from '../output.js';
 import { escapeControls } from '../text-encoding.js';
 
@@ -28,9 +27,3 @@ export function summaryOf({ items: _items, secrets: _secrets, ...info }: Release
 
 /** A time in ms since the epoch, as ISO 8601. */
 export const timeOf = (ms: number): string => new Date(ms).toISOString();
-
-/** Reports that something does not exist. @returns the exit code */
-export function notFound(message: string): number {
-  printError(message);
-  return exitCodes.failure;
-}

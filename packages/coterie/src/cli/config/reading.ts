@@ -1,17 +1,16 @@
 import { invalid } from '@coterie/errors';
 import { createConfig, formatConfig, type Release } from '@coterie/recipes';
 import type { Call, Command } from '../command.js';
-import { exitCodes, printError } from '../errors.js';
+import { exitCodes, fail, printError } from '../errors.js';
 import { numberOption, wholeNumber } from '../quantities.js';
 import { onInterruption } from '../system-process.js';
 import { escapeControls } from '../text-encoding.js';
 import { formatNamed, namespaceOf, targetOf } from './arguments.js';
-import { notFound, printChanges, printRow, secretMark, summaryOf, timeOf } from './printing.js';
+import { printChanges, printRow, secretMark, summaryOf, timeOf } from './printing.js';
 
 export const list: Command = async ({ out, connect }) => {
   for (const namespace of await createConfig((await connect()).client).namespaces())
     await printRow(out, [namespace], { namespace });
-  return exitCodes.success;
 };
 
 /** The release that the options select; by default the main release. */
@@ -26,7 +25,7 @@ async function selectedRelease(call: Call): Promise<Release | undefined> {
 }
 
 function noRelease({ operands: [name = ''], options: { release } }: Call): number {
-  return notFound(`the namespace '${name}' has no release${release === undefined ? '' : ` ${release}`}`);
+  return fail(`the namespace '${name}' has no release${release === undefined ? '' : ` ${release}`}`);
 }
 
 export const get: Command = async (call) => {
@@ -42,11 +41,9 @@ export const get: Command = async (call) => {
         await printRow(out, [name, Object.hasOwn(items, name) ? JSON.stringify(items[name]) : secretMark], undefined);
     return exitCodes.success;
   }
-  if (secrets.includes(key)) {
-    printError(`'${key}' is a secret, which only an application with the cipher key can read`);
-    return exitCodes.denied;
-  }
-  if (!Object.hasOwn(items, key)) return notFound(`release ${version} has no item '${key}'`);
+  if (secrets.includes(key))
+    return fail(`'${key}' is a secret, which only an application with the cipher key can read`, exitCodes.denied);
+  if (!Object.hasOwn(items, key)) return fail(`release ${version} has no item '${key}'`);
   const value = items[key];
   if (out.json || typeof value !== 'string') await printRow(out, [JSON.stringify(value)], { key, value, version });
   else await out.write(`${value.replace(/[^\n\t]+/g, escapeControls)}\n`);
@@ -135,6 +132,5 @@ export const watch: Command = async (call) => {
     await changed;
   }
   if (signal.aborted) return interruption.signal.aborted ? interruption.exitCode : exitCodes.success;
-  printError('the connection is closed');
-  return exitCodes.unavailable;
+  return fail('the connection is closed', exitCodes.unavailable);
 };

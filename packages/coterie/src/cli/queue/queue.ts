@@ -1,8 +1,8 @@
 import { invalid } from '@coterie/errors';
 import { createQueue, type Queue } from '@coterie/recipes';
 import type { Call, Command, Connection } from '../command.js';
-import { notFound, printRow } from '../config/printing.js';
-import { exitCodes } from '../errors.js';
+import { printRow } from '../config/printing.js';
+import { exitCodes, fail } from '../errors.js';
 import { numberOption } from '../quantities.js';
 import { failedIds, queueExists, queueNames } from './queue-keys.js';
 
@@ -21,23 +21,22 @@ async function storeOf({ connect, options: { prefix = '' } }: Call): Promise<Con
 async function withQueue(
   call: Call,
   use: 'read' | 'change',
-  run: (queue: Queue<unknown>, kv: Connection['kv']) => Promise<number>,
+  run: (queue: Queue<unknown>, kv: Connection['kv']) => ReturnType<Command>,
   hint = "'coterie queue list' shows the queues",
 ): Promise<number> {
   const [name = ''] = call.operands;
   const kv = await storeOf(call);
   if (call.options.yes !== true && !(await queueExists(kv, name))) {
-    const exitCode = notFound(`the queue '${name}' does not exist or is empty; ${hint}`);
+    const exitCode = fail(`the queue '${name}' does not exist or is empty; ${hint}`);
     if (use === 'change') return exitCode;
   }
-  return run(createQueue(kv, { name }), kv);
+  return (await run(createQueue(kv, { name }), kv)) ?? exitCodes.success;
 }
 
-async function printCounts({ out }: Call, queue: Queue<unknown>): Promise<number> {
+async function printCounts({ out }: Call, queue: Queue<unknown>): Promise<void> {
   const [states, paused] = await Promise.all([queue.counts(), queue.isPaused()]);
   const columns = Object.entries<number>({ ...states }).map(([state, count]) => `${count} ${state}`);
   await printRow(out, [queue.name, ...columns, ...(paused ? ['paused'] : [])], { name: queue.name, ...states, paused });
-  return exitCodes.success;
 }
 
 export const list: Command = async (call) => {
@@ -46,7 +45,6 @@ export const list: Command = async (call) => {
     await printCounts(call, createQueue(kv, { name }));
     if (call.out.closed.aborted) break;
   }
-  return exitCodes.success;
 };
 
 export const counts: Command = (call) => withQueue(call, 'read', (queue) => printCounts(call, queue));
@@ -65,7 +63,6 @@ export const failed: Command = (call) => {
       }
       remaining -= jobs.length;
     }
-    return exitCodes.success;
   });
 };
 
@@ -78,7 +75,7 @@ function changeJobs(call: Call, method: 'retry' | 'remove', result: string, refu
       const changed = await Promise.all(ids.map((id) => queue[method](id)));
       for (const [at, id] of ids.entries())
         if (changed[at] === true) await printRow(call.out, [result, id], { id, [result]: true });
-        else exitCode = notFound(`the queue '${queue.name}' has no failed job '${id}'${refusal}`);
+        else exitCode = fail(`the queue '${queue.name}' has no failed job '${id}'${refusal}`);
     }
     return exitCode;
   });
@@ -92,10 +89,9 @@ export const retry: Command = (call) => {
 
 export const remove: Command = (call) => changeJobs(call, 'remove', 'removed');
 
-async function setPaused({ out }: Call, queue: Queue<unknown>, paused: boolean): Promise<number> {
+async function setPaused({ out }: Call, queue: Queue<unknown>, paused: boolean): Promise<void> {
   await (paused ? queue.pause() : queue.resume());
   await printRow(out, [paused ? 'paused' : 'resumed', queue.name], { name: queue.name, paused });
-  return exitCodes.success;
 }
 
 export const pause: Command = (call) =>

@@ -1,10 +1,11 @@
 import { CoterieError, invalid } from '@coterie/errors';
+import { isPlainObject } from '@coterie/kv';
 import { configFileLimits, parseConfig, type ParsedConfig } from '@coterie/recipes';
+import { closest } from '../argument-errors.js';
 import { readInputFile } from '../input.js';
-import { closest } from '../suggestion.js';
 import { etcdFlags, unsupported } from './etcd-flags.js';
 import { camelCase, fileSettings, secretSettings, serveFlags } from './flags.js';
-import { isMapping, type Setting, type Source } from './settings.js';
+import type { Setting, Source } from './settings.js';
 
 /** Maps the keys of an object in the file to settings. */
 type Keys = ReadonlyMap<string, string>;
@@ -13,13 +14,14 @@ const keys = (names: readonly string[], renamed: Readonly<Record<string, string>
   new Map([...names.map((name) => [name, name] as const), ...Object.entries(renamed)]);
 
 const etcdSecurity = ['cert-file', 'key-file', 'client-cert-auth', 'trusted-ca-file', 'auto-tls'];
+const settings = [...Object.keys({ ...serveFlags, ...etcdFlags }), ...secretSettings, ...fileSettings];
 const topLevel = keys(
-  [...Object.keys({ ...serveFlags, ...etcdFlags }), ...secretSettings, ...fileSettings].filter(
-    (name) => !name.startsWith('config'),
-  ),
+  settings.filter((name) => !name.startsWith('config')),
   {
-    ...{ 'election-timeout-ms': 'election-timeout', 'heartbeat-ms': 'heartbeat-interval' },
-    ...{ 'client-transport-security': 'client-security', 'peer-transport-security': 'peer-security' },
+    'election-timeout-ms': 'election-timeout',
+    'heartbeat-ms': 'heartbeat-interval',
+    'client-transport-security': 'client-security',
+    'peer-transport-security': 'peer-security',
   },
 );
 
@@ -33,7 +35,8 @@ const sections: Readonly<Record<string, Keys>> = {
   'client-security': keys(etcdSecurity, { 'allowed-hostname': 'client-cert-allowed-hostname' }),
   'peer-security': keys([], {
     ...Object.fromEntries(etcdSecurity.map((name) => [name, `peer-${name}`])),
-    ...{ 'allowed-cn': 'peer-cert-allowed-cn', 'allowed-hostname': 'peer-cert-allowed-hostname' },
+    'allowed-cn': 'peer-cert-allowed-cn',
+    'allowed-hostname': 'peer-cert-allowed-hostname',
   }),
 };
 const listenKeys = keys(['host', 'port', 'tls', 'origins']);
@@ -53,13 +56,14 @@ export async function readConfigFile(argument: string, path: string, warn: (mess
       const name = settingOf(key, known, origin);
       if (value === null || value === '') {
         if (needsValue(name, items)) throw invalid(origin, 'has no value');
-      } else if (name === 'listen' && isMapping(value)) {
+      } else if (name === 'listen' && isPlainObject(value)) {
         const { host = '127.0.0.1', port, ...rest } = value;
         visit(rest, listenKeys, `${key}.`);
         if (typeof host !== 'string' || (typeof port !== 'number' && typeof port !== 'string'))
           throw invalid(origin, 'must be HOST:PORT, or an object with host and port');
         visit({ [key]: `${host.includes(':') ? `[${host}]` : host}:${port}` }, known, prefix);
-      } else if (Object.hasOwn(sections, name) && isMapping(value)) visit(value, sections[name]!, `${prefix}${key}.`);
+      } else if (Object.hasOwn(sections, name) && isPlainObject(value))
+        visit(value, sections[name]!, `${prefix}${key}.`);
       else if (Object.hasOwn(sections, name) && name !== 'cluster' && name !== 'tls')
         throw invalid(origin, 'must be an object');
       else if (source.has(name)) throw invalid(origin, `repeats ${source.get(name)!.origin}`);

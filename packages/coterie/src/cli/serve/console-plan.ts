@@ -47,8 +47,11 @@ export function withConsole(
   for (const refusal of refusals)
     if (refusal !== undefined) logger.info({}, `${origin} skips an address: it ${refusal}`);
   const options: ConsoleOptions = {
-    ...{ prefix: consolePath, open: !signsIn, insecure: settings.boolean('insecure') },
-    ...{ readOnly: settings.boolean('console-read-only'), hosts: settings.list('console-hosts') },
+    prefix: consolePath,
+    open: !signsIn,
+    insecure: settings.boolean('insecure'),
+    readOnly: settings.boolean('console-read-only'),
+    hosts: settings.list('console-hosts'),
   };
   return http.map((each, at) => (refusals[at] === undefined ? { ...each, console: options } : each));
 }

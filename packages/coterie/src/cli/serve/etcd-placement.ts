@@ -13,9 +13,8 @@ import {
   parseEndpoint,
   type Endpoint,
 } from './addresses.js';
-import { defaultName } from './defaults.js';
 import { availablePort } from './http-listener.js';
-import { certificateFiles, usesSecretTls, type Placement } from './placement.js';
+import { certificateFiles, defaultName, usesSecretTls, type Placement } from './placement.js';
 import type { Settings } from './settings.js';
 
 const defaultToken = 'etcd-cluster';

@@ -1,11 +1,11 @@
 import { invalid } from '@coterie/errors';
-import type { Logger } from '@coterie/kv';
+import { isPlainObject, type Logger } from '@coterie/kv';
 import { replicatedLimits } from '@coterie/kv/commands';
 import type { Peer, PeerOptions } from '@coterie/peer';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { etcdFlags, unsupported } from './etcd-flags.js';
-import { isMapping, type Setting, type Settings } from './settings.js';
+import type { Setting, Settings } from './settings.js';
 import { hasOwnAddresses } from './sources.js';
 
 /** Whether this is an etcd start command, to which etcd's defaults apply. */
@@ -52,7 +52,7 @@ export function refuseEtcdData(settings: Settings, dataDir: string): void {
 
 /** Applies the compaction and transaction flags. @throws CoterieError ERR_INVALID_ARGUMENT */
 export function withEtcdTuning(settings: Settings, options: PeerOptions): PeerOptions {
-  if (options.limits !== undefined && !isMapping(options.limits)) return options;
+  if (options.limits !== undefined && !isPlainObject(options.limits)) return options;
   const mode = settings.choice('auto-compaction-mode', ['periodic', 'revision']) ?? 'periodic';
   const name = 'auto-compaction-retention';
   const retention = mode === 'revision' ? settings.number(name) : settings.duration(name, 'h');

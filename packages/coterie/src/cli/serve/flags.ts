@@ -1,8 +1,7 @@
+import type { OptionSpec } from '../options.js';
+
 /** A setting of `coterie serve`. */
-export interface FlagSpec {
-  /** The placeholder for the value in the help. A flag without one is a boolean. */
-  readonly takes?: string;
-  readonly about: string;
+export interface FlagSpec extends OptionSpec {
   /** The value is a comma-separated list, and a repeated flag extends it. */
   readonly list?: true;
 }

@@ -27,13 +27,12 @@ export function greeting({ name, url, http, etcd, consoles }: Served, options: P
   if (alone && url !== undefined && cluster.secret === undefined && listen?.tls === undefined) {
     const target = `--urls ${shellWord(url)} --cluster ${cluster.id}${cluster.insecure === true ? ' --insecure' : ''}`;
     const coterie = invocation(script);
-    lines.push(
-      ...['', 'Try it in another terminal:'],
-      ...[`  ${coterie} put greeting hello ${target}`, `  ${coterie} get greeting ${target}`],
-      ...['', 'Or from a program:', "  import { connect } from 'coterie';"],
-      `  const client = await connect({ urls: ['${url}'], cluster: { id: '${cluster.id}'${cluster.insecure === true ? ', insecure: true' : ''} } });`,
-      ...['', 'Press Ctrl-C to stop.'],
-    );
+    const clusterText = `{ id: '${cluster.id}'${cluster.insecure === true ? ', insecure: true' : ''} }`;
+    lines.push('', 'Try it in another terminal:');
+    lines.push(`  ${coterie} put greeting hello ${target}`, `  ${coterie} get greeting ${target}`);
+    lines.push('', 'Or from a program:', "  import { connect } from 'coterie';");
+    lines.push(`  const client = await connect({ urls: ['${url}'], cluster: ${clusterText} });`);
+    lines.push('', 'Press Ctrl-C to stop.');
   }
   return `${lines.map(escapeControls).join('\n')}\n`;
 }

@@ -1,14 +1,18 @@
 import { invalid } from '@coterie/errors';
+import { isPlainObject } from '@coterie/kv';
 import type { PeerOptions } from '@coterie/peer';
 import { readSecretFile } from '../input.js';
 import type { Placement } from './placement.js';
-import { isMapping, type SettingName, type Settings } from './settings.js';
+import type { SettingName, Settings } from './settings.js';
 
 /** The options of `openPeer`, which validates them. @throws CoterieError ERR_INVALID_ARGUMENT */
 export async function peerOptionsOf(settings: Settings, placement: Placement): Promise<PeerOptions> {
-  const { name, dataDir, clusterId: id, listen, tls, advertise, peers, join } = placement;
+  const { clusterId: id, listen, tls, peers, join, ...identity } = placement;
   const cluster = defined({
-    ...{ id, peers, join, dns: settings.text('dns') },
+    id,
+    peers,
+    join,
+    dns: settings.text('dns'),
     expect: settings.number('expect'),
     dnsServers: settings.list('dns-servers'),
     learner: settings.boolean('learner'),
@@ -17,7 +21,8 @@ export async function peerOptionsOf(settings: Settings, placement: Placement): P
     lenient: settings.boolean('lenient'),
   });
   const options = defined({
-    ...{ name, dataDir, advertise, cluster },
+    ...identity,
+    cluster,
     listen: { ...listen, tls, origins: settings.list('origins') },
     zone: settings.text('zone'),
     thread: settings.boolean('thread'),
@@ -42,14 +47,14 @@ function defined(fields: Readonly<Record<string, unknown>>): Readonly<Record<str
 
 function autopilotOf(settings: Settings): unknown {
   const given = settings.raw('autopilot');
-  const on = isMapping(given) ? given : settings.boolean('autopilot');
+  const on = isPlainObject(given) ? given : settings.boolean('autopilot');
   const tuning = defined({
     voters: settings.number('voters'),
     minVoters: settings.number('min-voters'),
     deadAfterMs: settings.duration('dead-after'),
   });
   if (on === false || Object.keys(tuning).length === 0) return on;
-  return { ...(isMapping(on) ? on : {}), ...tuning };
+  return { ...(isPlainObject(on) ? on : {}), ...tuning };
 }
 
 async function secretsOf(settings: Settings): Promise<unknown> {
@@ -66,9 +71,9 @@ async function secretsOf(settings: Settings): Promise<unknown> {
 /** Replaces each account's `secretFile` by its content, so that the configuration file needs no secrets. */
 async function clientsOf(settings: Settings): Promise<unknown> {
   const clients = settings.raw('clients');
-  if (!isMapping(clients)) return clients;
+  if (!isPlainObject(clients)) return clients;
   const accounts = Object.entries(clients).map(async ([name, account]) => {
-    if (!isMapping(account)) return [name, account] as const;
+    if (!isPlainObject(account)) return [name, account] as const;
     const key = 'secret-file' in account ? 'secret-file' : 'secretFile';
     const { [key]: secretFile, ...rest } = account;
     if (secretFile === undefined) return [name, account] as const;

@@ -11,9 +11,13 @@ import {
   parseEndpoint,
   type Address,
 } from './addresses.js';
-import { defaultClusterId, defaultDataDir, defaultName } from './defaults.js';
 import { availablePort } from './http-listener.js';
 import type { SettingName, Settings } from './settings.js';
+
+/** The defaults that `serve` and `restore` share, so that each finds what the other has created. */
+export const defaultName = 'default';
+export const defaultClusterId = 'default';
+export const defaultDataDir = (name: string): string => `${name}.coterie`;
 
 const defaultPort = 7001;
 
@@ -46,12 +50,9 @@ export async function ownPlacement(settings: Settings): Promise<Placement> {
   // With a wildcard, only a single member can assume that it is dialed on loopback.
   const dialed = isWildcard(listen.host) ? (alone ? { ...listen, host: loopback } : undefined) : listen;
   const advertise = known ?? (dialed && `${tls === undefined ? 'ws' : 'wss'}://${hostAndPort(dialed)}`);
-  return {
-    ...{ name, listen, tls, advertise, join },
-    dataDir: settings.path('data-dir') ?? defaultDataDir(name ?? defaultName),
-    clusterId: settings.text(settings.first('cluster', 'initial-cluster-token') ?? 'cluster') ?? defaultClusterId,
-    peers: alone ? { [name!]: advertise! } : peers,
-  };
+  const dataDir = settings.path('data-dir') ?? defaultDataDir(name ?? defaultName);
+  const clusterId = settings.text(settings.first('cluster', 'initial-cluster-token') ?? 'cluster') ?? defaultClusterId;
+  return { name, listen, tls, advertise, join, dataDir, clusterId, peers: alone ? { [name!]: advertise! } : peers };
 }
 
 /** The static member list. @throws CoterieError ERR_INVALID_ARGUMENT */

@@ -4,12 +4,12 @@ import { monotonicNow, onStopRequest, stopSignals } from '@coterie/system';
 import type { Command } from '../command.js';
 import { exitCodes, report } from '../errors.js';
 import { environment, exitCodeOfSignal } from '../system-process.js';
-import { consolePath, type HttpPlan } from './console-plan.js';
+import { consolePath } from './console-plan.js';
 import { openGateway } from './etcd-gateways.js';
 import { applyQuota } from './etcd-tuning.js';
 import { inTermsOfFlags, withFlagNames } from './flag-names.js';
 import { greeting } from './greeting.js';
-import { HttpListener, type HttpHandler } from './http-listener.js';
+import { HttpListener } from './http-listener.js';
 import { createLogger } from './logger.js';
 import { planOf } from './plan.js';
 import type { Settings } from './settings.js';
@@ -50,8 +50,11 @@ async function start(settings: Settings, logger: Logger, opened: Opened, script:
   const peer = await openPeer({ ...plan.peer, logger });
   opened.push(peer);
   const monitoring = createHttpHandler(peer, { processMetrics: true });
-  for (const [at, listener] of listeners.entries())
-    listener.mount(monitoring, ...(await consoleHandlers(peer, plan.http[at]!)));
+  for (const [at, listener] of listeners.entries()) {
+    const options = plan.http[at]!.console;
+    const consoles = options === undefined ? [] : [(await import('@coterie/console')).createConsole(peer, options)];
+    listener.mount(monitoring, ...consoles);
+  }
   if (plan.gateways.length > 0) {
     // etcd also serves /health on its metrics URLs, where Kubernetes probes it without a certificate.
     const { createHealthHandler } = await import('@coterie/etcd-gateway');
@@ -82,13 +85,6 @@ async function start(settings: Settings, logger: Logger, opened: Opened, script:
     },
   );
   return peer;
-}
-
-/** The console of an `--http` address, if it has one. */
-async function consoleHandlers(peer: Peer, { console: options }: HttpPlan): Promise<readonly HttpHandler[]> {
-  if (options === undefined) return [];
-  const { createConsole } = await import('@coterie/console');
-  return [createConsole(peer, options)];
 }
 
 /** Resolves at the first request to stop, such as SIGTERM. A later one ends the process at once. */

@@ -1,4 +1,5 @@
 import { invalid } from '@coterie/errors';
+import { isPlainObject } from '@coterie/kv';
 import { duration, wholeNumber } from '../quantities.js';
 import type { etcdFlags } from './etcd-flags.js';
 import type { fileSettings, secretSettings, serveFlags } from './flags.js';
@@ -17,11 +18,6 @@ export interface Setting {
 
 /** The settings of one source, by name. */
 export type Source = ReadonlyMap<string, Setting>;
-
-/** Whether a JSON value is an object. */
-export function isMapping(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
-}
 
 /**
  * Settings from several sources, of which the first one that has a name wins. Each getter returns undefined for an
@@ -106,7 +102,7 @@ export class Settings {
   list(name: SettingName): readonly string[] | undefined {
     const value = this.raw(name);
     if (value === undefined) return undefined;
-    const texts = isMapping(value)
+    const texts = isPlainObject(value)
       ? Object.entries(value).map(([key, item]) => `${key}=${this.#textOf(name, item)}`)
       : [value].flat().flatMap((item) => this.#textOf(name, item).split(','));
     const items = texts.map((item) => item.trim()).filter((item) => item !== '');

@@ -1,6 +1,5 @@
 import { invalid } from '@coterie/errors';
-import { unknownOption } from '../argument-errors.js';
-import { closest } from '../suggestion.js';
+import { closest, unknownOption } from '../argument-errors.js';
 import { checkArgumentText } from '../text-encoding.js';
 import { etcdFlags, sharedFlags, unsupported, unsupportedFlags } from './etcd-flags.js';
 import { secretSettings, serveFlags, type FlagSpec } from './flags.js';
