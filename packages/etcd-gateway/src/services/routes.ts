@@ -92,7 +92,8 @@ export function routesOf(
     unary('grpc.health.v1.Health/Check', [], checkHealth),
     streaming('grpc.health.v1.Health/Watch', [], watchHealth),
   ];
-  const [grpc, json]: [Routes, Routes] = [new Map(), new Map()];
+  const grpc: Routes = new Map();
+  const json: Routes = new Map();
   for (const { name, path, error } of unimplementedCalls()) {
     grpc.set(`/${name}`, error);
     if (path !== '') json.set(path, error);
