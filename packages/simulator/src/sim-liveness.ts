@@ -1,5 +1,6 @@
 import type { SeededRandom } from '@coterie/raft/testing';
 import { cannotGetSnapshot } from './checks/snapshot-waits.js';
+import { putOf } from './clients/write-at.js';
 import { states } from './member-states.js';
 import type { RunUntil } from './run-until.js';
 import type { SimMember } from './sim-member.js';
@@ -136,8 +137,7 @@ function keepWriting(
   const done = new Set<SimMember>();
   const attempt = (member: SimMember): void => {
     if (world.time.now > until || member.dead) return;
-    const write = { kind: 'put', key: `core/${member.name}`, value: Buffer.from('x'), prev: false } as const;
-    member.engine.write(write, { timeoutMs: attemptMs }).then(
+    member.engine.write(putOf(`core/${member.name}`, 'x'), { timeoutMs: attemptMs }).then(
       () => done.add(member),
       () => world.time.schedule(50, () => attempt(member)),
     );

@@ -77,13 +77,10 @@ export async function runSeed(seed: number, options: SimOptions = {}): Promise<S
 function bootAll(world: SimWorld): void {
   const { names, parameters } = world;
   const inTime = Math.max(1, names.length - parameters.lateMembers);
+  const lateMs = Math.ceil(parameters.simulatedMs / 10);
   names.forEach((name, i) => {
     if (i < inTime) world.boot(name);
-    else {
-      world.time.schedule(world.random.nextInt(Math.ceil(parameters.simulatedMs / 10)), () => {
-        if (!world.running.has(name)) world.boot(name);
-      });
-    }
+    else world.time.schedule(world.random.nextInt(lateMs), () => world.bootIfDown(name));
   });
 }
 

@@ -10,6 +10,7 @@ import { DiskLatency } from './disk-latency.js';
 import { misreading, type Misread } from './misreading.js';
 import { diskPoint, PlannedFaults } from './planned-faults.js';
 import { failingLog, failingStore, type Pass } from './sim-failpoints.js';
+import { through } from './through.js';
 
 /** How long the parts of a commit take on a healthy disk, in ms. */
 const logMs = { write: 0.05, sync: 0.4, maintain: 1 } as const;
@@ -252,11 +253,7 @@ export class SimMachine {
 interface Process {
   readonly process: ProcessTime;
   readonly dead: () => boolean;
-  readonly limits: {
-    readonly checkpointBytes: number;
-    readonly checkpointBatchBytes: number;
-    readonly segmentBytes: number;
-  };
+  readonly limits: Readonly<Record<'checkpointBytes' | 'checkpointBatchBytes' | 'segmentBytes', number>>;
   /** Wraps every log that is opened. */
   watchLog(log: MemberLog, identity: Identity): MemberLog;
   logErased(): void;
@@ -307,29 +304,19 @@ export function simPorts(
 
 /** The log's thread keeps running while its process is paused, and its reports wait. */
 function whileRunning(runner: InlineWalRunner, machine: SimMachine, process: ProcessTime): WalRunner {
-  return {
-    get syncCount() {
-      return runner.syncCount;
-    },
-    get outOfSpace() {
-      return runner.outOfSpace;
-    },
+  return through<WalRunner>(runner, {
     start: (init, host) =>
       runner.start(init, {
         completed: (batches) => process.run(() => host.completed(batches)),
         failed: (error) => process.run(() => host.failed(error)),
       }),
-    reserve: (bytes) => runner.reserve(bytes),
-    publish: () => runner.publish(),
     read: (from, maxBytes, done) =>
       runner.read(from, maxBytes, (error, page) => {
         if (page !== undefined) machine.pagesRead++;
         if (error instanceof CoterieError && error.code === 'ERR_CORRUPT') machine.pagesRefused++;
         process.run(() => done(error, page));
       }),
-    close: () => runner.close(),
-    abandon: () => runner.abandon(),
-  };
+  });
 }
 
 class WatchedStorage extends PortStorage {

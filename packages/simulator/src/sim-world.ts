@@ -1,3 +1,4 @@
+import { EventEmitter } from 'node:events';
 import { CoterieError } from '@coterie/errors';
 import type { RawEvent } from '@coterie/kv';
 import {
@@ -29,6 +30,21 @@ const catchUpCounts = {
   timeLimit: 'catch-up abandoned',
 };
 
+interface WorldEvents {
+  /** A member process starts. */
+  boot: [member: SimMember];
+  /** A member has just begun to rebuild its store. */
+  rebuild: [member: SimMember];
+  /** A member process is killed. */
+  death: [member: SimMember, how: Death];
+  /** Once for each revision, in order, as soon as any member delivers it. */
+  revision: [revision: number, events: readonly RawEvent[]];
+  /** Every event of every member's Raft node. */
+  raft: [member: SimMember, event: RaftEvent];
+  /** Every Raft message that reaches a process, even a paused one. */
+  message: [member: SimMember, message: Message];
+}
+
 /** One simulated cluster: its time, randomness, network, machines and running processes. */
 export class SimWorld {
   readonly time = new VirtualTime();
@@ -51,12 +67,7 @@ export class SimWorld {
   confChanges = 0;
   /** The remote clients' processes. */
   readonly remotes: RemoteHosts;
-  readonly #onDeath: ((member: SimMember, how: Death) => void)[] = [];
-  readonly #onBoot: ((member: SimMember) => void)[] = [];
-  readonly #onRebuild: ((member: SimMember) => void)[] = [];
-  readonly #onRevision: ((revision: number, events: readonly RawEvent[]) => void)[] = [];
-  readonly #onRaftEvent: ((member: SimMember, event: RaftEvent) => void)[] = [];
-  readonly #onMessage: ((member: SimMember, message: Message) => void)[] = [];
+  readonly events = new EventEmitter<WorldEvents>().setMaxListeners(0);
   /** False if a restore or a recovery may replace the history. `checks`, `recorder` and `leases` are then unused. */
   protected readonly oneHistory: boolean = true;
   #confIndex = 0;
@@ -100,7 +111,7 @@ export class SimWorld {
       (fn) => this.time.schedule(attachAgainMs, fn),
       (revision, events) => {
         this.leases.shown(revision, events);
-        for (const fn of this.#onRevision) fn(revision, events);
+        this.events.emit('revision', revision, events);
       },
     );
     for (const name of names) this.machines.set(name, new SimMachine(this.time, this.random));
@@ -130,36 +141,6 @@ export class SimWorld {
     return found;
   }
 
-  /** Calls `fn` for every member process that starts. */
-  onBoot(fn: (member: SimMember) => void): void {
-    this.#onBoot.push(fn);
-  }
-
-  /** Calls `fn` right after a member has begun to rebuild its store. */
-  onRebuild(fn: (member: SimMember) => void): void {
-    this.#onRebuild.push(fn);
-  }
-
-  /** Calls `fn` for every member process that is killed. */
-  onDeath(fn: (member: SimMember, how: Death) => void): void {
-    this.#onDeath.push(fn);
-  }
-
-  /** Calls `fn` once for each revision, in order, as soon as any member delivers it. */
-  onRevision(fn: (revision: number, events: readonly RawEvent[]) => void): void {
-    this.#onRevision.push(fn);
-  }
-
-  /** Calls `fn` for every event of every member's Raft node. */
-  onRaftEvent(fn: (member: SimMember, event: RaftEvent) => void): void {
-    this.#onRaftEvent.push(fn);
-  }
-
-  /** Calls `fn` for every Raft message that reaches a process, even a paused one. */
-  onMessage(fn: (member: SimMember, message: Message) => void): void {
-    this.#onMessage.push(fn);
-  }
-
   report(problem: string): void {
     if (this.problems.length < 20) this.problems.push(`at ${(this.time.now / 1000).toFixed(3)} s: ${problem}`);
   }
@@ -179,13 +160,17 @@ export class SimWorld {
     return this.start(name, this.checks);
   }
 
+  bootIfDown(name: string): void {
+    if (!this.running.has(name)) this.boot(name);
+  }
+
   protected start(name: string, checks: MemberChecks, placement?: Placement): SimMember {
     const member = new SimMember(name, this.machines.get(name)!, this, {
       checks,
       placement,
       onDelivered: (to, message) => {
         this.#onDelivered(message);
-        for (const fn of this.#onMessage) fn(to, message);
+        this.events.emit('message', to, message);
       },
       onEvent: (from, event) => this.#onEvent(from, event),
       onCondemned: (from, reason) => this.#onCondemned(from, reason),
@@ -195,7 +180,7 @@ export class SimWorld {
     this.running.set(name, member);
     this.note(`boot ${name}`);
     if (this.oneHistory) this.recorder.attach(member);
-    for (const fn of this.#onBoot) fn(member);
+    this.events.emit('boot', member);
     member.engine.start().catch((error: unknown) => {
       if (!member.dead) this.#stopped(member, error as Error, 'does not open');
     });
@@ -213,8 +198,15 @@ export class SimWorld {
       this.enrolled.delete(name);
       this.confChanges++;
     }
-    for (const fn of this.#onDeath) fn(member, how);
+    this.events.emit('death', member, how);
     member.die(how);
+  }
+
+  /** Records that a member's disk was corrupted. The replacement disk will join as a new member. */
+  damaged(member: SimMember): void {
+    member.machine.damaged = true;
+    this.atlas.lose(member);
+    this.confChanges++;
   }
 
   /** Kills a member's process and rolls its disks back to this copy. */
@@ -248,7 +240,7 @@ export class SimWorld {
     if (member.dead) return;
     this.note(`${member.name} condemns its store`);
     this.counts.add('rebuild begun');
-    for (const fn of this.#onRebuild) this.time.schedule(0, () => fn(member));
+    for (const fn of this.events.listeners('rebuild')) this.time.schedule(0, () => fn(member));
     if (!member.machine.damaged && !member.machine.allowedErrors.corrupt)
       this.report(`rebuild: ${member.name} condemns its store without a fault of its disk: ${reason}`);
   }
@@ -298,7 +290,7 @@ export class SimWorld {
     if (event.type === 'catchUp') this.counts.add(catchUpCounts[event.action]);
     if (this.oneHistory) this.checks.onEvent(member, event);
     if (event.type === 'hint' || event.type === 'catchUp') return;
-    for (const fn of this.#onRaftEvent) fn(member, event);
+    this.events.emit('raft', member, event);
   }
 
   /** Length and first letter distinguish the message types. */

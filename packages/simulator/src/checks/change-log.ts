@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util';
 import type { RawEvent, WatchRequest } from '@coterie/kv';
 
 /** What one revision did to one key. */
@@ -29,8 +30,11 @@ export class ChangeLog {
   /** @returns a description of the problem, if there is one */
   add(revision: number, events: readonly RawEvent[]): string | undefined {
     if (revision > this.next) return `revision ${revision} came where ${this.next} belongs`;
-    if (revision < this.next) return this.#compare(revision, events);
     const changes = events.map((event) => changeOf(event, revision));
+    if (revision < this.next)
+      return isDeepStrictEqual(changes, this.at(revision))
+        ? undefined
+        : `revision ${revision} shows other changes than it did before`;
     let wrong: string | undefined;
     for (const change of changes) {
       wrong ??= this.#checkVersion(change);
@@ -73,24 +77,6 @@ export class ChangeLog {
     return found?.value === undefined ? undefined : found;
   }
 
-  #compare(revision: number, events: readonly RawEvent[]): string | undefined {
-    const known = this.at(revision);
-    const same =
-      known.length === events.length &&
-      events.every((event, i) => {
-        const { key, value, createRevision, version, lease } = changeOf(event, revision);
-        const other = known[i]!;
-        return (
-          key === other.key &&
-          value === other.value &&
-          createRevision === other.createRevision &&
-          version === other.version &&
-          lease === other.lease
-        );
-      });
-    return same ? undefined : `revision ${revision} shows other changes than it did before`;
-  }
-
   /** A new key starts at version 1, and each put increments it. */
   #checkVersion(change: Change): string | undefined {
     const { key, value, revision, createRevision, version } = change;
@@ -109,18 +95,16 @@ export function changeOf(event: RawEvent, revision: number): Change {
     return { key: event.key, value: undefined, revision, createRevision: 0, version: 0, lease: event.reason };
   }
   const { key, value, createRevision, version, lease } = event.entry;
-  const text = Buffer.from(value.buffer, value.byteOffset, value.byteLength).toString();
-  return { key, value: text, revision, createRevision, version, lease };
+  return { key, value: textOf(value), revision, createRevision, version, lease };
 }
+
+/** Decodes a value without copying it. */
+export const textOf = (value: Uint8Array): string =>
+  Buffer.from(value.buffer, value.byteOffset, value.byteLength).toString();
 
 /** Whether a watch must show this change. */
-export function wanted(request: WatchRequest, change: Change): boolean {
-  const { only } = request;
-  if (only !== undefined && (only === 'put') !== (change.value !== undefined)) return false;
-  return inRanges(request, change.key);
-}
-
-function inRanges({ ranges }: Pick<WatchRequest, 'ranges'>, key: string): boolean {
+export function wanted({ only, ranges }: WatchRequest, { key, value }: Change): boolean {
+  if (only !== undefined && (only === 'put') !== (value !== undefined)) return false;
   return ranges.some(({ start, end }) => key >= start && (end === undefined || key < end));
 }
 

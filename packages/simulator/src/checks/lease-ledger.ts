@@ -3,6 +3,7 @@ import { parseJobKey } from '@coterie/kv/commands';
 import type { ClientHost } from '../clients/client-host.js';
 import type { SimMember } from '../sim-member.js';
 import type { SimCounts } from '../sim-counts.js';
+import { textOf } from './change-log.js';
 
 /** What a client was promised about a lease. */
 interface Guarantee {
@@ -201,7 +202,7 @@ export class LeaseLedger {
       if (keys === undefined) this.#keysOf.set(lease, new Set([key]));
       else keys.add(key);
     }
-    const put = this.#puts.get(Buffer.from(value.buffer, value.byteOffset, value.byteLength).toString());
+    const put = this.#puts.get(textOf(value));
     if (put === undefined || put.lease === 'keep') return;
     if (put.lease === 'own') {
       this.#counts.add('key with a lease of its own');

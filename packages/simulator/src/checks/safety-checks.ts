@@ -6,12 +6,10 @@ import { through } from '../through.js';
 import { AnswerChecks } from './answer-checks.js';
 import { ConfChecks } from './conf-checks.js';
 import { ExpectedLog } from './expected-log.js';
-import { LeaderChecks } from './leader-checks.js';
-import { LeaseChecks } from './lease-checks.js';
+import { LeaderChecks, LeaseChecks } from './leader-checks.js';
 import { LogChecks } from './log-checks.js';
 import { LogTimeChecks } from './log-time-checks.js';
-import { StallChecks } from './stall-checks.js';
-import { StoreStallChecks } from './store-stall-checks.js';
+import { StallChecks, StoreStallChecks } from './stall-checks.js';
 import { watchedLog } from './watched-log.js';
 
 const batchEvents = { appended: 1, synced: 2 };
@@ -122,16 +120,22 @@ export class SafetyChecks {
 
   /** Wraps the transport of a process. */
   watchTransport(member: SimMember, transport: Transport): Transport {
-    return watchedTransport(transport, (message) => {
-      if (member.dead) return;
-      const expectedLog = this.#expectedLogOf(member);
-      this.#leases.acts(member);
-      this.#log.send(expectedLog, message);
-      this.#answers.send(expectedLog, message);
-      this.#stalls.send(expectedLog, message, member.process.now);
-      this.#storeStalls.send(member, message);
-      this.#leading.send(member, message);
+    return through(transport, {
+      send: (to, messages) => {
+        if (!member.dead) for (const message of messages) this.#onSend(member, message);
+        transport.send(to, messages);
+      },
     });
+  }
+
+  #onSend(member: SimMember, message: Message): void {
+    const expectedLog = this.#expectedLogOf(member);
+    this.#leases.acts(member);
+    this.#log.send(expectedLog, message);
+    this.#answers.send(expectedLog, message);
+    this.#stalls.send(expectedLog, message, member.process.now);
+    this.#storeStalls.send(member, message);
+    this.#leading.send(member, message);
   }
 
   /** A durable checkpoint must not be ahead of the part of the member's log that survives a crash. */
@@ -193,14 +197,4 @@ export class SafetyChecks {
       );
     }
   }
-}
-
-/** Wraps a transport to observe every message that it sends. */
-function watchedTransport(transport: Transport, onSend: (message: Message) => void): Transport {
-  return through(transport, {
-    send: (to, messages) => {
-      for (const message of messages) onSend(message);
-      transport.send(to, messages);
-    },
-  });
 }

@@ -1,4 +1,3 @@
-import { SeededRandom } from '@coterie/raft/testing';
 import type { SimWorld } from '../sim-world.js';
 import type { ClientHistory } from './client-history.js';
 import { SimClient } from './sim-clients.js';
@@ -10,29 +9,7 @@ const pollMs = 500;
 export function startClients(world: SimWorld, history: ClientHistory, seed: number): void {
   const { clients, simulatedMs } = world.parameters;
   for (let i = 0; i < clients; i++)
-    keepActing(world, createClient(world, history, `c${i}`, seed * 31 + i), simulatedMs);
-}
-
-/** A client whose calls go into the history. In a world with remote clients, it may abort writes. */
-export function createClient(world: SimWorld, history: ClientHistory, name: string, seed: number): SimClient {
-  const aborts = new SeededRandom(Math.imul(seed, 0x27d4eb2f) ^ 0xab07);
-  const abortShare = world.parameters.remotes === 0 ? 0 : aborts.pick([0, 0.05, 0.3]);
-  return new SimClient(name, new SeededRandom(seed), {
-    history,
-    compactBelow: () => world.recorder.log.next - 1,
-    report: (problem) => world.report(problem),
-    refusedForSpace: (error) => {
-      if ('limit' in error) world.counts.add('refused by a quota');
-    },
-    abortSignal: (host) => {
-      if (!aborts.chance(abortShare)) return undefined;
-      const abort = new AbortController();
-      // A reason saves the stack trace of the default one.
-      const giveUp = (): void => abort.abort('given up');
-      world.time.schedule(aborts.next() * aborts.pick([2, 50, 2000]), () => host.process.run(giveUp));
-      return abort.signal;
-    },
-  });
+    keepActing(world, new SimClient(world, history, `c${i}`, seed * 31 + i), simulatedMs);
 }
 
 function keepActing(world: SimWorld, client: SimClient, untilMs: number): void {

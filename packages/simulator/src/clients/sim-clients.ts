@@ -1,9 +1,12 @@
 import { CoterieError } from '@coterie/errors';
 import type { Consistency } from '@coterie/kv';
 import type { RawEntry, WriteRequest, WriteResult } from '@coterie/kv/commands';
-import type { SeededRandom } from '@coterie/raft/testing';
+import { SeededRandom } from '@coterie/raft/testing';
+import { textOf } from '../checks/change-log.js';
+import type { SimWorld } from '../sim-world.js';
 import type { ClientHost } from './client-host.js';
 import type { ClientHistory, ClientRead, ClientWrite } from './client-history.js';
+import { putOf } from './write-at.js';
 
 export const clientKeys = Array.from({ length: 24 }, (_, i) => `key/${String(i).padStart(2, '0')}`);
 const counters = ['sum/a', 'sum/b'];
@@ -12,33 +15,28 @@ const burstMax = 8;
 
 type NewWrite = Pick<ClientWrite, 'kind' | 'key' | 'value' | 'expected' | 'wantsPrev'>;
 
-/** What a client needs from its world. */
-export interface ClientWorld {
-  readonly history: ClientHistory;
-  /** Revisions before this one may be compacted, because the recorder has seen them. */
-  compactBelow(): number;
-  report(problem: string): void;
-  /** A quota, or a full disk. */
-  refusedForSpace(error: CoterieError): void;
-  /** The signal for the next write, if its caller may give up on it. */
-  abortSignal(host: ClientHost): AbortSignal | undefined;
-}
-
 /** A client that runs one operation or burst of writes at a time, each in a process of its choice. */
 export class SimClient {
   readonly #name: string;
   readonly #random: SeededRandom;
-  readonly #world: ClientWorld;
+  readonly #world: SimWorld;
+  readonly #history: ClientHistory;
+  readonly #aborts: SeededRandom;
+  /** The share of writes that may be aborted. It is 0 in a world without remote clients. */
+  readonly #abortShare: number;
   /** The revision at which this client last saw each key change. */
   readonly #known = new Map<string, number>();
   readonly #waitLimitMs: number;
   #sequence = 0;
 
-  constructor(name: string, random: SeededRandom, world: ClientWorld) {
+  constructor(world: SimWorld, history: ClientHistory, name: string, seed: number) {
     this.#name = name;
-    this.#random = random;
+    this.#random = new SeededRandom(seed);
     this.#world = world;
-    this.#waitLimitMs = random.pick([3000, 3000, 3000, 200, 20]);
+    this.#history = history;
+    this.#aborts = new SeededRandom(Math.imul(seed, 0x27d4eb2f) ^ 0xab07);
+    this.#abortShare = world.parameters.remotes === 0 ? 0 : this.#aborts.pick([0, 0.05, 0.3]);
+    this.#waitLimitMs = this.#random.pick([3000, 3000, 3000, 200, 20]);
   }
 
   async act(member: ClientHost): Promise<void> {
@@ -52,7 +50,8 @@ export class SimClient {
     else if (draw < 0.89) await this.#swap(member);
     else if (draw < 0.92) await this.#conditionalPut(member);
     else if (draw < 0.98) await this.#burst(member);
-    else await this.compact(member, this.#world.compactBelow() - this.#random.nextInt(200));
+    // Only revisions that the recorder has seen may be compacted.
+    else await this.compact(member, this.#world.recorder.log.next - 1 - this.#random.nextInt(200));
   }
 
   // ------------------------------------------------------------------------------------------------------------- reads
@@ -91,7 +90,7 @@ export class SimClient {
     what: Pick<ClientRead, 'key' | 'consistency' | 'range' | 'limit'>,
     ask: () => Promise<{ readonly revision: number; readonly entries: readonly RawEntry[] }>,
   ): Promise<void> {
-    const { history } = this.#world;
+    const history = this.#history;
     const read: ClientRead = {
       ...what,
       member,
@@ -137,9 +136,7 @@ export class SimClient {
   }
 
   #conditionalPut(member: ClientHost): Promise<void> {
-    return this.#ifUnchanged(member, (key, value, ifRevision) => {
-      return { kind: 'put', key, value: Buffer.from(value), prev: false, ifRevision };
-    });
+    return this.#ifUnchanged(member, (key, value, ifRevision) => ({ ...putOf(key, value), ifRevision }));
   }
 
   #delete(member: ClientHost): Promise<void> {
@@ -212,11 +209,11 @@ export class SimClient {
   }
 
   async #write(member: ClientHost, what: NewWrite, request: WriteRequest): Promise<void> {
-    const { history } = this.#world;
+    const history = this.#history;
     const write: ClientWrite = { ...what, member, start: history.next(), end: 0, state: 'open', revision: 0 };
     history.writes.push(write);
     try {
-      const control = { timeoutMs: this.#waitLimitMs, signal: this.#world.abortSignal(member) };
+      const control = { timeoutMs: this.#waitLimitMs, signal: this.#abortSignal(member) };
       const result = await history.call(member, () => member.engine.write(request, control));
       write.end = history.next();
       write.state = 'acked';
@@ -225,7 +222,7 @@ export class SimClient {
     } catch (error) {
       assertOperational(error);
       const { outcome, code } = error as CoterieError;
-      if (code === 'ERR_NO_SPACE') this.#world.refusedForSpace(error as CoterieError);
+      if (code === 'ERR_NO_SPACE' && 'limit' in (error as CoterieError)) this.#world.counts.add('refused by a quota');
       if (outcome === undefined) this.#world.report(`outcome: a failed write without an outcome: ${String(error)}`);
       write.state = outcome === 'not-applied' ? 'refused' : 'unknown';
       // Only a result with entries can be gone, because their revision is compacted. A refused put returns one.
@@ -233,6 +230,17 @@ export class SimClient {
       if (code === 'ERR_RESULT_GONE' && !returnsEntries)
         this.#world.report(`results: that of a ${what.kind} is gone, although few are open: ${String(error)}`);
     }
+  }
+
+  /** The signal for the next write, if its caller may give up on it. */
+  #abortSignal(host: ClientHost): AbortSignal | undefined {
+    const aborts = this.#aborts;
+    if (!aborts.chance(this.#abortShare)) return undefined;
+    const abort = new AbortController();
+    // A reason saves the stack trace of the default one.
+    const giveUp = (): void => abort.abort('given up');
+    this.#world.time.schedule(aborts.next() * aborts.pick([2, 50, 2000]), () => host.process.run(giveUp));
+    return abort.signal;
   }
 
   #recordResult(write: ClientWrite, result: WriteResult): void {
@@ -255,14 +263,6 @@ export class SimClient {
 
 function oneKey(key: string): { readonly start: string; readonly end: string } {
   return { start: key, end: `${key}\0` };
-}
-
-function putOf(key: string, value: string) {
-  return { kind: 'put', key, value: Buffer.from(value), prev: false } as const;
-}
-
-function textOf(value: Uint8Array): string {
-  return Buffer.from(value.buffer, value.byteOffset, value.byteLength).toString();
 }
 
 /** A call may be refused, but must never fail with an internal error. */

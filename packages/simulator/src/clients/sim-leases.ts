@@ -21,7 +21,7 @@ interface Root {
 
 /** Clients that grant, renew and abandon leases and attach keys to them, through the public API. */
 export class SimLeases {
-  readonly #world: SimWorld;
+  readonly world: SimWorld;
   readonly #roots = new Map<ClientHost, Root>();
   /** Leases that any client has made, the newest last. */
   readonly #ids: number[] = [];
@@ -31,7 +31,7 @@ export class SimLeases {
   #bursts: number;
 
   constructor(world: SimWorld, seed: number) {
-    this.#world = world;
+    this.world = world;
     this.#noted = new NotedLeases(world);
     // A burst changes the course of the whole run, so only one seed in five has them.
     this.#bursts = [6, 7].includes(seed % 10) ? 2 : 0;
@@ -40,10 +40,6 @@ export class SimLeases {
       this.#keepActing(new LeaseClient(`l${i}`, new SeededRandom(Math.imul(seed, 0x2545f491) ^ (0x1ea5e + i)), this));
     }
     if (leaseClients > 0) world.time.schedule(simulatedMs, () => this.#stop());
-  }
-
-  get world(): SimWorld {
-    return this.#world;
   }
 
   /** A process's handle on the store. Its lease requests, including those of lease handles, go into the ledger. */
@@ -167,10 +163,14 @@ class LeaseClient {
 
   async #putOwn(member: ClientHost): Promise<void> {
     const ttlMs = this.random.pick(timesToLive);
+    await this.#putWithTtl(member, this.random.pick(keys), ttlMs);
+  }
+
+  #putWithTtl(member: ClientHost, key: string, ttlMs: number): Promise<unknown> {
     const value = this.#newValue();
     const { leases } = this.#shared.world;
     leases.putting(value, { lease: 'own', untilMs: leases.logTimeMs + ttlMs });
-    await this.#shared.kv(member).put(this.random.pick(keys), value, { ttlMs, timeoutMs: this.#waitLimitMs });
+    return this.#shared.kv(member).put(key, value, { ttlMs, timeoutMs: this.#waitLimitMs });
   }
 
   async #addOwn(member: ClientHost): Promise<void> {
@@ -184,14 +184,9 @@ class LeaseClient {
 
   async #putBurst(member: ClientHost): Promise<void> {
     const ttlMs = this.random.pick(timesToLive);
-    const { leases } = this.#shared.world;
-    const kv = this.#shared.kv(member);
-    const puts = Array.from({ length: burstKeys }, (_, at) => {
-      const value = this.#newValue();
-      leases.putting(value, { lease: 'own', untilMs: leases.logTimeMs + ttlMs });
-      return kv.put(`leased/burst/${at}`, value, { ttlMs, timeoutMs: this.#waitLimitMs });
-    });
-    await Promise.all(puts);
+    await Promise.all(
+      Array.from({ length: burstKeys }, (_, at) => this.#putWithTtl(member, `leased/burst/${at}`, ttlMs)),
+    );
   }
 
   /** @param lease 0: none */

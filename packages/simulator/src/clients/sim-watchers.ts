@@ -7,9 +7,8 @@ import type { RunUntil } from '../run-until.js';
 import { SimMember } from '../sim-member.js';
 import type { ClientHistory } from './client-history.js';
 import type { ClientHost } from './client-host.js';
-import { createClient } from './client-loop.js';
 import type { SimWorld } from '../sim-world.js';
-import { clientKeys, type SimClient } from './sim-clients.js';
+import { clientKeys, SimClient } from './sim-clients.js';
 
 /** One delivered event. */
 export interface SeenEvent {
@@ -73,7 +72,7 @@ export class SimWatchers {
   constructor(world: SimWorld, history: ClientHistory, seed: number) {
     this.#world = world;
     this.#history = history;
-    this.#client = createClient(world, history, 'w', seed * 31 + 0x3a7c5);
+    this.#client = new SimClient(world, history, 'w', seed * 31 + 0x3a7c5);
     this.#remote = new SeededRandom(Math.imul(seed, 0xc2b2ae35) ^ 0xca11);
     this.#untilMs = world.parameters.simulatedMs;
     world.counts.declare(['watch resumed', 'watch of a compacted revision', 'watch overflowed', 'watch bookmarked']);
@@ -83,7 +82,7 @@ export class SimWatchers {
     world.counts.declare(['watch outlived a compaction', 'crowd of watches']);
     for (let i = 0; i < world.parameters.remotes; i++) this.#follow(this.#remote, drawRequest(this.#remote));
     if (this.#remote.chance(crowdShare)) world.time.schedule(this.#remote.nextInt(this.#untilMs), () => this.#crowd());
-    world.onRebuild(() => {
+    world.events.on('rebuild', () => {
       if (world.counts.of('crowd of watches') === 0 && this.#remote.chance(0.5)) this.#crowd();
     });
   }

@@ -2,6 +2,11 @@ import type { VirtualTime } from '@coterie/raft/testing';
 import type { Settle } from '../run-until.js';
 import type { ClientHost } from './client-host.js';
 
+/** The request for an unconditional put. */
+export function putOf(key: string, value: string) {
+  return { kind: 'put', key, value: Buffer.from(value), prev: false } as const;
+}
+
 /** Writes a key through one process, with retries. @returns whether the write was acknowledged in time */
 export function writeAt(
   { time }: { readonly time: VirtualTime },
@@ -11,7 +16,7 @@ export function writeAt(
 ): Promise<boolean> {
   let done = false;
   const attempt = (): void => {
-    host.engine.write({ kind: 'put', key, value: Buffer.from('x'), prev: false }, { timeoutMs: 5000 }).then(
+    host.engine.write(putOf(key, 'x'), { timeoutMs: 5000 }).then(
       () => (done = true),
       () => time.schedule(100, attempt),
     );

@@ -43,7 +43,7 @@ export class ConfigLedger {
   constructor(world: SimWorld) {
     this.#world = world;
     world.counts.declare(['config release expired']);
-    world.onRevision((revision, events) => {
+    world.events.on('revision', (revision, events) => {
       for (const event of events) this.#record(revision, event);
       const due = this.#waiting.filter(({ sequence }) => sequence <= this.sequence);
       this.#waiting = this.#waiting.filter(({ sequence }) => sequence > this.sequence);

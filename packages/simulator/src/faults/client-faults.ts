@@ -29,14 +29,10 @@ export class ClientFaults extends FaultFamily {
     if (world.parameters.remotes === 0) return;
     world.remotes.latencyMs = random.pick([0.2, 1, 5, 30]);
     const longestMs = random.pick([100, 2000, 2000, 10_000]);
-    const resetMs = random.pick([0, 500, 5000]);
-    if (resetMs > 0) this.strikes(resetMs, () => this.#reset());
-    const cutMs = random.pick([0, 3000, 10_000]);
-    if (cutMs > 0) this.strikes(cutMs, () => this.#cut(1 + random.nextInt(longestMs)));
-    const pauseMs = random.pick([0, 5000, 20_000]);
-    if (pauseMs > 0) this.strikes(pauseMs, () => this.#pause(1 + random.nextInt(longestMs)));
-    const killMs = random.pick([0, 10_000, 30_000]);
-    if (killMs > 0) this.strikes(killMs, () => this.#kill());
+    this.strikes(random.pick([0, 500, 5000]), () => this.#reset());
+    this.strikes(random.pick([0, 3000, 10_000]), () => this.#cut(1 + random.nextInt(longestMs)));
+    this.strikes(random.pick([0, 5000, 20_000]), () => this.#pause(1 + random.nextInt(longestMs)));
+    this.strikes(random.pick([0, 10_000, 30_000]), () => this.#kill());
     if (random.chance(0.3)) this.strikes(5000, () => this.#slow());
     // The operations world has its own firewall.
     if (world.parameters.operations !== undefined || random.chance(0.3)) return;
@@ -44,7 +40,7 @@ export class ClientFaults extends FaultFamily {
     this.strikes(2 * everyMs, () => this.#confine(this.#any(), random.pick([...world.names, undefined])));
     // Stored data is damaged only while all members agree, so a world of damage has no partitions.
     if (world.parameters.damageEveryMs === undefined) this.strikes(everyMs, () => this.#strand());
-    world.onRebuild(({ name }) => {
+    world.events.on('rebuild', ({ name }) => {
       for (const host of world.remotes.alive) this.#confine(host, name, random.nextInt(4000));
     });
   }

@@ -27,11 +27,11 @@ export class ClockFaults extends FaultFamily {
     if (random.chance(0.5)) {
       for (const name of this.world.names) this.#rates.set(name, random.pick(this.#leases ? leaseRates : rates));
     }
-    this.world.onBoot((member) => this.#setRate(member));
+    this.world.events.on('boot', (member) => this.#setRate(member));
     for (const member of this.world.alive) this.#setRate(member);
     const pauseMs = random.pick([0, 0, 5000, 20_000]);
     const longestMs = random.pick([50, 2000, 30_000]);
-    if (pauseMs > 0) this.strikes(pauseMs, () => this.#pause(1 + random.nextInt(longestMs)));
+    this.strikes(pauseMs, () => this.#pause(1 + random.nextInt(longestMs)));
     if (random.chance(0.5)) this.strikes(10_000, () => this.#jump());
   }
 

@@ -21,7 +21,7 @@ export class CrashFaults extends FaultFamily {
     this.stopped = true;
     const { names, running, counts } = this.world;
     for (const name of names) {
-      if (core.has(name)) this.#up(name);
+      if (core.has(name)) this.world.bootIfDown(name);
       else {
         if (this.random.chance(0.3)) this.world.die(name, 'kill');
         if (!running.has(name)) counts.add('member dead for good');
@@ -32,11 +32,7 @@ export class CrashFaults extends FaultFamily {
   /** Restarts all members that are down. */
   override stop(): void {
     super.stop();
-    for (const name of this.world.names) this.#up(name);
-  }
-
-  #up(name: string): void {
-    if (!this.world.running.has(name)) this.world.boot(name);
+    for (const name of this.world.names) this.world.bootIfDown(name);
   }
 
   /** A crash loop, in which a supervisor keeps restarting a process. */
@@ -44,9 +40,8 @@ export class CrashFaults extends FaultFamily {
     if (this.stopped || times === 0) return;
     this.world.counts.add('restart loop');
     this.world.die(name, 'kill');
-    this.world.time.schedule(this.random.nextInt(50), () => {
-      if (this.stopped) return;
-      this.#up(name);
+    this.after(this.random.nextInt(50), () => {
+      this.world.bootIfDown(name);
       this.world.time.schedule(this.random.nextInt(200), () => this.#loop(times - 1, name));
     });
   }

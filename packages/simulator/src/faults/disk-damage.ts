@@ -77,10 +77,7 @@ export class DiskDamageFaults extends FaultFamily {
 
   /** The core gets healthy disks. Damage outside it stays until it is noticed, and no more is added. */
   override freeze(core: ReadonlySet<string>): void {
-    if (!this.excludeCore(core)) {
-      this.stop();
-      return;
-    }
+    if (!this.excludeCore(core)) return;
     for (const plan of this.#waiting.keys()) this.#cancel(plan);
     this.#repair.finish([...core]);
   }
@@ -103,8 +100,8 @@ export class DiskDamageFaults extends FaultFamily {
     const kind = this.random.nextInt(files.length + 4);
     if (kind < files.length) this.#flipInFile(member, files[kind]!);
     else if (kind === files.length) this.#flipInHead(member);
-    else if (kind === files.length + 1) this.#flipInStore(member);
-    else if (kind === files.length + 2) this.#damageBlock(member);
+    else if (kind === files.length + 1) this.#damageStore(member, inStore);
+    else if (kind === files.length + 2) this.#damageStore(member, inTable);
     else this.#misdirectLater(member);
     return !this.world.atlas.mayLose(member);
   }
@@ -145,32 +142,25 @@ export class DiskDamageFaults extends FaultFamily {
     this.#damage(member, inHead);
   }
 
-  #flipInStore(member: SimMember): void {
+  /** Damages one record or a whole block. Cursors silently skip a damaged block, so their users have to check for it. */
+  #damageStore(member: SimMember, count: typeof inStore | typeof inTable): void {
     const { ordered } = member.machine;
     const records = [...ordered.records()];
     if (records.length === 0) return;
     const { directory, key } = this.random.pick(records);
-    if (ordered.flipBit(directory, key, this.random.nextInt(2 ** 16))) this.#damage(member, inStore);
-  }
-
-  /** Cursors silently skip a damaged block, so their users have to check for it. */
-  #damageBlock(member: SimMember): void {
-    const { ordered } = member.machine;
-    const records = [...ordered.records()];
-    if (records.length === 0) return;
-    const { directory, key } = this.random.pick(records);
-    if (ordered.damageBlock(directory, key, 1 + this.random.nextInt(blockRecordsMax))) this.#damage(member, inTable);
+    const isDamaged =
+      count === inStore
+        ? ordered.flipBit(directory, key, this.random.nextInt(2 ** 16))
+        : ordered.damageBlock(directory, key, 1 + this.random.nextInt(blockRecordsMax));
+    if (isDamaged) this.#damage(member, count);
   }
 
   #damage(member: SimMember, count: string): void {
     const { name, machine } = member;
     this.world.counts.add(count);
     this.world.note(`${count} ${name}`);
-    machine.damaged = true;
     machine.healable = [inStore, inTable, inHistory].includes(count);
-    this.world.atlas.lose(member);
-    // The replacement disk will join as a new member.
-    this.world.confChanges++;
+    this.world.damaged(member);
     this.#inspectLater(name, machine);
   }
 

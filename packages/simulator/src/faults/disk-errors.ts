@@ -75,16 +75,13 @@ export class DiskErrorFaults extends FaultFamily {
 
   override start(): void {
     const random = this.random;
-    const everyMs = random.pick([0, 0, 5000, 15_000, 60_000]);
-    if (everyMs > 0) this.strikes(everyMs, () => this.#fail());
-    const fullEveryMs = random.pick([0, 0, 0, 20_000, 60_000]);
-    if (fullEveryMs > 0) this.strikes(fullEveryMs, () => this.#fill());
+    this.strikes(random.pick([0, 0, 5000, 15_000, 60_000]), () => this.#fail());
+    this.strikes(random.pick([0, 0, 0, 20_000, 60_000]), () => this.#fill());
   }
 
   /** Outside the core, disks keep failing and full ones stay full. */
   override freeze(core: ReadonlySet<string>): void {
-    if (!this.excludeCore(core)) this.stop();
-    else for (const name of core) this.#repair(this.world.machines.get(name)!);
+    if (this.excludeCore(core)) for (const name of core) this.#repair(this.world.machines.get(name)!);
   }
 
   override stop(): void {

@@ -41,9 +41,7 @@ export class DiskRepair {
   }
 
   bootLater(name: string): void {
-    this.#world.time.schedule(this.#random.nextInt(this.#random.pick([200, 5000])), () => {
-      if (!this.#world.running.has(name)) this.#world.boot(name);
-    });
+    this.#world.time.schedule(this.#random.nextInt(this.#random.pick([200, 5000])), () => this.#world.bootIfDown(name));
   }
 
   /** Replaces these members' damaged disks, and restarts those that are damaged or have stopped. */

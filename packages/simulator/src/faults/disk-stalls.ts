@@ -1,3 +1,4 @@
+import { repairDisks } from './drill-steps.js';
 import { FaultFamily } from './fault-family.js';
 
 const logAlone = 2;
@@ -17,11 +18,8 @@ export class DiskStallFaults extends FaultFamily {
    * a leader keeps leading while its store makes any progress.
    */
   override freeze(core: ReadonlySet<string>): void {
-    if (!this.excludeCore(core)) {
-      this.stop();
-      return;
-    }
-    for (const name of core) this.#repair(name);
+    if (!this.excludeCore(core)) return;
+    repairDisks(this.world, core);
     for (const name of this.within) {
       const machine = this.world.machines.get(name)!;
       if (machine.storeSlowness > 1) machine.storeSlowness = stalled;
@@ -30,13 +28,7 @@ export class DiskStallFaults extends FaultFamily {
 
   override stop(): void {
     super.stop();
-    for (const name of this.world.names) this.#repair(name);
-  }
-
-  #repair(name: string): void {
-    const machine = this.world.machines.get(name)!;
-    machine.slowness = 1;
-    machine.storeSlowness = 1;
+    repairDisks(this.world, this.world.names);
   }
 
   #slow(): void {
@@ -52,7 +44,7 @@ export class DiskStallFaults extends FaultFamily {
       if (part !== 1) machine.slowness = slowness;
       if (part !== logAlone) machine.storeSlowness = this.core === undefined ? slowness : stalled;
       this.world.time.schedule(forMs, () => {
-        if (this.core?.has(name) !== false) this.#repair(name);
+        if (this.core?.has(name) !== false) repairDisks(this.world, [name]);
       });
     }
   }

@@ -1,5 +1,6 @@
 import type { RaftNode } from '@coterie/raft';
 import type { SeededRandom } from '@coterie/raft/testing';
+import { putOf } from '../clients/write-at.js';
 import type { SimMember } from '../sim-member.js';
 import type { SimWorld } from '../sim-world.js';
 
@@ -36,10 +37,7 @@ export function cutInbound(world: SimWorld, { name }: SimMember): void {
 
 /** Starts writes without awaiting them. */
 export function writeAt(member: SimMember, count: number): void {
-  for (let i = 0; i < count; i++) {
-    const write = { kind: 'put', key: `drill/${i % 10}`, value: Buffer.from(`${i}`), prev: false } as const;
-    member.engine.write(write, {}).catch(() => undefined);
-  }
+  for (let i = 0; i < count; i++) member.engine.write(putOf(`drill/${i % 10}`, `${i}`), {}).catch(() => undefined);
 }
 
 /** Asks the current leader to transfer leadership to this member. */
@@ -58,15 +56,14 @@ export function restart(context: DrillContext, { name }: SimMember): void {
   const { world, random } = context;
   context.after(random.nextInt(100), () => {
     world.die(name, random.chance(0.5) ? 'power' : 'kill');
-    context.after(random.nextInt(100), () => {
-      if (!world.running.has(name)) world.boot(name);
-    });
+    context.after(random.nextInt(100), () => world.bootIfDown(name));
   });
 }
 
-/** Restores the normal speed of all disks. */
-export function repairDisks(world: SimWorld): void {
-  for (const machine of world.machines.values()) {
+/** Restores the normal speed of the disks of these members, by default of all. */
+export function repairDisks(world: SimWorld, names: Iterable<string> = world.machines.keys()): void {
+  for (const name of names) {
+    const machine = world.machines.get(name)!;
     machine.slowness = 1;
     machine.storeSlowness = 1;
   }

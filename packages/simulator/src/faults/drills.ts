@@ -1,3 +1,4 @@
+import { putOf } from '../clients/write-at.js';
 import { states } from '../member-states.js';
 import type { SimMember } from '../sim-member.js';
 import {
@@ -92,8 +93,7 @@ const drills: Record<DrillName, Drill> = {
     const { leader } = world;
     if (leader === undefined) return t;
     leader.machine.storeSlowness = stalled;
-    const write = { kind: 'put', key: `cold/${random.nextInt(1e9)}`, value: Buffer.from('x'), prev: false } as const;
-    leader.engine.write(write, {}).catch(() => undefined);
+    leader.engine.write(putOf(`cold/${random.nextInt(1e9)}`, 'x'), {}).catch(() => undefined);
     context.after(12 * t, () => repairDisks(world));
     return 12 * t;
   },
@@ -282,9 +282,7 @@ const drills: Record<DrillName, Drill> = {
     const member = expendable(context);
     if (member === undefined) return t / 4;
     world.die(member.name, 'wipe');
-    context.after(random.nextInt(t), () => {
-      if (!world.running.has(member.name)) world.boot(member.name);
-    });
+    context.after(random.nextInt(t), () => world.bootIfDown(member.name));
     return 10 * t;
   },
   /**
@@ -327,9 +325,7 @@ const drills: Record<DrillName, Drill> = {
     const path = member?.machine.disk.paths.findLast((one) => one.endsWith('.wal'));
     if (member === undefined || path === undefined) return t / 10;
     member.machine.disk.flipBit(path, 8 * flippedFrom + random.nextInt(8 * flippedBytes));
-    member.machine.damaged = true;
-    world.atlas.lose(member);
-    world.confChanges++;
+    world.damaged(member);
     restart(context, member);
     return 10 * t;
   },
@@ -343,9 +339,8 @@ const drills: Record<DrillName, Drill> = {
     if (member === undefined || records.length === 0) return t / 10;
     const { directory, key } = random.pick(records);
     if (!member.machine.ordered.damageBlock(directory, key, 1 + random.nextInt(3))) return t / 10;
-    member.machine.damaged = member.machine.healable = true;
-    world.atlas.lose(member);
-    world.confChanges++;
+    member.machine.healable = true;
+    world.damaged(member);
     restart(context, member);
     return 10 * t;
   },
@@ -357,7 +352,8 @@ export class Drills extends FaultFamily {
 
   override start(): void {
     const { world, random } = this;
-    this.#next({ world, random, electionTimeoutMs: world.parameters.options.electionTimeoutMs, after: this.#after });
+    const after = (ms: number, act: () => void): void => this.after(ms, act);
+    this.#next({ world, random, electionTimeoutMs: world.parameters.options.electionTimeoutMs, after });
   }
 
   override stop(): void {
@@ -367,18 +363,12 @@ export class Drills extends FaultFamily {
     for (const { process } of this.world.alive) process.resume();
   }
 
-  readonly #after = (ms: number, act: () => void): void => {
-    this.world.time.schedule(ms, () => {
-      if (!this.stopped) act();
-    });
-  };
-
   #next(context: DrillContext): void {
     const { drills: chosen, drillEveryMs } = this.world.parameters;
-    this.#after(this.random.nextInt(2 * drillEveryMs), () => {
+    this.after(this.random.nextInt(2 * drillEveryMs), () => {
       if (this.world.time.now >= this.untilMs) return;
       const overMs = drills[this.random.pick(chosen)](context);
-      this.#after(overMs, () => this.#next(context));
+      this.after(overMs, () => this.#next(context));
     });
   }
 }

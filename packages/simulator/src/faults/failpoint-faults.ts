@@ -59,7 +59,6 @@ export class FailpointFaults extends FaultFamily {
   /** Processes outside the core keep crashing. */
   override freeze(core: ReadonlySet<string>): void {
     if (this.excludeCore(core)) this.#cancel((name) => core.has(name));
-    else this.stop();
   }
 
   override stop(): void {

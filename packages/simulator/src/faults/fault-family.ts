@@ -7,10 +7,10 @@ import type { SimWorld } from '../sim-world.js';
  * A family draws its intensity from its own random source when it starts, and often draws zero: a fault that is always
  * present hides bugs that occur only without it (swarm testing). It injects faults until `stop`.
  */
-export abstract class FaultFamily {
+export abstract class FaultFamily<World extends SimWorld = SimWorld> {
   /** The printed names of its counters. */
   abstract readonly counts: readonly string[];
-  protected readonly world: SimWorld;
+  protected readonly world: World;
   protected readonly random: SeededRandom;
   /** The virtual time, in ms, at which it stops injecting faults. */
   protected readonly untilMs: number;
@@ -18,7 +18,7 @@ export abstract class FaultFamily {
   /** The healed members, while the others' faults are permanent. Undefined before and after. */
   protected core: ReadonlySet<string> | undefined;
 
-  constructor(world: SimWorld, random: SeededRandom, untilMs: number) {
+  constructor(world: World, random: SeededRandom, untilMs = world.parameters.simulatedMs) {
     this.world = world;
     this.random = random;
     this.untilMs = untilMs;
@@ -34,11 +34,12 @@ export abstract class FaultFamily {
     this.stop();
   }
 
-  /** Limits the family to members outside the core. @returns whether there are any */
+  /** Limits the family to members outside the core, or stops it if there are none. @returns whether it continues */
   protected excludeCore(core: ReadonlySet<string>): boolean {
-    if (this.world.names.every((name) => core.has(name))) return false;
-    this.core = core;
-    return true;
+    const continues = this.world.names.some((name) => !core.has(name));
+    if (continues) this.core = core;
+    else this.stop();
+    return continues;
   }
 
   /** The members that it may affect now. */
@@ -55,21 +56,27 @@ export abstract class FaultFamily {
 
   /**
    * Calls `strike` at random intervals of `meanMs` on average, until the family stops. It also ends at `untilMs`,
-   * unless the family continues outside the core.
+   * unless the family continues outside the core. A mean of 0 turns the fault off.
    */
   protected strikes(meanMs: number, strike: () => void): void {
-    this.world.time.schedule(this.random.nextInt(2 * meanMs), () => {
-      if (this.stopped || (this.core === undefined && this.world.time.now >= this.untilMs)) return;
+    if (meanMs === 0) return;
+    this.after(this.random.nextInt(2 * meanMs), () => {
+      if (this.core === undefined && this.world.time.now >= this.untilMs) return;
       strike();
       this.strikes(meanMs, strike);
     });
   }
 
+  /** Runs `act` after a delay, unless the family has stopped by then. */
+  protected after(ms: number, act: () => void): void {
+    this.world.time.schedule(ms, () => {
+      if (!this.stopped) act();
+    });
+  }
+
   /** Restarts a process within one of these times, unless it is already running by then. */
   protected bootLater(name: string, withinMs: readonly number[]): void {
-    this.world.time.schedule(this.random.nextInt(this.random.pick(withinMs)), () => {
-      if (!this.stopped && !this.world.running.has(name)) this.world.boot(name);
-    });
+    this.after(this.random.nextInt(this.random.pick(withinMs)), () => this.world.bootIfDown(name));
   }
 }
 

@@ -15,7 +15,7 @@ export class GarbageFaults extends FaultFamily {
 
   /** Members outside the core keep sending garbage. */
   override freeze(core: ReadonlySet<string>): void {
-    if (!this.excludeCore(core)) this.stop();
+    this.excludeCore(core);
   }
 
   #sendGarbage(): void {

@@ -29,8 +29,7 @@ export class MembershipFaults extends FaultFamily {
   override start(): void {
     if (this.world.names.length < 2) return;
     const random = this.random;
-    const transferMs = random.pick([0, 2000, 10_000]);
-    if (transferMs > 0) this.strikes(transferMs, () => this.#transfer());
+    this.strikes(random.pick([0, 2000, 10_000]), () => this.#transfer());
     const changeMs = random.pick([0, 0, 1000, 5000, 15_000]);
     if (changeMs === 0) return;
     const kinds = this.#kinds().filter(() => random.chance(0.7));
@@ -158,7 +157,7 @@ export class MembershipFaults extends FaultFamily {
     this.world.die(member.name, again ? 'kill' : 'wipe');
     counts.add(again ? 'removed member restarted' : 'removed member joined anew');
     time.schedule(this.random.nextInt(2000), () => {
-      if (!this.#frozen && !this.world.running.has(member.name)) this.world.boot(member.name);
+      if (!this.#frozen) this.world.bootIfDown(member.name);
     });
   }
 

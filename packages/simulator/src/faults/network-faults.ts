@@ -61,8 +61,7 @@ export class NetworkFaults extends FaultFamily {
       const longestMs = random.pick([3000, 6000, 6000, 30_000]);
       this.strikes(meanMs, () => random.pick(kinds)(random.nextInt(longestMs)));
     }
-    const resetMs = random.pick([0, 500, 5000]);
-    if (resetMs > 0) this.strikes(resetMs, () => this.#reset());
+    this.strikes(random.pick([0, 500, 5000]), () => this.#reset());
   }
 
   /** Heals the core's links. Every other member gets at most one permanent network failure. */
@@ -106,6 +105,14 @@ export class NetworkFaults extends FaultFamily {
     network.setFaults(calm);
   }
 
+  /** Runs `act` after a delay, unless everything is healed first. */
+  #later(ms: number, act: () => void): void {
+    const epoch = this.#epoch;
+    this.world.time.schedule(ms, () => {
+      if (epoch === this.#epoch) act();
+    });
+  }
+
   // ------------------------------------------------------------------------------------------------------------- kinds
 
   #kinds(): ((forMs: number) => void)[] {
@@ -113,12 +120,7 @@ export class NetworkFaults extends FaultFamily {
       (ms) => this.#partition('partition in halves', this.#halves(), ms),
       (ms) => this.#partition('member isolated', this.#around(this.random.pick(this.world.names)), ms),
       (ms) => this.#isolateLeader(ms),
-      (ms) =>
-        this.#partition(
-          'ring',
-          this.#outside((a, b, n) => (a + 1) % n === b || (b + 1) % n === a),
-          ms,
-        ),
+      (ms) => this.#partition('ring', this.#ring(), ms),
       (ms) => this.#bridge(ms),
       (ms) => this.#deaf(ms),
       (ms) => this.#cut([this.#anyDirection()], ms, 'way cut in one direction'),
@@ -147,11 +149,8 @@ export class NetworkFaults extends FaultFamily {
 
   #deaf(ms: number): void {
     const deaf = this.random.pick(this.world.names);
-    this.#cut(
-      this.#around(deaf).filter(([, to]) => to === deaf),
-      ms,
-      'deaf member',
-    );
+    const inbound = this.#around(deaf).filter(([, to]) => to === deaf);
+    this.#cut(inbound, ms, 'deaf member');
   }
 
   /** Two sides that share one member. */
@@ -166,31 +165,22 @@ export class NetworkFaults extends FaultFamily {
 
   /** Clogs a random half of the members one by one, then unclogs them in another order (FoundationDB). */
   #swizzle(ms: number): void {
-    const epoch = this.#epoch;
     const half = shuffled(this.random, this.world.names).slice(0, Math.ceil(this.world.names.length / 2));
     this.world.counts.add('swizzle-clog');
-    half.forEach((name, i) => {
-      this.world.time.schedule((i * ms) / half.length, () => {
-        if (epoch === this.#epoch) this.#setClog(this.#around(name), true);
-      });
-    });
+    half.forEach((name, i) => this.#later((i * ms) / half.length, () => this.#setClog(this.#around(name), true)));
     shuffled(this.random, half).forEach((name, i) => {
-      this.world.time.schedule(ms + (i * ms) / half.length, () => {
-        if (epoch === this.#epoch) this.#setClog(this.#around(name), false);
-      });
+      this.#later(ms + (i * ms) / half.length, () => this.#setClog(this.#around(name), false));
     });
   }
 
   /** One direction goes up and down, so that a member sends occasionally but never receives in time. */
   #flap(way: WireDirection, untilMs: number): void {
-    const epoch = this.#epoch;
     this.world.counts.add('flapping way');
     const turn = (open: boolean): void => {
-      if (epoch !== this.#epoch) return;
       if (open) this.#open([way]);
       else this.#close([way]);
       if (open && this.world.time.now >= untilMs) return;
-      this.world.time.schedule(1 + this.random.nextInt(flapMs), () => turn(!open));
+      this.#later(1 + this.random.nextInt(flapMs), () => turn(!open));
     };
     turn(false);
   }
@@ -224,22 +214,16 @@ export class NetworkFaults extends FaultFamily {
   #cut(directions: readonly WireDirection[], ms: number, what: string): void {
     // A ring of three or a bridge of two cuts nothing, and is not counted.
     if (directions.length === 0 || ms === 0) return;
-    const epoch = this.#epoch;
     this.world.counts.add(what);
     this.#close(directions);
-    this.world.time.schedule(ms, () => {
-      if (epoch === this.#epoch) this.#open(directions);
-    });
+    this.#later(ms, () => this.#open(directions));
   }
 
   #clog(directions: readonly WireDirection[], ms: number): void {
     if (ms === 0) return;
-    const epoch = this.#epoch;
     this.world.counts.add('clog');
     this.#setClog(directions, true);
-    this.world.time.schedule(ms, () => {
-      if (epoch === this.#epoch) this.#setClog(directions, false);
-    });
+    this.#later(ms, () => this.#setClog(directions, false));
   }
 
   #close(directions: readonly WireDirection[]): void {
@@ -278,9 +262,10 @@ export class NetworkFaults extends FaultFamily {
     return this.#directions().filter(([from, to]) => left.has(from) !== left.has(to));
   }
 
-  /** The links between members that are not neighbours in a random order. */
-  #outside(neighbours: (a: number, b: number, n: number) => boolean): WireDirection[] {
+  /** The links between members that are not neighbours in a random circle. */
+  #ring(): WireDirection[] {
     const order = shuffled(this.random, this.world.names);
-    return this.#directions().filter(([from, to]) => !neighbours(order.indexOf(from), order.indexOf(to), order.length));
+    const follows = (a: string, b: string): boolean => (order.indexOf(a) + 1) % order.length === order.indexOf(b);
+    return this.#directions().filter(([from, to]) => !follows(from, to) && !follows(to, from));
   }
 }

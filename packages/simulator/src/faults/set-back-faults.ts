@@ -16,8 +16,7 @@ export class SetBackFaults extends FaultFamily {
   override readonly counts = ['disk went back in time', 'member with an old disk began anew'];
 
   override start(): void {
-    const everyMs = this.random.pick([0, 0, 10_000, 30_000]);
-    if (everyMs > 0) this.strikes(everyMs, () => this.#copy());
+    this.strikes(this.random.pick([0, 0, 10_000, 30_000]), () => this.#copy());
   }
 
   #copy(): void {

@@ -43,7 +43,7 @@ export class CallLedger {
       'call with unknown outcome',
       'bad URL refused',
     ]);
-    world.onDeath((member) => {
+    world.events.on('death', (member) => {
       for (const call of this.#calls) if (call.caller === member && call.outcome === undefined) this.#lose(call);
     });
   }

@@ -19,7 +19,7 @@ export class DiscoveryService extends FaultFamily {
   readonly #outages = new Map<string, number>();
 
   constructor(world: MembershipWorld, random: SeededRandom) {
-    super(world, random, world.parameters.simulatedMs);
+    super(world, random);
     this.#store = new ModelEngine({ clock: world.time.process(() => false).clock });
     this.#lossChance = random.pick([0, 0.05, 0.3]);
   }

@@ -1,23 +1,9 @@
 import { SeededRandom } from '@coterie/raft/testing';
 import { drawParameters, type SimOptions, type SimParameters } from '../sim-swarm.js';
-import type { MembershipParameters } from './membership-parameters.js';
+import { optionalActions, type MembershipParameters } from './membership-parameters.js';
 
 export type MembershipRun = SimParameters & { readonly membership: MembershipParameters };
 
-const actions: MembershipParameters['actions'] = [
-  'add',
-  'abandon',
-  'duplicate',
-  'promote',
-  'demote',
-  'remove',
-  'leave',
-  'replace',
-  'move',
-  'restart',
-  'transfer',
-  'badUrl',
-];
 const faults: MembershipParameters['faults'] = ['crash', 'wipe', 'destroy', 'rollBack'];
 const defaultMeanMs = 60_000;
 const lightLoad = { clients: 2, paceMs: 400, lateMembers: 0, remotes: 0, leaseClients: 0, leaderPriorities: [] };
@@ -47,7 +33,7 @@ export function drawMembership(seed: number, choice: SimOptions): MembershipRun 
     autopilot: random.chance(isStatic ? 0.25 : 0.9) ? autopilot : undefined,
     joinTimeoutMs: random.pick([4, 4, 10]) * electionTimeoutMs,
     hostsMax: random.pick([4, 5, 6, 8]),
-    actions: ['join', ...actions.filter(() => random.chance(0.7))],
+    actions: ['join', ...optionalActions.filter(() => random.chance(0.7))],
     actionEveryMs: random.pick([700, 1500, 3000]),
     faults: faults.filter(() => random.chance(0.7)),
     faultEveryMs: random.pick([2000, 5000, 10_000]),

@@ -15,7 +15,7 @@ const restoreAttempts = 20;
 const restoreAgainMs = 250;
 
 /** Crashes, power losses, and disks that are wiped, destroyed or rolled back. */
-export class HostFaults extends FaultFamily {
+export class HostFaults extends FaultFamily<MembershipWorld> {
   override readonly counts = [
     'process killed',
     'power lost',
@@ -29,17 +29,15 @@ export class HostFaults extends FaultFamily {
     'disk went back before a change',
     'member with an old disk began anew',
   ];
-  readonly #world: MembershipWorld;
   readonly #hosting: Hosting;
 
   constructor(world: MembershipWorld, hosting: Hosting, random: SeededRandom) {
-    super(world, random, world.parameters.simulatedMs);
-    this.#world = world;
+    super(world, random);
     this.#hosting = hosting;
   }
 
   override start(): void {
-    const world = this.#world;
+    const { world } = this;
     const { faults, faultEveryMs } = world.membership;
     if (faults.length === 0) return;
     const strike = {
@@ -49,18 +47,18 @@ export class HostFaults extends FaultFamily {
       rollBack: (host: Host) => this.#copy(host),
     };
     this.strikes(faultEveryMs, () => strike[this.random.pick(faults)](this.random.pick(world.hosts)));
-    if (faults.includes('crash')) world.onProposal((leader) => this.#interrupt(leader));
+    if (faults.includes('crash')) world.changes.on('proposed', (leader) => this.#interrupt(leader));
   }
 
   #crash(host: Host): void {
     const all = this.random.chance(0.1);
-    if (all) this.#world.counts.add('all processes stopped');
-    for (const each of all ? this.#world.hosts : [host]) this.#stop(each);
+    if (all) this.world.counts.add('all processes stopped');
+    for (const each of all ? this.world.hosts : [host]) this.#stop(each);
   }
 
   #stop(host: Host): void {
-    if (!this.#world.running.has(host.label)) return;
-    this.#world.die(host.label, this.random.chance(0.5) ? 'power' : 'kill');
+    if (!this.world.running.has(host.label)) return;
+    this.world.die(host.label, this.random.chance(0.5) ? 'power' : 'kill');
     this.#restart(host);
   }
 
@@ -71,26 +69,26 @@ export class HostFaults extends FaultFamily {
   /** Sometimes crashes a leader between its proposal and the end of the change. */
   #interrupt(leader: SimMember): void {
     if (!this.random.chance(0.05)) return;
-    this.#world.time.schedule(this.random.next() * this.random.pick([1, 5, 50]), () => {
+    this.world.time.schedule(this.random.next() * this.random.pick([1, 5, 50]), () => {
       if (this.stopped || leader.dead) return;
-      this.#world.counts.add('leader crashed during a change');
-      this.#stop(this.#world.hostOf(leader));
+      this.world.counts.add('leader crashed during a change');
+      this.#stop(this.world.hostOf(leader));
     });
   }
 
   #wipe(host: Host): void {
     if (!this.#hosting.wipe(host)) return;
-    if (Object.keys(host.peers).length === 1) this.#world.counts.add('sole founder wiped');
+    if (Object.keys(host.peers).length === 1) this.world.counts.add('sole founder wiped');
     this.#restart(host);
   }
 
   #destroy(host: Host): void {
-    const isMember = this.#world.recordOf(host) !== undefined;
-    if (this.#hosting.destroy(host) && isMember) this.#world.counts.add('member destroyed');
+    const isMember = this.world.recordOf(host) !== undefined;
+    if (this.#hosting.destroy(host) && isMember) this.world.counts.add('member destroyed');
   }
 
   #copy(host: Host): void {
-    const world = this.#world;
+    const { world } = this;
     const { machine, label } = host;
     const replica = world.running.get(label)?.engine.replica;
     if (replica?.machine.featureLevel !== newestFeatureLevel || machine.setBack !== undefined) return;

@@ -22,10 +22,10 @@ export class LeaderContacts {
 
   constructor(world: SimWorld) {
     this.#heartbeatMs = world.parameters.options.heartbeatMs;
-    world.onRaftEvent((member, event) => {
+    world.events.on('raft', (member, event) => {
       if (event.type === 'role' && event.role === 'leader') this.#lead(member, event.term);
     });
-    world.onMessage((member, { type, term, from }) => {
+    world.events.on('message', (member, { type, term, from }) => {
       if (type !== 'appendResponse' && type !== 'heartbeatResponse') return;
       const leadership = this.#leaderships.get(member);
       if (leadership?.term === term) leadership.responses.set(from, this.#now(member));

@@ -1,3 +1,19 @@
+/** The operator's actions besides `join`. Each is off in some seeds. */
+export const optionalActions = [
+  'add',
+  'abandon',
+  'duplicate',
+  'promote',
+  'demote',
+  'remove',
+  'leave',
+  'replace',
+  'move',
+  'restart',
+  'transfer',
+  'badUrl',
+] as const;
+
 /** The configuration of one run of the membership world. */
 export interface MembershipParameters {
   /** How the first members find each other: a static list, DNS, or a discovery service. */
@@ -16,21 +32,7 @@ export interface MembershipParameters {
   /** The operator starts no more processes than this. */
   readonly hostsMax: number;
   /** What the operator does. */
-  readonly actions: readonly (
-    | 'join'
-    | 'add'
-    | 'abandon'
-    | 'duplicate'
-    | 'promote'
-    | 'demote'
-    | 'remove'
-    | 'leave'
-    | 'replace'
-    | 'move'
-    | 'restart'
-    | 'transfer'
-    | 'badUrl'
-  )[];
+  readonly actions: readonly ('join' | (typeof optionalActions)[number])[];
   /** The mean time between two actions. */
   readonly actionEveryMs: number;
   /** The faults of machines. Those of the network, clocks and disk latency are in `families`. */

@@ -1,3 +1,4 @@
+import { EventEmitter } from 'node:events';
 import type { DiscoveryParts, Member } from '@coterie/peer/parts';
 import { decodeConfChange, type ConfChange, type NodeId, type RaftEvent } from '@coterie/raft';
 import type { ProcessTime } from '@coterie/raft/testing';
@@ -16,10 +17,18 @@ import type { MembershipParameters } from './membership-parameters.js';
 const spare = 'spare';
 const zones = ['east', 'west', 'north'];
 
+interface MembershipEvents {
+  /** Once for each committed configuration, before its records are stored in `confs.records`. */
+  committed: [next: Configuration];
+  /** A leader appends a configuration change of its own. */
+  proposed: [leader: SimMember, index: number, change: ConfChange];
+}
+
 /** A world whose machines come and go, and whose peers reach each other by address. */
 export class MembershipWorld extends SimWorld {
   readonly membership: MembershipParameters;
   readonly confs = new ConfHistory();
+  readonly changes = new EventEmitter<MembershipEvents>().setMaxListeners(0);
   /** Processes that have begun a graceful shutdown. They serve until it ends. */
   readonly closing = new WeakSet<SimMember>();
   /** The uid of the only cluster that may exist. */
@@ -31,8 +40,6 @@ export class MembershipWorld extends SimWorld {
   readonly #hosts = new Map<string, Host>();
   readonly #space = new AddressSpace(this.network, this.time, this.random.chance(0.5));
   readonly #zones = this.random.pick([0, 2, 3]);
-  readonly #onConfiguration: ((next: Configuration) => void)[] = [];
-  readonly #onProposal: ((leader: SimMember, index: number, change: ConfChange) => void)[] = [];
   #addresses = 0;
 
   constructor(seed: number, parameters: MembershipRun) {
@@ -42,7 +49,7 @@ export class MembershipWorld extends SimWorld {
     const peers = this.membership.formation === 'static' ? first : {};
     for (const [label, url] of Object.entries(first)) this.#addHost(label, { url, peers });
     this.#addMachine(spare);
-    this.onRaftEvent((member, event) => this.#onEvent(member, event));
+    this.events.on('raft', (member, event) => this.#onEvent(member, event));
   }
 
   /** The hosts that exist now, running or not. */
@@ -86,16 +93,6 @@ export class MembershipWorld extends SimWorld {
     return this.hosts.filter((host) => host !== except && serves(host)).map(({ url }) => url);
   }
 
-  /** Calls `fn` once for each committed configuration, before its records are stored in `confs.records`. */
-  onConfiguration(fn: (next: Configuration) => void): void {
-    this.#onConfiguration.push(fn);
-  }
-
-  /** Calls `fn` when a leader appends a configuration change of its own. */
-  onProposal(fn: (leader: SimMember, index: number, change: ConfChange) => void): void {
-    this.#onProposal.push(fn);
-  }
-
   newAddress(): string {
     return `ws://10.0.0.${++this.#addresses}:7000`;
   }
@@ -135,7 +132,7 @@ export class MembershipWorld extends SimWorld {
 
   /** Starts a host's process, unless it runs or the host is gone. */
   ensureRunning(host: Host): void {
-    if (!host.gone && !this.running.has(host.label)) this.boot(host.label);
+    if (!host.gone) this.bootIfDown(host.label);
   }
 
   override boot(label: string): SimMember {
@@ -189,7 +186,7 @@ export class MembershipWorld extends SimWorld {
         const node = member.engine.replica?.node;
         for (const { kind, term, index, data } of entries) {
           if (kind !== 'conf' || member.dead || node?.isLeader !== true || term !== node.term) continue;
-          for (const fn of this.#onProposal) fn(member, index, decodeConfChange(data).change);
+          this.changes.emit('proposed', member, index, decodeConfChange(data).change);
         }
         return () => undefined;
       },
@@ -203,7 +200,7 @@ export class MembershipWorld extends SimWorld {
     if (event.type === 'conf' || this.confs.latest === undefined) {
       const next = this.confs.observe(event.type === 'conf' ? event.index : 0, node);
       if (next !== undefined) {
-        for (const fn of this.#onConfiguration) fn(next);
+        this.changes.emit('committed', next);
         for (const record of next.members) this.confs.records.set(record.id, record);
       }
     }

@@ -14,7 +14,7 @@ const callAttempts = 3;
 const tidyEveryMs = 1000;
 
 /** Changes the cluster through its public calls and options. Actions overlap, and ignore the cluster's health. */
-export class Operator extends FaultFamily {
+export class Operator extends FaultFamily<MembershipWorld> {
   override readonly counts = [
     'concurrent joins',
     'join abandoned',
@@ -29,19 +29,17 @@ export class Operator extends FaultFamily {
     'removed name joined again',
     'killed during leave',
   ];
-  readonly #world: MembershipWorld;
   readonly #hosting: Hosting;
   readonly #calls: CallLedger;
 
   constructor(world: MembershipWorld, hosting: Hosting, calls: CallLedger, random: SeededRandom) {
-    super(world, random, world.parameters.simulatedMs);
-    this.#world = world;
+    super(world, random);
     this.#hosting = hosting;
     this.#calls = calls;
   }
 
   override start(): void {
-    const { actions, actionEveryMs } = this.#world.membership;
+    const { actions, actionEveryMs } = this.world.membership;
     const act: Record<MembershipParameters['actions'][number], () => void> = {
       join: () => this.#join(),
       add: () => this.#add(),
@@ -62,7 +60,7 @@ export class Operator extends FaultFamily {
     };
     this.strikes(actionEveryMs, () => {
       // Before the bootstrap, only more replicas are started.
-      if (this.#world.confs.latest !== undefined) act[this.random.pick(actions)]();
+      if (this.world.confs.latest !== undefined) act[this.random.pick(actions)]();
       else if (this.random.chance(0.1)) this.#join();
     });
     this.strikes(tidyEveryMs, () => this.#tidy());
@@ -70,13 +68,13 @@ export class Operator extends FaultFamily {
 
   /** Mostly a member's name, sometimes that of a removed member or of a process that has not joined. */
   #anyName(): string {
-    const { confs, hosts } = this.#world;
+    const { confs, hosts } = this.world;
     const named = this.random.chance(0.8) ? confs.members : [...confs.records.values(), ...hosts];
     return this.random.pick(named).name;
   }
 
   #anyProcess(): SimMember | undefined {
-    const { alive } = this.#world;
+    const { alive } = this.world;
     const members = alive.filter(({ engine }) => engine.status.state === 'ready');
     const candidates = members.length > 0 && this.random.chance(0.9) ? members : alive;
     return candidates.length === 0 ? undefined : this.random.pick(candidates);
@@ -88,29 +86,23 @@ export class Operator extends FaultFamily {
     if (caller === undefined || this.stopped) return;
     void this.#calls.call(caller, change, this.random.pick(callTimeoutsMs)).then((outcome) => {
       if (outcome !== 'unknown' || attempts === 1) return;
-      this.#world.counts.add('call retried');
+      this.world.counts.add('call retried');
       this.#call(change, attempts - 1);
     });
   }
 
   #provision(config?: Parameters<Hosting['provision']>[0]): Host | undefined {
-    const world = this.#world;
+    const { world } = this;
     const full = world.hosts.length >= world.membership.hostsMax || !world.canProvision(reservedMachines);
     return full ? undefined : this.#hosting.provision(config);
-  }
-
-  #later(withinMs: number, act: () => void): void {
-    this.#world.time.schedule(this.random.nextInt(withinMs), () => {
-      if (!this.stopped) act();
-    });
   }
 
   #join(): void {
     for (let i = 0, count = this.random.pick([1, 1, 2, 3]); i < count; i++) {
       const host = this.#provision({ learner: this.random.chance(0.15) });
       if (host === undefined) return;
-      if (i === 1) this.#world.counts.add('concurrent joins');
-      this.#world.ensureRunning(host);
+      if (i === 1) this.world.counts.add('concurrent joins');
+      this.world.ensureRunning(host);
     }
   }
 
@@ -119,32 +111,32 @@ export class Operator extends FaultFamily {
     if (host === undefined) return;
     this.#call({ kind: 'add', name: host.name, url: host.url, learner: this.random.chance(0.3) });
     if (this.random.chance(0.8)) this.#hosting.startWithin(host, 3000);
-    else if (this.#hosting.destroy(host)) this.#world.counts.add('added member never started');
+    else if (this.#hosting.destroy(host)) this.world.counts.add('added member never started');
   }
 
   /** A joiner disappears as soon as the cluster has admitted it. */
   #abandon(): void {
-    const world = this.#world;
+    const { world } = this;
     const host = this.#provision();
     if (host === undefined) return;
     world.ensureRunning(host);
     let pending = true;
-    world.onConfiguration(() => {
+    world.changes.on('committed', () => {
       if (!pending || world.recordOf(host) === undefined) return;
       pending = false;
-      this.#later(this.random.pick([1, 10, 200]), () => {
+      this.after(this.random.nextInt(this.random.pick([1, 10, 200])), () => {
         if (this.#hosting.destroy(host)) world.counts.add('join abandoned');
       });
     });
   }
 
   #duplicate(): void {
-    const host = this.#provision({ name: this.random.pick(this.#world.confs.members).name });
+    const host = this.#provision({ name: this.random.pick(this.world.confs.members).name });
     if (host === undefined) return;
-    this.#world.counts.add('duplicate name started');
-    this.#world.ensureRunning(host);
-    this.#later(15_000, () => {
-      if (this.#world.recordOf(host) === undefined) this.#hosting.destroy(host);
+    this.world.counts.add('duplicate name started');
+    this.world.ensureRunning(host);
+    this.after(this.random.nextInt(15_000), () => {
+      if (this.world.recordOf(host) === undefined) this.#hosting.destroy(host);
     });
   }
 
@@ -152,32 +144,32 @@ export class Operator extends FaultFamily {
   async #leave(): Promise<void> {
     const member = this.#anyProcess();
     if (member === undefined) return;
-    const { name } = this.#world.hostOf(member);
+    const { name } = this.world.hostOf(member);
     const timeoutMs = this.random.pick(callTimeoutsMs);
     if ((await this.#calls.call(member, { kind: 'demote', name, leaving: true }, timeoutMs)) !== 'acknowledged') return;
     // The application's `onClose` hooks run here, and the process may be killed meanwhile.
     if (this.random.chance(0.25)) {
-      const host = this.#world.hostOf(member);
-      this.#world.counts.add('killed during leave');
-      this.#world.die(host.label, 'kill');
+      const host = this.world.hostOf(member);
+      this.world.counts.add('killed during leave');
+      this.world.die(host.label, 'kill');
       this.#hosting.startWithin(host, 6000);
       return;
     }
     await this.#calls.call(member, { kind: 'leave', name }, timeoutMs);
-    this.#world.close(member);
+    this.world.close(member);
   }
 
   /** Starts a new member and removes an old one, whose machine may already be gone. */
   #replace(): void {
-    const old = this.random.pick(this.#world.hosts);
+    const old = this.random.pick(this.world.hosts);
     if (this.random.chance(0.3)) this.#hosting.destroy(old);
     this.#join();
-    this.#later(4000, () => this.#call({ kind: 'remove', name: old.name }));
+    this.after(this.random.nextInt(4000), () => this.#call({ kind: 'remove', name: old.name }));
   }
 
   /** Restarts a member at another address. A listed peer cannot move without new lists on the others. */
   #move(): void {
-    const world = this.#world;
+    const { world } = this;
     const host = this.random.pick(world.hosts);
     if (world.membership.formation === 'static' && host.name in world.peers) return;
     if (this.#hosting.isProtected(host)) return;
@@ -191,8 +183,8 @@ export class Operator extends FaultFamily {
   #restart(): void {
     const member = this.#anyProcess();
     if (member === undefined) return;
-    this.#world.counts.add('graceful restart');
-    this.#world.close(member);
+    this.world.counts.add('graceful restart');
+    this.world.close(member);
   }
 
   #badUrl(): void {
@@ -200,19 +192,19 @@ export class Operator extends FaultFamily {
     const kind = this.random.pick(['add', 'update', 'join'] as const);
     if (kind === 'add') this.#call({ kind, name: 'unreachable', url });
     else if (kind === 'update') this.#call({ kind, name: this.#anyName(), url });
-    else if (this.#world.membership.formation === 'static') {
+    else if (this.world.membership.formation === 'static') {
       // A joiner whose own option checks accept what the cluster's transport cannot dial.
-      const host = this.#provision({ url: `ftp://${this.#world.machines.size}.invalid` });
+      const host = this.#provision({ url: `ftp://${this.world.machines.size}.invalid` });
       if (host === undefined) return;
-      this.#world.counts.add('joiner with a bad URL');
-      this.#world.ensureRunning(host);
-      this.#later(5000, () => this.#hosting.destroy(host));
+      this.world.counts.add('joiner with a bad URL');
+      this.world.ensureRunning(host);
+      this.after(this.random.nextInt(5000), () => this.#hosting.destroy(host));
     }
   }
 
   /** Deals with processes that have stopped themselves. */
   #tidy(): void {
-    const world = this.#world;
+    const { world } = this;
     for (const member of world.alive) {
       const host = world.hostOf(member);
       const { state } = member.engine.status;

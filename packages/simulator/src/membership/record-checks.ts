@@ -8,7 +8,7 @@ export function checkRecords(world: MembershipWorld, calls: CallLedger): void {
   counts.declare(['member admitted', 'member admitted as a permanent learner', 'member admitted again']);
   counts.declare(['address changed', 'cluster grew from one voter', 'cluster shrank to one voter']);
   counts.declare(['every founder replaced', 'second cluster beside the first']);
-  world.onConfiguration(({ members, conf }) => {
+  world.changes.on('committed', ({ members, conf }) => {
     const [first, previous] = [confs.committed[0]!, confs.committed.at(-2)];
     for (const { id, name, url, incarnation } of members) {
       const known = confs.records.get(id);
@@ -39,7 +39,7 @@ export function checkRecords(world: MembershipWorld, calls: CallLedger): void {
 
 /** Checks that a peer stops by itself only after a call has removed its name, or another process has taken it. */
 export function checkStops(world: MembershipWorld, calls: CallLedger): void {
-  world.onBoot((member) => {
+  world.events.on('boot', (member) => {
     void member.engine.stopped(null, {}).then(({ reason, error }) => {
       const host = world.hostOf(member);
       if (member.dead || reason === 'closed') return;

@@ -57,7 +57,7 @@ export async function runMembership(seed: number, options: SimOptions): Promise<
   );
   let quorumLost = false;
   // A disk can be lost just before a change that counts on it. `StepChecks` verifies that the leader could not know.
-  world.onConfiguration(({ conf }) =>
+  world.changes.on('committed', ({ conf }) =>
     world.time.schedule(0, () => {
       if (conf === world.confs.latest?.conf && !isQuorum(conf, (id) => isIntact(world, id))) quorumLost = true;
     }),

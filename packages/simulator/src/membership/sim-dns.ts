@@ -32,13 +32,12 @@ const faulty = ['late', 'failing', 'empty', 'partial', 'stale'] as const;
  * Discovery does not cover views without a common peer. So every answer that has addresses includes one host, the
  * anchor, which keeps its disk. After the bootstrap, the anchor is a member.
  */
-export class SimDns extends FaultFamily {
+export class SimDns extends FaultFamily<MembershipWorld> {
   override readonly counts = [
     ...faulty.map((kind) => `DNS answer ${kind}`),
     'DNS views split',
     'shared peer changed sides',
   ];
-  readonly #world: MembershipWorld;
   readonly #kinds: readonly Behavior['kind'][];
   readonly #behaviors = new Map<Host, Behavior>();
   /** When each host was last the anchor. */
@@ -47,8 +46,7 @@ export class SimDns extends FaultFamily {
   #split: SplitViews | undefined;
 
   constructor(world: MembershipWorld, random: SeededRandom) {
-    super(world, random, world.parameters.simulatedMs);
-    this.#world = world;
+    super(world, random);
     this.#anchor = random.pick(world.hosts);
     const { dnsViews } = world.membership;
     this.#kinds = (
@@ -62,8 +60,7 @@ export class SimDns extends FaultFamily {
   }
 
   override start(): void {
-    if (this.#world.membership.dnsViews === 'split')
-      this.#split = new SplitViews(this.#world, this.#anchor, this.random);
+    if (this.world.membership.dnsViews === 'split') this.#split = new SplitViews(this.world, this.#anchor, this.random);
     this.#keepAnchor();
   }
 
@@ -73,7 +70,7 @@ export class SimDns extends FaultFamily {
   }
 
   #keepAnchor(): void {
-    const world = this.#world;
+    const { world } = this;
     const members = world.hosts.filter((host) => world.recordOf(host) !== undefined);
     this.#anchoredMs.set(this.#anchor, world.time.now);
     const outdated = members.length > 0 && !members.includes(this.#anchor);
@@ -83,7 +80,7 @@ export class SimDns extends FaultFamily {
 
   /** Whether some view depends on this host's disk and address. */
   dependsOn(host: Host): boolean {
-    return host === this.#anchor || this.#world.time.now - (this.#anchoredMs.get(host) ?? -Infinity) < anchorKeptMs;
+    return host === this.#anchor || this.world.time.now - (this.#anchoredMs.get(host) ?? -Infinity) < anchorKeptMs;
   }
 
   resolverOf(host: Host, process: ProcessTime): DnsResolver {
@@ -92,19 +89,19 @@ export class SimDns extends FaultFamily {
       addresses: (_, family, signal) =>
         new Promise((resolve, reject) => {
           const { kind, urls } = this.#behaviorOf(host);
-          if (kind !== 'correct') this.#world.counts.add(`DNS answer ${kind}`);
+          if (kind !== 'correct') this.world.counts.add(`DNS answer ${kind}`);
           const answer = (): void => {
             if (kind === 'failing' || signal.aborted) reject(new Error('SERVFAIL'));
             else if (kind === 'empty' || family === 6) resolve([]);
             else resolve([...new Set([...urls, this.#anchor.url])].map((url) => new URL(url).hostname));
           };
-          this.#world.time.schedule(this.random.nextInt(kind === 'late' ? lateMsMax : 20), () => process.run(answer));
+          this.world.time.schedule(this.random.nextInt(kind === 'late' ? lateMsMax : 20), () => process.run(answer));
         }),
     };
   }
 
   #behaviorOf(host: Host): Behavior {
-    const { hosts, time } = this.#world;
+    const { hosts, time } = this.world;
     const all = hosts.map(({ url }) => url);
     if (this.stopped) return { kind: 'correct', untilMs: 0, urls: all };
     const side = this.#split?.viewOf(host);

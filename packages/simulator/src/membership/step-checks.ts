@@ -43,10 +43,10 @@ export class StepChecks {
       'autopilot removed a learner',
       'autopilot demoted a voter',
     ]);
-    world.onConfiguration(({ members }) => {
+    world.changes.on('committed', ({ members }) => {
       for (const { id, url } of members) if (!this.#joinedAt.has(id)) this.#joinedAt.set(id, url);
     });
-    world.onProposal((leader, index, change) => this.#check(leader, index, change));
+    world.changes.on('proposed', (leader, index, change) => this.#check(leader, index, change));
   }
 
   #check(leader: SimMember, index: number, change: ConfChange): void {

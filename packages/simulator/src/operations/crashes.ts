@@ -16,31 +16,25 @@ export function crashPlan(random: SeededRandom, crash: (how: 'kill' | 'power') =
 }
 
 /** Members crash while a runbook runs. */
-export class MemberCrashes extends FaultFamily {
+export class MemberCrashes extends FaultFamily<OperationsWorld> {
   override readonly counts = ['member crashed at a step'];
-  readonly #world: OperationsWorld;
   readonly #plans = new Map<string, Plan>();
 
-  constructor(world: OperationsWorld, random: SeededRandom, untilMs: number) {
-    super(world, random, untilMs);
-    this.#world = world;
-  }
-
   override start(): void {
-    const world = this.#world;
+    const { world } = this;
     // Processes that have just started are the ones that a runbook is waiting for.
-    world.onBoot(({ name }) => this.#plan(name));
-    world.onDeath(({ name }) => this.#cancel(name));
+    world.events.on('boot', ({ name }) => this.#plan(name));
+    world.events.on('death', ({ name }) => this.#cancel(name));
     this.strikes(3000, () => this.#plan(this.random.pick(world.names)));
   }
 
   override stop(): void {
     super.stop();
-    for (const name of this.#world.names) this.#cancel(name);
+    for (const name of this.world.names) this.#cancel(name);
   }
 
   #plan(name: string): void {
-    const world = this.#world;
+    const { world } = this;
     if (this.stopped || !world.running.has(name) || !this.random.chance(world.operations.crashChance)) return;
     const plan = crashPlan(this.random, (how) => {
       world.counts.add('member crashed at a step');
@@ -53,6 +47,6 @@ export class MemberCrashes extends FaultFamily {
 
   #cancel(name: string): void {
     const plan = this.#plans.get(name);
-    if (plan !== undefined) this.#world.machines.get(name)!.plannedFaults.cancel(plan);
+    if (plan !== undefined) this.world.machines.get(name)!.plannedFaults.cancel(plan);
   }
 }

@@ -1,21 +1,10 @@
 import { featureLevels, newestFeatureLevel } from '@coterie/kv/commands';
 import { SeededRandom } from '@coterie/raft/testing';
 import { drawParameters, type SimOptions, type SimParameters } from '../sim-swarm.js';
-import type { OperationsParameters, RunbookName } from './operations-parameters.js';
+import { optionalRunbooks, type OperationsParameters } from './operations-parameters.js';
 
 export type OperationsRun = SimParameters & { readonly operations: OperationsParameters };
 
-const runbooks: readonly RunbookName[] = [
-  'restore',
-  'restoreTwice',
-  'restoreDuringRejoin',
-  'recover',
-  'rollingRestart',
-  'replaceDisks',
-  'interruptLeave',
-  'replaceLive',
-  'replaceDead',
-];
 const defaultMs = 20_000;
 const kib = 1024;
 const mib = 1024 * kib;
@@ -35,7 +24,7 @@ export function drawOperations(seed: number, choice: SimOptions): OperationsRun 
     autopilot: random.chance(0.35),
     // An older build cannot grow a cluster of one.
     firstLevel: random.chance(0.25) && founders > 1 ? featureLevels.reach : newestFeatureLevel,
-    runbooks: ['backup', random.pick(runbooks), ...runbooks.filter(() => random.chance(0.6))],
+    runbooks: ['backup', random.pick(optionalRunbooks), ...optionalRunbooks.filter(() => random.chance(0.6))],
     crashChance: random.pick([0, 0.2, 0.5, 0.5]),
     burst: random.chance(0.12),
     ttlMs: random.pick([2000, 4000]),

@@ -1,15 +1,18 @@
+/** The runbooks besides `backup`. Each is off in some seeds. */
+export const optionalRunbooks = [
+  'restore',
+  'restoreTwice',
+  'restoreDuringRejoin',
+  'recover',
+  'rollingRestart',
+  'replaceDisks',
+  'interruptLeave',
+  'replaceLive',
+  'replaceDead',
+] as const;
+
 /** A procedure of the manual, as the simulated operator follows it. */
-export type RunbookName =
-  | 'backup'
-  | 'restore'
-  | 'restoreTwice'
-  | 'restoreDuringRejoin'
-  | 'recover'
-  | 'rollingRestart'
-  | 'replaceDisks'
-  | 'interruptLeave'
-  | 'replaceLive'
-  | 'replaceDead';
+export type RunbookName = 'backup' | (typeof optionalRunbooks)[number];
 
 /** The configuration of one run of the operations world. */
 export interface OperationsParameters {

@@ -48,16 +48,16 @@ export class OperationsWorld extends SimWorld {
       this.links.set(name, i + 1);
       this.#space.machines.set(this.peers[name]!, i + 1);
     });
-    this.onRaftEvent((member, event) => this.histories.onEvent(member, event));
-    this.onBoot((member) => {
+    this.events.on('raft', (member, event) => this.histories.onEvent(member, event));
+    this.events.on('boot', (member) => {
       void this.#followChanges(member);
       void member.engine.stopped(null, {}).then(({ reason, error }) => {
         if (reason === 'failed' && !member.dead) this.report(`stopped: ${member.name}: ${error?.message}`);
       });
     });
-    this.onDeath(({ name }) => {
+    this.events.on('death', ({ name }) => {
       this.time.schedule(this.random.nextInt(this.random.pick(restartWithinMs)), () => {
-        if (this.supervised.has(name) && !this.running.has(name)) this.boot(name);
+        if (this.supervised.has(name)) this.bootIfDown(name);
       });
     });
   }

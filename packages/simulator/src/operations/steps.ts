@@ -42,7 +42,7 @@ export class Steps {
   start(name: string, changes: Partial<Settings> = {}): void {
     this.#configure(name, changes);
     this.#world.supervised.add(name);
-    if (!this.#world.running.has(name)) this.#world.boot(name);
+    this.#world.bootIfDown(name);
   }
 
   kill(name: string, how: 'kill' | 'power' = this.#random.pick(['kill', 'power'] as const)): void {

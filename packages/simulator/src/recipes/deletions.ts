@@ -1,6 +1,6 @@
 import type { SeededRandom } from '@coterie/raft/testing';
 import { queueAt } from './queue-rules.js';
-import type { RecipeContext, RecipeUse } from './recipe-context.js';
+import { RecipeUse } from './recipe-context.js';
 import type { RecipeProcess } from './recipe-process.js';
 
 const writeOptions = { timeoutMs: 3000 };
@@ -8,17 +8,11 @@ const writeOptions = { timeoutMs: 3000 };
 const repeatableJob = '~recipes/cron/again';
 
 /** An operator deletes recipe keys with plain `delete` calls. */
-export class Deletions implements RecipeUse {
-  readonly recipe = 'deletion';
-  readonly #context: RecipeContext;
+export class Deletions extends RecipeUse {
+  override readonly counts = ['queue entries deleted', 'job deleted', 'holder told of a deletion'];
   #locks = 0;
 
-  constructor(context: RecipeContext) {
-    this.#context = context;
-    context.world.counts.declare(['queue entries deleted', 'job deleted', 'holder told of a deletion']);
-  }
-
-  async act(app: RecipeProcess, random: SeededRandom): Promise<void> {
+  override async act(app: RecipeProcess, random: SeededRandom): Promise<void> {
     const draw = random.next();
     if (draw < 0.4) await this.#deleteEntries(app, random);
     else if (draw < 0.5) await this.#deleteJob(app, random);
@@ -27,19 +21,19 @@ export class Deletions implements RecipeUse {
 
   /** One entry of a queue that other clients use, or all of them. */
   async #deleteEntries(app: RecipeProcess, random: SeededRandom): Promise<void> {
-    const { ledger } = this.#context;
+    const { ledger } = this.context;
     if (ledger.left.length === 0) return;
     const picked = random.pick(ledger.left);
     const doomed = random.chance(0.5) ? [picked] : ledger.left.filter(({ queue }) => queue === picked.queue);
     for (const { entry } of doomed) ledger.deleting(entry.token);
     const success = doomed.map(({ queue, entry }) => app.kv.op.delete(queue + entry.id));
     await app.kv.txn({ success }, writeOptions);
-    this.#context.count('queue entries deleted');
+    this.context.count('queue entries deleted');
   }
 
   async #deleteJob(app: RecipeProcess, random: SeededRandom): Promise<void> {
     await app.kv.delete(random.chance(0.5) ? { prefix: repeatableJob } : `${repeatableJob}/state`, writeOptions);
-    this.#context.count('job deleted');
+    this.context.count('job deleted');
   }
 
   /** If the holder is never notified, this call never ends, which the end of the run reports. */
@@ -49,6 +43,6 @@ export class Deletions implements RecipeUse {
     await app.rest(random.nextInt(200));
     await app.kv.delete({ prefix: queueAt('mutex', name) }, writeOptions);
     if (!lock.signal.aborted) await new Promise((notified) => lock.signal.addEventListener('abort', notified));
-    this.#context.count('holder told of a deletion');
+    this.context.count('holder told of a deletion');
   }
 }

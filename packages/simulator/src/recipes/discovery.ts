@@ -2,7 +2,7 @@ import type { SeededRandom } from '@coterie/raft/testing';
 import type { Registration } from '@coterie/recipes';
 import { checkedPick, lagMs, type Numbered } from './checked-pick.js';
 import { InstanceLedger, type ShownInstance } from './instance-ledger.js';
-import type { RecipeContext, RecipeUse } from './recipe-context.js';
+import { RecipeUse } from './recipe-context.js';
 import type { RecipeProcess } from './recipe-process.js';
 
 const names = ['payments', 'payments/eu'];
@@ -12,27 +12,20 @@ const watchMsMax = 5000;
 const pollMs = 100;
 
 /** Instances that register, fail their checks, go into maintenance, drain or crash, and clients that pick them. */
-export class Discovery implements RecipeUse {
-  readonly recipe = 'registry';
-  readonly #context: RecipeContext;
-  readonly #ledgers: ReadonlyMap<string, InstanceLedger>;
+export class Discovery extends RecipeUse {
+  override readonly counts = [
+    'instance registered',
+    'instance back after a lost session',
+    'instance drained',
+    'instance picked',
+    'instance picked in a panic',
+    'no instance to pick',
+    'instances watched',
+  ];
+  readonly #ledgers = new Map(names.map((name) => [name, new InstanceLedger(this.context.world, name)]));
   #registrations = 0;
 
-  constructor(context: RecipeContext) {
-    this.#context = context;
-    this.#ledgers = new Map(names.map((name) => [name, new InstanceLedger(context.world, name)]));
-    context.world.counts.declare([
-      'instance registered',
-      'instance back after a lost session',
-      'instance drained',
-      'instance picked',
-      'instance picked in a panic',
-      'no instance to pick',
-      'instances watched',
-    ]);
-  }
-
-  async act(app: RecipeProcess, random: SeededRandom): Promise<void> {
+  override async act(app: RecipeProcess, random: SeededRandom): Promise<void> {
     const name = random.pick(names);
     const draw = random.next();
     if (draw < 0.4) await this.#serve(app, name, random);
@@ -49,9 +42,9 @@ export class Discovery implements RecipeUse {
       random.chance(0.3) ? { ...what, checks: [{ type: 'fn', fn: () => random.chance(0.6), intervalMs: 300 }] } : what,
       { timeoutMs: random.pick([3000, 10_000]) },
     );
-    this.#context.count('instance registered');
+    this.context.count('instance registered');
     for (let n = random.nextInt(stagesMax); n > 0; n--) {
-      await this.#context.pass(app, random);
+      await this.context.pass(app, random);
       if (random.chance(0.3))
         await registration.setStatus(random.pick(['maintenance', 'passing']), { timeoutMs: 3000 });
     }
@@ -66,18 +59,17 @@ export class Discovery implements RecipeUse {
   async #awaitRegistered(app: RecipeProcess, name: string, nth: number): Promise<void> {
     const ledger = this.#ledgers.get(name)!;
     while (!ledger.has(nth) && !app.closing) await app.rest(pollMs);
-    if (ledger.cameBack(nth)) this.#context.count('instance back after a lost session');
+    if (ledger.cameBack(nth)) this.context.count('instance back after a lost session');
   }
 
   async #drain(name: string, nth: number, registration: Registration, random: SeededRandom): Promise<void> {
     const { id } = registration;
     await registration.drain(random.chance(0.3) ? { timeoutMs: 3000 } : { graceMs: random.nextInt(300) });
-    this.#context.count('instance drained');
+    this.context.count('instance drained');
     this.#ledgers.get(name)!.drained(nth);
     const { status } = registration;
     // Another registration may have its id by now.
-    if (status !== 'draining' && status !== 'replaced')
-      this.#context.report(`drained: ${id} says that it is ${status}`);
+    if (status !== 'draining' && status !== 'replaced') this.context.report(`drained: ${id} says that it is ${status}`);
   }
 
   async #pick(app: RecipeProcess, name: string, random: SeededRandom): Promise<void> {
@@ -85,9 +77,9 @@ export class Discovery implements RecipeUse {
     if (random.chance(0.9)) await service.ready({ timeoutMs: 10_000 });
     for (let n = 1 + random.nextInt(picksMax); n > 0; n--) {
       const since = app.revision;
-      await this.#context.pass(app, random);
+      await this.context.pass(app, random);
       await app.rest(lagMs);
-      checkedPick(this.#context, this.#ledgers.get(name)!, app, service, since);
+      checkedPick(this.context, this.#ledgers.get(name)!, app, service, since);
     }
   }
 
@@ -101,13 +93,13 @@ export class Discovery implements RecipeUse {
       const found = ledger.find(shown, at);
       if (found !== undefined) at = found;
       else
-        this.#context.report(
+        this.context.report(
           `discovery: ${app.member.name} is shown ${shown.map(({ meta }) => meta.nth).join(', ')} of ${name}, which was not so since`,
         );
     };
     for await (const instances of service.watch({ signal })) {
-      this.#context.count('instances watched');
-      this.#context.whenRecorded(app, () => check(instances));
+      this.context.count('instances watched');
+      this.context.whenRecorded(app, () => check(instances));
     }
   }
 }

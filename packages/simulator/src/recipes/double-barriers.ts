@@ -2,7 +2,7 @@ import type { RawEvent } from '@coterie/kv';
 import type { SeededRandom } from '@coterie/raft/testing';
 import { changeOf } from '../checks/change-log.js';
 import type { StoredTicket } from './queue-rules.js';
-import type { RecipeContext, RecipeUse } from './recipe-context.js';
+import { RecipeUse, type RecipeContext } from './recipe-context.js';
 import type { RecipeProcess } from './recipe-process.js';
 
 const name = 'round';
@@ -20,27 +20,25 @@ interface StoredRound {
 }
 
 /** A double barrier whose parties enter and leave together, and may crash in between. */
-export class DoubleBarriers implements RecipeUse {
-  readonly recipe = 'double barrier';
-  readonly #context: RecipeContext;
+export class DoubleBarriers extends RecipeUse {
+  override readonly counts = ['round entered', 'round left'];
   readonly #present = new Map<string, { readonly token: number; readonly member: string }>();
   readonly #rounds: StoredRound[] = [];
   readonly #entered = new Map<string, number>();
   readonly #left = new Map<string, number>();
 
   constructor(context: RecipeContext) {
-    this.#context = context;
-    context.world.counts.declare(['round entered', 'round left']);
-    context.world.onRevision((revision, events) => {
+    super(context);
+    context.world.events.on('revision', (revision, events) => {
       const begun = events.flatMap((event) => this.#shown(revision, event));
       if (begun.length > 0) this.#begin(revision, begun);
     });
   }
 
-  async act(app: RecipeProcess, random: SeededRandom): Promise<void> {
+  override async act(app: RecipeProcess, random: SeededRandom): Promise<void> {
     const timeoutMs = 1 + random.nextInt(5000);
     const round = await app.barriers.doubleBarrier(name, count).enter({ timeoutMs });
-    this.#context.count('round entered');
+    this.context.count('round entered');
     this.#compare(app, this.#entered, 'is in a round', () => true);
     await app.rest(random.nextInt(500));
     if (random.chance(0.1)) {
@@ -48,7 +46,7 @@ export class DoubleBarriers implements RecipeUse {
       return;
     }
     await round.leave();
-    this.#context.count('round left');
+    this.context.count('round left');
     this.#compare(app, this.#left, 'has ended a round', ({ overAt }, until) => (overAt ?? Infinity) <= until);
   }
 
@@ -62,13 +60,11 @@ export class DoubleBarriers implements RecipeUse {
     const { name: member } = app.member;
     const times = (seen.get(member) ?? 0) + 1;
     seen.set(member, times);
-    this.#context.whenRecorded(app, (until) => {
+    this.context.whenRecorded(app, (until) => {
       const rounds = this.#rounds.filter((round) => round.revision <= until && happened(round, until));
       const parties = rounds.flatMap(({ members }) => [...members.values()]).filter((each) => each === member);
       if (times > parties.length)
-        this.#context.report(
-          `round: ${member} ${what} for the ${times}. time by ${until}, it was in ${parties.length}`,
-        );
+        this.context.report(`round: ${member} ${what} for the ${times}. time by ${until}, it was in ${parties.length}`);
     });
   }
 
@@ -95,10 +91,10 @@ export class DoubleBarriers implements RecipeUse {
     const present = new Map([...this.#present.values()].map(({ token, member }) => [token, member]));
     const missing = tokens.filter((token) => !present.has(token));
     if (tokens.length !== count || missing.length > 0)
-      this.#context.report(`round: one begins at ${revision} with ${tokens.join(', ')}, without ${missing.join(', ')}`);
+      this.context.report(`round: one begins at ${revision} with ${tokens.join(', ')}, without ${missing.join(', ')}`);
     const before = this.#rounds.at(-1);
     if (before !== undefined && before.overAt === undefined)
-      this.#context.report(`round: one begins at ${revision} while that of ${before.revision} goes on`);
+      this.context.report(`round: one begins at ${revision} while that of ${before.revision} goes on`);
     const members = new Map(tokens.map((token) => [token, present.get(token) ?? '']));
     this.#rounds.push({ revision, members, inside: new Set(tokens) });
   }

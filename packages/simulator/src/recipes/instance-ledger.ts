@@ -3,13 +3,7 @@ import type { InstanceStatus } from '@coterie/recipes';
 import { changeOf } from '../checks/change-log.js';
 import type { SimWorld } from '../sim-world.js';
 
-/** An instance as it is stored. */
-interface StoredInstance {
-  readonly status: InstanceStatus;
-  readonly meta: { readonly nth: number };
-}
-
-/** An instance as a client saw it. */
+/** An instance as it is stored, and as a client sees it. */
 export interface ShownInstance {
   readonly status: InstanceStatus;
   readonly meta: { readonly nth: number };
@@ -18,7 +12,7 @@ export interface ShownInstance {
 /** All instances of one service from a revision on. */
 interface State {
   readonly revision: number;
-  readonly instances: ReadonlyMap<string, StoredInstance>;
+  readonly instances: ReadonlyMap<string, ShownInstance>;
   readonly text: string;
 }
 
@@ -35,7 +29,7 @@ export class InstanceLedger {
   constructor(world: SimWorld, service: string) {
     this.service = service;
     this.#prefix = `~recipes/service/${encodeURIComponent(service)}/`;
-    world.onRevision((revision, events) => this.#shown(revision, events));
+    world.events.on('revision', (revision, events) => this.#shown(revision, events));
   }
 
   /** Whether the store has a registration, as far as is known. */
@@ -95,7 +89,7 @@ export class InstanceLedger {
       changed = true;
       const before = instances.get(key);
       if (value === undefined) instances.delete(key);
-      else instances.set(key, JSON.parse(value) as StoredInstance);
+      else instances.set(key, JSON.parse(value) as ShownInstance);
       const after = instances.get(key);
       if (before !== undefined && before.meta.nth !== after?.meta.nth) this.#gone.add(before.meta.nth);
     }

@@ -54,7 +54,7 @@ export class JobLedger {
   constructor(context: RecipeContext) {
     this.#context = context;
     context.world.counts.declare([...moves, 'lost', 'isolated', 'failed by strikes'].map((what) => `job ${what}`));
-    context.world.onRevision((revision, events) => this.#shown(revision, events));
+    context.world.events.on('revision', (revision, events) => this.#shown(revision, events));
   }
 
   report(data: number, problem: string): void {

@@ -3,7 +3,7 @@ import type { SeededRandom } from '@coterie/raft/testing';
 import { createQueue, type Queue, type QueueJob, type QueueJobOptions } from '@coterie/recipes';
 import { fastestRate } from '../faults/clock-faults.js';
 import { effectsPrefix, JobLedger, queuePrefix } from './job-ledger.js';
-import { serialBytes, type RecipeContext, type RecipeUse } from './recipe-context.js';
+import { RecipeUse, serialBytes } from './recipe-context.js';
 import type { RecipeProcess } from './recipe-process.js';
 
 /** What a run does before its completion, and while `job.complete` is in flight. */
@@ -14,22 +14,15 @@ const limits = { timeoutMs: 3000 };
 const blockerEvery = 150;
 
 /** One job queue, with producers, workers that come and go, and an operator. `JobLedger` checks its history. */
-export class JobQueues implements RecipeUse {
-  readonly recipe = 'job queue';
-  readonly #context: RecipeContext;
-  readonly #ledger: JobLedger;
+export class JobQueues extends RecipeUse {
+  override readonly counts = ['job deduplicated', 'job effects committed', 'job effects refused', 'queue paused'];
+  readonly #ledger = new JobLedger(this.context);
   readonly #queues = new Map<RecipeProcess, Queue<number>>();
   /** What calls have returned. It is compared with the history at the end. */
   readonly #added = new Map<number, boolean>();
   readonly #completed: { readonly data: number; readonly revision: number }[] = [];
 
-  constructor(context: RecipeContext) {
-    this.#context = context;
-    this.#ledger = new JobLedger(context);
-    context.world.counts.declare(['job deduplicated', 'job effects committed', 'job effects refused', 'queue paused']);
-  }
-
-  async act(app: RecipeProcess, random: SeededRandom): Promise<void> {
+  override async act(app: RecipeProcess, random: SeededRandom): Promise<void> {
     const roles = [this.#produce(app, random), this.#work(app, random), this.#operate(app, random)];
     await Promise.allSettled(roles);
     await Promise.all(roles);
@@ -45,7 +38,7 @@ export class JobQueues implements RecipeUse {
       else if (random.chance(0.3)) await app.kv.txn({ success: [queue.addOp(...first!)] }, limits);
       else results = [await queue.add(first![0], { ...first![1], ...limits })];
       for (const [at, { added }] of results.entries()) this.#added.set(jobs[at]!.data, added);
-      if (results.some(({ added }) => !added)) this.#context.count('job deduplicated');
+      if (results.some(({ added }) => !added)) this.context.count('job deduplicated');
       await app.rest(random.nextInt(500));
     }
   }
@@ -53,7 +46,7 @@ export class JobQueues implements RecipeUse {
   #newJob(random: SeededRandom): QueueJobOptions & { data: number } {
     const [priority, attempts] = [random.pick([0, 0, 1, 300]), random.pick([1, 2, 3])];
     const [delayMs, backoffMs] = [random.pick([0, 0, 0, 30, 500, 3000]), random.pick([0, 200])];
-    const delays = new Map([[1, { ms: delayMs, sinceMs: this.#context.world.time.now }]]);
+    const delays = new Map([[1, { ms: delayMs, sinceMs: this.context.world.time.now }]]);
     const job = { priority, attempts, backoffMs, delays, hasEffects: random.chance(0.5), throws: 0 };
     const id = random.chance(0.3) ? `id-${random.nextInt(8)}` : undefined;
     const backoff = { type: 'exponential', delayMs: backoffMs } as const;
@@ -63,9 +56,9 @@ export class JobQueues implements RecipeUse {
   async #work(app: RecipeProcess, random: SeededRandom): Promise<void> {
     const ttlMs = random.pick([400, 1000, app.ttlMs]);
     const block = async (): Promise<void> => {
-      const { time, parameters } = this.#context.world;
+      const { time, parameters } = this.context.world;
       if (app.member.process.paused || ttlMs > 2000 || time.now + 2 * ttlMs > parameters.simulatedMs) return;
-      this.#context.count('event loop blocked');
+      this.context.count('event loop blocked');
       await app.block(2 * ttlMs);
     };
     const handler: Handler = async (data, completing) => {
@@ -82,7 +75,7 @@ export class JobQueues implements RecipeUse {
   }
 
   async #run(app: RecipeProcess, run: QueueJob<number>, handler?: Handler): Promise<void> {
-    const [{ data, attempt }, { revision: from }, { time, counts, parameters }] = [run, app, this.#context.world];
+    const [{ data, attempt }, { revision: from }, { time, counts, parameters }] = [run, app, this.context.world];
     const job = this.#ledger.jobs[data]!;
     if (attempt > Math.min(job.attempts, job.throws + 1)) this.#ledger.report(data, `has an attempt ${attempt}`);
     const { ms = 0, sinceMs = 0 } = job.delays.get(attempt) ?? {};
@@ -98,7 +91,7 @@ export class JobQueues implements RecipeUse {
       completing.catch(() => counts.add('job effects refused', Number(run.signal.aborted)));
       await handler?.(data, true);
       this.#completed.push({ data, revision: (await completing).revision });
-      this.#context.count('job effects committed');
+      this.context.count('job effects committed');
     } catch (error) {
       job.throws++;
       const backoff = { ms: job.backoffMs * 2 ** (attempt - 1), sinceMs: time.now };
@@ -111,7 +104,7 @@ export class JobQueues implements RecipeUse {
     const queue = this.#queueIn(app);
     if (random.chance(0.05)) {
       await queue.pause(limits);
-      this.#context.count('queue paused');
+      this.context.count('queue paused');
       await app.rest(random.nextInt(1000));
       await queue.resume(limits);
     } else if (this.#ledger.paused && random.chance(0.3)) await queue.resume(limits);
@@ -124,12 +117,12 @@ export class JobQueues implements RecipeUse {
   }
 
   /** One worker must finish every job. The run fails if it does not, or if any other key of the queue is left. */
-  async clear(app: RecipeProcess): Promise<void> {
+  override async clear(app: RecipeProcess): Promise<void> {
     const [queue, ledger] = [this.#queueIn(app), this.#ledger];
     await queue.resume();
     const { revision } = await app.kv.range({ prefix: queuePrefix }, { countOnly: true });
     const worker = queue.process((job) => this.#run(app, job), { concurrency: 16 });
-    while (this.#context.world.recorder.log.next <= revision || ledger.unfinished.size > 0) await app.rest(100);
+    while (this.context.world.recorder.log.next <= revision || ledger.unfinished.size > 0) await app.rest(100);
     await worker.close();
     for (const [data, added] of this.#added)
       if (added !== (ledger.jobs[data]!.state !== undefined)) ledger.report(data, `wrongly got added: ${added}`);

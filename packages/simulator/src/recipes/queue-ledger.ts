@@ -64,7 +64,7 @@ export class QueueLedger {
 
   constructor(world: SimWorld) {
     this.#world = world;
-    world.onRevision((revision, events) => this.#shown(revision, events));
+    world.events.on('revision', (revision, events) => this.#shown(revision, events));
   }
 
   /** The key that a holder writes. */

@@ -1,7 +1,7 @@
 import type { SeededRandom } from '@coterie/raft/testing';
 import { createRateLimiter, type RateLimiter } from '@coterie/recipes';
 import { fastestRate } from '../faults/clock-faults.js';
-import type { RecipeContext, RecipeUse } from './recipe-context.js';
+import { RecipeUse } from './recipe-context.js';
 import type { RecipeProcess } from './recipe-process.js';
 
 const limit = { rate: 4, perMs: 1000, burst: 6 };
@@ -16,25 +16,19 @@ interface Grant {
 }
 
 /** One hot key per mode. No window of real time may hold more grants than the limit allows. */
-export class RateLimiters implements RecipeUse {
-  readonly recipe = 'rate limiter';
-  readonly #context: RecipeContext;
+export class RateLimiters extends RecipeUse {
+  override readonly counts = ['take granted', 'take denied', 'take without a quorum'];
   readonly #limiters = new Map<RecipeProcess, Record<Mode, RateLimiter>>();
   /** The latest call first. */
   readonly #grants: Record<Mode, Grant[]> = { exact: [], leased: [] };
 
-  constructor(context: RecipeContext) {
-    this.#context = context;
-    context.world.counts.declare(['take granted', 'take denied', 'take without a quorum']);
-  }
-
-  async act(app: RecipeProcess, random: SeededRandom): Promise<void> {
+  override async act(app: RecipeProcess, random: SeededRandom): Promise<void> {
     const mode = random.pick(['exact', 'exact', 'leased'] as const);
     const limiter = this.#limitersIn(app)[mode];
     const take = async (cost: number): Promise<void> => {
-      const calledMs = this.#context.world.time.now;
+      const calledMs = this.context.world.time.now;
       const { ok, degraded } = await limiter.take('hot', cost);
-      this.#context.count(ok ? 'take granted' : degraded === true ? 'take without a quorum' : 'take denied');
+      this.context.count(ok ? 'take granted' : degraded === true ? 'take without a quorum' : 'take denied');
       if (ok) this.#check(mode, { app, calledMs, cost });
     };
     for (let n = 1 + random.nextInt(20); n > 0; n--) {
@@ -45,7 +39,7 @@ export class RateLimiters implements RecipeUse {
 
   /** Checks every window that ends now. A take counts if it was called and answered within the window. */
   #check(mode: Mode, grant: Grant): void {
-    const { time, counts, parameters } = this.#context.world;
+    const { time, counts, parameters } = this.context.world;
     const grants = this.#grants[mode];
     grants.unshift(grant);
     grants.sort((a, b) => b.calledMs - a.calledMs);
@@ -59,7 +53,7 @@ export class RateLimiters implements RecipeUse {
       // Log time is rounded to whole milliseconds.
       const windowMs = time.now - calledMs + 1;
       if (permits <= limit.burst + (speed * windowMs * limit.rate) / limit.perMs + apps.size * blockSize) continue;
-      this.#context.report(`rate limit: ${permits} permits in ${mode} mode from ${calledMs} to ${time.now} ms`);
+      this.context.report(`rate limit: ${permits} permits in ${mode} mode from ${calledMs} to ${time.now} ms`);
       return;
     }
   }

@@ -4,15 +4,21 @@ import { CoterieError } from '@coterie/errors';
 import type { Lock } from '@coterie/recipes';
 import type { SimWorld } from '../sim-world.js';
 import { QueueLedger, type Grant, type Handle } from './queue-ledger.js';
-import { recipeNames, type RecipeName } from './recipe-names.js';
+import { recipeNames } from './recipe-names.js';
 import type { RecipeProcess } from './recipe-process.js';
 
 /** The workload for one recipe. */
-export interface RecipeUse {
-  /** The recipe's name in reports. */
-  readonly recipe: RecipeName;
+export abstract class RecipeUse {
+  /** The printed names of its counters. */
+  abstract readonly counts: readonly string[];
+  protected readonly context: RecipeContext;
+
+  constructor(context: RecipeContext) {
+    this.context = context;
+  }
+
   /** Runs one client's use of the recipe from start to end. Errors from the store are expected. */
-  act(app: RecipeProcess, random: SeededRandom): Promise<void>;
+  abstract act(app: RecipeProcess, random: SeededRandom): Promise<void>;
   /** Releases clients that wait for others, once no new ones start. Called repeatedly until all have finished. */
   end?(app: RecipeProcess): Promise<void>;
   /** Deletes the keys that would otherwise stay forever. */
@@ -50,7 +56,7 @@ export class RecipeContext {
       world.counts.declare(['write through a fence', 'late write refused by its fence', 'event loop blocked']);
       world.counts.declare(['holder observed', 'wait for a turn given up', 'lock gone before its release']);
     }
-    world.onRevision((_revision, events) => {
+    world.events.on('revision', (_revision, events) => {
       for (const event of events) {
         const key = event.type === 'put' ? event.entry.key : event.key;
         if (!key.startsWith(recipePrefix)) continue;

@@ -2,7 +2,7 @@ import type { SeededRandom } from '@coterie/raft/testing';
 import type { Registration } from '@coterie/recipes';
 import { checkedPick, lagMs, type Numbered } from './checked-pick.js';
 import { InstanceLedger } from './instance-ledger.js';
-import type { RecipeContext, RecipeUse } from './recipe-context.js';
+import { RecipeUse } from './recipe-context.js';
 import type { RecipeProcess } from './recipe-process.js';
 
 const name = 'search';
@@ -12,18 +12,12 @@ const checkEveryMs = 300;
 const picks = 6;
 
 /** The health checks of several instances fail at once, as when a shared dependency is down. That causes panic mode. */
-export class RegistryOutages implements RecipeUse {
-  readonly recipe = 'registry outage';
-  readonly #context: RecipeContext;
-  readonly #ledger: InstanceLedger;
+export class RegistryOutages extends RecipeUse {
+  override readonly counts = [];
+  readonly #ledger = new InstanceLedger(this.context.world, name);
   #registrations = 0;
 
-  constructor(context: RecipeContext) {
-    this.#context = context;
-    this.#ledger = new InstanceLedger(context.world, name);
-  }
-
-  async act(app: RecipeProcess, random: SeededRandom): Promise<void> {
+  override async act(app: RecipeProcess, random: SeededRandom): Promise<void> {
     let healthy = true;
     const register = (): Promise<Registration> => {
       const nth = ++this.#registrations;
@@ -41,7 +35,7 @@ export class RegistryOutages implements RecipeUse {
       for (let n = 0; n < picks; n++) {
         const since = app.revision;
         await app.rest(checkEveryMs + lagMs);
-        checkedPick(this.#context, this.#ledger, app, service, since);
+        checkedPick(this.context, this.#ledger, app, service, since);
         healthy = false;
       }
     } finally {

@@ -3,7 +3,7 @@ import type { SeededRandom } from '@coterie/raft/testing';
 import type { Semaphore } from '@coterie/recipes';
 import type { Kv } from '@coterie/kv';
 import { queueAt } from './queue-rules.js';
-import type { RecipeContext, RecipeUse } from './recipe-context.js';
+import { RecipeUse } from './recipe-context.js';
 import type { RecipeProcess } from './recipe-process.js';
 
 const names = ['gpu', 'gpu2'];
@@ -11,18 +11,12 @@ const firstLimit = 3;
 const limitMax = 5;
 
 /** Semaphores whose limit is stored in the cluster, and changes. */
-export class Semaphores implements RecipeUse {
-  readonly recipe = 'semaphore';
-  readonly #context: RecipeContext;
+export class Semaphores extends RecipeUse {
+  override readonly counts = ['permits acquired', 'limit of permits set', 'permits tried in vain'];
   /** Cached as an application would, so that they follow the stored limit. */
   readonly #kept = new WeakMap<RecipeProcess, Map<string, Semaphore<Kv>>>();
 
-  constructor(context: RecipeContext) {
-    this.#context = context;
-    context.world.counts.declare(['permits acquired', 'limit of permits set', 'permits tried in vain']);
-  }
-
-  async act(app: RecipeProcess, random: SeededRandom): Promise<void> {
+  override async act(app: RecipeProcess, random: SeededRandom): Promise<void> {
     const name = random.pick(names);
     // Some use another limit, as during a rolling deploy that changes it.
     const semaphore = random.chance(0.1)
@@ -41,7 +35,7 @@ export class Semaphores implements RecipeUse {
   #semaphoreOf(app: RecipeProcess, name: string): Semaphore<Kv> {
     const kept = this.#kept.get(app) ?? new Map<string, Semaphore<Kv>>();
     this.#kept.set(app, kept);
-    const limit = this.#context.ledger.queue(queueAt('semaphore', name))?.limit ?? firstLimit;
+    const limit = this.context.ledger.queue(queueAt('semaphore', name))?.limit ?? firstLimit;
     const semaphore = kept.get(name) ?? app.locks.semaphore(name, { limit });
     kept.set(name, semaphore);
     return semaphore;
@@ -50,7 +44,7 @@ export class Semaphores implements RecipeUse {
   async #setLimit(semaphore: Semaphore<Kv>, random: SeededRandom): Promise<void> {
     const expect = random.chance(0.3) ? { expect: 1 + random.nextInt(limitMax) } : {};
     await semaphore.setLimit(1 + random.nextInt(limitMax), { ...expect, timeoutMs: 3000 });
-    this.#context.count('limit of permits set');
+    this.context.count('limit of permits set');
   }
 
   async #acquire(app: RecipeProcess, name: string, semaphore: Semaphore<Kv>, random: SeededRandom): Promise<void> {
@@ -58,14 +52,14 @@ export class Semaphores implements RecipeUse {
     const tries = random.chance(0.2);
     const lock = tries
       ? await semaphore.tryAcquire({ permits, timeoutMs: 3000 })
-      : await this.#context.withRandomTimeout(app, random, (opts) => semaphore.acquire({ ...opts, permits }));
+      : await this.context.withRandomTimeout(app, random, (opts) => semaphore.acquire({ ...opts, permits }));
     if (lock === undefined) {
-      if (tries) this.#context.count('permits tried in vain');
+      if (tries) this.context.count('permits tried in vain');
       return;
     }
-    this.#context.count('permits acquired');
-    const grant = this.#context.ledger.granted(queueAt('semaphore', name), lock, app, permits);
-    await this.#context.work(app, grant, random);
-    await this.#context.release(app, lock, random);
+    this.context.count('permits acquired');
+    const grant = this.context.ledger.granted(queueAt('semaphore', name), lock, app, permits);
+    await this.context.work(app, grant, random);
+    await this.context.release(app, lock, random);
   }
 }

@@ -74,7 +74,7 @@ interface Operation {
 export class SimRecipes {
   readonly #world: SimWorld;
   readonly #context: RecipeContext;
-  readonly #uses: readonly RecipeUse[];
+  readonly #uses = new Map<RecipeName, RecipeUse>();
   readonly #leases: NotedLeases;
   readonly #apps = new Map<ClientHost, RecipeProcess>();
   readonly #closed: RecipeProcess[] = [];
@@ -88,10 +88,14 @@ export class SimRecipes {
     this.#leases = new NotedLeases(world);
     this.#context = new RecipeContext(world);
     const used = recipeNames.filter((name) => world.parameters.recipesUsed.includes(name));
-    this.#uses = used.map((name) => new uses[name](this.#context));
-    world.counts.declare(this.#uses.map(operationsOf));
+    for (const name of used) {
+      const use = new uses[name](this.#context);
+      world.counts.declare(use.counts);
+      this.#uses.set(name, use);
+    }
+    world.counts.declare(used.map(operationsOf));
     // Registered last, so that all ledgers see a revision first.
-    world.onRevision((revision) => this.#context.shown(revision));
+    world.events.on('revision', (revision) => this.#context.shown(revision));
     this.#random = new SeededRandom(Math.imul(seed, 0x9e3779b1) ^ 0x4ec1);
     this.#ttlMs = this.#random.pick(timesToLive);
     this.#paceMs = this.#random.pick(paces);
@@ -142,13 +146,13 @@ export class SimRecipes {
   }
 
   #begin(app: RecipeProcess, random: SeededRandom): Operation {
-    const use = random.pick(this.#uses);
-    const operation = { app, what: use.recipe, sinceMs: this.#world.time.now };
+    const [recipe, use] = random.pick([...this.#uses]);
+    const operation = { app, what: recipe, sinceMs: this.#world.time.now };
     this.#open.add(operation);
     use.act(app, random).then(
       () => {
         this.#open.delete(operation);
-        this.#context.count(operationsOf(use));
+        this.#context.count(operationsOf(recipe));
       },
       (error: unknown) => {
         this.#open.delete(operation);
@@ -192,7 +196,7 @@ export class SimRecipes {
     const [member] = this.#world.alive;
     if (member === undefined || this.#pending().length === 0) return;
     const app = this.#appOf(member);
-    for (const use of this.#uses) use.end?.(app).catch(() => undefined);
+    for (const use of this.#uses.values()) use.end?.(app).catch(() => undefined);
     this.#world.time.schedule(releaseEveryMs, () => this.#releaseWaiters());
   }
 
@@ -238,7 +242,7 @@ export class SimRecipes {
         await app.rest(100);
         return clear(use);
       });
-    void Promise.all(this.#uses.map(clear)).then(
+    void Promise.all([...this.#uses.values()].map(clear)).then(
       () => (cleared = true),
       (error: unknown) => this.#world.report(`recipes: clearing fails on a healthy cluster: ${String(error)}`),
     );
@@ -265,7 +269,7 @@ export class SimRecipes {
 }
 
 /** The name of the counter for a recipe's completed operations. */
-function operationsOf({ recipe }: RecipeUse): string {
+function operationsOf(recipe: RecipeName): string {
   return `operations of ${recipe}`;
 }
 

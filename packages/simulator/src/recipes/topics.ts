@@ -1,6 +1,6 @@
 import type { SeededRandom } from '@coterie/raft/testing';
 import { createTopics, type Topic, type TopicMessage } from '@coterie/recipes';
-import { serialBytes, type RecipeContext, type RecipeUse } from './recipe-context.js';
+import { RecipeUse, serialBytes, type RecipeContext } from './recipe-context.js';
 import type { RecipeProcess } from './recipe-process.js';
 
 const prefix = '~recipes/topic/events/';
@@ -32,9 +32,14 @@ interface Stream {
  * A topic of unique numbers, with subscribers that come and go. The store's own history says which messages exist and
  * in which order. Deliveries are checked against it at the end.
  */
-export class SimTopics implements RecipeUse {
-  readonly recipe = 'topic';
-  readonly #context: RecipeContext;
+export class SimTopics extends RecipeUse {
+  override readonly counts = [
+    'message published',
+    'message broadcast',
+    'message processed',
+    'message redelivered',
+    'messages claimed together',
+  ];
   readonly #topics = new Map<RecipeProcess, Topic<number>>();
   readonly #stored: { readonly data: number; readonly revision: number }[] = [];
   readonly #published: number[] = [];
@@ -49,11 +54,8 @@ export class SimTopics implements RecipeUse {
   #next = 0;
 
   constructor(context: RecipeContext) {
-    this.#context = context;
-    const { world } = context;
-    world.counts.declare(['message published', 'message broadcast', 'message processed', 'message redelivered']);
-    world.counts.declare(['messages claimed together']);
-    world.onRevision((revision, events) => {
+    super(context);
+    context.world.events.on('revision', (revision, events) => {
       const puts = events.flatMap((event) =>
         event.type === 'put' && event.entry.key.startsWith(prefix) ? [event.entry] : [],
       );
@@ -74,7 +76,7 @@ export class SimTopics implements RecipeUse {
     });
   }
 
-  async act(app: RecipeProcess, random: SeededRandom): Promise<void> {
+  override async act(app: RecipeProcess, random: SeededRandom): Promise<void> {
     const workers = this.#groups.flatMap((group) =>
       Array.from({ length: 1 + random.nextInt(group.options.maxInFlight) }, () => this.#work(app, group, random)),
     );
@@ -92,7 +94,7 @@ export class SimTopics implements RecipeUse {
       if (batch.length === 1) await topic.publish(batch[0]!, opts);
       else await app.kv.txn({ success: batch.map((data) => topic.publishOp(data)) }, opts);
       this.#published.push(...batch);
-      this.#context.count('message published');
+      this.context.count('message published');
       await app.rest(random.nextInt(300));
     }
   }
@@ -103,7 +105,7 @@ export class SimTopics implements RecipeUse {
     const signal = app.abortAfter(random.nextInt(6000));
     for await (const { data } of this.#topicIn(app).subscribe({ from: stream.from, signal })) {
       stream.received.push(data);
-      this.#context.count('message broadcast');
+      this.context.count('message broadcast');
       if (random.chance(0.1)) await app.rest(random.nextInt(1000));
     }
   }
@@ -119,17 +121,17 @@ export class SimTopics implements RecipeUse {
 
   #delivered({ deliveries, processed }: Group, { data, attempt }: TopicMessage<number>): void {
     deliveries.push({ data, attempt, processed: processed.size });
-    if (attempt > 1) this.#context.count('message redelivered');
+    if (attempt > 1) this.context.count('message redelivered');
   }
 
   #ack({ processed }: Group, message: TopicMessage<number>): Promise<void> {
     processed.add(message.data);
-    this.#context.count('message processed');
+    this.context.count('message processed');
     return message.ack();
   }
 
   /** Each group must get everything that is left. The run fails if it does not. */
-  async clear(app: RecipeProcess): Promise<void> {
+  override async clear(app: RecipeProcess): Promise<void> {
     await Promise.all(this.#groups.map((group) => this.#drain(app, group)));
     this.#check();
     await app.kv.delete({ prefix });
@@ -145,13 +147,13 @@ export class SimTopics implements RecipeUse {
       }
     })();
     const isLeft = ({ data }: { data: number }): boolean => !group.processed.has(data) && !group.dead.has(data);
-    while (this.#context.world.recorder.log.next <= revision || this.#stored.some(isLeft)) await app.rest(100);
+    while (this.context.world.recorder.log.next <= revision || this.#stored.some(isLeft)) await app.rest(100);
     await subscription.close();
     await draining;
   }
 
   #check(): void {
-    const report = (problem: string): void => this.#context.report(`topic: ${problem}`);
+    const report = (problem: string): void => this.context.report(`topic: ${problem}`);
     const order = this.#stored.map(({ data }) => data);
     if (new Set(order).size < order.length) report('a message is stored twice');
     for (const data of this.#published) if (!order.includes(data)) report(`message ${data} is lost`);

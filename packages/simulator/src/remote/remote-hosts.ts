@@ -27,7 +27,7 @@ interface Cluster {
   readonly running: ReadonlyMap<string, SimMember>;
   readonly counts: SimCounts;
   readonly problems: readonly string[];
-  onDeath(fn: (member: SimMember, how: Death) => void): void;
+  readonly events: { on(name: 'death', fn: (member: SimMember, how: Death) => void): unknown };
   note(text: string): void;
   report(problem: string): void;
 }
@@ -61,7 +61,7 @@ export class RemoteHosts {
     this.#random = new SeededRandom(Math.imul(seed, 0x2c1b3c6d) ^ 0xc11e);
     if (world.parameters.remotes > 0) world.counts.declare(remoteCounts);
     for (let i = 0; i < world.parameters.remotes; i++) this.boot(`r${i}`);
-    world.onDeath((member, how) => this.#memberDied(member, how));
+    world.events.on('death', (member, how) => this.#memberDied(member, how));
   }
 
   get alive(): readonly RemoteHost[] {
