@@ -8,6 +8,7 @@ import { rolldown } from 'rolldown';
 import { rollup } from 'rollup';
 import { dts } from 'rollup-plugin-dts';
 import { consolePage } from './console-page.mjs';
+import { filledIn, generate } from './generate.mjs';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 
@@ -66,23 +67,16 @@ const compiledMaps = () => ({
   },
 });
 
+/** The output format of a thread's program. @type {import('rolldown').OutputOptions} */
+const oneScript = { format: 'cjs', codeSplitting: false, comments: false };
+
 const threadProgramFile = path.join(root, 'packages/wal/build/log/thread-program.js');
 
 /** Puts the program of the log's thread, all in one text, where the module of that name has none. */
-const threadProgram = () => ({
-  name: 'thread-program',
-  /** @param {string} id */
-  async load(id) {
-    if (id !== threadProgramFile) return null;
-    const bundle = await rolldown({
-      input: path.join(path.dirname(id), 'wal-thread.js'),
-      platform: 'node',
-      plugins: [packages(true, '.js')],
-    });
-    const { output } = await bundle.generate({ format: 'cjs', codeSplitting: false, comments: false });
-    await bundle.close();
-    return { code: `export const threadProgram = ${JSON.stringify(output[0].code)};`, map: null };
-  },
+const threadProgram = filledIn(threadProgramFile, 'threadProgram', async () => {
+  const input = path.join(path.dirname(threadProgramFile), 'wal-thread.js');
+  const [{ code }] = await generate({ input, platform: 'node', plugins: [packages(true, '.js')] }, oneScript);
+  return code;
 });
 
 const engineTextFile = path.join(root, 'packages/peer/build/thread/program/engine-text.js');
@@ -106,31 +100,23 @@ const engineImports = () => ({
  * Fills in the program of the engine's worker, for the bundles of applications. An evaluated worker resolves modules
  * from the working directory, so the program gets a `require` that starts at the bundle instead.
  */
-const engineText = () => ({
-  name: 'engine-text',
-  /** @param {string} id */
-  async load(id) {
-    if (id !== engineTextFile) return null;
-    const bundle = await rolldown({
+const engineText = filledIn(engineTextFile, 'engineText', async () => {
+  const [{ code }] = await generate(
+    {
       input: path.join(root, 'packages/peer/build/engine-worker.js'),
       platform: 'node',
-      plugins: [engineImports(), threadProgram()],
+      plugins: [engineImports(), threadProgram],
       checks: { pluginTimings: false },
       treeshake: { moduleSideEffects: (module) => module.includes('node_modules') },
-    });
-    const { output } = await bundle.generate({
-      ...{ format: 'cjs', codeSplitting: false, comments: false, dynamicImportInCjs: false },
-      // Names stay, for stack traces.
-      minify: { mangle: false },
-    });
-    await bundle.close();
-    const licenses = engineLibraries.map(
-      (name) => `/* ${name}\n${fs.readFileSync(path.join(root, 'node_modules', name, 'LICENSE'), 'utf8')}*/\n`,
-    );
-    const ownRequire = "require('node:module').createRequire(require('node:worker_threads').workerData)";
-    const text = `${licenses.join('')}(function (require) {${output[0].code}\n})(${ownRequire});`;
-    return { code: `export const engineText = ${JSON.stringify(text)};`, map: null };
-  },
+    },
+    // Names stay, for stack traces.
+    { ...oneScript, dynamicImportInCjs: false, minify: { mangle: false } },
+  );
+  const licenses = engineLibraries.map(
+    (name) => `/* ${name}\n${fs.readFileSync(path.join(root, 'node_modules', name, 'LICENSE'), 'utf8')}*/\n`,
+  );
+  const ownRequire = "require('node:module').createRequire(require('node:worker_threads').workerData)";
+  return `${licenses.join('')}(function (require) {${code}\n})(${ownRequire});`;
 });
 
 /**
@@ -148,19 +134,18 @@ function inputs(from, entries, ending) {
   return Object.fromEntries(entries.map((entry) => [entry, fileOf(entry)]));
 }
 
-/** @param {Order} order */
-const start = ({ from, entries, whole }) =>
-  rolldown({
-    input: inputs(from, entries, '.js'),
-    platform: 'node',
-    plugins: [packages(whole, '.js'), threadProgram(), consolePage(), engineText(), compiledMaps()],
-    // The plugins bundle whole programs, so their share of the time is no fault.
-    // Modules that read `import.meta` fall back to `__filename` in CommonJS.
-    checks: { pluginTimings: false, emptyImportMeta: false },
-    preserveEntrySignatures: 'allow-extension',
-    // As `sideEffects` of each package.json says. Else a file imports others of which it uses nothing.
-    treeshake: { moduleSideEffects: false },
-  });
+/** @param {Order} order @returns {import('rolldown').InputOptions} */
+const inputOf = ({ from, entries, whole }) => ({
+  input: inputs(from, entries, '.js'),
+  platform: 'node',
+  plugins: [packages(whole, '.js'), threadProgram, consolePage, engineText, compiledMaps()],
+  // The plugins bundle whole programs, so their share of the time is no fault.
+  // Modules that read `import.meta` fall back to `__filename` in CommonJS.
+  checks: { pluginTimings: false, emptyImportMeta: false },
+  preserveEntrySignatures: 'allow-extension',
+  // As `sideEffects` of each package.json says. Else a file imports others of which it uses nothing.
+  treeshake: { moduleSideEffects: false },
+});
 
 /**
  * The modules of which these entries run anything. Entries that the package lacks are ignored.
@@ -172,9 +157,7 @@ const start = ({ from, entries, whole }) =>
 async function modulesOf(order, ...names) {
   const entries = names.filter((name) => order.entries.includes(name));
   if (entries.length === 0) return new Set();
-  const bundle = await start({ ...order, entries });
-  const { output } = await bundle.generate({ format: 'esm' });
-  await bundle.close();
+  const output = await generate(inputOf({ ...order, entries }), { format: 'esm' });
   const modules = output.flatMap((file) => (file.type === 'chunk' ? Object.entries(file.modules) : []));
   return new Set(modules.flatMap(([id, { renderedLength }]) => (renderedLength > 0 ? [id] : [])));
 }
@@ -206,7 +189,7 @@ async function bundleCode(order) {
   };
   /** @param {readonly string[]} entries @param {string} names @param {import('rolldown').OutputOptions} options */
   const write = async (entries, names, options) => {
-    const bundle = await start({ ...order, entries });
+    const bundle = await rolldown(inputOf({ ...order, entries }));
     // The declarations have the docs, the source maps the sources.
     const files = { dir: order.to, comments: false, entryFileNames: names, chunkFileNames: names };
     await bundle.write({ ...files, codeSplitting, ...options });

@@ -4,7 +4,7 @@ import fs from 'node:fs';
 import { createRequire, isBuiltin } from 'node:module';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { rolldown } from 'rolldown';
+import { filledIn, generate } from './generate.mjs';
 
 const folder = fileURLToPath(new URL('../../packages/console', import.meta.url));
 const assetsModule = path.join(folder, 'build', 'http', 'assets.js');
@@ -20,7 +20,8 @@ const libraryFolder = (name) =>
 /** The recipes' reader and writer of configuration files, for the browser. They use none of their Node imports. */
 async function formatsFile() {
   const recipes = path.join(folder, '..', 'recipes');
-  const bundle = await rolldown({
+  /** @type {import('rolldown').InputOptions} */
+  const input = {
     input: path.join(recipes, 'build', 'config', 'formats', 'config-file.js'),
     platform: 'browser',
     resolve: { conditionNames: ['@coterie/modules', 'browser', 'import', 'default'] },
@@ -34,9 +35,8 @@ async function formatsFile() {
         load: (id) => (id === '\0empty' ? 'export {}' : null),
       },
     ],
-  });
-  const { output } = await bundle.generate({ format: 'esm', minify: true, codeSplitting: false });
-  await bundle.close();
+  };
+  const output = await generate(input, { format: 'esm', minify: true, codeSplitting: false });
   const searched = createRequire(path.join(recipes, 'package.json')).resolve.paths('yaml') ?? [];
   const licenses = ['yaml', 'dotenv', 'properties-file'].map((name) => {
     const modules = searched.find((each) => fs.existsSync(path.join(each, name))) ?? '';
@@ -50,13 +50,10 @@ async function formatsFile() {
 /** The files of the page, by name. @returns {Promise<Record<string, string>>} */
 async function pageFiles() {
   const ui = path.join(folder, 'ui');
-  const bundle = await rolldown({
-    input: path.join(ui, 'main.tsx'),
-    platform: 'browser',
-    tsconfig: path.join(ui, 'tsconfig.json'),
-  });
-  const { output } = await bundle.generate({ format: 'esm', minify: true });
-  await bundle.close();
+  const output = await generate(
+    { input: path.join(ui, 'main.tsx'), platform: 'browser', tsconfig: path.join(ui, 'tsconfig.json') },
+    { format: 'esm', minify: true },
+  );
   const licenses = libraries.map((name) => `/*! ${name}\n${readText(libraryFolder(name), 'LICENSE')}*/\n`);
   const styles = ['base', 'layout', 'views'].map((name) => readText(ui, 'styles', `${name}.css`));
   return {
@@ -69,11 +66,4 @@ async function pageFiles() {
 }
 
 /** Replaces the console's empty `assets` module. */
-export const consolePage = () => ({
-  name: 'console-page',
-  /** @param {string} id */
-  async load(id) {
-    if (id !== assetsModule) return null;
-    return { code: `export const assets = ${JSON.stringify(await pageFiles())};`, map: null };
-  },
-});
+export const consolePage = filledIn(assetsModule, 'assets', pageFiles);

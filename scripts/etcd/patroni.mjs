@@ -34,12 +34,18 @@ async function startNode(name, folder, store) {
   const [address, api] = [`127.0.0.1:${port}`, `127.0.0.1:${apiPort}`];
   const dataDir = path.join(folder, name);
   const config = {
-    ...{ scope: 'trial', name, watchdog: { mode: 'off' } },
+    scope: 'trial',
+    name,
+    watchdog: { mode: 'off' },
     etcd3: { hosts: store.urls.map((url) => new URL(url).host) },
     restapi: { listen: api, connect_address: api },
     bootstrap: { dcs: { ttl: ttlSeconds, loop_wait: 2, retry_timeout: 9 }, initdb: ['no-sync', { auth: 'trust' }] },
     postgresql: {
-      ...{ listen: address, connect_address: address, data_dir: dataDir, bin_dir: bin, pgpass: `${dataDir}.pgpass` },
+      listen: address,
+      connect_address: address,
+      data_dir: dataDir,
+      bin_dir: bin,
+      pgpass: `${dataDir}.pgpass`,
       authentication: { superuser: { username: 'postgres' }, replication: { username: 'replicator' } },
       parameters: { unix_socket_directories: folder },
       basebackup: [{ checkpoint: 'fast' }],

@@ -1,10 +1,8 @@
 import fs from 'node:fs';
 import path from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { rolldown } from './folder.mjs';
 
 const guide = new URL('../../docs/platforms.md', import.meta.url);
-
-const rolldown = fileURLToPath(new URL('../../node_modules/rolldown/bin/cli.mjs', import.meta.url));
 
 /** Starting a gateway loads protobufjs and parses the .proto files. The engine's worker must be in the bundle too. */
 const gatewayProgram = `import { openPeer } from 'coterie';
@@ -47,17 +45,11 @@ export function bundled(folder) {
   if (command === undefined || rolldownFlags === undefined) throw new Error('the guide does not say how to bundle');
   if (process.platform === 'win32') return 'not bundled: the command is one for other shells';
   folder.npm('install', '--no-audit', '--no-fund', '--no-save', 'esbuild@0.28');
-  fs.writeFileSync(path.join(folder.path, 'gateway.mjs'), gatewayProgram);
-  const runsGateway = (/** @type {string} */ file) => {
-    const id = folder.run(folder.runtime.node, file);
-    if (id !== '9000000000000000001\n') throw new Error(`${file} printed ${JSON.stringify(id)}`);
-  };
+  const runsGateway = (/** @type {string} */ file) => folder.prints(file, '9000000000000000001\n');
+  const runsConsole = (/** @type {string} */ file) => folder.prints(file, 'true greeting\n');
+  folder.write('gateway.mjs', gatewayProgram);
   runsGateway('gateway.mjs');
-  fs.writeFileSync(path.join(folder.path, 'console.mjs'), consoleProgram);
-  const runsConsole = (/** @type {string} */ file) => {
-    const seen = folder.run(folder.runtime.node, file);
-    if (seen !== 'true greeting\n') throw new Error(`${file} printed ${JSON.stringify(seen)}`);
-  };
+  folder.write('console.mjs', consoleProgram);
   runsConsole('console.mjs');
   for (const each of [
     command.replace('service.mjs', 'three-peers.mjs'),

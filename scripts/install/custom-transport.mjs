@@ -1,4 +1,5 @@
 import fs from 'node:fs';
+import { tsc } from './folder.mjs';
 
 const example = new URL('../../examples/src/custom-transport/', import.meta.url);
 
@@ -26,10 +27,9 @@ console.log(suite.tests.length - suite.skipped.length);
  * Compiles the example transport against the installed package and runs the conformance suite on it.
  *
  * @param {import('./folder.mjs').Folder} folder where `coterie` and Node's types are installed
- * @param {string} tsc path of the TypeScript compiler
  * @returns {string} the result, for the log
  */
-export function customTransport(folder, tsc) {
+export function customTransport(folder) {
   fs.mkdirSync(`${folder.path}/transport`);
   folder.write('transport/package.json', '{ "type": "module" }');
   folder.write('transport/conformance.ts', program);

@@ -2,14 +2,11 @@
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import path from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { rolldown, root, tsc } from './folder.mjs';
 
 /** @typedef {import('./folder.mjs').Folder} Folder */
 
-const root = fileURLToPath(new URL('../..', import.meta.url));
 const manifest = JSON.parse(fs.readFileSync(path.join(root, 'package.json'), 'utf8'));
-const tsc = path.join(root, 'node_modules/typescript/bin/tsc');
-const rolldown = path.join(root, 'node_modules/rolldown/bin/cli.mjs');
 
 const optional = /^coterie\/(keyv|express-session|unstorage|fastify|nestjs|socket\.io)$/;
 const all = Object.entries(manifest.exports).flatMap(([name, to]) =>
@@ -32,19 +29,8 @@ void openPeer(42);
 
 /** @param {Folder} folder @param {string[]} args */
 export function compile(folder, ...args) {
-  folder.run(
-    process.execPath,
-    tsc,
-    '--noEmit',
-    '--strict',
-    '--target',
-    'es2022',
-    '--lib',
-    'es2022',
-    '--types',
-    'node',
-    ...args,
-  );
+  const strict = ['--noEmit', '--strict', '--target', 'es2022', '--lib', 'es2022', '--types', 'node'];
+  folder.run(process.execPath, tsc, ...strict, ...args);
 }
 
 /** The flags of a CommonJS project with TypeScript's old `node` resolution. */

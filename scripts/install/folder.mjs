@@ -2,6 +2,13 @@ import { spawn, spawnSync } from 'node:child_process';
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
+import { fileURLToPath } from 'node:url';
+
+/** The checkout. */
+export const root = fileURLToPath(new URL('../..', import.meta.url));
+/** Its tools, which the folders use without installing them. */
+export const tsc = path.join(root, 'node_modules/typescript/bin/tsc');
+export const rolldown = path.join(root, 'node_modules/rolldown/bin/cli.mjs');
 
 /** Whatever hangs here is a fault. A git URL is cloned, installed and built by npm. */
 const commandMsMax = 600_000;
@@ -67,6 +74,12 @@ export class Folder {
     if (result.status === 0) return result.stdout;
     const why = result.error?.message ?? result.signal ?? `exit code ${result.status}`;
     throw new Error(`${[command, ...args].join(' ')}: ${why}\n${result.stdout}${result.stderr}`);
+  }
+
+  /** Runs a program with this folder's Node, and checks its output. @param {string} file @param {string} expected */
+  prints(file, expected) {
+    const printed = this.run(this.runtime.node, file);
+    if (printed !== expected) throw new Error(`${file} printed ${JSON.stringify(printed)}`);
   }
 
   /** @param {string} command @param {string[]} args */

@@ -5,19 +5,16 @@
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import path from 'node:path';
-import { fileURLToPath, pathToFileURL } from 'node:url';
+import { pathToFileURL } from 'node:url';
 import { releaseTarball } from '../release/tarball.mjs';
 import { bundled } from './bundled.mjs';
 import { customTransport } from './custom-transport.mjs';
 import { entryPoints, loadedCode } from './entry-points.mjs';
-import { Folder, thisRuntime } from './folder.mjs';
+import { Folder, root, thisRuntime, tsc } from './folder.mjs';
 import { inJest, inNode, libraries } from './integrations.mjs';
 import { gitFlags, readmeProgram, readmePrograms } from './readme.mjs';
 import { testRunners } from './test-runners.mjs';
 import { threeProcesses } from './three-processes.mjs';
-
-const root = fileURLToPath(new URL('../..', import.meta.url));
-const tsc = path.join(root, 'node_modules', 'typescript', 'bin', 'tsc');
 
 /** Declarations stand on their own: strict, every declaration file checked, with nothing else installed. */
 async function compile(/** @type {Folder} */ folder) {
@@ -87,12 +84,11 @@ async function tryOut(how, folder, specs) {
   say("the README's programs run");
   fs.rmSync(path.join(folder.path, 'data'), { recursive: true, force: true });
   folder.write('thread.mjs', threadProgram);
-  const threaded = folder.run(node, 'thread.mjs');
-  if (threaded !== 'true\n') throw new Error(`a peer with a thread printed ${JSON.stringify(threaded)}`);
+  folder.prints('thread.mjs', 'true\n');
   say("the engine's thread runs");
   fs.rmSync(path.join(folder.path, 'data'), { recursive: true, force: true });
   say(await threeProcesses(folder, node));
-  say(customTransport(folder, tsc));
+  say(customTransport(folder));
 }
 
 /** @param {string} how @param {Folder} folder */

@@ -21,9 +21,19 @@ export const nest12 = [
 ];
 
 const compilerOptions = {
-  ...{ module: 'nodenext', moduleResolution: 'nodenext', target: 'ES2023', esModuleInterop: true },
-  ...{ isolatedModules: true, declaration: true, emitDecoratorMetadata: true, experimentalDecorators: true },
-  ...{ skipLibCheck: true, strict: true, rootDir: 'src', outDir: 'dist', types: ['node'] },
+  module: 'nodenext',
+  moduleResolution: 'nodenext',
+  target: 'ES2023',
+  esModuleInterop: true,
+  isolatedModules: true,
+  declaration: true,
+  emitDecoratorMetadata: true,
+  experimentalDecorators: true,
+  skipLibCheck: true,
+  strict: true,
+  rootDir: 'src',
+  outDir: 'dist',
+  types: ['node'],
 };
 
 const jest = {

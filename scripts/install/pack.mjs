@@ -1,8 +1,6 @@
 import fs from 'node:fs';
 import path from 'node:path';
-import { fileURLToPath } from 'node:url';
-
-const root = fileURLToPath(new URL('../..', import.meta.url));
+import { root } from './folder.mjs';
 
 /**
  * Packs the last build of every package into a folder, and checks what the tarballs contain.

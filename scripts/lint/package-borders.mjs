@@ -5,9 +5,12 @@ import { fileURLToPath } from 'node:url';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 
-const below = [
-  ...['@coterie/errors', '@coterie/system', '@coterie/kv', '@coterie/wal', '@coterie/store', '@coterie/session'],
-];
+/** @param {string[]} folders */
+const ours = (...folders) => folders.map((folder) => `@coterie/${folder}`);
+
+const belowMvcc = ours('errors', 'system', 'kv', 'wal', 'store', 'session');
+const belowPeer = [...belowMvcc, ...ours('raft', 'mvcc', 'transport-ws')];
+const belowSimulator = [...belowPeer, ...ours('recipes', 'peer', 'client')];
 
 /**
  * Who may import what: `values` and `types` are packages of this workspace, or single entries of them, `external` are
@@ -19,32 +22,24 @@ const below = [
 const borders = {
   errors: { values: [], types: [], external: [] },
   system: { values: [], types: [], external: [] },
-  raft: { values: ['@coterie/errors', '@coterie/system'], types: [], external: [] },
-  wal: { values: ['@coterie/errors', '@coterie/system'], types: ['@coterie/raft'], external: [] },
-  kv: { values: ['@coterie/errors', '@coterie/system'], types: [], external: [] },
+  raft: { values: ours('errors', 'system'), types: [], external: [] },
+  wal: { values: ours('errors', 'system'), types: ours('raft'), external: [] },
+  kv: { values: ours('errors', 'system'), types: [], external: [] },
   store: {
-    values: ['@coterie/errors', '@coterie/system', '@coterie/kv', '@coterie/wal'],
-    types: ['@coterie/raft'],
+    values: ours('errors', 'system', 'kv', 'wal'),
+    types: ours('raft'),
     external: ['classic-level', 'sorted-btree'],
   },
-  session: { values: ['@coterie/errors', '@coterie/kv'], types: ['@coterie/raft'], external: [] },
-  mvcc: {
-    values: ['@coterie/errors', '@coterie/system', '@coterie/kv', '@coterie/wal', '@coterie/store', '@coterie/session'],
-    types: ['@coterie/raft'],
-    external: [],
-  },
+  session: { values: ours('errors', 'kv'), types: ours('raft'), external: [] },
+  mvcc: { values: belowMvcc, types: ours('raft'), external: [] },
   'transport-ws': {
-    values: ['@coterie/errors', '@coterie/system'],
-    types: ['@coterie/raft'],
+    values: ours('errors', 'system'),
+    types: ours('raft'),
     external: ['ws', 'msgpackr', 'msgpackr/index-no-eval'],
   },
-  client: {
-    values: ['@coterie/errors', '@coterie/system', '@coterie/kv', '@coterie/session', '@coterie/transport-ws'],
-    types: ['@coterie/raft'],
-    external: [],
-  },
+  client: { values: ours('errors', 'system', 'kv', 'session', 'transport-ws'), types: ours('raft'), external: [] },
   recipes: {
-    values: ['@coterie/errors', '@coterie/system', '@coterie/kv'],
+    values: ours('errors', 'system', 'kv'),
     types: [],
     external: [
       '@humanwhocodes/momoa',
@@ -57,43 +52,16 @@ const borders = {
       'yaml',
     ],
   },
-  peer: { values: [...below, '@coterie/raft', '@coterie/mvcc', '@coterie/transport-ws'], types: [], external: [] },
+  peer: { values: belowPeer, types: [], external: [] },
   'etcd-gateway': {
-    values: ['errors', 'system', 'kv', 'mvcc', 'transport-ws', 'peer'].map((name) => `@coterie/${name}`),
+    values: ours('errors', 'system', 'kv', 'mvcc', 'transport-ws', 'peer'),
     types: [],
     external: ['protobufjs'],
   },
-  console: {
-    values: ['errors', 'system', 'kv', 'transport-ws', 'peer', 'recipes'].map((name) => `@coterie/${name}`),
-    types: [],
-    external: [],
-  },
-  simulator: {
-    values: [
-      ...below,
-      '@coterie/raft',
-      '@coterie/mvcc',
-      '@coterie/transport-ws',
-      '@coterie/recipes',
-      '@coterie/peer',
-      '@coterie/client',
-    ],
-    types: [],
-    external: [],
-  },
+  console: { values: ours('errors', 'system', 'kv', 'transport-ws', 'peer', 'recipes'), types: [], external: [] },
+  simulator: { values: belowSimulator, types: [], external: [] },
   coterie: {
-    values: [
-      ...below,
-      '@coterie/raft',
-      '@coterie/mvcc',
-      '@coterie/transport-ws',
-      '@coterie/recipes',
-      '@coterie/peer',
-      '@coterie/etcd-gateway',
-      '@coterie/console',
-      '@coterie/simulator',
-      '@coterie/client',
-    ],
+    values: [...belowSimulator, ...ours('etcd-gateway', 'console', 'simulator')],
     types: [],
     external: ['@nestjs/common', '@nestjs/core', 'express-session', 'fastify', 'socket.io-adapter', 'unstorage'],
   },

@@ -1,17 +1,6 @@
-/** @type {import('../../packages/simulator/build/index.js').SimOptions} */
-const world = {
-  ...{ members: 3, lateMembers: 0, remotes: 1, families: [], simulatedMs: 5000, paceMs: 500, clients: 1 },
-  ...{ configEditors: 3, options: { electionTimeoutMs: 300, heartbeatMs: 30 } },
-};
+import { idle, withKvMethod } from './shared-parts.mjs';
 
-/** A copy of a namespace's context whose store has one method replaced. @type {(...args: any[]) => any} */
-const withKvMethod = (context, name, method) => {
-  const get = (/** @type {any} */ kv, /** @type {string | symbol} */ key) => {
-    if (key === name) return method;
-    return typeof kv[key] === 'function' ? kv[key].bind(kv) : kv[key];
-  };
-  return { ...context, kv: new Proxy(context.kv, { get }) };
-};
+const world = { ...idle, remotes: 1, simulatedMs: 5000, configEditors: 3 };
 
 /** One bug for each check of the live configuration workload. @type {readonly import('./mutants.mjs').Mutant[]} */
 export const configMutants = [

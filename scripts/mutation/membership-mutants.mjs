@@ -1,6 +1,12 @@
 /** @typedef {import('./mutants.mjs').Mutant} Mutant */
 /** @typedef {import('./mutants.mjs').World} World */
 
+const short = { simulatedMs: 10_000, paceMs: 500, families: [], options: { electionTimeoutMs: 500 } };
+/** @type {World['membership']} */
+const founded = { formation: 'static', founders: 3, autopilot: undefined, joinTimeoutMs: 2000, hostsMax: 5 };
+/** @type {World['membership']} */
+const joining = { actions: ['join'], actionEveryMs: 700, faults: [], faultEveryMs: 1000 };
+
 /**
  * A short run of the membership world, with only the given actions and faults.
  *
@@ -8,13 +14,7 @@
  * @param {World} [more]
  * @returns {World}
  */
-const changing = (membership, more) => ({
-  ...{ simulatedMs: 10_000, paceMs: 500, families: [], options: { electionTimeoutMs: 500 }, ...more },
-  membership: {
-    ...{ formation: 'static', founders: 3, autopilot: undefined, joinTimeoutMs: 2000, hostsMax: 5 },
-    ...{ actions: ['join'], actionEveryMs: 700, faults: [], faultEveryMs: 1000, ...membership },
-  },
-});
+const changing = (membership, more) => ({ ...short, ...more, membership: { ...founded, ...joining, ...membership } });
 
 /** @param {any} member */
 const presumedDead = (member) => ({ ...member, healthy: false, silentMs: Infinity });
@@ -106,8 +106,14 @@ export const membershipMutants = [
     seed: 3,
     world: changing(
       {
-        ...{ formation: 'dns', dnsViews: 'correct', autopilot: { voters: 3, minVoters: 1, deadAfterMs: 30_000 } },
-        ...{ actions: ['restart'], actionEveryMs: 2000, faults: ['crash'], faultEveryMs: 3000, hostsMax: 3 },
+        formation: 'dns',
+        dnsViews: 'correct',
+        autopilot: { voters: 3, minVoters: 1, deadAfterMs: 30_000 },
+        actions: ['restart'],
+        actionEveryMs: 2000,
+        faults: ['crash'],
+        faultEveryMs: 3000,
+        hostsMax: 3,
       },
       { members: 3, simulatedMs: 30_000 },
     ),

@@ -2,8 +2,9 @@ import { configMutants } from './config-mutants.mjs';
 import { membershipMutants } from './membership-mutants.mjs';
 import { operationsMutants } from './operations-mutants.mjs';
 import { queueMutants } from './queue-mutants.mjs';
+import { calm, idle, shortElections } from './shared-parts.mjs';
 
-/** @typedef {import('../../packages/simulator/build/index.js').SimOptions} World */
+/** @typedef {import('./shared-parts.mjs').World} World */
 
 /**
  * A deliberate bug for the simulator to find. It breaks an export of one built module for all modules that import it.
@@ -20,8 +21,7 @@ import { queueMutants } from './queue-mutants.mjs';
  */
 
 const kib = 1024;
-const shortElections = { electionTimeoutMs: 300, heartbeatMs: 30 };
-const calm = { members: 3, lateMembers: 0, heldMs: 0, remotes: 0, families: [] };
+const drilling = { ...calm, simulatedMs: 8000, paceMs: 30, clients: 4, drillEveryMs: 200 };
 
 /**
  * Short elections, and no faults but drills (packages/simulator/src/faults/drills.ts).
@@ -31,8 +31,10 @@ const calm = { members: 3, lateMembers: 0, heldMs: 0, remotes: 0, families: [] }
  * @returns {World}
  */
 const practising = (drills, { options, ...more } = {}) => ({
-  ...{ ...calm, simulatedMs: 8000, paceMs: 30, clients: 4, drillEveryMs: 200, drills },
-  ...{ ...more, options: { ...shortElections, leaseReads: false, ...options } },
+  ...drilling,
+  drills,
+  ...more,
+  options: { ...shortElections, leaseReads: false, ...options },
 });
 
 const reading = { paceMs: 10, clients: 6 };
@@ -48,7 +50,10 @@ const lagging = practising(['lag'], {
  * @returns {World}
  */
 const contended = (recipesUsed) => ({
-  ...{ ...calm, simulatedMs: 8000, paceMs: 500, clients: 1, recipeClients: 8, recipesUsed },
+  ...idle,
+  simulatedMs: 8000,
+  recipeClients: 8,
+  recipesUsed,
   options: { ...shortElections, leaseReads: true },
 });
 
@@ -213,11 +218,16 @@ const state = [
       ),
     why: 'a checkpoint keeps the deadline of the granting: renewals are gone after a restart (etcd issue 9888)',
     seed: 1,
-    world: {
-      ...{ ...calm, simulatedMs: 15_000, paceMs: 40, clients: 2, leaseClients: 4, checkpointBytes: 4 * kib },
-      ...{ families: ['crashes'], drills: ['deposed', 'handover', 'standstill'], drillEveryMs: 300 },
-      options: { ...shortElections, leaseReads: true },
-    },
+    world: practising(['deposed', 'handover', 'standstill'], {
+      simulatedMs: 15_000,
+      paceMs: 40,
+      clients: 2,
+      leaseClients: 4,
+      checkpointBytes: 4 * kib,
+      families: ['crashes'],
+      drillEveryMs: 300,
+      options: { leaseReads: true },
+    }),
   },
   {
     name: 'quiet-hours-forgotten',
@@ -276,7 +286,8 @@ const state = [
     seed: 14,
     // Nobody else looks for damage.
     world: practising(['block'], {
-      ...{ simulatedMs: 12_000, checkpointBytes: 4 * kib },
+      simulatedMs: 12_000,
+      checkpointBytes: 4 * kib,
       integrity: { scrub: { periodMs: 0, bytesPerSecond: 1 }, hashEvery: 1e6 },
     }),
   },

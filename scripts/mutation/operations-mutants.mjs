@@ -1,6 +1,8 @@
 /** @typedef {import('./mutants.mjs').Mutant} Mutant */
 /** @typedef {import('./mutants.mjs').World} World */
 
+const short = { simulatedMs: 1, paceMs: 1000, families: [], options: { electionTimeoutMs: 500 } };
+
 /**
  * A run of the operations world with one runbook, and no faults unless they are given.
  *
@@ -9,7 +11,8 @@
  * @returns {World}
  */
 const operating = (operations, more) => ({
-  ...{ simulatedMs: 1, paceMs: 1000, families: [], options: { electionTimeoutMs: 500 }, ...more },
+  ...short,
+  ...more,
   operations: { founders: 3, autopilot: false, firstLevel: 6, crashChance: 0, burst: false, ...operations },
 });
 

@@ -1,10 +1,9 @@
+import { idle, withKvMethod } from './shared-parts.mjs';
+
 /** @typedef {import('./mutants.mjs').Mutant} Mutant */
 
 /** @type {Mutant['world']} */
-const world = {
-  ...{ members: 3, lateMembers: 0, remotes: 1, families: [], simulatedMs: 15_000, paceMs: 500, clients: 1 },
-  ...{ recipeClients: 8, recipesUsed: ['job queue'], options: { electionTimeoutMs: 300, heartbeatMs: 30 } },
-};
+const world = { ...idle, remotes: 1, simulatedMs: 15_000, recipeClients: 8, recipesUsed: ['job queue'] };
 
 /** Bugs of the job queue. @type {readonly Mutant[]} */
 export const queueMutants = [
@@ -52,9 +51,7 @@ export const queueMutants = [
       function (context, ...rest) {
         const { kv } = context.place;
         const txn = (/** @type {object} */ spec, /** @type {unknown} */ opts) => kv.txn({ ...spec, compare: [] }, opts);
-        const get = (/** @type {any} */ _, /** @type {string | symbol} */ key) =>
-          key === 'txn' ? txn : typeof kv[key] === 'function' ? kv[key].bind(kv) : kv[key];
-        return new JobClaims({ ...context, place: { ...context.place, kv: new Proxy({}, { get }) } }, ...rest);
+        return new JobClaims({ ...context, place: withKvMethod(context.place, 'txn', txn) }, ...rest);
       },
     why: 'a claim does not compare the pause key, so a busy worker goes on after a pause',
     seed: 1,

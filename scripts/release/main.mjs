@@ -26,19 +26,13 @@ const folder = path.resolve('build', values.draft ? 'draft' : 'release');
 fs.rmSync(folder, { recursive: true, force: true });
 fs.mkdirSync(folder, { recursive: true });
 const tarball = releaseTarball(folder);
-for (const linter of [
-  ['node_modules/publint/src/cli.js', 'run', tarball, '--strict'],
-  // The engine's worker is a program that a peer starts. Nothing imports it.
-  [
-    'node_modules/@arethetypeswrong/cli/dist/index.js',
-    tarball,
-    '-f',
-    'table-flipped',
-    '--exclude-entrypoints',
-    'engine-worker',
-  ],
-]) {
+/** @param {string[]} linter */
+function lint(...linter) {
   if (spawnSync(process.execPath, linter, { stdio: 'inherit' }).status !== 0) process.exit(1);
 }
+lint('node_modules/publint/src/cli.js', 'run', tarball, '--strict');
+// The engine's worker is a program that a peer starts. Nothing imports it.
+const excluded = ['--exclude-entrypoints', 'engine-worker'];
+lint('node_modules/@arethetypeswrong/cli/dist/index.js', tarball, '-f', 'table-flipped', ...excluded);
 const command = values.draft ? 'Install this draft with:\n\n  npm install' : 'Publish it with:\n\n  npm publish';
 console.log(`Built coterie ${version}. ${command} "${tarball}"`);

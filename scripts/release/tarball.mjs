@@ -1,9 +1,6 @@
 import fs from 'node:fs';
 import path from 'node:path';
-import { fileURLToPath } from 'node:url';
-import { Folder } from '../install/folder.mjs';
-
-const root = fileURLToPath(new URL('../..', import.meta.url));
+import { Folder, root } from '../install/folder.mjs';
 
 /** What only a checkout can use. `private` keeps a checkout from being published. */
 const checkoutOnly = ['private', 'files', 'workspaces', 'scripts', 'devDependencies', '@coterie/source'];

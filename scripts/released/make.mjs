@@ -65,14 +65,6 @@ function writeData(folder, level) {
   return data;
 }
 
-/** @param {string} folder with the packed build */
-async function numbersOf(folder) {
-  const { newestFeatureLevel } = await import(
-    pathToFileURL(path.join(folder, 'node_modules/@coterie/mvcc/dist/index.js')).href
-  );
-  return { newestFeatureLevel };
-}
-
 /** @param {string} given @param {string | undefined} name its version, if package.json has another */
 async function make(given, name) {
   const git = (/** @type {string[]} */ ...args) =>
@@ -94,14 +86,15 @@ async function make(given, name) {
       fs.writeFileSync(path.join(installed, 'node_modules', file), content);
     }
     linkDependencies(installed);
-    const numbers = await numbersOf(installed);
-    const data = filesBelow(writeData(installed, numbers.newestFeatureLevel));
+    const mvcc = pathToFileURL(path.join(installed, 'node_modules/@coterie/mvcc/dist/index.js'));
+    const { newestFeatureLevel } = await import(mvcc.href);
+    const data = filesBelow(writeData(installed, newestFeatureLevel));
     const { version } = JSON.parse(fs.readFileSync(path.join(source, 'package.json'), 'utf8'));
     const manifest = {
       commit,
       version: name ?? version,
       committed: git('show', '-s', '--format=%cI', commit),
-      ...numbers,
+      newestFeatureLevel,
     };
 
     fs.mkdirSync(fixture(release, ''), { recursive: true });
