@@ -27,7 +27,9 @@ beforeAll(async () => {
   const [port = 0] = await freePorts(1);
   const url = `ws://127.0.0.1:${port}`;
   peer = await openPeer({
-    ...{ name: 'a', dataDir: path.join(folder, 'a'), listen: { port, host: '127.0.0.1' } },
+    name: 'a',
+    dataDir: path.join(folder, 'a'),
+    listen: { port, host: '127.0.0.1' },
     cluster: { id: 'orders', peers: { a: url }, secret: 'the secret of the whole cluster' },
     clients: { app: { secret, roles: { 'app/': 'write' } } },
   });
@@ -99,7 +101,9 @@ describe('the benchmark of a running cluster', { timeout }, () => {
     const [port = 0] = await freePorts(1);
     const url = `ws://127.0.0.1:${port}`;
     const doomed = await openPeer({
-      ...{ name: 'a', dataDir: path.join(folder, 'doomed'), listen: { port, host: '127.0.0.1' } },
+      name: 'a',
+      dataDir: path.join(folder, 'doomed'),
+      listen: { port, host: '127.0.0.1' },
       cluster: { id: 'doomed', peers: { a: url }, secret },
     });
     onTestFinished(() => doomed.close());

@@ -4,7 +4,12 @@ import { queueVerdicts, type QueueRow } from '../src/queue/queue-report.js';
 
 function missed({ drain = 300, large = 700, rssMiB = 640, heapMiB = 256 }): string[] {
   const row = (name: string, system: string, opsPerSec: number): QueueRow => ({
-    ...{ case: name, system, what: '', jobs: 1, opsPerSec, usPerOp: 1e6 / opsPerSec },
+    case: name,
+    system,
+    what: '',
+    jobs: 1,
+    opsPerSec,
+    usPerOp: 1e6 / opsPerSec,
   });
   const memory = [
     { rssBefore: 0, rss: 0, heap: 0 },

@@ -15,8 +15,19 @@ const rows = Object.entries(rates).flatMap(([system, opsPerSec]) =>
   cells
     .filter((cell) => supports(system, cell))
     .map(({ case: name, clients, members, keys, valueBytes, watchers, perSecond }): Row => ({
-      ...{ case: name, clients, members, keys, valueBytes, system, opsPerSec },
-      ...{ seconds: 1, p50Us: 1_500, p99Us: 20_000, p999Us: 0, maxUs: 0, errors: 0 },
+      case: name,
+      clients,
+      members,
+      keys,
+      valueBytes,
+      system,
+      opsPerSec,
+      seconds: 1,
+      p50Us: 1_500,
+      p99Us: 20_000,
+      p999Us: 0,
+      maxUs: 0,
+      errors: 0,
       ...(watchers === undefined ? {} : { watchers }),
       ...(perSecond === undefined ? {} : { offeredPerSec: perSecond }),
     })),

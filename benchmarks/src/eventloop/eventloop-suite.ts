@@ -70,7 +70,11 @@ async function block(members: readonly Worker[], mode: Mode, role: Role, ms: num
   ]);
   await ask(blocked, 'release').catch(() => undefined);
   return {
-    ...{ mode, role, ms, held, takenOver },
+    mode,
+    role,
+    ms,
+    held,
+    takenOver,
     elections: (await standing(members)).term - term,
     failed: puts.reduce((sum, each) => sum + each.failed, 0),
     slowestMs: Math.max(...puts.map(({ maxUs }) => maxUs / 1000)),

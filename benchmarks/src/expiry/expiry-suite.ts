@@ -62,8 +62,15 @@ async function measure(system: ExpirySystem, name: string, keys: number, signal:
   await untilEmpty(system, signal);
   const goneMs = performance.now() - dueAt;
   return {
-    ...{ case: `expiry of ${keys.toLocaleString('en-US')} keys`, system: name, putsPerSec, putStallMs, rssMiB, goneMs },
-    ...{ opsPerSec: keys / (goneMs / 1_000), usPerOp: (goneMs * 1_000) / keys, stallMs: system.takeStallMs() },
+    case: `expiry of ${keys.toLocaleString('en-US')} keys`,
+    system: name,
+    putsPerSec,
+    putStallMs,
+    rssMiB,
+    goneMs,
+    opsPerSec: keys / (goneMs / 1_000),
+    usPerOp: (goneMs * 1_000) / keys,
+    stallMs: system.takeStallMs(),
     note: notes.filter((note) => note !== undefined).join('; '),
   };
 }

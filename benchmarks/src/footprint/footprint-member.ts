@@ -42,7 +42,9 @@ serveWorker({
 
 const calledMs = machineMs();
 const opening = openPeer({
-  ...{ name, dataDir, listen: { port, host: '127.0.0.1' } },
+  name,
+  dataDir,
+  listen: { port, host: '127.0.0.1' },
   cluster: { id: 'footprint', peers },
 });
 const ready = opening.then(async (peer) => {

@@ -50,7 +50,8 @@ export class MemberCluster {
     await line.forward(own!, this.#ports[name]!, true);
     for (const [i, other] of others.entries()) await line.forward(detours[i]!, this.#ports[other]!, false);
     this.#detour = {
-      ...{ name, own: url(own!) },
+      name,
+      own: url(own!),
       others: Object.fromEntries(others.map((other, i) => [other, url(detours[i]!)])),
     };
     return line;
@@ -62,7 +63,9 @@ export class MemberCluster {
     const elsewhere = detour === undefined ? {} : detour.name === name ? detour.others : { [detour.name]: detour.own };
     const dataDir = path.join(this.#folder, name);
     const options: FootprintMemberOptions = {
-      ...{ name, port: this.#ports[name]!, dataDir },
+      name,
+      port: this.#ports[name]!,
+      dataDir,
       peers: { ...this.peers, ...elsewhere },
     };
     const worker = new Worker(name, module, options);

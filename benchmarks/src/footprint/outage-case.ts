@@ -44,7 +44,11 @@ export async function outage(options: SuiteOptions): Promise<Figures> {
       pauses.push(...(await writers.ask<readonly Pauses[]>({ type: 'told' })));
       const failed = Object.entries(sumOfCodes(pauses.map((one) => one.failed))).map(([code, n]) => `${n} ${code}`);
       return {
-        ...{ case: 'all', system: 'coterie', ms: median(ms), longestMs: Math.max(...ms), calledMs: median(calledMs) },
+        case: 'all',
+        system: 'coterie',
+        ms: median(ms),
+        longestMs: Math.max(...ms),
+        calledMs: median(calledMs),
         note: `${ms.length} times; three members were ready after ${median(readyMs).toFixed(0)} ms; ${failed.length === 0 ? 'no put failed' : `puts failed: ${failed.join(', ')}`}`,
       };
     } finally {

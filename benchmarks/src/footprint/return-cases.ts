@@ -42,9 +42,14 @@ export async function lagging(options: SuiteOptions): Promise<Figures> {
       const states = await cluster.order<readonly StateChange[]>(name, { do: 'states' });
       await writer.call({ type: 'unload' });
       return {
-        ...{ case: 'lagging', system: 'coterie', ms: answeredMs - begunMs, sentMiB: sumOf(sentMiB) },
-        ...{ stallMs: own.loopStallMs, leaderStallMs: leaders.loopStallMs },
-        ...{ leaderMiB: mebibytes(rssBytes), leaderPeakMiB: mebibytes(leaders.rssBytes) },
+        case: 'lagging',
+        system: 'coterie',
+        ms: answeredMs - begunMs,
+        sentMiB: sumOf(sentMiB),
+        stallMs: own.loopStallMs,
+        leaderStallMs: leaders.loopStallMs,
+        leaderMiB: mebibytes(rssBytes),
+        leaderPeakMiB: mebibytes(leaders.rssBytes),
         note: [
           `${Math.round((puts * 1000) / ms)} puts a second were made`,
           `values of ${mebibytes((puts + leaders.puts) * cutLoad.valueBytes).toFixed(1)} MiB since the cut`,
@@ -139,8 +144,11 @@ async function comeBack(cluster: MemberCluster, absence: Absence, signal: AbortS
   const own = await cluster.mark(name);
   const states = await cluster.order<readonly StateChange[]>(name, { do: 'states' });
   return {
-    ...{ case: `catch-up, ${absence.name}`, system: 'coterie', ms: (await applied) - begunMs },
-    ...{ stallMs: own.loopStallMs, leaderStallMs: Math.max(...marks.map(({ loopStallMs }) => loopStallMs)) },
+    case: `catch-up, ${absence.name}`,
+    system: 'coterie',
+    ms: (await applied) - begunMs,
+    stallMs: own.loopStallMs,
+    leaderStallMs: Math.max(...marks.map(({ loopStallMs }) => loopStallMs)),
     leaderMiB: mebibytes(before.rssBytes),
     leaderPeakMiB: mebibytes(Math.max(...marks.map(({ rssBytes }) => rssBytes))),
     note: `${commitIndex - first.commitIndex} entries; it said ${statesSince(states, begunMs)}`,

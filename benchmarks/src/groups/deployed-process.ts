@@ -25,7 +25,9 @@ export async function openKv({ build, peers, member }: StoreOptions): Promise<Op
   const peer =
     member &&
     (await coterie.openPeer({
-      ...{ name: member.name, dataDir: member.dataDir, listen: { port: member.port, host: '127.0.0.1' } },
+      name: member.name,
+      dataDir: member.dataDir,
+      listen: { port: member.port, host: '127.0.0.1' },
       cluster: { ...cluster, peers },
     }));
   await peer?.ready();

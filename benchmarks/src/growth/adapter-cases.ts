@@ -3,7 +3,7 @@ import type { Peer } from 'coterie';
 import { CoterieStore } from 'coterie/express-session';
 import { KeyvCoterie } from 'coterie/keyv';
 import { coterieDriver } from 'coterie/unstorage';
-import { atOnce, cycling, fill, type GrowthCase } from './growth-case.js';
+import { atOnce, cycling, fill, growthCase, type GrowthCase } from './growth-case.js';
 
 /** Each adapter, as a write and a read of one key. */
 const adapters: Record<string, (peer: Peer) => (key: string) => Promise<unknown>> = {
@@ -27,27 +27,23 @@ const adapters: Record<string, (peer: Peer) => (key: string) => Promise<unknown>
   },
 };
 
-const keyCases = Object.entries(adapters).map(([name, open]): GrowthCase => ({
-  ...{ name: `${name}-keys`, operation: 'set and get', size: 500 },
-  async prepare({ peer, size }) {
+const keyCases = Object.entries(adapters).map(([name, open]): GrowthCase =>
+  growthCase(`${name}-keys`, 'set and get', 500, async ({ peer, size }) => {
     const use = open(peer);
     await fill(size, (n) => use(`key-${n}`));
     return cycling(size, (n) => use(`key-${n}`));
-  },
-}));
+  }),
+);
 
 export const adapterCases: readonly GrowthCase[] = [
   ...keyCases,
-  {
-    ...{ name: 'session-waiters', operation: 'get and touch, all in one tick', size: 50 },
-    async prepare({ peer, size }) {
-      const store = new CoterieStore(peer);
-      await promisify((done: (error: unknown) => void) => store.set('one', { cookie: {} }, done))();
-      return () =>
-        atOnce(size, async () => {
-          await promisify((done: (error: unknown) => void) => store.get('one', done))();
-          await promisify((done: (error: unknown) => void) => store.touch('one', { cookie: {} }, done))();
-        });
-    },
-  },
+  growthCase('session-waiters', 'get and touch, all in one tick', 50, async ({ peer, size }) => {
+    const store = new CoterieStore(peer);
+    await promisify((done: (error: unknown) => void) => store.set('one', { cookie: {} }, done))();
+    return () =>
+      atOnce(size, async () => {
+        await promisify((done: (error: unknown) => void) => store.get('one', done))();
+        await promisify((done: (error: unknown) => void) => store.touch('one', { cookie: {} }, done))();
+      });
+  }),
 ];

@@ -1,21 +1,18 @@
 import { createBarriers } from 'coterie';
-import { atOnce, inTurn, type GrowthCase } from './growth-case.js';
+import { atOnce, growthCase, inTurn, type GrowthCase } from './growth-case.js';
 
 export const barrierCases: readonly GrowthCase[] = [
+  growthCase('barrier-waiters', 'wait', 200, ({ peer, size }) => async () => {
+    const barrier = createBarriers(peer).barrier('one');
+    await barrier.hold();
+    const waits = atOnce(size, () => barrier.wait());
+    await barrier.release();
+    return waits;
+  }),
   {
-    ...{ name: 'barrier-waiters', operation: 'wait', size: 200 },
-    prepare:
-      ({ peer, size }) =>
-      async () => {
-        const barrier = createBarriers(peer).barrier('one');
-        await barrier.hold();
-        const waits = atOnce(size, () => barrier.wait());
-        await barrier.release();
-        return waits;
-      },
-  },
-  {
-    ...{ name: 'double-barrier-parties', operation: 'enter and leave', size: 10 },
+    name: 'double-barrier-parties',
+    operation: 'enter and leave',
+    size: 10,
     documented: 'docs/recipes/barriers.md',
     prepare({ peer, size }) {
       const barrier = createBarriers(peer).doubleBarrier('one', size);
@@ -23,11 +20,9 @@ export const barrierCases: readonly GrowthCase[] = [
     },
   },
   ...[1, 1_000].map((width): GrowthCase => ({
-    ...{
-      name: width === 1 ? 'latch-parties' : 'latch-concurrent-parties',
-      operation: 'countDown',
-      size: 100,
-    },
+    name: width === 1 ? 'latch-parties' : 'latch-concurrent-parties',
+    operation: 'countDown',
+    size: 100,
     documented: 'docs/recipes/barriers.md',
     prepare:
       ({ peer, size }) =>

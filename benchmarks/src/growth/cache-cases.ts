@@ -1,11 +1,13 @@
 import { createCache } from 'coterie';
-import { atOnce, cycling, fill, inTurn, type GrowthCase } from './growth-case.js';
+import { atOnce, cycling, fill, growthCase, inTurn, type GrowthCase } from './growth-case.js';
 
 const documented = 'docs/recipes/cache.md';
 const options = { name: 'users', load: (key: string): string => key, ttlMs: 600_000 };
 
 const keyCases = (['get', 'invalidate'] as const).map((method): GrowthCase => ({
-  ...{ name: `cache-${method}-keys`, operation: method, size: 500 },
+  name: `cache-${method}-keys`,
+  operation: method,
+  size: 500,
   ...(method === 'get' ? { documented } : {}),
   async prepare({ peer, size, own }) {
     const cache = own(createCache(peer, { ...options, l1: { max: size } }));
@@ -18,7 +20,9 @@ const keyCases = (['get', 'invalidate'] as const).map((method): GrowthCase => ({
 export const cacheCases: readonly GrowthCase[] = [
   ...keyCases,
   ...(['waiters', 'loads'] as const).map((dimension): GrowthCase => ({
-    ...{ name: `cache-${dimension}`, operation: 'miss, all in one tick', size: 500 },
+    name: `cache-${dimension}`,
+    operation: 'miss, all in one tick',
+    size: 500,
     documented,
     prepare({ peer, size, own, untimed }) {
       const cache = own(createCache(peer, options));
@@ -28,20 +32,14 @@ export const cacheCases: readonly GrowthCase[] = [
       };
     },
   })),
-  {
-    ...{ name: 'cache-history', operation: 'set with level 2', size: 500 },
-    async prepare({ peer, size, own }) {
-      const cache = own(createCache(peer, { ...options, l2: new Map<string, string>() }));
-      await fill(size, (n) => cache.set(`old-${n}`, 'value'));
-      return cycling(100, (n) => cache.set(`key-${n}`, 'value'));
-    },
-  },
-  {
-    ...{ name: 'cache-processes', operation: 'invalidation in one process', size: 3 },
-    async prepare({ clients, size, own }) {
-      const caches = (await clients(size)).map((client) => own(createCache(client, options)));
-      await atOnce(size, (n) => caches[n]!.ready());
-      return async () => size * (await inTurn(50, (n) => caches[n % size]!.invalidate('one')));
-    },
-  },
+  growthCase('cache-history', 'set with level 2', 500, async ({ peer, size, own }) => {
+    const cache = own(createCache(peer, { ...options, l2: new Map<string, string>() }));
+    await fill(size, (n) => cache.set(`old-${n}`, 'value'));
+    return cycling(100, (n) => cache.set(`key-${n}`, 'value'));
+  }),
+  growthCase('cache-processes', 'invalidation in one process', 3, async ({ clients, size, own }) => {
+    const caches = (await clients(size)).map((client) => own(createCache(client, options)));
+    await atOnce(size, (n) => caches[n]!.ready());
+    return async () => size * (await inTurn(50, (n) => caches[n % size]!.invalidate('one')));
+  }),
 ];

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { createCron, type AnyKv } from 'coterie';
-import { atOnce, fill, type GrowthCase, type Round, type Scene } from './growth-case.js';
+import { atOnce, fill, growthCase, type GrowthCase, type Round, type Scene } from './growth-case.js';
 
 const tz = 'Europe/Berlin';
 const periodMs = 2_000;
@@ -21,23 +21,19 @@ async function dueTogether({ own }: Scene, stores: readonly AnyKv[], jobs: numbe
 }
 
 export const cronCases: readonly GrowthCase[] = [
+  growthCase('cron-schedule-jobs', 'schedule, all in one tick', 100, ({ peer, size, untimed }) => {
+    let next = 0;
+    return async () => {
+      const schedule = () => createCron(peer).schedule(`job-${next++}`, '0 3 * * *', () => undefined, { tz });
+      const jobs = await Promise.all(Array.from({ length: size }, schedule));
+      return untimed(() => atOnce(size, (n) => jobs[n]!.close()));
+    };
+  }),
+  growthCase('cron-due-jobs', 'run, all due together', 100, (scene) => dueTogether(scene, [scene.peer], scene.size)),
   {
-    ...{ name: 'cron-schedule-jobs', operation: 'schedule, all in one tick', size: 100 },
-    prepare({ peer, size, untimed }) {
-      let next = 0;
-      return async () => {
-        const schedule = () => createCron(peer).schedule(`job-${next++}`, '0 3 * * *', () => undefined, { tz });
-        const jobs = await Promise.all(Array.from({ length: size }, schedule));
-        return untimed(() => atOnce(size, (n) => jobs[n]!.close()));
-      };
-    },
-  },
-  {
-    ...{ name: 'cron-due-jobs', operation: 'run, all due together', size: 100 },
-    prepare: (scene) => dueTogether(scene, [scene.peer], scene.size),
-  },
-  {
-    ...{ name: 'cron-processes', operation: 'run', size: 3 },
+    name: 'cron-processes',
+    operation: 'run',
+    size: 3,
     documented: 'docs/recipes/jobs.md',
     prepare: async (scene) => dueTogether(scene, await scene.clients(scene.size), 3),
   },

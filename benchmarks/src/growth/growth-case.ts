@@ -30,6 +30,11 @@ export interface GrowthCase {
   prepare(scene: Scene): Promise<Round> | Round;
 }
 
+/** A case whose cost must not grow. */
+export function growthCase(name: string, operation: string, size: number, prepare: GrowthCase['prepare']): GrowthCase {
+  return { name, operation, size, prepare };
+}
+
 /** Starts all calls in one tick. @returns their number */
 export async function atOnce(count: number, call: (n: number) => unknown): Promise<number> {
   await Promise.all(Array.from({ length: count }, (_, n) => call(n)));

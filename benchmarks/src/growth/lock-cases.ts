@@ -1,5 +1,5 @@
 import { createLocks, type AnyKv } from 'coterie';
-import { atOnce, cycling, fill, inTurn, type GrowthCase } from './growth-case.js';
+import { atOnce, cycling, fill, growthCase, inTurn, type GrowthCase } from './growth-case.js';
 
 const nothing = (): undefined => undefined;
 const release = async (lock: Promise<{ release(): Promise<unknown> } | undefined>) => (await lock)?.release();
@@ -14,22 +14,16 @@ const kinds: Record<string, (kv: AnyKv, name: string, n: number) => Promise<unkn
 /** The dimensions that all recipes with a wait queue have. */
 export function queueCases(kind: string, operation: string, use: (typeof kinds)[string]): GrowthCase[] {
   return [
+    growthCase(`${kind}-waiters`, `${operation}, all in one tick`, 500, ({ peer, size }) => {
+      return () => atOnce(size, (n) => use(peer, 'one', n));
+    }),
+    growthCase(`${kind}-names`, `${operation}, all in one tick`, 500, ({ peer, size }) => {
+      return () => atOnce(size, (n) => use(peer, `name-${n}`, n));
+    }),
     {
-      ...{ name: `${kind}-waiters`, operation: `${operation}, all in one tick`, size: 500 },
-      prepare:
-        ({ peer, size }) =>
-        () =>
-          atOnce(size, (n) => use(peer, 'one', n)),
-    },
-    {
-      ...{ name: `${kind}-names`, operation: `${operation}, all in one tick`, size: 500 },
-      prepare:
-        ({ peer, size }) =>
-        () =>
-          atOnce(size, (n) => use(peer, `name-${n}`, n)),
-    },
-    {
-      ...{ name: `${kind}-processes`, operation: `${operation}, contended`, size: 3 },
+      name: `${kind}-processes`,
+      operation: `${operation}, contended`,
+      size: 3,
       documented: `docs/recipes/${kind === 'election' ? 'leadership' : 'locks'}.md`,
       async prepare({ clients, size }) {
         const all = await clients(size);
@@ -41,84 +35,64 @@ export function queueCases(kind: string, operation: string, use: (typeof kinds)[
 
 export const lockCases: readonly GrowthCase[] = [
   ...Object.entries(kinds).flatMap(([kind, use]) => queueCases(kind, 'lock', use)),
-  {
-    ...{ name: 'mutex-remote-waiters', operation: 'lock by a client, all in one tick', size: 500 },
-    async prepare({ clients, size }) {
-      const mutex = createLocks((await clients(1))[0]!).mutex('one');
-      return () => atOnce(size, () => mutex.run(nothing));
-    },
-  },
-  {
-    ...{ name: 'mutex-held', operation: 'lock beside held locks', size: 500 },
-    async prepare({ peer, size }) {
-      const locks = createLocks(peer);
-      await fill(size, (n) => locks.mutex(`held-${n}`).acquire());
-      return cycling(10, (n) => locks.mutex(`name-${n}`).run(nothing));
-    },
-  },
-  {
-    ...{ name: 'mutex-history', operation: 'lock after earlier holders', size: 200 },
-    async prepare({ peer, size }) {
-      const mutex = createLocks(peer).mutex('one');
-      await atOnce(size, () => mutex.run(nothing));
-      return () => inTurn(100, () => mutex.run(nothing));
-    },
-  },
-  {
-    ...{ name: 'mutex-observed-waiters', operation: 'lock with an observer', size: 200 },
-    prepare({ peer, size }) {
-      const mutex = createLocks(peer).mutex('one');
-      void (async () => {
-        for await (const { waiters } of mutex.observe()) if (waiters >= size) throw new Error('too many waiters');
-      })();
-      return () => atOnce(size, () => mutex.run(nothing));
-    },
-  },
-  {
-    ...{ name: 'mutex-try-waiters', operation: 'tryAcquire that fails', size: 200 },
-    async prepare({ peer, size }) {
-      const mutex = createLocks(peer).mutex('one');
-      await mutex.acquire();
-      // They wait until the peer closes.
-      atOnce(size, () => mutex.acquire()).catch(nothing);
-      // Calls keep their order, so all of them are in the queue after this one.
-      await mutex.tryAcquire();
-      return () => inTurn(20, () => mutex.tryAcquire());
-    },
-  },
-  {
-    ...{ name: 'semaphore-remote-holders', operation: 'acquire by a client', size: 200 },
-    async prepare({ peer, clients, size }) {
-      const semaphoreOf = (kv: AnyKv) => createLocks(kv).semaphore('one', { limit: size + 1 });
-      await fill(size, () => semaphoreOf(peer).acquire());
-      const semaphore = semaphoreOf((await clients(1))[0]!);
-      // A process reads the holders once.
-      await semaphore.run(nothing);
-      return () => inTurn(20, () => semaphore.run(nothing));
-    },
-  },
-  {
-    ...{ name: 'rw-holders', operation: 'read lock', size: 200 },
-    async prepare({ peer, size }) {
-      const rw = createLocks(peer).rw('one');
-      await fill(size, () => rw.read());
-      return () => inTurn(20, () => release(rw.read()));
-    },
-  },
-  ...(['acquire', 'tryAcquire'] as const).map((method): GrowthCase => ({
-    ...{ name: method === 'acquire' ? 'semaphore-holders' : 'semaphore-try-holders', operation: method, size: 200 },
-    async prepare({ peer, size }) {
-      const semaphore = createLocks(peer).semaphore('one', { limit: size + 1 });
-      await fill(size, () => semaphore.acquire());
-      return () => inTurn(20, () => release(semaphore[method]()));
-    },
-  })),
-  {
-    ...{ name: 'semaphore-full-holders', operation: 'tryAcquire that fails', size: 200 },
-    async prepare({ peer, size }) {
-      const semaphore = createLocks(peer).semaphore('one', { limit: size });
-      await fill(size, () => semaphore.acquire());
-      return () => inTurn(20, () => semaphore.tryAcquire());
-    },
-  },
+  growthCase('mutex-remote-waiters', 'lock by a client, all in one tick', 500, async ({ clients, size }) => {
+    const mutex = createLocks((await clients(1))[0]!).mutex('one');
+    return () => atOnce(size, () => mutex.run(nothing));
+  }),
+  growthCase('mutex-held', 'lock beside held locks', 500, async ({ peer, size }) => {
+    const locks = createLocks(peer);
+    await fill(size, (n) => locks.mutex(`held-${n}`).acquire());
+    return cycling(10, (n) => locks.mutex(`name-${n}`).run(nothing));
+  }),
+  growthCase('mutex-history', 'lock after earlier holders', 200, async ({ peer, size }) => {
+    const mutex = createLocks(peer).mutex('one');
+    await atOnce(size, () => mutex.run(nothing));
+    return () => inTurn(100, () => mutex.run(nothing));
+  }),
+  growthCase('mutex-observed-waiters', 'lock with an observer', 200, ({ peer, size }) => {
+    const mutex = createLocks(peer).mutex('one');
+    void (async () => {
+      for await (const { waiters } of mutex.observe()) if (waiters >= size) throw new Error('too many waiters');
+    })();
+    return () => atOnce(size, () => mutex.run(nothing));
+  }),
+  growthCase('mutex-try-waiters', 'tryAcquire that fails', 200, async ({ peer, size }) => {
+    const mutex = createLocks(peer).mutex('one');
+    await mutex.acquire();
+    // They wait until the peer closes.
+    atOnce(size, () => mutex.acquire()).catch(nothing);
+    // Calls keep their order, so all of them are in the queue after this one.
+    await mutex.tryAcquire();
+    return () => inTurn(20, () => mutex.tryAcquire());
+  }),
+  growthCase('semaphore-remote-holders', 'acquire by a client', 200, async ({ peer, clients, size }) => {
+    const semaphoreOf = (kv: AnyKv) => createLocks(kv).semaphore('one', { limit: size + 1 });
+    await fill(size, () => semaphoreOf(peer).acquire());
+    const semaphore = semaphoreOf((await clients(1))[0]!);
+    // A process reads the holders once.
+    await semaphore.run(nothing);
+    return () => inTurn(20, () => semaphore.run(nothing));
+  }),
+  growthCase('rw-holders', 'read lock', 200, async ({ peer, size }) => {
+    const rw = createLocks(peer).rw('one');
+    await fill(size, () => rw.read());
+    return () => inTurn(20, () => release(rw.read()));
+  }),
+  ...(['acquire', 'tryAcquire'] as const).map((method): GrowthCase =>
+    growthCase(
+      method === 'acquire' ? 'semaphore-holders' : 'semaphore-try-holders',
+      method,
+      200,
+      async ({ peer, size }) => {
+        const semaphore = createLocks(peer).semaphore('one', { limit: size + 1 });
+        await fill(size, () => semaphore.acquire());
+        return () => inTurn(20, () => release(semaphore[method]()));
+      },
+    ),
+  ),
+  growthCase('semaphore-full-holders', 'tryAcquire that fails', 200, async ({ peer, size }) => {
+    const semaphore = createLocks(peer).semaphore('one', { limit: size });
+    await fill(size, () => semaphore.acquire());
+    return () => inTurn(20, () => semaphore.tryAcquire());
+  }),
 ];

@@ -94,7 +94,9 @@ export async function measure(growthCase: GrowthCase, size: number, cpuMs: numbe
   const url = `ws://127.0.0.1:${port}`;
   const id = 'growth';
   const peer = await openPeer({
-    ...{ name: 'a', dataDir, listen: { port, host: '127.0.0.1' } },
+    name: 'a',
+    dataDir,
+    listen: { port, host: '127.0.0.1' },
     cluster: { id, peers: { a: url } },
   });
   const owned: { close(): unknown }[] = [];

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { createQueue, type AnyKv, type Queue } from 'coterie';
-import { cycling, inTurn, type GrowthCase, type Round, type Scene } from './growth-case.js';
+import { cycling, growthCase, inTurn, type GrowthCase, type Round, type Scene } from './growth-case.js';
 
 const documented = 'docs/recipes/queues.md';
 const hourMs = 3_600_000;
@@ -61,98 +61,71 @@ async function withFailedJobs({ peer, size }: Scene): Promise<Queue<unknown>> {
 }
 
 export const queueCases: readonly GrowthCase[] = [
+  growthCase('queue-add-backlog', 'add', 1_000, async ({ peer, size }) => {
+    const queue = queueOf(peer);
+    await addMany(queue, size);
+    return cycling(size, (n) => queue.add(n));
+  }),
+  growthCase('queue-backlog', 'run a job', 500, (scene) => draining(scene, scene.size)),
+  growthCase('queue-history', 'add and run, after completed jobs', 500, async (scene) => {
+    await completeJobs(scene);
+    return arriving(scene, [queueOf(scene.peer)]);
+  }),
+  growthCase('queue-delayed', 'run a job beside delayed ones', 500, async (scene) => {
+    await addMany(queueOf(scene.peer), scene.size, { delayMs: hourMs });
+    return draining(scene, 500);
+  }),
+  growthCase('queue-due', 'add and run, all due together', 200, ({ peer, size, own }) => {
+    const queue = queueOf(peer);
+    const { handler, calls } = counting();
+    own(queue.process(handler, { concurrency: 16 }));
+    return async () => {
+      await Promise.all([calls(size), addMany(queue, size, { delayMs: 100 })]);
+      return size;
+    };
+  }),
+  growthCase('queue-concurrency', 'run a job', 20, (scene) => draining(scene, 1_000, scene.size)),
   {
-    ...{ name: 'queue-add-backlog', operation: 'add', size: 1_000 },
-    async prepare({ peer, size }) {
-      const queue = queueOf(peer);
-      await addMany(queue, size);
-      return cycling(size, (n) => queue.add(n));
-    },
-  },
-  {
-    ...{ name: 'queue-backlog', operation: 'run a job', size: 500 },
-    prepare: (scene) => draining(scene, scene.size),
-  },
-  {
-    ...{ name: 'queue-history', operation: 'add and run, after completed jobs', size: 500 },
-    async prepare(scene) {
-      await completeJobs(scene);
-      return arriving(scene, [queueOf(scene.peer)]);
-    },
-  },
-  {
-    ...{ name: 'queue-delayed', operation: 'run a job beside delayed ones', size: 500 },
-    async prepare(scene) {
-      await addMany(queueOf(scene.peer), scene.size, { delayMs: hourMs });
-      return draining(scene, 500);
-    },
-  },
-  {
-    ...{ name: 'queue-due', operation: 'add and run, all due together', size: 200 },
-    prepare({ peer, size, own }) {
-      const queue = queueOf(peer);
-      const { handler, calls } = counting();
-      own(queue.process(handler, { concurrency: 16 }));
-      return async () => {
-        await Promise.all([calls(size), addMany(queue, size, { delayMs: 100 })]);
-        return size;
-      };
-    },
-  },
-  {
-    ...{ name: 'queue-concurrency', operation: 'run a job', size: 20 },
-    prepare: (scene) => draining(scene, 1_000, scene.size),
-  },
-  {
-    ...{ name: 'queue-idle-workers', operation: 'add and run', size: 2, documented },
+    name: 'queue-idle-workers',
+    operation: 'add and run',
+    size: 2,
+    documented,
     async prepare(scene) {
       const served = (await scene.clients(scene.size)).map((client) => queueOf(client));
       return arriving(scene, [queueOf(scene.peer)], served);
     },
   },
+  growthCase('queue-queues', 'add and run, beside idle queues', 20, (scene) => {
+    const all = Array.from({ length: scene.size }, (_, n) => queueOf(scene.peer, `jobs-${n}`));
+    return arriving(scene, all.slice(0, 1), all);
+  }),
+  growthCase('queue-failed', 'run a job beside failed ones', 200, async (scene) => {
+    await withFailedJobs(scene);
+    return draining(scene, 500);
+  }),
+  growthCase('queue-failed-page', 'list 100 failed jobs', 200, async (scene) => {
+    const queue = await withFailedJobs(scene);
+    return () => inTurn(10, () => queue.failed());
+  }),
   {
-    ...{ name: 'queue-queues', operation: 'add and run, beside idle queues', size: 20 },
-    prepare(scene) {
-      const all = Array.from({ length: scene.size }, (_, n) => queueOf(scene.peer, `jobs-${n}`));
-      return arriving(scene, all.slice(0, 1), all);
-    },
-  },
-  {
-    ...{ name: 'queue-failed', operation: 'run a job beside failed ones', size: 200 },
-    async prepare(scene) {
-      await withFailedJobs(scene);
-      return draining(scene, 500);
-    },
-  },
-  {
-    ...{ name: 'queue-failed-page', operation: 'list 100 failed jobs', size: 200 },
-    async prepare(scene) {
-      const queue = await withFailedJobs(scene);
-      return () => inTurn(10, () => queue.failed());
-    },
-  },
-  {
-    ...{ name: 'queue-counts', operation: 'count the jobs', size: 500, documented },
+    name: 'queue-counts',
+    operation: 'count the jobs',
+    size: 500,
+    documented,
     async prepare({ peer, size }) {
       const queue = queueOf(peer);
       await addMany(queue, size);
       return () => inTurn(10, () => queue.counts());
     },
   },
-  {
-    ...{ name: 'queue-counts-history', operation: 'count, after completed jobs', size: 500 },
-    async prepare(scene) {
-      await completeJobs(scene);
-      const queue = queueOf(scene.peer);
-      return () => inTurn(10, () => queue.counts());
-    },
-  },
-  {
-    ...{ name: 'queue-job-size', operation: 'add and run, per KiB', size: 20 },
-    prepare(scene) {
-      const queues = [queueOf(scene.peer)];
-      const round = arriving(scene, queues, queues, 'x'.repeat(scene.size * 1024));
-      return async () => (await round()) * scene.size;
-    },
-  },
+  growthCase('queue-counts-history', 'count, after completed jobs', 500, async (scene) => {
+    await completeJobs(scene);
+    const queue = queueOf(scene.peer);
+    return () => inTurn(10, () => queue.counts());
+  }),
+  growthCase('queue-job-size', 'add and run, per KiB', 20, (scene) => {
+    const queues = [queueOf(scene.peer)];
+    const round = arriving(scene, queues, queues, 'x'.repeat(scene.size * 1024));
+    return async () => (await round()) * scene.size;
+  }),
 ];

@@ -1,5 +1,5 @@
 import * as coterie from 'coterie';
-import { fill, inTurn, looping, type GrowthCase, type Scene } from './growth-case.js';
+import { fill, growthCase, inTurn, looping, type GrowthCase, type Scene } from './growth-case.js';
 
 const { createRegistry, roundRobin } = coterie;
 const balancers: Record<string, () => coterie.Balancer> = {
@@ -38,62 +38,55 @@ async function serviceOf(
 }
 
 export const registryCases: readonly GrowthCase[] = [
-  ...Object.entries(balancers).map(([name, balancer]): GrowthCase => ({
-    ...{ name: `${name}-instances`, operation: 'pick', size: 100 },
-    async prepare(scene) {
+  ...Object.entries(balancers).map(([name, balancer]): GrowthCase =>
+    growthCase(`${name}-instances`, 'pick', 100, async (scene) => {
       const service = await serviceOf(scene, balancer());
       return looping(1_000, (n) => service.pick({ hashKey: `user-${n}` }).done({ ok: true }));
-    },
-  })),
+    }),
+  ),
   {
-    ...{ name: 'consistent-hash-new-keys', operation: 'pick', size: 100, documented },
+    name: 'consistent-hash-new-keys',
+    operation: 'pick',
+    size: 100,
+    documented,
     async prepare(scene) {
       const service = await serviceOf(scene, coterie.consistentHash());
       let next = 0;
       return looping(1_000, () => service.pick({ hashKey: `user-${next++}` }).done({ ok: true }));
     },
   },
+  growthCase('consistent-hash-in-flight', 'pick', 100, async (scene) => {
+    const service = await serviceOf(scene, coterie.consistentHash());
+    const active: ReturnType<coterie.Service['pick']>[] = [];
+    return looping(1_000, (n) => {
+      active[n % 200]?.done({ ok: true });
+      active[n % 200] = service.pick({ hashKey: `user-${n}` });
+    });
+  }),
+  growthCase('registry-outage', 'failed pick', 100, async (scene) => {
+    const service = await serviceOf(scene);
+    const fail = () => service.pick().done({ ok: false });
+    // Ejects half of the instances.
+    await inTurn(10 * scene.size, fail);
+    return looping(1_000, fail);
+  }),
+  growthCase('registry-open-breakers', 'call', 100, async (scene) => {
+    const { once } = coterie.resilience;
+    const resilience = { ...once, breaker: { ...once.breaker, callsPerSecond: 0, restMs: 600_000 } };
+    const service = await serviceOf(scene, roundRobin(), resilience);
+    const fail = () => Promise.reject(new Error('down'));
+    await inTurn(scene.size / 2, () => service.call(fail, { fallback: () => undefined }));
+    return () => inTurn(1_000, () => service.call(() => undefined));
+  }),
+  growthCase('registry-calls', 'call', 100, async (scene) => {
+    const service = await serviceOf(scene);
+    return () => inTurn(1_000, () => service.call(() => undefined));
+  }),
   {
-    ...{ name: 'consistent-hash-in-flight', operation: 'pick', size: 100 },
-    async prepare(scene) {
-      const service = await serviceOf(scene, coterie.consistentHash());
-      const active: ReturnType<coterie.Service['pick']>[] = [];
-      return looping(1_000, (n) => {
-        active[n % 200]?.done({ ok: true });
-        active[n % 200] = service.pick({ hashKey: `user-${n}` });
-      });
-    },
-  },
-  {
-    ...{ name: 'registry-outage', operation: 'failed pick', size: 100 },
-    async prepare(scene) {
-      const service = await serviceOf(scene);
-      const fail = () => service.pick().done({ ok: false });
-      // Ejects half of the instances.
-      await inTurn(10 * scene.size, fail);
-      return looping(1_000, fail);
-    },
-  },
-  {
-    ...{ name: 'registry-open-breakers', operation: 'call', size: 100 },
-    async prepare(scene) {
-      const { once } = coterie.resilience;
-      const resilience = { ...once, breaker: { ...once.breaker, callsPerSecond: 0, restMs: 600_000 } };
-      const service = await serviceOf(scene, roundRobin(), resilience);
-      const fail = () => Promise.reject(new Error('down'));
-      await inTurn(scene.size / 2, () => service.call(fail, { fallback: () => undefined }));
-      return () => inTurn(1_000, () => service.call(() => undefined));
-    },
-  },
-  {
-    ...{ name: 'registry-calls', operation: 'call', size: 100 },
-    async prepare(scene) {
-      const service = await serviceOf(scene);
-      return () => inTurn(1_000, () => service.call(() => undefined));
-    },
-  },
-  {
-    ...{ name: 'registry-services', operation: 'register and drain', size: 10, documented },
+    name: 'registry-services',
+    operation: 'register and drain',
+    size: 10,
+    documented,
     async prepare({ peer, size, own }) {
       const registry = createRegistry(peer);
       await fill(size, (n) => own(registry.service(n === 0 ? 'pay' : `service-${n}`)).ready());
@@ -101,7 +94,10 @@ export const registryCases: readonly GrowthCase[] = [
     },
   },
   {
-    ...{ name: 'registry-instances', operation: 'register, pick and close', size: 100, documented },
+    name: 'registry-instances',
+    operation: 'register, pick and close',
+    size: 100,
+    documented,
     async prepare(scene) {
       const service = await serviceOf(scene);
       return () =>

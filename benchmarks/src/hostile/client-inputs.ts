@@ -101,7 +101,9 @@ function transactions(
   spec: (at: number) => TxnSpec<readonly AnyOp[], []>,
 ): Input {
   return {
-    ...{ name, accounts, ...(refused ? { limit: /resultBytes|revisionBytes/, refused } : {}) },
+    name,
+    accounts,
+    ...(refused ? { limit: /resultBytes|revisionBytes/, refused } : {}),
     async send(attempt) {
       const client = await attempt.cluster.connect('reader');
       attempt.defer(() => client.close());
@@ -114,7 +116,8 @@ function transactions(
 /** Inputs for the port of `connect()`, of members and of joins. */
 export const clientInputs: readonly Input[] = [
   {
-    ...{ name: 'peer-unfinished-hellos', accounts: [undefined] },
+    name: 'peer-unfinished-hellos',
+    accounts: [undefined],
     async send(attempt) {
       const key = 'sec-websocket-version: 13\r\nsec-websocket-key: AAAAAAAAAAAAAAAAAAAAAA==';
       const upgrade = `GET / HTTP/1.1\r\nhost: a\r\nconnection: upgrade\r\nupgrade: websocket\r\n${key}\r\n\r\n`;
@@ -124,7 +127,8 @@ export const clientInputs: readonly Input[] = [
     },
   },
   {
-    ...{ name: 'connect-unfinished-frames', accounts },
+    name: 'connect-unfinished-frames',
+    accounts,
     async send(attempt) {
       const bytes = Buffer.concat([frameHead(16_000_000), Buffer.alloc(15_000_000)]);
       for (let at = 0; at < 40; at++) (await dial(attempt)).socket.write(bytes);
@@ -132,11 +136,17 @@ export const clientInputs: readonly Input[] = [
     },
   },
   {
-    ...{ name: 'connect-million-objects', accounts, limit, refused: true },
+    name: 'connect-million-objects',
+    accounts,
+    limit,
+    refused: true,
     send: sending(1, true, () => [call(1, 'status', new Array(5_000_000).fill({}))]),
   },
   {
-    ...{ name: 'connect-million-operations', accounts, limit, refused: true },
+    name: 'connect-million-operations',
+    accounts,
+    limit,
+    refused: true,
     async send(attempt) {
       const gets = txn(times(128, () => ({ kind: 'get', key: 'k' })));
       const command = encodeWrite(1, 1, 1, txn(times(128, () => txn(times(16, () => gets)))));
@@ -184,18 +194,22 @@ export const clientInputs: readonly Input[] = [
   { name: 'connect-small-entries', accounts, send: sending(8, true, () => times(100, (id) => range(id, 'small'))) },
   { name: 'connect-unread-ranges', accounts, send: sending(40, false, () => times(20, (id) => range(id, 'large'))) },
   {
-    ...{ name: 'connect-unread-gets', accounts },
+    name: 'connect-unread-gets',
+    accounts,
     send: sending(20, false, () => times(200, (id) => call(id, 'get', { consistency, key: `large/${id}` }))),
   },
   {
-    ...{ name: 'connect-unread-key-lists', accounts },
+    name: 'connect-unread-key-lists',
+    accounts,
     send: sending(20, false, () => {
       const request = { consistency, ...whole('large'), limit: 0, keys: times(60, (at) => `large/${at}`) };
       return times(20, (id) => call(id, 'range', request));
     }),
   },
   {
-    ...{ name: 'connect-unread-statuses', accounts, limit },
+    name: 'connect-unread-statuses',
+    accounts,
+    limit,
     send: sending(4, false, () => times(100_000, (id) => call(id, 'status', null))),
   },
   {
@@ -206,22 +220,32 @@ export const clientInputs: readonly Input[] = [
   },
   { name: 'connect-initial-watches', accounts, limit, send: pullingTwice('watch', { ...watch, initial: true }) },
   {
-    ...{ name: 'connect-waiting-calls', accounts, limit, refused: true },
+    name: 'connect-waiting-calls',
+    accounts,
+    limit,
+    refused: true,
     send: sending(2, true, () => {
       const request = { consistency, key: 'k', minRevision: 2 ** 40, unused: 'x'.repeat(1_000_000) };
       return times(150, (id) => call(id, 'get', request));
     }),
   },
   {
-    ...{ name: 'connect-many-watches', accounts, limit, refused: true },
+    name: 'connect-many-watches',
+    accounts,
+    limit,
+    refused: true,
     send: sending(7, true, () => times(16_000, (id) => stream(id, 'watch', watch, 0)).flat()),
   },
   {
-    ...{ name: 'connect-reused-ids', accounts, limit },
+    name: 'connect-reused-ids',
+    accounts,
+    limit,
     send: sending(1, true, () => times(120_000, () => stream(1, 'watch', watch, 0)).flat()),
   },
   {
-    ...{ name: 'connect-cancelled-ranges', accounts, limit },
+    name: 'connect-cancelled-ranges',
+    accounts,
+    limit,
     send: sending(1, true, () => times(30_000, (id) => [range(id, 'large'), { kind: 'cancel', id }]).flat()),
   },
 ];

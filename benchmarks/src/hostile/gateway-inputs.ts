@@ -92,15 +92,23 @@ const memory = /limit/;
 
 export const gatewayInputs: readonly Input[] = [
   {
-    ...{ name: 'json-million-compares', accounts, limit: operations, refused: true },
+    name: 'json-million-compares',
+    accounts,
+    limit: operations,
+    refused: true,
     send: (attempt) => json(attempt, '/v3/kv/txn', `{"compare":[${'{},'.repeat(999_999)}{}]}`),
   },
   {
-    ...{ name: 'grpc-million-compares', accounts, limit: operations, refused: true },
+    name: 'grpc-million-compares',
+    accounts,
+    limit: operations,
+    refused: true,
     send: (attempt) => calls(attempt, 1, 'KV/Txn', Buffer.alloc(2_000_000, field(1))),
   },
   {
-    ...{ name: 'grpc-unfinished-messages', accounts, limit: memory },
+    name: 'grpc-unfinished-messages',
+    accounts,
+    limit: memory,
     async send(attempt) {
       const open = await grpc(attempt);
       const unfinished = framed(field(1, Buffer.alloc(2_000_000))).subarray(0, -1);
@@ -109,7 +117,9 @@ export const gatewayInputs: readonly Input[] = [
     },
   },
   {
-    ...{ name: 'json-unfinished-bodies', accounts, limit: memory },
+    name: 'json-unfinished-bodies',
+    accounts,
+    limit: memory,
     async send(attempt) {
       const [headers, body] = [await attempt.etcdHeaders(), Buffer.alloc(3_000_000, ' ')];
       await Promise.all(times(300, () => attempt.post(attempt.cluster.ports.etcd, '/v3/kv/range', headers, body, 1)));
@@ -117,7 +127,8 @@ export const gatewayInputs: readonly Input[] = [
     },
   },
   {
-    ...{ name: 'json-trickling-headers', accounts: [undefined] },
+    name: 'json-trickling-headers',
+    accounts: [undefined],
     async send(attempt) {
       const sockets = await Promise.all(times(100, () => attempt.socket(attempt.cluster.ports.etcd, false)));
       for (const socket of sockets) socket.resume().write('POST /v3/kv/range HTTP/1.1\r\nx-slow: ');
@@ -130,20 +141,28 @@ export const gatewayInputs: readonly Input[] = [
     },
   },
   {
-    ...{ name: 'grpc-eight-ranges', accounts, limit: memory },
+    name: 'grpc-eight-ranges',
+    accounts,
+    limit: memory,
     send: (attempt) => calls(attempt, 8, 'KV/Range', smallRange),
   },
   {
-    ...{ name: 'grpc-txn-of-ranges', accounts, limit: memory },
+    name: 'grpc-txn-of-ranges',
+    accounts,
+    limit: memory,
     send: (attempt) => calls(attempt, 1, 'KV/Txn', Buffer.concat(times(16, () => field(2, field(1, smallRange))))),
   },
   {
-    ...{ name: 'json-200-mb-range', accounts, limit: memory },
+    name: 'json-200-mb-range',
+    accounts,
+    limit: memory,
     send: (attempt) =>
       json(attempt, '/v3/kv/range', JSON.stringify({ key: base64('large/'), range_end: base64('large0') })),
   },
   {
-    ...{ name: 'grpc-unread-ranges', accounts: ['reader'], limit: memory },
+    name: 'grpc-unread-ranges',
+    accounts: ['reader'],
+    limit: memory,
     async send(attempt) {
       const open = await grpc(attempt);
       for (let at = 0; at < 100; at++) open('KV/Range').end(framed(smallRange));
@@ -151,7 +170,9 @@ export const gatewayInputs: readonly Input[] = [
     },
   },
   {
-    ...{ name: 'json-watch-large-delete', accounts: ['reader'], prepare: deleteLarge },
+    name: 'json-watch-large-delete',
+    accounts: ['reader'],
+    prepare: deleteLarge,
     async send(attempt) {
       const { cluster } = attempt;
       const watch = { key: base64('deleted/'), range_end: base64('deleted0'), start_revision: deletions.get(cluster) };
@@ -160,7 +181,9 @@ export const gatewayInputs: readonly Input[] = [
     },
   },
   {
-    ...{ name: 'grpc-watch-large-delete', accounts: ['reader'], prepare: deleteLarge },
+    name: 'grpc-watch-large-delete',
+    accounts: ['reader'],
+    prepare: deleteLarge,
     async send(attempt) {
       const revision = deletions.get(attempt.cluster)!;
       const withPrevious = Buffer.from([3 << 3, ...varint(revision), 6 << 3, 1]);
@@ -170,7 +193,8 @@ export const gatewayInputs: readonly Input[] = [
     },
   },
   {
-    ...{ name: 'grpc-cancelled-streams', accounts },
+    name: 'grpc-cancelled-streams',
+    accounts,
     async send(attempt) {
       const open = await grpc(attempt);
       const watch = open('Watch/Watch').resume();
@@ -185,7 +209,9 @@ export const gatewayInputs: readonly Input[] = [
     },
   },
   {
-    ...{ name: 'grpc-reset-flood', accounts, limit: memory },
+    name: 'grpc-reset-flood',
+    accounts,
+    limit: memory,
     async send(attempt) {
       const open = await grpc(attempt);
       for (let round = 0; round < 10; round++) {

@@ -54,23 +54,34 @@ const limit = /limit/;
 /** Inputs for the console, and for the listeners that speak HTTP without credentials. */
 export const httpInputs: readonly Input[] = [
   {
-    ...{ name: 'console-nested-field', accounts, limit },
+    name: 'console-nested-field',
+    accounts,
+    limit,
     send: (attempt) => call(attempt, 'put', putWith('['.repeat(100_000) + ']'.repeat(100_000))),
   },
   {
-    ...{ name: 'console-unused-field', accounts, limit },
+    name: 'console-unused-field',
+    accounts,
+    limit,
     send: (attempt) => call(attempt, 'put', putWith(`"${'x'.repeat(3 << 20)}"`)),
   },
   {
-    ...{ name: 'console-unfinished-bodies', accounts, limit },
+    name: 'console-unfinished-bodies',
+    accounts,
+    limit,
     send: (attempt) => call(attempt, 'put', ' '.repeat(4_000_000), 64, 1).then(() => attempt.hold()),
   },
   {
-    ...{ name: 'console-8-mb-body', accounts, limit },
+    name: 'console-8-mb-body',
+    accounts,
+    limit,
     send: (attempt) => call(attempt, 'put', putWith(`[${'{},'.repeat(2_660_000)}{}]`)),
   },
   {
-    ...{ name: 'console-100000-edits', accounts, limit, refused: true },
+    name: 'console-100000-edits',
+    accounts,
+    limit,
+    refused: true,
     send(attempt) {
       const edits = times(100_000, (at) => ({ key: `k${at}`, json: '1' }));
       return call(attempt, 'preview', JSON.stringify({ scope: '', namespace: 'shop', edits }));
@@ -103,7 +114,8 @@ export const httpInputs: readonly Input[] = [
   },
   { name: 'peer-pings', accounts: [undefined], send: frames([], [0x89, 0x80, 0, 0, 0, 0]) },
   {
-    ...{ name: 'http-idle-connections', accounts: [undefined] },
+    name: 'http-idle-connections',
+    accounts: [undefined],
     async send(attempt) {
       for (let at = 0; at < 600; at++) (await attempt.socket(attempt.cluster.ports.http)).write('GET /livez HT');
       await attempt.hold();
@@ -112,7 +124,8 @@ export const httpInputs: readonly Input[] = [
   { name: 'http-pipelining', accounts: [undefined], send: (attempt) => pipeline(attempt, attempt.cluster.ports.http) },
   { name: 'json-pipelining', accounts: [undefined], send: (attempt) => pipeline(attempt, attempt.cluster.ports.etcd) },
   {
-    ...{ name: 'json-pipelining-connections', accounts: [undefined] },
+    name: 'json-pipelining-connections',
+    accounts: [undefined],
     send: (attempt) => pipeline(attempt, attempt.cluster.ports.etcd, 500, 100),
   },
   {

@@ -63,8 +63,11 @@ export class ServedCluster {
       { secret: secretOf(name), roles: { '': role } },
     ]);
     const config = {
-      ...{ cluster: clusterId, secret: secretOf('cluster'), clients: Object.fromEntries(accounts) as unknown },
-      ...{ peers: names.map((name, at) => `${name}=${this.#urls[at]}`), electionTimeout: `${electionTimeoutMs}ms` },
+      cluster: clusterId,
+      secret: secretOf('cluster'),
+      clients: Object.fromEntries(accounts) as unknown,
+      peers: names.map((name, at) => `${name}=${this.#urls[at]}`),
+      electionTimeout: `${electionTimeoutMs}ms`,
     };
     fs.writeFileSync(path.join(this.#folder, 'config.json'), JSON.stringify(config), { mode: 0o600 });
     for (const name of names) this.#spawn(name);

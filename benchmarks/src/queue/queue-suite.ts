@@ -61,12 +61,10 @@ async function measure(name: string, wanted: readonly SystemName[], options: Sui
   for (let round = 0; round < options.repeat; round++)
     for (const { system, samples } of runs) samples.push(await runOnce(system, each, jobs, options));
   return runs.map(({ system, samples }) => ({
-    ...{
-      case: name,
-      system,
-      what: each.what,
-      jobs: samples[0]?.latenciesMs?.length ?? jobs * (each.backlogFactor ?? 1),
-    },
+    case: name,
+    system,
+    what: each.what,
+    jobs: samples[0]?.latenciesMs?.length ?? jobs * (each.backlogFactor ?? 1),
     ...figuresOf(samples, each),
   }));
 }

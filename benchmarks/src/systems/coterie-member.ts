@@ -28,7 +28,11 @@ const given = JSON.parse(process.argv[2] ?? '{}') as CoterieMemberOptions;
 const { name, port, dataDir, peers, tls, etcdPort, leaseReads, autoCompact } = given;
 const times = new ThreadTimes();
 const peer = await openPeer({
-  ...{ name, dataDir, leaseReads, autoCompact, listen: { port, host: '127.0.0.1', tls } },
+  name,
+  dataDir,
+  leaseReads,
+  autoCompact,
+  listen: { port, host: '127.0.0.1', tls },
   cluster: { id: 'bench', peers, ...(tls === undefined ? {} : { secret: 'of the benchmarks alone' }) },
 });
 if (etcdPort !== undefined) {

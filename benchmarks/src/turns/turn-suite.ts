@@ -117,9 +117,18 @@ function toRow({ name, clients }: Cell, system: string, times: readonly number[]
   const at = (share: number): number => sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * share))] ?? 0;
   const seconds = ms / 1000;
   return {
-    ...{ case: name, system, clients, members, valueBytes: 0, keys: 1, seconds },
+    case: name,
+    system,
+    clients,
+    members,
+    valueBytes: 0,
+    keys: 1,
+    seconds,
     opsPerSec: times.length / seconds,
-    ...{ p50Us: at(0.5), p99Us: at(0.99), p999Us: at(0.999), maxUs: at(1) },
+    p50Us: at(0.5),
+    p99Us: at(0.99),
+    p999Us: at(0.999),
+    maxUs: at(1),
     errors: 0,
   };
 }

@@ -3,10 +3,19 @@ import { runSeed, type SimOptions } from '../src/index.js';
 
 test('a cluster grows from one member, survives changes and crashes, and replays exactly', async () => {
   const world: SimOptions = {
-    ...{ simulatedMs: 6000, heldMs: 0, families: [], options: { electionTimeoutMs: 500 } },
+    simulatedMs: 6000,
+    heldMs: 0,
+    families: [],
+    options: { electionTimeoutMs: 500 },
     membership: {
-      ...{ formation: 'static', founders: 1, autopilot: undefined, hostsMax: 4 },
-      ...{ actions: ['join', 'remove'], actionEveryMs: 500, faults: ['crash'], faultEveryMs: 3000 },
+      formation: 'static',
+      founders: 1,
+      autopilot: undefined,
+      hostsMax: 4,
+      actions: ['join', 'remove'],
+      actionEveryMs: 500,
+      faults: ['crash'],
+      faultEveryMs: 3000,
     },
   };
   const report = await runSeed(1, world);

@@ -6,7 +6,9 @@ test.each([
   { runbook: 'recover', event: 'cluster recovered' },
 ] as const)('the runbook $runbook survives crashes, and replays exactly', async ({ runbook, event }) => {
   const world: SimOptions = {
-    ...{ simulatedMs: 1, families: [], options: { electionTimeoutMs: 500 } },
+    simulatedMs: 1,
+    families: [],
+    options: { electionTimeoutMs: 500 },
     operations: { founders: 3, autopilot: false, firstLevel: 6, burst: false, crashChance: 0.2, runbooks: [runbook] },
   };
   const report = await runSeed(2, world);

@@ -7,12 +7,26 @@ const seedsMax = 10;
 
 const worlds: Readonly<Record<string, SimOptions>> = {
   'writes throttled for a catch-up': {
-    ...{ ...calm, members: 3, families: [], drills: ['lag'], simulatedMs: 4000 },
-    ...{ leaseClients: 0, paceMs: 5, clients: 4, checkpointBytes: 4096, snapshotChunkBytes: 256 },
+    ...calm,
+    members: 3,
+    families: [],
+    drills: ['lag'],
+    simulatedMs: 4000,
+    leaseClients: 0,
+    paceMs: 5,
+    clients: 4,
+    checkpointBytes: 4096,
+    snapshotChunkBytes: 256,
     options: { ...timing, snapshotTransferMs: 500, trailingEntries: 0, heldLogBytes: 256 },
   },
   'commit learned in an election': {
-    ...{ ...calm, members: 5, families: ['network'], drills: ['changes'], simulatedMs: 8000, paceMs: 300, clients: 2 },
+    ...calm,
+    members: 5,
+    families: ['network'],
+    drills: ['changes'],
+    simulatedMs: 8000,
+    paceMs: 300,
+    clients: 2,
     options: { ...timing, leaseReads: false },
   },
 };

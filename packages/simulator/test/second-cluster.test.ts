@@ -8,7 +8,8 @@ import { runUntil } from '../src/run-until.js';
 
 test('a restart that is still scheduled does not start a second process on the wiped founder', async () => {
   const parameters = drawMembership(1, {
-    ...{ heldMs: 0, options: { electionTimeoutMs: 300, heartbeatMs: 60 } },
+    heldMs: 0,
+    options: { electionTimeoutMs: 300, heartbeatMs: 60 },
     membership: { formation: 'static', founders: 1, autopilot: undefined },
   });
   const world = new MembershipWorld(1, parameters);

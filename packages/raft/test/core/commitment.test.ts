@@ -55,7 +55,12 @@ test('messages of a leader of an earlier term, however late, change no log', () 
   cluster.propose(1, 'kept');
   cluster.pump();
   const late = (prevIndex: number, commit: number): Message => ({
-    ...{ ...head, type: 'append', term: 1, prevIndex, prevTerm: prevIndex === 0 ? 0 : 1, commit },
+    ...head,
+    type: 'append',
+    term: 1,
+    prevIndex,
+    prevTerm: prevIndex === 0 ? 0 : 1,
+    commit,
     entries: [{ term: 1, index: prevIndex + 1, kind: 'normal', data: bytes('late') }],
   });
   cluster.core(1).transferLeadership(2);
@@ -95,7 +100,9 @@ test('a follower commits what it has compared with its leader, and nothing of it
   for (const { prevIndex, prevTerm, terms, told, commit } of table) {
     const core = new RaftCore(initOf(1, confOf([1, 2, 3]), { entries: logOf(1, 1, 2, 2) }));
     const entries = terms.map((term, i): Entry => ({
-      ...{ term, index: prevIndex + 1 + i, kind: 'normal' },
+      term,
+      index: prevIndex + 1 + i,
+      kind: 'normal',
       data: bytes('x'),
     }));
     core.step({ ...head, type: 'append', term: 3, prevIndex, prevTerm, commit: told, entries });

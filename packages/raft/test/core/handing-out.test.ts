@@ -6,7 +6,9 @@ import { bytes, confOf, initOf, logOf, testConfig } from './scripted-cluster.js'
 
 function append(term: Term, prevIndex: number, prevTerm: Term, count: number, commit = 0): Message {
   const entries = Array.from({ length: count }, (_, i): Entry => ({
-    ...{ term, index: prevIndex + 1 + i, kind: 'normal' },
+    term,
+    index: prevIndex + 1 + i,
+    kind: 'normal',
     data: bytes('x'.repeat(20)),
   }));
   return { type: 'append', group: 0, from: term + 1, to: 1, term, prevIndex, prevTerm, commit, entries };

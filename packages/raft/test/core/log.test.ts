@@ -161,7 +161,13 @@ describe('the log', () => {
 
 describe('what is durable', () => {
   const batch = (seq: number, first: number, last: number) => ({
-    ...{ seq, first, last, term: 1, vote: 0, mustSync: true, snapshot: undefined },
+    seq,
+    first,
+    last,
+    term: 1,
+    vote: 0,
+    mustSync: true,
+    snapshot: undefined,
     after: [],
   });
 

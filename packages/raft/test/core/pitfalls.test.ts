@@ -47,7 +47,12 @@ describe('elections that get stuck', () => {
     for (const from of [1, 2, 3].filter((id) => id !== next))
       for (const term of [before.term, before.term + 1])
         cluster.core(next as NodeId).step({
-          ...{ type: 'preVoteResponse', group: 0, from, to: next as NodeId, term, reject: false },
+          type: 'preVoteResponse',
+          group: 0,
+          from,
+          to: next as NodeId,
+          term,
+          reject: false,
         });
     expect(cluster.core(next as NodeId).status()).toEqual(before);
   });
@@ -55,7 +60,12 @@ describe('elections that get stuck', () => {
   test('a second round of pre-votes counts its own answers only', () => {
     const cluster = ScriptedCluster.of(5);
     const answer = (from: NodeId, reject: boolean): Message => ({
-      ...{ type: 'preVoteResponse', group: 0, from, to: 1, term: reject ? 0 : 1, reject },
+      type: 'preVoteResponse',
+      group: 0,
+      from,
+      to: 1,
+      term: reject ? 0 : 1,
+      reject,
     });
     cluster.core(1).campaign();
     cluster.dropAll();
@@ -73,7 +83,13 @@ describe('elections that get stuck', () => {
       cluster.core(2).tick();
       // 3 asks all the time and can never win: its log is the older one.
       cluster.core(2).step({
-        ...{ type: 'preVote', group: 0, from: 3, to: 2, term: 1, lastIndex: 0, lastTerm: 0 },
+        type: 'preVote',
+        group: 0,
+        from: 3,
+        to: 2,
+        term: 1,
+        lastIndex: 0,
+        lastTerm: 0,
       });
     }
     expect(cluster.core(2).role).toBe('preCandidate');

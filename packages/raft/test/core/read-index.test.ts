@@ -55,7 +55,12 @@ describe('reads without the log (thesis §6.4)', () => {
     const first = heartbeats.at(-1)?.context ?? 0;
     expect(first).toBeGreaterThan(0);
     const answer = (from: number, context: number): Message => ({
-      ...{ type: 'heartbeatResponse', group: 0, from, to: 1, term: 1, context },
+      type: 'heartbeatResponse',
+      group: 0,
+      from,
+      to: 1,
+      term: 1,
+      context,
     });
     core.step(answer(2, first));
     expect(core.ready().reads).toEqual([{ token: 1, index: 1 }]);

@@ -7,7 +7,9 @@ const head = { group: 0, from: 2, to: 1 } as const;
 
 function append(term: Term, prevIndex: number, prevTerm: Term, terms: Term[], commit = 0): Message {
   const entries = terms.map((each, i): Entry => ({
-    ...{ term: each, index: prevIndex + 1 + i, kind: 'normal' },
+    term: each,
+    index: prevIndex + 1 + i,
+    kind: 'normal',
     data: bytes(`${each}/${prevIndex + 1 + i}`),
   }));
   return { ...head, type: 'append', term, prevIndex, prevTerm, commit, entries };

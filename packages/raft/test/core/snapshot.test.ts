@@ -166,7 +166,14 @@ describe('a member that receives a snapshot', () => {
   const hardState = { term: 3, vote: 0, commit: 2 };
   const init = initOf(1, confOf([1, 2, 3]), { entries, hardState, applied: 2 });
   const append = (prevIndex: number, prevTerm: number, terms: number[], commit: number): Message => ({
-    ...{ type: 'append', group: 0, from: 2, to: 1, term: 3, prevIndex, prevTerm, commit },
+    type: 'append',
+    group: 0,
+    from: 2,
+    to: 1,
+    term: 3,
+    prevIndex,
+    prevTerm,
+    commit,
     entries: terms.map((term, i) => ({ term, index: prevIndex + 1 + i, kind: 'normal', data: bytes('x') })),
   });
 
@@ -199,7 +206,9 @@ describe('a member that receives a snapshot', () => {
   test('ignores one that is not newer, and says how far it is', () => {
     const core = new RaftCore(
       initOf(1, confOf([1, 2, 3]), {
-        ...{ start: { index: 5, term: 1 }, hardState: { term: 3, vote: 0, commit: 7 }, applied: 6 },
+        start: { index: 5, term: 1 },
+        hardState: { term: 3, vote: 0, commit: 7 },
+        applied: 6,
         entries: [6, 7, 8].map((index) => ({ term: 2, index, kind: 'normal', data: bytes('x') })),
       }),
     );

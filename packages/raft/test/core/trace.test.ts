@@ -74,8 +74,17 @@ test('a trace has the published names and fields, ids as strings', () => {
   const vote = events.find(({ name }) => name === 'SendRequestVoteRequest');
   expect(vote).toMatchObject({ nid: '1', state: { term: 1, vote: '1' }, role: 'StateCandidate' });
   expect(vote?.msg).toEqual({
-    ...{ type: 'MsgVote', term: 1, from: '1', to: '2', entries: 0, logTerm: 0, index: 0 },
-    ...{ commit: 0, vote: '0', reject: false, rejectHint: 0 },
+    type: 'MsgVote',
+    term: 1,
+    from: '1',
+    to: '2',
+    entries: 0,
+    logTerm: 0,
+    index: 0,
+    commit: 0,
+    vote: '0',
+    reject: false,
+    rejectHint: 0,
   });
   const line = formatTraceEvent(events[0]!);
   expect(line).not.toContain('\n');

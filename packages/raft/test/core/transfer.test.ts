@@ -51,7 +51,9 @@ describe('leadership transfer (thesis §3.10)', () => {
     const [told] = cluster.sentOf('timeoutNow');
     const sentBefore = cluster.sent.slice(0, told === undefined ? 0 : cluster.sent.indexOf(told));
     expect(sentBefore.filter((message) => message.type === 'appendResponse').at(-1)).toMatchObject({
-      ...{ from: 3, index: 6, reject: false },
+      from: 3,
+      index: 6,
+      reject: false,
     });
   });
 

@@ -70,15 +70,29 @@ export class BusyCluster {
     void storage.close();
     const snapshots = new MemorySnapshotStore();
     const machine = new MemoryStateMachine<number>({
-      ...{ initial: () => 0, fold: (count) => count + 1, encode: () => new Uint8Array(snapshotBytes), decode: () => 0 },
-      ...{ snapshots, defer, checkpointEntries: 20 },
+      initial: () => 0,
+      fold: (count) => count + 1,
+      encode: () => new Uint8Array(snapshotBytes),
+      decode: () => 0,
+      snapshots,
+      defer,
+      checkpointEntries: 20,
     });
     if (id === 3) this.#slowDown(storage);
     const transport = this.network.transport();
     const peers = [1, 2, 3].map((each) => ({ id: each, name: `n${each}`, address: `memory:${each}` }));
     const node = new RaftNode({
-      ...{ id, options: this.#options, loaded: storage.load(), storage, machine, transport, clock, turns },
-      ...{ snapshots: this.#slowToRead(snapshots), wall: { wallMs: () => 0 }, random: this.#random },
+      id,
+      options: this.#options,
+      loaded: storage.load(),
+      storage,
+      machine,
+      transport,
+      clock,
+      turns,
+      snapshots: this.#slowToRead(snapshots),
+      wall: { wallMs: () => 0 },
+      random: this.#random,
       core: { maxAppendBytes: 2000, maxInflightBytes: 4000 },
       observer: (event) => void this.events.push(event),
       notices: (notice) => void this.events.push(notice),
@@ -86,7 +100,8 @@ export class BusyCluster {
     this.nodes.set(id, node);
     transport.setPeers(peers.filter((peer) => peer.id !== id));
     void transport.start({
-      ...{ self: peers[id - 1]!, clusterId: 'test' },
+      self: peers[id - 1]!,
+      clusterId: 'test',
       onMessages: (_, messages) => node.receive(messages),
       onBytes: (_, bytes) => node.receiveForwarded(bytes),
       onSnapshot: (from, meta) => node.receiveSnapshot(from, meta),

@@ -12,7 +12,9 @@ describe('a change that removes the leader', () => {
     const first = world.leader();
     world.run(500);
     expect(first.node.changeMembership(without(first.id), [])).toEqual({
-      ...{ ok: false, reason: 'transferring', leader: first.id },
+      ok: false,
+      reason: 'transferring',
+      leader: first.id,
     });
     const second = world.members.find((member) => member !== first)!;
     world.until('the other one leads', () => second.node.isLeader);
@@ -30,7 +32,9 @@ describe('a change that removes the leader', () => {
   const progressOf = (id: number, match: number, recentActive: boolean) => ({ id, match, recentActive });
   const status = (voters: number[], learners: number[] = []): CoreStatus =>
     ({
-      ...{ id: 1, role: 'leader', conf: confOf(voters, { learners }) },
+      id: 1,
+      role: 'leader',
+      conf: confOf(voters, { learners }),
       progress: [progressOf(1, 9, true), progressOf(2, 8, false), progressOf(3, 6, true), progressOf(4, 7, true)],
     }) as unknown as CoreStatus;
 

@@ -33,7 +33,14 @@ async function serve(opts: ConfigHandlerOptions = {}, mount = (handler: ConfigHa
       await once(get({ host: '127.0.0.1', port, path, method, headers, agent: false }), 'response')
     )[0] as IncomingMessage;
   return {
-    ...{ world, gateway, namespace, handler, clock, port, responses, open },
+    world,
+    gateway,
+    namespace,
+    handler,
+    clock,
+    port,
+    responses,
+    open,
     publish: async (a: unknown) => (await namespace.draft()).set('a', a).publish({ author: 'ann' }),
     waiting: (count: number) => until(() => expect(clock.timers.size).toBe(count)),
     async request(path: string, method?: string) {

@@ -23,7 +23,14 @@ function chance(seed = 1): () => number {
 }
 
 const instance = (id: string, more: Partial<Instance> = {}): Instance => ({
-  ...{ id, name: 'x', address: 'h', port: 1, url: 'http://h:1', weight: 1, status: 'passing', meta: {} },
+  id,
+  name: 'x',
+  address: 'h',
+  port: 1,
+  url: 'http://h:1',
+  weight: 1,
+  status: 'passing',
+  meta: {},
   ...more,
 });
 const three = ['a', 'b', 'c'].map((id) => instance(id));

@@ -7,14 +7,28 @@ describe('the registry', () => {
   test('shows an instance to all as it was described, and lets it go', async () => {
     const { world, a, service } = await setUp();
     const registration = await register(a, 'a/1', {
-      ...{ address: '::1', port: 8080, protocol: 'https', zone: 'north', version: '2.1', weight: 3, meta: { cpu: 4 } },
+      address: '::1',
+      port: 8080,
+      protocol: 'https',
+      zone: 'north',
+      version: '2.1',
+      weight: 3,
+      meta: { cpu: 4 },
     });
     await world.settle();
     expect(registration).toMatchObject({ id: 'a/1', status: 'passing' });
     expect(service.instances).toEqual([
       {
-        ...{ id: 'a/1', name: 'pay', address: '::1', port: 8080, url: 'https://[::1]:8080' },
-        ...{ zone: 'north', version: '2.1', weight: 3, status: 'passing', meta: { cpu: 4 } },
+        id: 'a/1',
+        name: 'pay',
+        address: '::1',
+        port: 8080,
+        url: 'https://[::1]:8080',
+        zone: 'north',
+        version: '2.1',
+        weight: 3,
+        status: 'passing',
+        meta: { cpu: 4 },
       },
     ]);
     expect(service.pick().instance.id).toBe('a/1');

@@ -7,7 +7,10 @@ export const registryOf = ({ kv, clock }: Pick<Process, 'kv' | 'clock'>) => crea
 
 /** An instance of `pay` by its id. */
 export const payment = (id: string, more: Partial<InstanceDescription<object>> = {}): InstanceDescription<object> => ({
-  ...{ name: 'pay', id, address: '10.0.0.1', port: 80 },
+  name: 'pay',
+  id,
+  address: '10.0.0.1',
+  port: 80,
   ...more,
 });
 

@@ -3,8 +3,14 @@ import { consistentHash, leastPending, random, subset, weighted } from '../../sr
 import type { Balancer, Instance } from '../../src/index.js';
 
 const instances = [1, 2, 4, 8, 16].map((weight): Instance => ({
-  ...{ id: `i${weight}`, name: 'x', address: 'h', port: 1, url: 'http://h:1' },
-  ...{ weight, status: 'passing', meta: {} },
+  id: `i${weight}`,
+  name: 'x',
+  address: 'h',
+  port: 1,
+  url: 'http://h:1',
+  weight,
+  status: 'passing',
+  meta: {},
 }));
 
 test.each<[string, (chance: () => number) => Balancer]>([

@@ -50,7 +50,9 @@ describe('a singleton service', () => {
       const error = await failure(each.call('fail'));
       expect(error).toBeInstanceOf(Error);
       expect({ ...error, name: error.name, message: error.message }).toEqual({
-        ...{ name: 'RangeError', message: 'too many', code: 'E_MANY' },
+        name: 'RangeError',
+        message: 'too many',
+        code: 'E_MANY',
       });
     }
     await world.settle();
