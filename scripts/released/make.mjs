@@ -15,10 +15,11 @@ import { packagesIn } from '../../packages/coterie/test/released/exported-names.
 import { checkout, fixture, linkDependencies } from '../../packages/coterie/test/released/released-build.mjs';
 import { buildFiles } from './build-files.mjs';
 
+/** @param {string[]} args */
+const git = (...args) => execFileSync('git', ['-C', checkout, ...args], { encoding: 'utf8' }).trim();
+
 /** @param {string} commit @param {string} folder a clone of it, built there */
 function build(commit, folder) {
-  const git = (/** @type {string[]} */ ...args) =>
-    execFileSync('git', args, { stdio: ['ignore', 'ignore', 'inherit'] });
   git('clone', '--quiet', '--shared', '--no-checkout', checkout, folder);
   git('-C', folder, 'checkout', '--quiet', commit);
   const lockFile = (/** @type {string} */ root) => fs.readFileSync(path.join(root, 'package-lock.json'), 'utf8');
@@ -67,8 +68,6 @@ function writeData(folder, level) {
 
 /** @param {string} given @param {string | undefined} name its version, if package.json has another */
 async function make(given, name) {
-  const git = (/** @type {string[]} */ ...args) =>
-    execFileSync('git', ['-C', checkout, ...args], { encoding: 'utf8' }).trim();
   const commit = git('rev-parse', '--verify', `${given}^{commit}`);
   const release = commit.slice(0, 7);
   const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-release-'));
@@ -90,12 +89,8 @@ async function make(given, name) {
     const { newestFeatureLevel } = await import(mvcc.href);
     const data = filesBelow(writeData(installed, newestFeatureLevel));
     const { version } = JSON.parse(fs.readFileSync(path.join(source, 'package.json'), 'utf8'));
-    const manifest = {
-      commit,
-      version: name ?? version,
-      committed: git('show', '-s', '--format=%cI', commit),
-      newestFeatureLevel,
-    };
+    const committed = git('show', '-s', '--format=%cI', commit);
+    const manifest = { commit, version: name ?? version, committed, newestFeatureLevel };
 
     fs.mkdirSync(fixture(release, ''), { recursive: true });
     fs.writeFileSync(fixture(release, 'build.br'), pack(files));

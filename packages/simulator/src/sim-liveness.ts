@@ -1,6 +1,6 @@
 import type { SeededRandom } from '@coterie/raft/testing';
 import { cannotGetSnapshot } from './checks/snapshot-waits.js';
-import { putOf } from './clients/write-at.js';
+import { putOf } from './clients/requests.js';
 import { states } from './member-states.js';
 import type { RunUntil } from './run-until.js';
 import type { SimMember } from './sim-member.js';

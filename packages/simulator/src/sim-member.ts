@@ -158,9 +158,7 @@ export class SimMember implements ClientHost {
     this.#abandonDisks();
     // A dead process's sockets break, but a memory transport must be closed explicitly.
     void this.transport.port.close();
-    if (how === 'kill') this.machine.kill();
-    else if (how === 'power') this.machine.losePower();
-    else this.machine.wipe();
+    this.machine.stop(how);
   }
 }
 

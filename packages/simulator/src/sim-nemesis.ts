@@ -39,12 +39,12 @@ export class SimNemesis {
   readonly #active: readonly FaultFamily[];
   readonly #families: readonly FaultFamily[];
 
-  constructor(world: SimWorld, seed: number, untilMs: number) {
+  constructor(world: SimWorld, seed: number) {
     const chance = (i: number): SeededRandom => new SeededRandom((seed ^ 0x5eed) * 31 + i);
     const { families: chosen, drills } = world.parameters;
-    const drill = drills.length > 0 ? [new Drills(world, chance(drillsAt), untilMs)] : [];
+    const drill = drills.length > 0 ? [new Drills(world, chance(drillsAt))] : [];
     const all = familyNames.map((name, i) => {
-      const family = new families[name](world, chance(i < drillsAt ? i : i + 1), untilMs);
+      const family = new families[name](world, chance(i < drillsAt ? i : i + 1));
       world.counts.declare(family.counts);
       return { name, family };
     });

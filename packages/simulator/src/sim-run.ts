@@ -9,7 +9,7 @@ import { SimLeases } from './clients/sim-leases.js';
 import { startQuotas } from './clients/sim-quotas.js';
 import { SimIterations } from './clients/sim-iterations.js';
 import { SimWatchers } from './clients/sim-watchers.js';
-import { writeAt } from './clients/write-at.js';
+import { writeAt } from './clients/requests.js';
 import { SimConfig } from './config/sim-config.js';
 import { loadRecipes } from './recipes/recipe-process.js';
 import { SimRecipes } from './recipes/sim-recipes.js';
@@ -43,7 +43,7 @@ export async function runSeed(seed: number, options: SimOptions = {}): Promise<S
   const history = new ClientHistory();
   const report = (problem: string): void => world.report(problem);
   bootAll(world);
-  const nemesis = new SimNemesis(world, seed, simulatedMs);
+  const nemesis = new SimNemesis(world, seed);
   startClients(world, history, seed);
   startQuotas(world, seed);
   new SimLeases(world, seed);

@@ -130,24 +130,16 @@ export class SimMachine {
     return result;
   };
 
-  /** The process dies, but the page cache survives. */
-  kill(): void {
-    if (this.untraceable > 0) {
-      this.wipe();
-      return;
+  /** After `kill` the page cache survives. A power loss takes a random subset of the unsynced writes. */
+  stop(how: 'kill' | 'power' | 'wipe'): void {
+    if (how === 'wipe' || this.untraceable > 0) this.wipe();
+    else if (how === 'kill') {
+      this.disk.kill();
+      this.ordered.kill();
+    } else {
+      this.disk.crash();
+      this.ordered.crash(() => this.random.chance(0.5));
     }
-    this.disk.kill();
-    this.ordered.kill();
-  }
-
-  /** Loses a random subset of the unsynced writes. */
-  losePower(): void {
-    if (this.untraceable > 0) {
-      this.wipe();
-      return;
-    }
-    this.disk.crash();
-    this.ordered.crash(() => this.random.chance(0.5));
   }
 
   /** A new, empty disk. */

@@ -1,18 +1,21 @@
+import { SimCounts } from './sim-counts.js';
 import type { SimAnswer } from './sim-worker.js';
 
 /** A batch that simulates this long must have shown every event. Some faults need a store that has grown. */
 const defaultBatchHours = 10;
 const hourMs = 3_600_000;
+/** The fields of a report that are summed up, by their printed names. */
+const totals = {
+  operations: 'operations',
+  'writes acknowledged': 'acked',
+  'writes of unknown fate': 'unknown',
+  'linearizable reads': 'reads',
+  'leader changes': 'leaderChanges',
+} as const;
 
 /** Sums up the seeds of a batch. It keeps no reports, because a batch may be long. */
 export class SimSummary {
-  readonly #happened = new Map<string, number>([
-    ['operations', 0],
-    ['writes acknowledged', 0],
-    ['writes of unknown fate', 0],
-    ['linearizable reads', 0],
-    ['leader changes', 0],
-  ]);
+  readonly #happened = new SimCounts();
   #seeds = 0;
   #simulatedMs = 0;
   /** The simulated time of seeds that ran a second time. */
@@ -23,6 +26,7 @@ export class SimSummary {
 
   constructor(batchHours = defaultBatchHours) {
     this.#batchHours = batchHours;
+    this.#happened.declare(Object.keys(totals));
   }
 
   add({ report, cpuMs, again }: SimAnswer, ok: boolean): void {
@@ -31,12 +35,8 @@ export class SimSummary {
     this.#cpuMs += cpuMs;
     if (again !== undefined) this.#repeatedMs += report.simulatedMs;
     if (!ok) this.failed.push(report.seed);
-    this.#count('operations', report.operations);
-    this.#count('writes acknowledged', report.acked);
-    this.#count('writes of unknown fate', report.unknown);
-    this.#count('linearizable reads', report.reads);
-    this.#count('leader changes', report.leaderChanges);
-    for (const [what, times] of Object.entries(report.counts)) this.#count(what, times);
+    for (const [what, field] of Object.entries(totals)) this.#happened.add(what, report[field]);
+    for (const [what, times] of Object.entries(report.counts)) this.#happened.add(what, times);
   }
 
   /** Records a seed that ended without a report. */
@@ -53,7 +53,7 @@ export class SimSummary {
     // The speed on dedicated cores.
     const cpu = (runMs / Math.max(1, this.#cpuMs)).toFixed(0);
     return [
-      ...[...this.#happened].map(([what, times]) => `${what}: ${times}`),
+      ...Object.entries(this.#happened.all).map(([what, times]) => `${what}: ${times}`),
       `${this.#seeds} seeds, ${hours.toFixed(2)} simulated hours in ${seconds.toFixed(1)} s on ${jobs} cores ` +
         `(${wall} simulated hours per wall hour and core, ${cpu} per hour of processor time); ${this.failed.length} failed` +
         (this.failed.length === 0 ? '' : `: ${this.failed.join(', ')}`),
@@ -63,10 +63,8 @@ export class SimSummary {
   /** The events that never happened, if the batch was long enough to expect them. */
   get vacuous(): readonly string[] {
     if (this.#simulatedMs < this.#batchHours * hourMs) return [];
-    return [...this.#happened].filter(([, times]) => times === 0).map(([what]) => what);
-  }
-
-  #count(what: string, times: number): void {
-    this.#happened.set(what, (this.#happened.get(what) ?? 0) + times);
+    return Object.entries(this.#happened.all)
+      .filter(([, times]) => times === 0)
+      .map(([what]) => what);
   }
 }

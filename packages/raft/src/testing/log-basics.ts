@@ -1,4 +1,5 @@
 import { check, assertEntries, assertEqual, entries, type LogDriver, markConf, text } from './log-driver.js';
+import { rejects } from './transport-ends.js';
 
 /** Tests of a log's basic operations. */
 export const logBasics: readonly (readonly [string, (driver: LogDriver) => Promise<void>])[] = [
@@ -99,11 +100,7 @@ export const logBasics: readonly (readonly [string, (driver: LogDriver) => Promi
       await driver.log.close();
       await given;
       await driver.log.close();
-      const refused = await driver.append({ entries: entries(6, 1, 1) }).then(
-        () => false,
-        () => true,
-      );
-      check(refused, 'a closed log refuses');
+      check(await rejects(driver.append({ entries: entries(6, 1, 1) })), 'a closed log refuses');
       assertEntries(await driver.reopen(), entries(1, 5, 1));
     },
   ],

@@ -32,26 +32,20 @@ export class LogDriver {
   readonly done: number[] = [];
   readonly #faults: string[] = [];
   readonly #place: LogPlace;
-  #log: LogStorage;
+  log!: LogStorage;
+  loaded!: LoadedLog;
   #seq = 0;
 
   constructor(place: LogPlace) {
     this.#place = place;
-    this.#log = place.open();
-    this.loaded = this.#log.load();
-  }
-
-  loaded: LoadedLog;
-
-  get log(): LogStorage {
-    return this.#log;
+    this.#open();
   }
 
   append(batch: Partial<AppendBatch>): Promise<void> {
     const seq = ++this.#seq;
     let returned = false;
     const answered = new Promise<void>((resolve, reject) => {
-      this.#log.append({ seq, entries: [], mustSync: true, ...batch }, (error) => {
+      this.log.append({ seq, entries: [], mustSync: true, ...batch }, (error) => {
         // Throwing here would throw into the log, so the violation is recorded and thrown later.
         const wrong = this.#wrongAnswer(seq, returned);
         this.done.push(seq);
@@ -78,7 +72,7 @@ export class LogDriver {
   }
 
   async reopen(): Promise<LoadedLog> {
-    await this.#log.close();
+    await this.log.close();
     return this.#open();
   }
 
@@ -106,8 +100,8 @@ export class LogDriver {
   }
 
   #open(): LoadedLog {
-    this.#log = this.#place.open();
-    this.loaded = this.#log.load();
+    this.log = this.#place.open();
+    this.loaded = this.log.load();
     return this.loaded;
   }
 }

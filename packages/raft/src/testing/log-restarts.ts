@@ -3,7 +3,7 @@ import type { AppendBatch, HardState } from '../core/ready.js';
 import type { LoadedLog } from '../ports/log-storage.js';
 import { check, assertEntries, assertEqual, entries, type LogDriver, markConf, text } from './log-driver.js';
 import { SeededRandom } from './seeded-random.js';
-import { pause } from './transport-ends.js';
+import { pause, rejects } from './transport-ends.js';
 
 const small = (index: Index, term: Term, bytes = 3): Entry => ({
   index,
@@ -231,11 +231,7 @@ async function failsForGood(driver: LogDriver): Promise<void> {
   driver.breakDisk();
   const outcomes: string[] = [];
   for (let index = 4; index <= 6; index++) {
-    const outcome = await driver.append({ entries: entries(index, 1, 1) }).then(
-      () => 'done',
-      () => 'failed',
-    );
-    outcomes.push(outcome);
+    outcomes.push((await rejects(driver.append({ entries: entries(index, 1, 1) }))) ? 'failed' : 'done');
   }
   assertEqual(outcomes, ['failed', 'failed', 'failed'], 'what became of batches after the disk broke');
 }

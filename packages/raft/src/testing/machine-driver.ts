@@ -291,13 +291,18 @@ export class MachineDrivers<M extends StateMachine> {
   }
 
   /** The state of an undisturbed machine at an index. */
-  async expectedAt(index: Index): Promise<string> {
+  async #expectedAt(index: Index): Promise<string> {
     const driver = await this.start();
     await driver.advance(index);
     const state = await driver.state();
     await driver.dispose();
     this.#drivers.splice(this.#drivers.indexOf(driver), 1);
     return state;
+  }
+
+  /** Asserts that a machine has the state of an undisturbed one at an index. */
+  async assertState(driver: MachineDriver<M>, index: Index, what: string): Promise<void> {
+    assert.equal(await driver.state(), await this.#expectedAt(index), what);
   }
 
   assertCallbacks(): void {

@@ -92,12 +92,5 @@ function part(bytes: Uint8Array, random: Random): readonly [from: number, to: nu
   return [from, Math.min(bytes.length, from + 1 + random.nextInt(longest + 1))];
 }
 
-function joined(...parts: readonly Uint8Array[]): Uint8Array {
-  const whole = new Uint8Array(parts.reduce((sum, { length }) => sum + length, 0));
-  let at = 0;
-  for (const bytes of parts) {
-    whole.set(bytes, at);
-    at += bytes.length;
-  }
-  return whole;
-}
+/** Not a Buffer, whose `slice` would be a view. */
+const joined = (...parts: readonly Uint8Array[]): Uint8Array => new Uint8Array(Buffer.concat(parts));

@@ -4,7 +4,7 @@ import type { SnapshotSink, SnapshotSource } from '../ports/snapshot-store.js';
 import type { StateMachine } from '../ports/state-machine.js';
 import { logOf, type MachineMaker, type MachineDriver, type MachineDrivers } from './machine-driver.js';
 import { assertAppliedAt, machineSuite } from './state-machine-suite.js';
-import { pause, settles } from './transport-ends.js';
+import { pause, rejects, settles } from './transport-ends.js';
 import type { Register, Suite } from './suite.js';
 
 type Drivers = MachineDrivers<StateMachine>;
@@ -24,16 +24,20 @@ async function readAll(source: SnapshotSource, chunk = 1_000): Promise<Uint8Arra
   return Buffer.concat(parts);
 }
 
+async function snapshotOf(driver: Driver): Promise<Content> {
+  const { meta, source } = await driver.openSnapshot();
+  const bytes = await readAll(source);
+  await source.close();
+  return { meta, bytes };
+}
+
 /** A machine that has applied entries after a checkpoint, and its snapshot. */
 async function sender(drivers: Drivers, behind = 7): Promise<Content & { readonly driver: Driver }> {
   const driver = await drivers.start();
   // So that its membership differs from a new member's, whatever the checkpoint interval.
   while ((await driver.checkpoint()).index < 50);
   await driver.advance(driver.index + behind);
-  const { meta, source } = await driver.openSnapshot();
-  const bytes = await readAll(source);
-  await source.close();
-  return { driver, meta, bytes };
+  return { driver, ...(await snapshotOf(driver)) };
 }
 
 /** Writes part of a snapshot in chunks of odd sizes from a reused buffer, as a network would. */
@@ -54,25 +58,21 @@ async function receive(to: Driver, content: Content): Promise<void> {
   await settles('commit', sink.commit());
 }
 
+async function install(to: Driver, content: Content): Promise<void> {
+  await receive(to, content);
+  to.install(content.meta);
+}
+
 async function refuses(to: Driver, { meta }: Content, sent: Uint8Array, what: string): Promise<void> {
   const sink = await to.receive(meta);
   assert.equal(sink.offset, 0, 'nothing of a refused snapshot is kept');
-  const outcome = await send(sink, { meta, bytes: sent })
-    .then(() => settles('commit', sink.commit()))
-    .then(
-      () => 'taken' as const,
-      () => 'refused' as const,
-    );
-  assert.equal(outcome, 'refused', what);
+  const committed = send(sink, { meta, bytes: sent }).then(() => settles('commit', sink.commit()));
+  assert.ok(await rejects(committed), what);
 }
 
 async function hasNothingToSend(drivers: Drivers): Promise<void> {
   const driver = await drivers.start();
-  const opened = await driver.openSnapshot().then(
-    () => true,
-    () => false,
-  );
-  assert.ok(!opened, 'a machine without a checkpoint refuses to send one');
+  assert.ok(await rejects(driver.openSnapshot()), 'a machine without a checkpoint refuses to send one');
 }
 
 async function hasCorrectMeta(drivers: Drivers): Promise<void> {
@@ -123,9 +123,8 @@ async function doesNotMove(drivers: Drivers): Promise<void> {
   assert.ok(Buffer.from(bytes.subarray(0, begun.length)).equals(begun), 'bytes that were read once stay what they are');
   await source.close();
   const to = await drivers.start();
-  await receive(to, { meta, bytes });
-  to.install(meta);
-  assert.equal(await to.state(), await drivers.expectedAt(meta.index), 'it is the state at its index');
+  await install(to, { meta, bytes });
+  await drivers.assertState(to, meta.index, 'it is the state at its index');
 }
 
 async function opensMany(drivers: Drivers): Promise<void> {
@@ -133,11 +132,7 @@ async function opensMany(drivers: Drivers): Promise<void> {
   const [one, other] = [await driver.openSnapshot(), await driver.openSnapshot()];
   await settles('close', one.source.close());
   await settles('close again', one.source.close());
-  const refused = await one.source.read(0, 1).then(
-    () => false,
-    () => true,
-  );
-  assert.ok(refused, 'a closed source does not read');
+  assert.ok(await rejects(one.source.read(0, 1)), 'a closed source does not read');
   assert.ok(Buffer.from(await readAll(other.source)).equals(bytes), 'sources are independent of one another');
   await other.source.close();
 }
@@ -152,9 +147,9 @@ async function becomesTheState(drivers: Drivers): Promise<void> {
     to.install(content.meta);
     // Synchronously after the install.
     assertAppliedAt(to, index);
-    assert.equal(await to.state(), await drivers.expectedAt(index), 'the state is that of the sender at its index');
+    await drivers.assertState(to, index, 'the state is that of the sender at its index');
     await to.advance(index + 40);
-    assert.equal(await to.state(), await drivers.expectedAt(index + 40), 'what comes after leads on from there');
+    await drivers.assertState(to, index + 40, 'what comes after leads on from there');
   }
 }
 
@@ -171,7 +166,7 @@ async function keepsApplyingMeanwhile(drivers: Drivers): Promise<void> {
   assertAppliedAt(to, 9);
   await to.advance(12);
   assertAppliedAt(to, 12);
-  assert.equal(await to.state(), await drivers.expectedAt(12), 'a snapshot that is not installed changes nothing');
+  await drivers.assertState(to, 12, 'a snapshot that is not installed changes nothing');
 }
 
 async function resumes(drivers: Drivers): Promise<void> {
@@ -188,7 +183,7 @@ async function resumes(drivers: Drivers): Promise<void> {
   await send(second, content, second.offset);
   await settles('commit', second.commit());
   to.install(content.meta);
-  assert.equal(await to.state(), await drivers.expectedAt(content.meta.index), 'a resumed snapshot is whole');
+  await drivers.assertState(to, content.meta.index, 'a resumed snapshot is whole');
 }
 
 async function resumesOnlyTheSame(drivers: Drivers): Promise<void> {
@@ -208,9 +203,8 @@ async function resumesOnlyTheSame(drivers: Drivers): Promise<void> {
     assert.equal(next.offset, 0, 'a part of another snapshot is not gone on with');
     await settles('abort', next.abort());
   }
-  await receive(to, content);
-  to.install(meta);
-  assert.equal(await to.state(), await drivers.expectedAt(meta.index), 'and the right one is whole');
+  await install(to, content);
+  await drivers.assertState(to, meta.index, 'and the right one is whole');
 }
 
 async function refusesDamage(drivers: Drivers): Promise<void> {
@@ -225,10 +219,9 @@ async function refusesDamage(drivers: Drivers): Promise<void> {
     await refuses(to, content, damaged, `a snapshot with a changed bit in byte ${place} is refused`);
   }
   assertAppliedAt(to, 5);
-  assert.equal(await to.state(), await drivers.expectedAt(5), 'the running state is not touched');
-  await receive(to, content);
-  to.install(meta);
-  assert.equal(await to.state(), await drivers.expectedAt(meta.index), 'and the whole one is taken');
+  await drivers.assertState(to, 5, 'the running state is not touched');
+  await install(to, content);
+  await drivers.assertState(to, meta.index, 'and the whole one is taken');
 }
 
 async function refusesWrongLengths(drivers: Drivers): Promise<void> {
@@ -241,11 +234,7 @@ async function refusesWrongLengths(drivers: Drivers): Promise<void> {
 }
 
 /** Tests a restart at each stage of a transfer. */
-async function restarts(
-  drivers: Drivers,
-  how: 'close' | 'crash',
-  stage: 'part' | 'committed' | 'marked' | 'installed',
-) {
+async function restarts(drivers: Drivers, how: 'close' | 'crash', stage: (typeof restartStages)[number][0]) {
   const content = await sender(drivers);
   const { meta, bytes } = content;
   const to = await drivers.start();
@@ -261,77 +250,60 @@ async function restarts(
   await to.restart(how, isNew ? meta.index : 0);
   if (isNew) {
     assertAppliedAt(to, meta.index);
-    assert.equal(
-      await to.state(),
-      await drivers.expectedAt(meta.index),
-      'the log begins at the snapshot: it is the state',
-    );
+    await drivers.assertState(to, meta.index, 'the log begins at the snapshot: it is the state');
   } else {
     assert.ok(to.index <= 8, `the log knows nothing of the snapshot, and the machine stands at ${to.index}`);
   }
   const next = to.index + 30;
   await to.advance(next);
-  assert.equal(await to.state(), await drivers.expectedAt(next), 'and it goes on from there');
+  await drivers.assertState(to, next, 'and it goes on from there');
   if (isNew) return;
   // Leftovers of the transfer must not block another one.
   const later = await sender(drivers, 2 * next);
   const newer = later.meta.index > to.index ? later : await snapshotAfter(later.driver, to.index);
-  await receive(to, newer);
-  to.install(newer.meta);
-  assert.equal(await to.state(), await drivers.expectedAt(newer.meta.index), 'a later snapshot is taken');
+  await install(to, newer);
+  await drivers.assertState(to, newer.meta.index, 'a later snapshot is taken');
 }
 
 /** A snapshot taken after `index`. */
 async function snapshotAfter(driver: Driver, index: Index): Promise<Content> {
   while ((await driver.checkpoint()).index <= index);
-  const { meta, source } = await driver.openSnapshot();
-  const bytes = await readAll(source);
-  await source.close();
-  return { meta, bytes };
+  return snapshotOf(driver);
 }
 
 async function forwardsInstalled(drivers: Drivers): Promise<void> {
   const content = await sender(drivers);
   const middle = await drivers.start();
-  await receive(middle, content);
-  middle.install(content.meta);
-  const { meta, source } = await middle.openSnapshot();
+  await install(middle, content);
+  const { meta, bytes } = await snapshotOf(middle);
   assert.ok(meta.index >= content.meta.index, 'what was installed can be sent');
-  const bytes = await readAll(source);
-  await source.close();
   const to = await drivers.start();
-  await receive(to, { meta, bytes });
-  to.install(meta);
-  assert.equal(await to.state(), await drivers.expectedAt(meta.index), 'at second hand it is the same');
+  await install(to, { meta, bytes });
+  await drivers.assertState(to, meta.index, 'at second hand it is the same');
 }
 
 async function takesTheNewer(drivers: Drivers): Promise<void> {
   const older = await sender(drivers);
   const newer = await snapshotAfter(older.driver, older.meta.index);
   const to = await drivers.start();
-  await receive(to, older);
-  to.install(older.meta);
+  await install(to, older);
   await receive(to, newer);
   to.install(newer.meta);
   assertAppliedAt(to, newer.meta.index);
-  assert.equal(await to.state(), await drivers.expectedAt(newer.meta.index), 'a second snapshot replaces the first');
+  await drivers.assertState(to, newer.meta.index, 'a second snapshot replaces the first');
 }
 
-const restartCases = (['close', 'crash'] as const).flatMap((how) => [
-  [
-    `a ${how} in the middle of a transfer leaves the old state`,
-    (drivers: Drivers) => restarts(drivers, how, 'part'),
-  ] as const,
-  [
-    `a ${how} between commit and mark leaves the old state`,
-    (drivers: Drivers) => restarts(drivers, how, 'committed'),
-  ] as const,
-  [
-    `a ${how} between mark and install leaves the new state`,
-    (drivers: Drivers) => restarts(drivers, how, 'marked'),
-  ] as const,
-  [`a ${how} after install leaves the new state`, (drivers: Drivers) => restarts(drivers, how, 'installed')] as const,
-]);
+const restartStages = [
+  ['part', 'in the middle of a transfer leaves the old state'],
+  ['committed', 'between commit and mark leaves the old state'],
+  ['marked', 'between mark and install leaves the new state'],
+  ['installed', 'after install leaves the new state'],
+] as const;
+const restartCases = (['close', 'crash'] as const).flatMap((how) =>
+  restartStages.map(
+    ([stage, title]) => [`a ${how} ${title}`, (drivers: Drivers) => restarts(drivers, how, stage)] as const,
+  ),
+);
 
 const cases: readonly (readonly [string, (drivers: Drivers) => Promise<void>])[] = [
   ['there is nothing to send before the first checkpoint', hasNothingToSend],

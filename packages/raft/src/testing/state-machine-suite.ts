@@ -81,8 +81,7 @@ async function leavesEntriesAlone(drivers: Drivers): Promise<void> {
     // Entries are views of network frames, so the machine must copy what it keeps.
     for (const command of entry.commands) command.fill(0xee);
   }
-  const state = await driver.state();
-  assert.equal(state, await drivers.expectedAt(driver.index), 'the state holds no view of an entry');
+  await drivers.assertState(driver, driver.index, 'the state holds no view of an entry');
 }
 
 async function checkpointsInOrder(drivers: Drivers): Promise<void> {
@@ -135,13 +134,9 @@ async function recovers(drivers: Drivers, how: 'close' | 'crash'): Promise<void>
     assert.ok(at >= reported, `a checkpoint that was reported (${reported}) is there after a restart (${at})`);
     assert.ok(at <= before, 'nothing is there that was never applied');
     assertAppliedAt(driver, at);
-    assert.equal(await driver.state(), await drivers.expectedAt(at), 'the state is that of applied()');
+    await drivers.assertState(driver, at, 'the state is that of applied()');
     await driver.advance(before + 5);
-    assert.equal(
-      await driver.state(),
-      await drivers.expectedAt(before + 5),
-      'the rest of the log leads to the same state',
-    );
+    await drivers.assertState(driver, before + 5, 'the rest of the log leads to the same state');
   }
 }
 

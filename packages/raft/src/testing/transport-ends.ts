@@ -1,3 +1,4 @@
+import { once } from 'node:events';
 import { createServer } from 'node:net';
 import type { AddressInfo } from 'node:net';
 import type { Message, NodeId, SnapshotMeta } from '../core/messages.js';
@@ -82,7 +83,9 @@ export class TransportEnds {
   /** A peer that is not running, at an address where nothing listens. */
   async absent(): Promise<TransportPeer> {
     const id = ++lastId;
-    return { id, name: `end-${id}`, address: `ws://127.0.0.1:${await freePort()}` };
+    const free = await occupyPort();
+    await free.release();
+    return { id, name: `end-${id}`, address: `ws://127.0.0.1:${free.port}` };
   }
 
   /** A transport that has not started yet. */
@@ -168,13 +171,16 @@ export async function settles<T>(what: string, promise: Promise<T>): Promise<T> 
   }
 }
 
-async function freePort(): Promise<number> {
-  const server = createServer();
-  await new Promise<void>((resolve, reject) => {
-    server.once('error', reject);
-    server.listen(0, '127.0.0.1', resolve);
-  });
-  const { port } = server.address() as AddressInfo;
-  await new Promise<void>((resolve) => void server.close(() => resolve()));
-  return port;
+/** Whether a promise rejects. */
+export const rejects = (promise: Promise<unknown>): Promise<boolean> =>
+  promise.then(
+    () => false,
+    () => true,
+  );
+
+/** Listens on a port of loopback, by default on any free one. */
+export async function occupyPort(port = 0): Promise<{ readonly port: number; release(): Promise<unknown> }> {
+  const server = createServer().listen(port, '127.0.0.1');
+  await once(server, 'listening');
+  return { port: (server.address() as AddressInfo).port, release: () => once(server.close(), 'close') };
 }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { connect, createServer } from 'node:net';
-import type { TransportEnds } from './transport-ends.js';
+import { connect } from 'node:net';
+import { occupyPort, type TransportEnds } from './transport-ends.js';
 import { beat, heard, pause, settles, until } from './transport-ends.js';
 
 export async function sendNeverThrows(ends: TransportEnds): Promise<void> {
@@ -102,11 +102,7 @@ export async function closesForGood(ends: TransportEnds): Promise<void> {
 /** A transport that listens must reject, and one that ignores the address starts. Neither may crash the process. */
 export async function survivesTakenPort(ends: TransportEnds): Promise<void> {
   const self = await ends.absent();
-  const occupant = createServer();
-  await new Promise<void>((resolve, reject) => {
-    occupant.once('error', reject);
-    occupant.listen(Number(new URL(self.address).port), '127.0.0.1', resolve);
-  });
+  const occupant = await occupyPort(Number(new URL(self.address).port));
   try {
     const end = await ends.make(self);
     const outcome = await settles(
@@ -119,7 +115,7 @@ export async function survivesTakenPort(ends: TransportEnds): Promise<void> {
     assert.ok(outcome === undefined || isError(outcome), 'start rejects with an Error');
     await settles('close after a failed start', end.transport.close());
   } finally {
-    await new Promise<void>((resolve) => void occupant.close(() => resolve()));
+    await occupant.release();
   }
 }
 

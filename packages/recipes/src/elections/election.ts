@@ -52,28 +52,20 @@ export interface ElectionParts<T extends AnyKv> {
 }
 
 export function electionAt<T extends AnyKv, D>({ kv, sessions, queue, logger }: ElectionParts<T>): Election<T, D> {
+  const { clock, ttlMs } = sessions;
   const tickets = ticketsOf(kv);
+  const reportFailure = (error: unknown): void => report(logger, `${queue.name}: the work of the leader failed`, error);
   const campaign = async (opts?: CallOptions & { value?: D | undefined }): Promise<HeldLead<T, D>> => {
     const { value, ...call } = callOptions(opts, ['value']);
     if (value !== undefined) jsonText(value, 'value');
     const ticket = value === undefined ? {} : { data: value };
     const wanted: Wanted = { kv: tickets, sessions, name: queue.name, queues: [queue], ticket, reenters: true };
-    const holding = await acquire(wanted, new Call(call, sessions.clock));
+    const holding = await acquire(wanted, new Call(call, clock));
     return new HeldLead<T, D>(kv, holding, { tickets, queue, sessions });
   };
   return {
     campaign,
-    observe: (call) => observeLeader<D>({ kv: tickets, prefix: queue.prefix, clock: sessions.clock }, call),
-    runWhileLeader: (fn, work) =>
-      runWhileLeader(
-        {
-          clock: sessions.clock,
-          ttlMs: sessions.ttlMs,
-          campaign,
-          report: (error) => report(logger, `${queue.name}: the work of the leader failed`, error),
-        },
-        fn,
-        work,
-      ),
+    observe: (call) => observeLeader<D>({ kv: tickets, prefix: queue.prefix, clock }, call),
+    runWhileLeader: (fn, work) => runWhileLeader({ clock, ttlMs, campaign, report: reportFailure }, fn, work),
   };
 }

@@ -1,11 +1,12 @@
 import { CoterieError } from '@coterie/errors';
 import type { AnyKv, CallOptions, Kv, Logger } from '@coterie/kv';
 import { inRootContext } from '@coterie/system';
-import { checkKv, checkObject, optionsOf } from './arguments.js';
+import { checkKv, optionsOf } from './arguments.js';
+import { backgroundOf } from './background.js';
 import { checkInteger } from './numbers.js';
 import { Session } from './session.js';
 import type { RecipeClock } from './system-clock.js';
-import { clockOf, placeIn, unfenced } from './unfenced.js';
+import { placeIn, unfenced } from './unfenced.js';
 
 /** Options of the session that holds a recipe's locks and leaderships. */
 export interface SessionOptions {
@@ -97,10 +98,9 @@ export class Sessions {
  */
 export function sessionsOf(kv: AnyKv, opts?: SessionOptions): Sessions {
   checkKv(kv);
-  const { ttlMs = defaultTtlMs, clock = clockOf(kv), logger } = optionsOf(opts, ['ttlMs', 'logger', 'clock']);
+  const { ttlMs = defaultTtlMs, ...given } = optionsOf(opts, ['ttlMs', 'logger', 'clock']);
   checkInteger('ttlMs', ttlMs, 100, ttlMsMax);
-  checkObject(clock, 'clock', ['now', 'setInterval', 'clearInterval']);
-  if (logger !== undefined) checkObject(logger, 'logger', ['warn', 'error']);
+  const { clock } = backgroundOf(kv, given);
   const { store } = placeIn(kv);
   const known = byStore.get(store) ?? new Map<number, Sessions>();
   byStore.set(store, known);

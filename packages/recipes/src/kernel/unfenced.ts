@@ -25,3 +25,11 @@ export const clockOf = (kv: AnyKv): RecipeClock => placeIn(kv).clock ?? systemCl
 export function placeIn(kv: AnyKv): Place {
   return placeOf(unfenced(kv));
 }
+
+/** A store's map under a global name, because hot reload may load this package again. */
+export function reloadSafeMap<K, V>(name: string, store: object): Map<K, V> {
+  const global = globalThis as Record<symbol, WeakMap<object, Map<K, V>> | undefined>;
+  const byStore = (global[Symbol.for(name)] ??= new WeakMap());
+  if (!byStore.has(store)) byStore.set(store, new Map());
+  return byStore.get(store)!;
+}

@@ -5,6 +5,10 @@ import type { RecipeClock } from '../kernel/system-clock.js';
 
 /** A nested hold of a reentrant lock. Releasing it ends only this hold. It is lost together with the outer one. */
 export class InnerHold implements Hold {
+  readonly mode: Hold['mode'];
+  readonly name: string;
+  readonly token: number;
+  readonly clock: RecipeClock;
   readonly #outer: Hold;
   readonly #end: () => void;
   /** Whether it was held at its release. */
@@ -14,24 +18,12 @@ export class InnerHold implements Hold {
 
   /** @param end called once, at the release */
   constructor(outer: Hold, end: () => void = () => undefined) {
+    this.mode = outer.mode;
+    this.name = outer.name;
+    this.token = outer.token;
+    this.clock = outer.clock;
     this.#outer = outer;
     this.#end = end;
-  }
-
-  get mode(): 'cluster' | 'degraded' {
-    return this.#outer.mode;
-  }
-
-  get name(): string {
-    return this.#outer.name;
-  }
-
-  get token(): number {
-    return this.#outer.token;
-  }
-
-  get clock(): RecipeClock {
-    return this.#outer.clock;
   }
 
   get signal(): AbortSignal {

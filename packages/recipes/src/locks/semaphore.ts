@@ -11,7 +11,7 @@ import { permits as permitsRule } from '../kernel/rules.js';
 import type { Sessions } from '../kernel/sessions.js';
 import type { Acquirer, Claim, LockAcquirer } from './acquirer.js';
 import type { Lock } from './lock.js';
-import { observeSemaphore, type SemaphoreState } from './observe-semaphore.js';
+import { observeSemaphore, type SemaphoreState } from './observe.js';
 
 /** Options for acquiring a semaphore. */
 export interface PermitOptions {

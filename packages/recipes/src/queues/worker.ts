@@ -5,6 +5,7 @@ import { callOptions } from '../kernel/arguments.js';
 import { closedError, storeIsClosed } from '../kernel/errors.js';
 import { pauseIfBusy } from '../kernel/pacing.js';
 import { report, warn } from '../kernel/report.js';
+import { reloadSafeMap } from '../kernel/unfenced.js';
 import { within } from '../kernel/waiting.js';
 import { attempt, type Handler } from './attempt.js';
 import type { Claim, ClaimContext } from './claim.js';
@@ -28,15 +29,9 @@ const storeCloseMs = 1_000;
 /** The longest wait without progress while jobs are released. They return when the lease expires anyway. */
 const releaseTimeoutMs = 1_000;
 
-type Workers = Map<QueueWorker, { readonly queue: string; readonly handler: Handler }>;
-
-/** The open workers of a store. Hot reload may load this module again. */
-function workersOf(store: object): Workers {
-  const global = globalThis as Record<symbol, WeakMap<object, Workers> | undefined>;
-  const byStore = (global[Symbol.for('coterie.queue-workers')] ??= new WeakMap());
-  if (!byStore.has(store)) byStore.set(store, new Map());
-  return byStore.get(store)!;
-}
+/** The open workers of a store. */
+const workersOf = (store: object) =>
+  reloadSafeMap<QueueWorker, { readonly queue: string; readonly handler: Handler }>('coterie.queue-workers', store);
 
 export class Worker implements QueueWorker {
   readonly closed: Promise<void>;

@@ -52,7 +52,7 @@ export class Presence implements SessionDependent {
   #lost = new AbortController();
   /** Set once all views have reached the revision of the reader key. It is valid for as long as its session. */
   #present: Present | undefined;
-  #waiting: (() => void)[] = [];
+  readonly #waiting: (() => void)[] = [];
   /** Set while this process lacks permission to register as a reader. */
   #refusal: CoterieError | undefined;
   /** When the cluster last answered this process as a registered reader. */
@@ -125,9 +125,7 @@ export class Presence implements SessionDependent {
   }
 
   #wake(): void {
-    const waiting = this.#waiting;
-    this.#waiting = [];
-    for (const resolve of waiting) resolve();
+    for (const resolve of this.#waiting.splice(0)) resolve();
   }
 
   stop(): Promise<void> {

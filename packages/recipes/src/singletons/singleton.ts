@@ -16,7 +16,7 @@ import type { Lead } from '../elections/lead.js';
 import type { Leader } from '../elections/observe.js';
 import { callOptions } from '../kernel/arguments.js';
 import { Call } from '../kernel/call.js';
-import { placeIn } from '../kernel/unfenced.js';
+import { placeIn, reloadSafeMap } from '../kernel/unfenced.js';
 import { checkMethod, resultOf, sentArgs } from './answer.js';
 import { callLeader } from './caller.js';
 import { checkMethods, type MethodName } from './methods.js';
@@ -163,14 +163,9 @@ export class StoredSingleton<T extends AnyKv, M extends object> implements Singl
 function replaceCandidate({ kv, id }: Service, candidacy: AbortController): void {
   const place = placeIn(kv);
   if (!isReloadable(place)) return;
-  const global = globalThis as Record<symbol, WeakMap<object, Map<string, AbortController>> | undefined>;
-  const stores = (global[Symbol.for('coterie.singleton-candidates')] ??= new WeakMap<
-    object,
-    Map<string, AbortController>
-  >());
-  const candidates = stores.get(place.store) ?? new Map<string, AbortController>();
+  const candidates = reloadSafeMap<string, AbortController>('coterie.singleton-candidates', place.store);
   const key = JSON.stringify([place.namespace, id]);
   candidates.get(key)?.abort();
-  stores.set(place.store, candidates.set(key, candidacy));
+  candidates.set(key, candidacy);
   onceAborted(candidacy.signal, () => candidates.delete(key));
 }

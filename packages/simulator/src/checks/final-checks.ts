@@ -1,5 +1,6 @@
 import type { RawEntry } from '@coterie/kv/commands';
 import type { ClientHistory } from '../clients/client-history.js';
+import { wholeRange } from '../clients/requests.js';
 import type { Settle } from '../run-until.js';
 import type { SimMember } from '../sim-member.js';
 import type { SimWorld } from '../sim-world.js';
@@ -21,18 +22,15 @@ export async function checkFinalStates(world: SimWorld, settle: Settle): Promise
   for (const member of alive) {
     let found: { readonly revision: number; readonly texts: readonly string[] } | undefined;
     let failed: unknown;
-    const range = { start: '' };
-    member.engine
-      .range({ range, consistency: 'serializable', limit: 0, reverse: false, keysOnly: false, countOnly: false }, {})
-      .then(
-        ({ revision, entries }) => {
-          const texts = entries.map((e) => `${e.key}@${e.modRevision}=${Buffer.from(e.value).toString()}`);
-          found = { revision, texts };
-          const fault = quotaFault(member, revision, entries);
-          if (fault !== undefined) world.report(fault);
-        },
-        (error: unknown) => (failed = error),
-      );
+    member.engine.range({ ...wholeRange, range: { start: '' }, consistency: 'serializable' }, {}).then(
+      ({ revision, entries }) => {
+        const texts = entries.map((e) => `${e.key}@${e.modRevision}=${Buffer.from(e.value).toString()}`);
+        found = { revision, texts };
+        const fault = quotaFault(member, revision, entries);
+        if (fault !== undefined) world.report(fault);
+      },
+      (error: unknown) => (failed = error),
+    );
     if (!(await settle(`a read of everything at ${member.name}`, () => found !== undefined || failed !== undefined)))
       return;
     // An abandoned write may still commit, so each response is compared with the state at its own revision.

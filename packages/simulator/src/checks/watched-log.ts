@@ -17,15 +17,11 @@ export function watchedLog(log: MemberLog, listener: LogListener): MemberLog {
       listener.loaded(loaded);
       return loaded;
     },
-    ...(log.loadEnd === undefined
-      ? {}
-      : {
-          loadEnd: async (pause) => {
-            const found = await log.loadEnd!(pause);
-            listener.loaded(await found.from(0));
-            return found;
-          },
-        }),
+    loadEnd: async (pause) => {
+      const found = await log.loadEnd!(pause);
+      listener.loaded(await found.from(0));
+      return found;
+    },
     append: (batch, done) => {
       const durable = listener.appended(batch);
       log.append(batch, (error) => {

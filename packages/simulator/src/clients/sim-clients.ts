@@ -6,7 +6,7 @@ import { textOf } from '../checks/change-log.js';
 import type { SimWorld } from '../sim-world.js';
 import type { ClientHost } from './client-host.js';
 import type { ClientHistory, ClientRead, ClientWrite } from './client-history.js';
-import { putOf } from './write-at.js';
+import { putOf, wholeRange } from './requests.js';
 
 export const clientKeys = Array.from({ length: 24 }, (_, i) => `key/${String(i).padStart(2, '0')}`);
 const counters = ['sum/a', 'sum/b'];
@@ -70,18 +70,9 @@ export class SimClient {
     const consistency = this.#random.pick<Consistency>(['linearizable', 'lease', 'serializable']);
     // A limited page takes a different code path than a whole range.
     const limit = this.#random.chance(0.5) ? 0 : 1 + this.#random.nextInt(clientKeys.length);
+    const request = { ...wholeRange, range: { start: 'key/', end: 'key0' }, consistency, limit };
     await this.#read(member, { key: 'key/', consistency, range: true, limit }, () =>
-      member.engine.range(
-        {
-          range: { start: 'key/', end: 'key0' },
-          consistency,
-          limit,
-          reverse: false,
-          keysOnly: false,
-          countOnly: false,
-        },
-        { timeoutMs: this.#waitLimitMs },
-      ),
+      member.engine.range(request, { timeoutMs: this.#waitLimitMs }),
     );
   }
 

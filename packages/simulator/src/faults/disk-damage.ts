@@ -58,8 +58,8 @@ export class DiskDamageFaults extends FaultFamily {
   /** Whether a strike is waiting for the atlas to allow it. */
   #due = false;
 
-  constructor(world: SimWorld, random: SeededRandom, untilMs: number) {
-    super(world, random, untilMs);
+  constructor(world: SimWorld, random: SeededRandom) {
+    super(world, random);
     this.#repair = new DiskRepair(world, random);
     world.onDiskFailure = (member, error) => this.#repair.onFailure(member, error);
   }

@@ -1,6 +1,6 @@
 import type { RaftNode } from '@coterie/raft';
 import type { SeededRandom } from '@coterie/raft/testing';
-import { putOf } from '../clients/write-at.js';
+import { putOf } from '../clients/requests.js';
 import type { SimMember } from '../sim-member.js';
 import type { SimWorld } from '../sim-world.js';
 

@@ -1,4 +1,4 @@
-import { putOf } from '../clients/write-at.js';
+import { putOf } from '../clients/requests.js';
 import { states } from '../member-states.js';
 import type { SimMember } from '../sim-member.js';
 import {

@@ -80,7 +80,7 @@ export abstract class FaultFamily<World extends SimWorld = SimWorld> {
   }
 }
 
-export type FaultFamilyClass = new (world: SimWorld, random: SeededRandom, untilMs: number) => FaultFamily;
+export type FaultFamilyClass = new (world: SimWorld, random: SeededRandom) => FaultFamily;
 
 export function shuffled<T>(random: SeededRandom, items: readonly T[]): T[] {
   const out = [...items];

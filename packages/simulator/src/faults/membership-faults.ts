@@ -1,5 +1,6 @@
 import type { ConfChange, CoreStatus, RaftNode } from '@coterie/raft';
 import type { SimMember } from '../sim-member.js';
+import { nodeOf } from './drill-steps.js';
 import { FaultFamily, shuffled } from './fault-family.js';
 
 const followUpEveryMs = 500;
@@ -49,7 +50,7 @@ export class MembershipFaults extends FaultFamily {
   }
 
   #transfer(): void {
-    const node = this.#leader();
+    const node = nodeOf(this.world.leader);
     if (node === undefined) return;
     // Also to learners and lagging members, which must end in a refusal or a timeout.
     const { voters, learners } = node.status().conf;
@@ -68,7 +69,7 @@ export class MembershipFaults extends FaultFamily {
   }
 
   #change(kind: (node: RaftNode, status: CoreStatus) => void): void {
-    const node = this.#leader();
+    const node = nodeOf(this.world.leader);
     if (node === undefined) return;
     const status = node.status();
     // Removing a member while another's lost disk is not replaced may cost the majority.
@@ -113,9 +114,9 @@ export class MembershipFaults extends FaultFamily {
 
   /** Kills the leader as soon as the joint configuration is active, so that its successor has to leave it. */
   #interrupt(untilMs: number): void {
-    this.world.time.schedule(1 + this.random.nextInt(10), () => {
+    this.after(1 + this.random.nextInt(10), () => {
       const { leader, time } = this.world;
-      if (this.stopped || time.now >= untilMs) return;
+      if (time.now >= untilMs) return;
       if (leader === undefined || leader.engine.replica!.node.status().conf.votersOutgoing.length === 0) {
         this.#interrupt(untilMs);
         return;
@@ -140,7 +141,7 @@ export class MembershipFaults extends FaultFamily {
   }
 
   #leaveJoint(): void {
-    const node = this.#leader();
+    const node = nodeOf(this.world.leader);
     const conf = node?.status().conf;
     if (conf === undefined || conf.votersOutgoing.length === 0 || conf.autoLeave) return;
     if (!this.stopped && this.random.chance(0.7)) return;
@@ -159,10 +160,6 @@ export class MembershipFaults extends FaultFamily {
     time.schedule(this.random.nextInt(2000), () => {
       if (!this.#frozen) this.world.bootIfDown(member.name);
     });
-  }
-
-  #leader(): RaftNode | undefined {
-    return this.world.leader?.engine.replica?.node;
   }
 }
 

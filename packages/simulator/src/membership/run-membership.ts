@@ -5,7 +5,7 @@ import { checkHistory } from '../checks/history-checks.js';
 import { isQuorum } from '../checks/quorums.js';
 import { ClientHistory } from '../clients/client-history.js';
 import { startClients } from '../clients/client-loop.js';
-import { writeAt } from '../clients/write-at.js';
+import { writeAt } from '../clients/requests.js';
 import { ClockFaults } from '../faults/clock-faults.js';
 import { DiskStallFaults } from '../faults/disk-stalls.js';
 import type { FaultFamily } from '../faults/fault-family.js';
@@ -53,7 +53,7 @@ export async function runMembership(seed: number, options: SimOptions): Promise<
   ];
   for (const family of own) world.counts.declare(family.counts);
   const shared = (['network', 'clocks', 'disks'] as const).flatMap((name, i) =>
-    parameters.families.includes(name) ? [new sharedFamilies[name](world, chance(3 + i), parameters.simulatedMs)] : [],
+    parameters.families.includes(name) ? [new sharedFamilies[name](world, chance(3 + i))] : [],
   );
   let quorumLost = false;
   // A disk can be lost just before a change that counts on it. `StepChecks` verifies that the leader could not know.

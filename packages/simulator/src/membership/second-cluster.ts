@@ -1,4 +1,4 @@
-import { writeAt } from '../clients/write-at.js';
+import { writeAt } from '../clients/requests.js';
 import type { Settle } from '../run-until.js';
 import { noChecks, SimMember } from '../sim-member.js';
 import type { Host } from './host.js';

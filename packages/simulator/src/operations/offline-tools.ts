@@ -67,8 +67,7 @@ export class OfflineTools {
       const exit = (how: 'kill' | 'power'): void => {
         run.dead = true;
         abandon();
-        if (how === 'kill') machine.kill();
-        else machine.losePower();
+        machine.stop(how);
       };
       const plan = crashPlan(this.#random, exit);
       if (world.operations.crashChance > 0 && this.#random.chance(planChance)) machine.plannedFaults.plan(plan);

@@ -1,6 +1,7 @@
 import { newestFeatureLevel } from '@coterie/kv/commands';
 import { SeededRandom } from '@coterie/raft/testing';
 import { ClientHistory } from '../clients/client-history.js';
+import { wholeRange } from '../clients/requests.js';
 import { ClientFaults } from '../faults/client-faults.js';
 import { NetworkFaults } from '../faults/network-faults.js';
 import { states } from '../member-states.js';
@@ -152,10 +153,7 @@ class Schedule {
     const range = { start: writtenPrefix, end: `${writtenPrefix}~` };
     await this.#steps.ready(name);
     const { entries } = await this.#steps.call('a read', [name], ({ engine }) =>
-      engine.range(
-        { range, consistency: 'linearizable', limit: 0, reverse: false, keysOnly: true, countOnly: false },
-        {},
-      ),
+      engine.range({ ...wholeRange, range, consistency: 'linearizable', keysOnly: true }, {}),
     );
     const found = new Map(entries.map(({ key, modRevision }) => [key, modRevision]));
     const lost = expected.find(([key, revision]) => found.get(key) !== revision);

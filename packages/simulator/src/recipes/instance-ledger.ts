@@ -74,10 +74,7 @@ export class InstanceLedger {
 
   /** The index of the state at a revision. */
   #at(revision: number): number {
-    return Math.max(
-      0,
-      this.#states.findLastIndex((state) => state.revision <= revision),
-    );
+    return this.#states.findLastIndex((state) => state.revision <= revision);
   }
 
   #shown(revision: number, events: readonly RawEvent[]): void {

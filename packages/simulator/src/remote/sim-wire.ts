@@ -16,7 +16,7 @@ export interface WireProcess {
 }
 
 interface Frame {
-  readonly messages: unknown[];
+  readonly messages: Payload[];
   readonly sentMs: number;
   readonly dueMs: number;
 }
@@ -27,24 +27,25 @@ const resendMs = 50;
 const missesMax = 1;
 const beatsPerKeepAlive = 2;
 
-type Signal = 'ping' | 'pong' | 'end';
+/** What a connection carries: keepalives, its end, and data. */
+type Payload = 'ping' | 'pong' | 'end' | { readonly data: unknown };
 
 /** One direction of a connection. Until it breaks, everything arrives in order, late if the link was cut. */
 class WireDirection {
   readonly #world: WireWorld;
   readonly #cut: () => boolean;
-  readonly #arrived: (message: unknown) => void;
+  readonly #arrived: (message: Payload) => void;
   readonly #frames: Frame[] = [];
   #moving = false;
 
-  constructor(world: WireWorld, cut: () => boolean, arrived: (message: unknown) => void) {
+  constructor(world: WireWorld, cut: () => boolean, arrived: (message: Payload) => void) {
     this.#world = world;
     this.#cut = cut;
     this.#arrived = arrived;
   }
 
   /** Messages sent at the same moment share one frame. */
-  send(message: unknown): void {
+  send(message: Payload): void {
     const { now } = this.#world.time;
     const last = this.#frames.at(-1);
     if (last?.sentMs === now) {
@@ -99,7 +100,7 @@ export class WireEnd implements EnginePort {
       if (this.#misses > missesMax) this.terminate();
       else {
         this.#misses++;
-        this.#signal('ping');
+        this.#outgoing?.send('ping');
       }
     };
     beat();
@@ -122,18 +123,18 @@ export class WireEnd implements EnginePort {
   /** Notifies the far end, if it can be reached. */
   terminate(): void {
     if (this.#closed) return;
-    this.#signal('end');
+    this.#outgoing?.send('end');
     this.#end();
   }
 
   /** Handles a frame from the far end. */
-  receive(frame: unknown): void {
+  receive(frame: Payload): void {
     this.#owner.process.run(() => {
       if (this.#closed) return;
       this.#misses = 0;
       if (frame === 'end') this.#end();
-      else if (frame === 'ping') this.#signal('pong');
-      else if (frame !== 'pong') for (const listener of this.#listeners.message) listener((frame as Data).data);
+      else if (frame === 'ping') this.#outgoing?.send('pong');
+      else if (frame !== 'pong') for (const listener of this.#listeners.message) listener(frame.data);
     });
   }
 
@@ -145,18 +146,10 @@ export class WireEnd implements EnginePort {
     // As above.
   }
 
-  #signal(signal: Signal): void {
-    this.#outgoing?.send(signal);
-  }
-
   #end(): void {
     this.#closed = true;
     for (const listener of this.#listeners.close) listener(undefined);
   }
-}
-
-interface Data {
-  readonly data: unknown;
 }
 
 /** Creates an open connection. Like a socket, it breaks as a whole, and each end detects that separately. */

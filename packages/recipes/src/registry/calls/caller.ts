@@ -1,6 +1,6 @@
 import { AsyncResource } from 'node:async_hooks';
 import { CoterieError } from '@coterie/errors';
-import type { CallOptions, NamedMeters } from '@coterie/kv';
+import { onceAborted, type CallOptions, type NamedMeters } from '@coterie/kv';
 import { Call } from '../../kernel/call.js';
 import { hasCode } from '../../kernel/errors.js';
 import { forCalls, type RecipeClock } from '../../kernel/system-clock.js';
@@ -8,7 +8,6 @@ import { sleep } from '../../kernel/waiting.js';
 import type { Instance } from '../instance.js';
 import type { Pick } from '../pick.js';
 import { Breakers } from './breakers.js';
-import { AttemptTimeout, inTime } from './in-time.js';
 import { wasNotSent } from './not-sent.js';
 import type { Resilience } from './resilience.js';
 
@@ -68,6 +67,8 @@ interface Attempts {
 
 /** The caller stopped waiting. */
 class CallAborted extends Error {}
+/** An attempt has timed out. */
+class AttemptTimeout extends Error {}
 
 /** The initial and maximum retry budget. This many calls may be in flight to an instance when it dies. */
 const budgetMax = 100;
@@ -213,4 +214,39 @@ export class Caller<M> {
 function mayTryAgain(error: unknown, idempotent: boolean): boolean {
   if (!(error instanceof CoterieError)) return idempotent;
   return error.outcome === 'unknown' ? idempotent : error.retryable && (idempotent || error.outcome === 'not-applied');
+}
+
+/**
+ * Runs one attempt with a time limit.
+ *
+ * Its signal does not abort after a success, because the body of a `fetch` response is read later.
+ *
+ * @param over aborts when the caller stops waiting
+ * @throws AttemptTimeout, the reason of `over`, or the error of `fn`
+ */
+async function inTime<R>(
+  fn: (signal: AbortSignal) => PromiseLike<R> | R,
+  timeoutMs: number,
+  clock: RecipeClock,
+  over: AbortSignal,
+): Promise<R> {
+  const ending = new AbortController();
+  const { signal } = ending;
+  const ended = new Promise<never>((_resolve, reject) => onceAborted(signal, () => reject(signal.reason as Error)));
+  ended.catch(() => undefined);
+  const unlisten = onceAborted(over, () => ending.abort(over.reason));
+  const timer =
+    timeoutMs === Infinity
+      ? undefined
+      : forCalls(clock).setInterval(() => ending.abort(new AttemptTimeout()), timeoutMs);
+  try {
+    return await Promise.race([ended, fn(signal)]);
+  } catch (error) {
+    // Cancels whatever the attempt left running.
+    ending.abort(error);
+    throw error;
+  } finally {
+    if (timer !== undefined) clock.clearInterval(timer);
+    unlisten();
+  }
 }

@@ -7,6 +7,9 @@ export function putOf(key: string, value: string) {
   return { kind: 'put', key, value: Buffer.from(value), prev: false } as const;
 }
 
+/** The options of a range request that returns all entries in order. */
+export const wholeRange = { limit: 0, reverse: false, keysOnly: false, countOnly: false } as const;
+
 /** Writes a key through one process, with retries. @returns whether the write was acknowledged in time */
 export function writeAt(
   { time }: { readonly time: VirtualTime },
