@@ -1,6 +1,6 @@
+import { guardedLogger } from '@coterie/kv';
 import { LinkDirectory, PeerEngine, type Identity, type MemberLog, type PeerParts } from '@coterie/peer/parts';
 import { firstFeatureLevel, newestFeatureLevel } from '@coterie/kv/commands';
-import type { Logger } from '@coterie/peer';
 import type { MemoryNetwork, Message, NodeId, RaftEvent, RaftNotice, Transport } from '@coterie/raft';
 import type { ProcessTime, SeededRandom, VirtualTime } from '@coterie/raft/testing';
 import type { ClientHost } from './clients/client-host.js';
@@ -131,7 +131,7 @@ export class SimMember implements ClientHost {
       ...(this.holdsLevel ? { featureLevelMax: firstFeatureLevel } : {}),
       requestTimeoutMs: 10_000,
       closeTimeoutMs: 5000,
-      logger: silent,
+      logger: guardedLogger(undefined),
       observer,
       notices: observer,
       ...placement?.parts(process),
@@ -167,5 +167,3 @@ export function linkIds(peers: Readonly<Record<string, string>>): ReadonlyMap<st
   const first = Object.keys(peers)[0]!;
   return new Map(new LinkDirectory(first, peers).links.map((link) => [link.name, link.id]));
 }
-
-const silent: Logger = { debug: () => undefined, info: () => undefined, warn: () => undefined, error: () => undefined };

@@ -142,7 +142,7 @@ export class DiskDamageFaults extends FaultFamily {
     this.#damage(member, inHead);
   }
 
-  /** Damages one record or a whole block. Cursors silently skip a damaged block, so their users have to check for it. */
+  /** Damages a record or a block. Cursors silently skip a damaged block, so their users have to check for it. */
   #damageStore(member: SimMember, count: typeof inStore | typeof inTable): void {
     const { ordered } = member.machine;
     const records = [...ordered.records()];
