@@ -17,7 +17,7 @@ export const queueMutants = [
         return new Claim({ ...context, view: { txn } }, ...rest);
       },
     why: "a completion does not compare the job's holder, so a worker that has lost the job commits its effects too",
-    seed: 2,
+    seed: 3,
     world,
   },
   {
