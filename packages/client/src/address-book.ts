@@ -1,4 +1,4 @@
-import type { KnownMember, MemberNews } from '@coterie/session';
+import type { KnownMember, MemberReport } from '@coterie/session';
 
 /** The most advertised addresses that a client remembers: twice the largest cluster. */
 export const advertisedMax = 128;
@@ -97,7 +97,7 @@ export class AddressBook {
    *
    * @param via the address at which that member answered
    */
-  learn({ name, leader, members, history }: MemberNews, via: string): void {
+  learn({ name, leader, members, history }: MemberReport, via: string): void {
     this.#leader = leader;
     if (members.length === 0) return;
     for (const before of this.#members) {

@@ -12,9 +12,9 @@ const announced = new WeakMap<MemberEngine, readonly string[]>();
 export async function requireCapability(engine: MemberEngine, name: keyof typeof memberCapabilities): Promise<void> {
   if (!announced.has(engine)) {
     const stream = engine.news(null);
-    const news = (await stream.next().finally(() => stream.close()))?.at(-1);
-    if (news === undefined) throw new CoterieError('ERR_CLOSED', { message: 'the member has stopped' });
-    announced.set(engine, news.capabilities ?? []);
+    const report = (await stream.next().finally(() => stream.close()))?.at(-1);
+    if (report === undefined) throw new CoterieError('ERR_CLOSED', { message: 'the member has stopped' });
+    announced.set(engine, report.capabilities ?? []);
   }
   if (announced.get(engine)!.includes(name)) return;
   const message = `the connected member does not support ${name}, which needs release ${memberCapabilities[name]} or newer`;

@@ -1,6 +1,6 @@
 import { CoterieError, invariant } from '@coterie/errors';
 import type { KvClock } from '@coterie/kv';
-import type { HistoryInfo, MemberNews } from '@coterie/session';
+import type { HistoryInfo, MemberReport } from '@coterie/session';
 
 /** Former histories that are remembered, so that the client never returns to one. */
 const formerMax = 1_024;
@@ -54,7 +54,7 @@ export class ClusterHistory {
   }
 
   /** Notes the revision in a member's report, unless it belongs to another history. */
-  note({ history }: MemberNews): void {
+  note({ history }: MemberReport): void {
     this.#firstRevision ||= history?.revision ?? 0;
     if (history === undefined || history === null || history.uid !== this.#current?.uid) return;
     this.#current = history;
@@ -77,20 +77,20 @@ export class ClusterHistory {
   }
 
   /** Whether the member is known not to belong to the current history. */
-  differs({ history }: MemberNews): boolean {
+  differs({ history }: MemberReport): boolean {
     if (this.#current === undefined) return false;
     return history === undefined ? this.#featureLevel > levelWithoutUid : history?.uid !== this.#current.uid;
   }
 
   /** Why the client must not use this member; undefined if it may. */
-  whyUnusable(news: MemberNews): string | undefined {
-    if (!this.differs(news)) return undefined;
-    if (news.history === undefined) return 'it runs a release that is too old to be a member of this cluster';
+  whyUnusable(report: MemberReport): string | undefined {
+    if (!this.differs(report)) return undefined;
+    if (report.history === undefined) return 'it runs a release that is too old to be a member of this cluster';
     // Calls would wait there, and then run in whichever history the peer joins.
-    const uid = news.history?.uid;
+    const uid = report.history?.uid;
     if (uid === undefined) return 'it has not joined a cluster yet';
     // Typically a member of the old cluster that was left running.
-    if (news.leader === undefined) return `it belongs to another cluster (uid ${uid}) that has no leader`;
+    if (report.leader === undefined) return `it belongs to another cluster (uid ${uid}) that has no leader`;
     return this.#former.includes(uid) ? `it belongs to a cluster (uid ${uid}) that was replaced` : undefined;
   }
 
@@ -104,7 +104,7 @@ export class ClusterHistory {
    *
    * @param rolledBack it does so although it has the same uid
    */
-  adopt({ history, leader, featureLevel }: MemberNews, rolledBack = false): void {
+  adopt({ history, leader, featureLevel }: MemberReport, rolledBack = false): void {
     this.searching(leader === undefined);
     if (history === undefined || history === null) return;
     const before = this.#current;

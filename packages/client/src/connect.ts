@@ -139,7 +139,7 @@ interface ClientParts extends PoolOptions, Pick<ClientPorts, 'logger' | 'lasting
 export async function openClient(parts: ClientParts): Promise<ClusterClient> {
   const { dialler, logger, urls, member, limits = {}, closeTimeoutMs = 5_000 } = parts;
   const clock = new SystemClock();
-  const ports = portsOf(parts, clock, () => engine.pool.news?.members ?? []);
+  const ports = portsOf(parts, clock, () => engine.pool.report?.members ?? []);
   const engine: RemoteEngine = new RemoteEngine(ports, parts);
   const holder = setInterval(() => undefined, longestMs);
   const end = async (): Promise<void> => {

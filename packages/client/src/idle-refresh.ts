@@ -39,6 +39,6 @@ export class IdleRefresh {
     this.#running = false;
     found?.link.close();
     // If it was stopped meanwhile, the client has a connection with newer reports.
-    if (found?.news !== undefined && this.#timer !== undefined) this.#finder.learn(found.news, found.link.url);
+    if (found?.report !== undefined && this.#timer !== undefined) this.#finder.learn(found.report, found.link.url);
   }
 }

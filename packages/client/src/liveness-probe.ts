@@ -23,7 +23,7 @@ export class LivenessProbe {
   readonly #link: MemberLink;
   /** The minimum response time allowed. */
   readonly #responseTimeout: ResponseTimeout;
-  /** When the pending probe was sent. The first one is the request for news on a new connection. */
+  /** When the pending probe was sent. The first one is the request for a report on a new connection. */
   #askedMs: number | undefined;
   /** The slowest recent round trip. Undefined before the first. */
   #roundTripMs: number | undefined;

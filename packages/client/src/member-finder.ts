@@ -1,9 +1,9 @@
 import { CoterieError } from '@coterie/errors';
-import type { MemberNews } from '@coterie/session';
+import type { MemberReport } from '@coterie/session';
 import { AddressBook } from './address-book.js';
 import { Breaker } from './breaker.js';
 import type { ClusterHistory } from './cluster-history.js';
-import { firstNews } from './first-news.js';
+import { readReport } from './member-reports.js';
 import type { ClientPorts, FoundMember, MemberLink } from './ports.js';
 import { ReplacementCheck } from './replacement-check.js';
 import { maySucceed } from './replacement-rule.js';
@@ -23,7 +23,7 @@ export interface FinderScope {
 }
 
 /**
- * What a dial is for. `use` waits for the member's news only if the client follows a history, so that the first
+ * What a dial is for. `use` waits for the member's report only if the client follows a history, so that the first
  * connection saves a round trip. `compare` always waits for it. `refresh` also refuses any other history.
  */
 export type Purpose = 'use' | 'compare' | 'refresh';
@@ -72,21 +72,21 @@ export class MemberFinder {
   }
 
   /** Why the client must not use this member, however long its own cluster is down. Undefined if it may. */
-  whyUnusable(news: MemberNews): string | undefined {
+  whyUnusable(report: MemberReport): string | undefined {
     const history = this.#history;
-    const unusable = history.whyUnusable(news);
-    if (unusable !== undefined || !history.differs(news)) return unusable;
-    if (maySucceed(this.#addresses, news)) return undefined;
+    const unusable = history.whyUnusable(report);
+    if (unusable !== undefined || !history.differs(report)) return unusable;
+    if (maySucceed(this.#addresses, report)) return undefined;
     return (
-      `it belongs to another cluster (uid ${news.history?.uid}) that was bootstrapped again, not restored or recovered. ` +
+      `it belongs to another cluster (uid ${report.history?.uid}) that was bootstrapped again, not restored or recovered. ` +
       "Start the members of this client's cluster, or restart the client to use the other one"
     );
   }
 
   /** Records the addresses in the report of a member of the current history, which answered at `via`. */
-  learn(news: MemberNews, via: string): void {
-    this.#history.note(news);
-    this.#addresses.learn(news, via);
+  learn(report: MemberReport, via: string): void {
+    this.#history.note(report);
+    this.#addresses.learn(report, via);
     const known = new Set(this.#addresses.all);
     for (const byUrl of [this.#breakers, this.#faults, this.#refusals])
       for (const url of byUrl.keys()) if (!known.has(url)) byUrl.delete(url);
@@ -150,7 +150,7 @@ export class MemberFinder {
   }
 
   /** Only the operator knows which cluster is the right one: the older may have accepted writes since the restore. */
-  warnOfSecondCluster({ name, outsiders }: MemberNews): void {
+  warnOfSecondCluster({ name, outsiders }: MemberReport): void {
     if (outsiders === undefined || this.#warnedEpoch === this.#history.epoch) return;
     this.#warnedEpoch = this.#history.epoch;
     this.#ports.logger.warn(
@@ -217,12 +217,12 @@ export class MemberFinder {
     try {
       signal.throwIfAborted();
       link = await this.#ports.dial(url, signal);
-      const news = purpose !== 'use' || this.#history.known ? await firstNews(link, signal) : undefined;
-      if (news !== undefined && this.#history.differs(news)) {
-        const unusable = this.whyUnusable(news);
+      const report = purpose !== 'use' || this.#history.known ? await readReport(link, signal) : undefined;
+      if (report !== undefined && this.#history.differs(report)) {
+        const unusable = this.whyUnusable(report);
         if (unusable !== undefined || purpose === 'refresh')
           throw new Error(unusable ?? 'it belongs to another cluster');
-        const own = await this.#replacement.check(url, news, signal);
+        const own = await this.#replacement.check(url, report, signal);
         if (own !== undefined) {
           link.close();
           this.failed(url);
@@ -233,7 +233,7 @@ export class MemberFinder {
       this.#refusals.delete(url);
       this.#faults.delete(url);
       this.#addresses.answered(url, link.member);
-      return { link, news };
+      return { link, report };
     } catch (error) {
       link?.close();
       if (signal.aborted) return undefined;

@@ -1,11 +1,11 @@
 import { CoterieError, fromPlainError, invariant } from '@coterie/errors';
 import type { CallControl, EngineStream } from '@coterie/kv';
-import { type Deadlines, type MemberNews } from '@coterie/session';
+import { type Deadlines, type MemberReport } from '@coterie/session';
 import { inRootContext } from '@coterie/system';
 import { AwaitedAnswers } from './awaited-answers.js';
 import { closedError } from './closed-error.js';
 import { ClusterHistory } from './cluster-history.js';
-import { firstNews, hasStopped } from './first-news.js';
+import { readReport, hasStopped } from './member-reports.js';
 import { IdleRefresh } from './idle-refresh.js';
 import { MemberFinder } from './member-finder.js';
 import { ResponseTimeout } from './response-timeout.js';
@@ -56,7 +56,7 @@ export class MemberPool {
   /** Connections to members that know no leader. */
   readonly #leaderless = new WeakSet<MemberLink>();
   #link: MemberLink | undefined;
-  #news: MemberNews | undefined;
+  #report: MemberReport | undefined;
   #leaderlessSinceMs: number | undefined;
   #seeking = false;
   #holding: () => boolean = () => false;
@@ -89,13 +89,13 @@ export class MemberPool {
   }
 
   /** The connected member's latest status report. */
-  get news(): MemberNews | undefined {
-    return this.#news;
+  get report(): MemberReport | undefined {
+    return this.#report;
   }
 
   /** Why the connected member refuses all writes, if it does. */
   get refusal(): CoterieError | undefined {
-    const plain = this.#link?.member === this.#news?.name ? this.#news?.refusal : undefined;
+    const plain = this.#link?.member === this.#report?.name ? this.#report?.refusal : undefined;
     return plain && fromPlainError({ ...plain, outcome: 'not-applied' });
   }
 
@@ -220,18 +220,18 @@ export class MemberPool {
 
   // ------------------------------------------------------------------------------------------------------------- using
 
-  #use({ link, news }: FoundMember): void {
+  #use({ link, report }: FoundMember): void {
     // The client may have learnt or changed its history while this member was being dialled.
-    if (this.closed || (news !== undefined && this.#finder.whyUnusable(news) !== undefined)) {
+    if (this.closed || (report !== undefined && this.#finder.whyUnusable(report) !== undefined)) {
       link.close();
       return;
     }
-    if (news !== undefined && this.history.differs(news)) this.#changeHistory(news);
+    if (report !== undefined && this.history.differs(report)) this.#changeHistory(report);
     if (this.closed) {
       link.close();
       return;
     }
-    if (news !== undefined) this.history.note(news);
+    if (report !== undefined) this.history.note(report);
     const before = this.#link;
     this.#link = link;
     this.#open.add(link);
@@ -251,19 +251,19 @@ export class MemberPool {
   }
 
   /** Closes all connections first, so that no answer from the old history arrives afterwards. */
-  #changeHistory(news: MemberNews, sameUid = false): void {
+  #changeHistory(report: MemberReport, sameUid = false): void {
     this.#link = undefined;
     for (const link of this.#open) link.close();
     this.#open.clear();
     for (const listener of this.#listeners) listener(undefined);
-    this.#news = news;
+    this.#report = report;
     // A listener may issue calls, which must not start a search for another member.
     const seeking = this.#seeking;
     this.#seeking = true;
     try {
-      const why = this.#finder.whyUnusable(news);
+      const why = this.#finder.whyUnusable(report);
       invariant(why === undefined, 'a client moves only to a successor of its cluster', { why });
-      this.history.adopt(news, sameUid);
+      this.history.adopt(report, sameUid);
     } catch (error) {
       this.#ports.logger.error({ error: String(error) }, 'the client has stopped');
       this.close();
@@ -292,37 +292,38 @@ export class MemberPool {
   }
 
   async #follow(link: MemberLink, probe: LivenessProbe): Promise<void> {
-    let stream: EngineStream<MemberNews> | undefined;
+    let stream: EngineStream<MemberReport> | undefined;
     try {
       // This throws if the connection was lost after the dial.
       stream = link.engine.news(null);
       for (;;) {
-        const news = (await stream.next())?.at(-1);
-        if (news === undefined) return;
-        if (news.leader === undefined) this.#leaderless.add(link);
+        const report = (await stream.next())?.at(-1);
+        if (report === undefined) return;
+        if (report.leader === undefined) this.#leaderless.add(link);
         else this.#leaderless.delete(link);
         if (this.#link !== link) {
-          if (news.leader === undefined) void this.#leave(link);
+          if (report.leader === undefined) void this.#leave(link);
           continue;
         }
         // The peer gave up its membership, and may join another history. A new connection finds out.
-        if (this.history.differs(news)) {
+        if (this.history.differs(report)) {
           this.distrust(link);
           return;
         }
-        this.history.adopt(news);
-        this.#finder.learn(news, link.url);
-        this.#finder.warnOfSecondCluster(news);
+        this.history.adopt(report);
+        this.#finder.learn(report, link.url);
+        this.#finder.warnOfSecondCluster(report);
         probe.answered();
-        const before = this.#news?.leader;
-        this.#news = news;
-        if (news.leader !== undefined && news.leader !== before)
+        const before = this.#report?.leader;
+        this.#report = report;
+        if (report.leader !== undefined && report.leader !== before)
           for (const listener of this.#leaderListeners) listener();
         this.#leaderlessSinceMs =
-          news.leader === undefined ? (this.#leaderlessSinceMs ?? this.#ports.clock.now()) : undefined;
-        if (hasStopped(news)) this.distrust(link);
-        else if (news.state === 'rebuilding') void this.#switchFromLeaderless(link);
-        else if (news.leader !== undefined && !this.#finder.isBest(link, news.leader)) void this.#moveSoon(link, news);
+          report.leader === undefined ? (this.#leaderlessSinceMs ?? this.#ports.clock.now()) : undefined;
+        if (hasStopped(report)) this.distrust(link);
+        else if (report.state === 'rebuilding') void this.#switchFromLeaderless(link);
+        else if (report.leader !== undefined && !this.#finder.isBest(link, report.leader))
+          void this.#moveSoon(link, report);
       }
     } catch (error) {
       // Normally the connection is lost, which `link.closed` reports.
@@ -333,11 +334,11 @@ export class MemberPool {
   }
 
   /** Keeps trying until the next report, because a follower may lag. */
-  async #moveSoon(from: MemberLink, news: MemberNews): Promise<void> {
+  async #moveSoon(from: MemberLink, report: MemberReport): Promise<void> {
     for (let ms = leaderSwitchDelayMs; ; ms = Math.min(4 * ms, leaderRetryMsMax)) {
       await this.#pause(ms);
-      if (this.closed || this.#link !== from || this.#news !== news) return;
-      this.#moveTo(news.leader!);
+      if (this.closed || this.#link !== from || this.#report !== report) return;
+      this.#moveTo(report.leader!);
     }
   }
 
@@ -347,8 +348,8 @@ export class MemberPool {
     if (url === undefined || !this.#finder.isWorthTrying(url)) return;
     void this.#finder.dial(url, this.#ending.signal, 'refresh').then((found) => {
       if (found === undefined) return;
-      const { link, news } = found;
-      const fits = !this.history.differs(news!) && (url !== this.#ports.home || news!.state === 'ready');
+      const { link, report } = found;
+      const fits = !this.history.differs(report!) && (url !== this.#ports.home || report!.state === 'ready');
       const better = this.#finder.isBest(link, leader) && this.#link && !this.#finder.isBest(this.#link, leader);
       if (fits && better === true) this.#use(found);
       else link.close();
@@ -376,15 +377,15 @@ export class MemberPool {
   }
 
   async #refresh(link: MemberLink): Promise<void> {
-    const news = await firstNews(link, this.#ending.signal);
-    if (this.#link === link) this.history.note(news);
-    const older = await rolledBack(this.history, link, news, this.#ending.signal);
+    const report = await readReport(link, this.#ending.signal);
+    if (this.#link === link) this.history.note(report);
+    const older = await rolledBack(this.history, link, report, this.#ending.signal);
     if (older !== undefined) this.rolledBack(link, older);
   }
 
   /** Treats a cluster that has lost acknowledged writes as replaced. */
-  rolledBack(link: MemberLink, news = this.#news): void {
-    if (this.#link === link && news !== undefined) this.#changeHistory(news, true);
+  rolledBack(link: MemberLink, report = this.#report): void {
+    if (this.#link === link && report !== undefined) this.#changeHistory(report, true);
   }
 
   #stopTimer(): void {
@@ -423,8 +424,8 @@ export class MemberPool {
     for (const url of this.#finder.candidates(from.url)) {
       const found = await this.#finder.first([url], 'compare');
       const stranded = this.#link === from && this.#leaderless.has(from);
-      const better = this.#news?.state === 'rebuilding' && found?.news?.state !== 'rebuilding';
-      if (stranded && found !== undefined && (better || found.news?.leader !== undefined)) {
+      const better = this.#report?.state === 'rebuilding' && found?.report?.state !== 'rebuilding';
+      if (stranded && found !== undefined && (better || found.report?.leader !== undefined)) {
         this.#use(found);
         return;
       }

@@ -1,6 +1,6 @@
 import type { CoterieError } from '@coterie/errors';
 import type { KvClock, KvScheduler, Logger } from '@coterie/kv';
-import type { MemberEngine, MemberNews } from '@coterie/session';
+import type { MemberEngine, MemberReport } from '@coterie/session';
 
 /** A connection to one member. */
 export interface MemberLink {
@@ -21,7 +21,7 @@ export interface MemberLink {
 export interface FoundMember {
   readonly link: MemberLink;
   /** Undefined if the dial did not wait for it. */
-  readonly news: MemberNews | undefined;
+  readonly report: MemberReport | undefined;
 }
 
 /** Time, chance and connections, so that a simulator can put its own in place. */

@@ -35,7 +35,7 @@ import { isGone, isTimeout, outdatedError, timeoutError } from './call-errors.js
 import { requireCapability } from './capabilities.js';
 import { closedError } from './closed-error.js';
 import { replacedText } from './cluster-history.js';
-import { currentRevision } from './first-news.js';
+import { currentRevision } from './member-reports.js';
 import { isHistoryBound } from './history-bound.js';
 import { MemberPool, type PoolOptions, type Use } from './member-pool.js';
 import { openWatch } from './open-watch.js';
@@ -91,7 +91,7 @@ export class RemoteEngine implements KvEngine {
     this.pool = new MemberPool(ports, options, this.#deadlines);
     this.management = new RemoteManagement((...call) => this.#read(...call), this.pool.history);
     const session = (this.#session = new RemoteSession(this.pool, ports, (ask) => this.#recall(ask)));
-    const leaderKnown = (): boolean => this.pool.current !== undefined && this.pool.news?.leader !== undefined;
+    const leaderKnown = (): boolean => this.pool.current !== undefined && this.pool.report?.leader !== undefined;
     const { requestTimeoutMs, patient } = options;
     this.#proposer = new Proposer({
       ...{ replica: session, clock, requestTimeoutMs, patient, leaderKnown, sentBytesMax },
@@ -104,7 +104,7 @@ export class RemoteEngine implements KvEngine {
     session.follow(this.#proposer);
     this.#queue = new WriteQueue({
       ...{ clock, turns: scheduler, requestTimeoutMs, patient, leaderKnown },
-      featureLevel: () => this.pool.news?.featureLevel ?? featureLevels.base,
+      featureLevel: () => this.pool.report?.featureLevel ?? featureLevels.base,
       // Every client may make this linearizable read, because no lease has the id 0.
       catchUp: () => this.#read('a write', {}, (engine, left) => engine.lease({ id: 0 }, left)),
       whyRefuse: (request) => this.#whyOutdated(request) ?? this.pool.refusal ?? this.#proposer.whyFull(request),
@@ -169,7 +169,7 @@ export class RemoteEngine implements KvEngine {
       return this.#deadlines
         .race('an iterate', {}, timeoutMs, () => stream.next())
         .catch((error: unknown) => {
-          if (!isTimeout(error) || (this.pool.current !== undefined && this.pool.news?.leader !== undefined))
+          if (!isTimeout(error) || (this.pool.current !== undefined && this.pool.report?.leader !== undefined))
             throw error;
           throw this.pool.outage ?? new CoterieError('ERR_NO_LEADER', { message: `no leader within ${timeoutMs} ms` });
         });
@@ -216,8 +216,8 @@ export class RemoteEngine implements KvEngine {
   async close(timeoutMs: number): Promise<void> {
     const { clock } = this.#ports;
     const untilMs = clock.now() + timeoutMs;
-    const canEnd = (): boolean => (this.pool.news?.featureLevel ?? 0) >= featureLevels.endings;
-    // What waits in the line, or for the first news of a member, is not in the session yet.
+    const canEnd = (): boolean => (this.pool.report?.featureLevel ?? 0) >= featureLevels.endings;
+    // What waits in the line, or for the first report of a member, is not in the session yet.
     if (this.#writes > 0 && (this.#queue.size > 0 || !canEnd()))
       await this.#deadlines.within(new Promise<void>((resolve) => (this.#written = resolve)), timeoutMs);
     // Below that level no member could read it; the session ends with its time.

@@ -8,7 +8,7 @@ import type {
   Proposer,
   SessionListener,
   SessionLookup,
-  SessionNews,
+  SessionEvent,
   SessionReplica,
 } from '@coterie/session';
 import { inRootContext } from '@coterie/system';
@@ -16,7 +16,7 @@ import type { MemberPool } from './member-pool.js';
 import type { ClientPorts, MemberLink } from './ports.js';
 
 /** What is said of the session as a whole, when a member begins to tell of it. */
-type State = Extract<SessionNews, { kind: 'state' }>;
+type State = Extract<SessionEvent, { kind: 'state' }>;
 
 type Ask = (ask: (engine: MemberEngine, control: CallControl) => Promise<WriteResult>) => Promise<WriteResult>;
 
@@ -96,8 +96,8 @@ export class RemoteSession implements SessionReplica, SessionLookup {
     const known = { cause: error, outcome: error.outcome ?? 'unknown' };
     const refusal = this.#shutOut ?? this.#pool.refusal;
     if (refusal !== undefined) return new CoterieError(refusal.code, { ...known, message: refusal.message });
-    const { outage, news } = this.#pool;
-    const reason = outage?.message ?? (news?.history === null ? `'${news.name}' ${notJoinedText}` : undefined);
+    const { outage, report } = this.#pool;
+    const reason = outage?.message ?? (report?.history === null ? `'${report.name}' ${notJoinedText}` : undefined);
     if (reason === undefined) return error;
     return new CoterieError(error.code, { ...known, message: `${error.message}; ${reason}` });
   }
@@ -118,7 +118,7 @@ export class RemoteSession implements SessionReplica, SessionLookup {
     const link = this.#attached;
     const proposer = this.#proposer!;
     if (this.#attaching !== undefined && this.#attaching === this.#pool.current && proposer.session === 0) {
-      // The opening of a session, which is all that there is to send without one, need not wait for its news.
+      // The opening of a session, which is all that there is to send without one, need not wait for its events.
       this.#offered = proposer.nonce;
       this.#attaching.engine.submit({ commands });
       return { ok: true };
@@ -184,26 +184,26 @@ export class RemoteSession implements SessionReplica, SessionLookup {
     this.#attaching = link;
     const proposer = this.#proposer!;
     const { nonce } = proposer;
-    let stream: EngineStream<SessionNews> | undefined;
+    let stream: EngineStream<SessionEvent> | undefined;
     try {
-      // A session that no member has seen has no news to look up. This throws if the connection is already lost.
+      // A session that no member has seen has no events to look up. This throws if the connection is already lost.
       stream = link.engine.session(nonce === undefined || nonce !== this.#offered ? {} : { nonce });
       // The first command goes out with it.
       if (proposer.session === 0) proposer.leaderChanged();
       for (;;) {
-        const news = await stream.next();
-        if (news === undefined || this.#pool.current !== link) return;
+        const events = await stream.next();
+        if (events === undefined || this.#pool.current !== link) return;
         if (this.#attaching === link) {
           this.#attaching = undefined;
           this.#attached = link;
         }
         // A subscription begins with a linearizable read, so its state cannot lack a write that has settled.
-        const [state, settled] = [news[0], this.#settled];
+        const [state, settled] = [events[0], this.#settled];
         if (state?.kind === 'state' && settled && state.session === settled.session && state.last < settled.sequence) {
           this.#pool.rolledBack(link);
           if (this.#pool.current !== link) return;
         }
-        for (const each of news) this.#tell(each);
+        for (const event of events) this.#tell(event);
       }
     } catch (error) {
       this.#ports.logger.debug({ error: String(error) }, 'the session is no longer responding');
@@ -214,45 +214,45 @@ export class RemoteSession implements SessionReplica, SessionLookup {
     }
   }
 
-  #tell(news: SessionNews): void {
+  #tell(event: SessionEvent): void {
     const proposer = this.#proposer!;
-    switch (news.kind) {
+    switch (event.kind) {
       case 'state':
-        this.#state = news;
-        if (news.session !== undefined) this.#settled = { session: news.session, sequence: news.last };
-        this.refusedAt = news.revision ?? this.refusedAt;
+        this.#state = event;
+        if (event.session !== undefined) this.#settled = { session: event.session, sequence: event.last };
+        this.refusedAt = event.revision ?? this.refusedAt;
         proposer.rebound();
         // What is open goes out at once, and does not wait for its next turn.
         proposer.leaderChanged();
         return;
       case 'opened':
-        if (news.session !== undefined)
-          this.#state = { kind: 'state', session: news.session, last: news.last, outcomes: [] };
-        proposer.opened(news.nonce, news.session, news.full);
+        if (event.session !== undefined)
+          this.#state = { kind: 'state', session: event.session, last: event.last, outcomes: [] };
+        proposer.opened(event.nonce, event.session, event.full);
         return;
       case 'settled':
-        this.#settled = news;
-        this.refusedAt = news.revision ?? this.refusedAt;
-        proposer.settled(news.session, news.sequence, news.outcome);
+        this.#settled = event;
+        this.refusedAt = event.revision ?? this.refusedAt;
+        proposer.settled(event.session, event.sequence, event.outcome);
         return;
       case 'gap':
-        proposer.gap(news.session, news.expected, news.refused);
+        proposer.gap(event.session, event.expected, event.refused);
         return;
       case 'ended':
         this.forget();
-        proposer.ended(news.session);
+        proposer.ended(event.session);
         return;
       case 'refused':
         this.#refused = {
-          result: { ok: false, reason: news.reason },
+          result: { ok: false, reason: event.reason },
           untilMs: this.#ports.clock.now() + refusedMs,
         };
         // They are sent again, as whatever is behind a command that was lost; an opening has no place among them.
-        if (news.sequence > 0) proposer.gap(proposer.session, news.sequence, news.sequence);
+        if (event.sequence > 0) proposer.gap(proposer.session, event.sequence, event.sequence);
         else if (proposer.nonce !== undefined) proposer.opened(proposer.nonce, undefined);
         return;
       case 'forbidden':
-        this.#forbidden.set(news.sequence, fromPlainError(news.error));
+        this.#forbidden.set(event.sequence, fromPlainError(event.error));
     }
   }
 }

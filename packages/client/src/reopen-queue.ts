@@ -1,5 +1,5 @@
 import type { Deadlines } from '@coterie/session';
-import { currentRevision } from './first-news.js';
+import { currentRevision } from './member-reports.js';
 import type { MemberPool } from './member-pool.js';
 import type { MemberLink } from './ports.js';
 

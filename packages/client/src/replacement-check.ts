@@ -1,7 +1,7 @@
-import type { MemberNews } from '@coterie/session';
+import type { MemberReport } from '@coterie/session';
 import type { AddressBook } from './address-book.js';
 import type { ClusterHistory } from './cluster-history.js';
-import { firstNews, hasStopped } from './first-news.js';
+import { readReport, hasStopped } from './member-reports.js';
 import type { ClientPorts, FoundMember, MemberLink } from './ports.js';
 import { hasAllVoters, isRestored } from './replacement-rule.js';
 
@@ -36,7 +36,7 @@ export class ReplacementCheck {
    * @returns undefined if the client may move there, or a member of its own cluster that has a leader
    * @throws Error with the reason why the client must stay without such a member
    */
-  async check(url: string, other: MemberNews, signal: AbortSignal): Promise<FoundMember | undefined> {
+  async check(url: string, other: MemberReport, signal: AbortSignal): Promise<FoundMember | undefined> {
     const refusal = (why: string): Error =>
       new Error(`it belongs to another cluster (uid ${other.history?.uid}), ${why}`);
     if (!this.#addresses.vouchesFor(url, other.name)) throw refusal('at the address of a former member');
@@ -65,14 +65,14 @@ export class ReplacementCheck {
       for (let left = this.#addresses.mayBalance(url) ? balancerDials : 1; left > 0 && !signal.aborted; left--) {
         const found = await this.#dial(url, signal);
         if (found === undefined) return;
-        const { link, news } = found;
-        const own = !this.#history.differs(news) && !hasStopped(news);
-        if (own && news.leader !== undefined && led === undefined) {
+        const { link, report } = found;
+        const own = !this.#history.differs(report) && !hasStopped(report);
+        if (own && report.leader !== undefined && led === undefined) {
           led = found;
           end.abort();
           return;
         }
-        if (own) leaderless.add(news.name);
+        if (own) leaderless.add(report.name);
         link.close();
       }
     };
@@ -80,11 +80,11 @@ export class ReplacementCheck {
     return { led, leaderless };
   }
 
-  async #dial(url: string, signal: AbortSignal): Promise<{ link: MemberLink; news: MemberNews } | undefined> {
+  async #dial(url: string, signal: AbortSignal): Promise<{ link: MemberLink; report: MemberReport } | undefined> {
     let link: MemberLink | undefined;
     try {
       link = await this.#ports.dial(url, signal);
-      return { link, news: await firstNews(link, signal) };
+      return { link, report: await readReport(link, signal) };
     } catch {
       link?.close();
       return undefined;

@@ -2,7 +2,7 @@ import { CoterieError } from '@coterie/errors';
 import type { EngineStream, IterateRequest, RawBatch, RawEvent, WatchRequest } from '@coterie/kv';
 import { disjointRanges, keyAlone, type KeyRange, type RawEntry } from '@coterie/kv/commands';
 import type { IteratePage, MemberEngine } from '@coterie/session';
-import { currentRevision } from './first-news.js';
+import { currentRevision } from './member-reports.js';
 
 /** A member that stops ends all its watches. A stack trace for each would stall the event loop. */
 let stopped: CoterieError | undefined;

@@ -1,7 +1,7 @@
 import { CoterieError } from '@coterie/errors';
-import type { MemberNews } from '@coterie/session';
+import type { MemberReport } from '@coterie/session';
 import type { ClusterHistory } from './cluster-history.js';
-import { firstNews } from './first-news.js';
+import { readReport } from './member-reports.js';
 import type { MemberLink } from './ports.js';
 
 /**
@@ -13,18 +13,18 @@ import type { MemberLink } from './ports.js';
 export async function rolledBack(
   history: ClusterHistory,
   link: MemberLink,
-  reported: MemberNews,
+  reported: MemberReport,
   signal: AbortSignal,
-): Promise<MemberNews | undefined> {
+): Promise<MemberReport | undefined> {
   const { revision: seen, epoch } = history;
   // A member that is joining or rebuilding reports revision 0.
-  const isBehind = (news: MemberNews): boolean =>
-    !history.differs(news) && (news.history?.revision ?? 0) > 0 && news.history!.revision < seen;
+  const isBehind = (report: MemberReport): boolean =>
+    !history.differs(report) && (report.history?.revision ?? 0) > 0 && report.history!.revision < seen;
   if (reported.leader === undefined || !isBehind(reported)) return undefined;
   // Any client may look up a lease, whatever keys it may read.
   await link.engine.lease({ id: Number.MAX_SAFE_INTEGER }, { timeoutMs: 1_000 }).catch((error: unknown) => {
     if (!(error instanceof CoterieError) || error.code !== 'ERR_PERMISSION') throw error;
   });
-  const news = await firstNews(link, signal);
-  return epoch === history.epoch && isBehind(news) ? news : undefined;
+  const report = await readReport(link, signal);
+  return epoch === history.epoch && isBehind(report) ? report : undefined;
 }

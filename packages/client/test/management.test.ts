@@ -106,8 +106,8 @@ describe('after the connection was lost during a call', () => {
 
   it('a change is not repeated in a cluster that has replaced the first', async () => {
     const restore = (history: ClusterHistory): void => {
-      const news = { name: 'a', state: 'ready', members: [], featureLevel: 5 };
-      for (const uid of [1, 2]) history.adopt({ ...news, history: { uid, revision: 1, compactRevision: 0 } });
+      const report = { name: 'a', state: 'ready', members: [], featureLevel: 5 };
+      for (const uid of [1, 2]) history.adopt({ ...report, history: { uid, revision: 1, compactRevision: 0 } });
     };
     await expect(management(done, restore).changeMembers(remove, {})).rejects.toThrow('was abandoned');
   });

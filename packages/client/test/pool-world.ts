@@ -1,6 +1,6 @@
 import { CoterieError } from '@coterie/errors';
 import { ProcessTime, VirtualTime } from '@coterie/raft/testing';
-import { Deadlines, type MemberNews } from '@coterie/session';
+import { Deadlines, type MemberReport } from '@coterie/session';
 import { MemberPool } from '../src/member-pool.js';
 import type { ClientPorts, MemberLink } from '../src/ports.js';
 
@@ -27,7 +27,7 @@ export type Route = Member | readonly Member[] | 'drops packets' | 'rejects the 
 
 const dialTimeoutMs = 2_000;
 
-function newsOf(member: Member): MemberNews {
+function reportOf(member: Member): MemberReport {
   const { name, uid, led, leader = name, voters = [], learners = [], featureLevel = 4, revision = 1 } = member;
   const known = { revision, compactRevision: 0, ...(member.inMemory && { inMemory: true as const }) };
   const history = uid === undefined ? {} : { history: uid === null ? null : { uid, ...known } };
@@ -43,7 +43,7 @@ export class World {
   readonly open = new Set<MemberLink>();
   readonly dialled: string[] = [];
   readonly #clock: ClientPorts['clock'];
-  readonly #tell = new Map<MemberLink, (news: readonly MemberNews[]) => void>();
+  readonly #tell = new Map<MemberLink, (news: readonly MemberReport[]) => void>();
 
   constructor(
     routes: Record<string, Route>,
@@ -75,7 +75,7 @@ export class World {
 
   /** The member in use reports a change. */
   report(member: Member): void {
-    this.#tell.get(this.pool.current!)!([newsOf(member)]);
+    this.#tell.get(this.pool.current!)!([reportOf(member)]);
   }
 
   /** The member in use goes down. */
@@ -96,7 +96,7 @@ export class World {
     if (member.dialMs !== undefined) await this.#sleep(member.dialMs);
     const news = () => {
       if (!this.open.has(link)) throw new CoterieError('ERR_CLOSED', { message: 'the engine is closed' });
-      const first = [[newsOf(member)]];
+      const first = [[reportOf(member)]];
       const next = async () => first.pop() ?? new Promise((resolve) => this.#tell.set(link, resolve));
       return { next, close: () => member.dropsConnection && link.close() };
     };

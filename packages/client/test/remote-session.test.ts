@@ -1,22 +1,22 @@
-import type { SessionNews } from '@coterie/session';
+import type { SessionEvent } from '@coterie/session';
 import { expect, it, vi } from 'vitest';
 import { RemoteSession } from '../src/remote-session.js';
 
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 /** A session and the member that tells of it. */
-function world(): { readonly session: RemoteSession; readonly tell: (news: readonly SessionNews[]) => void } {
-  let tell: (news: readonly SessionNews[]) => void = () => undefined;
+function world(): { readonly session: RemoteSession; readonly tell: (events: readonly SessionEvent[]) => void } {
+  let tell: (events: readonly SessionEvent[]) => void = () => undefined;
   const stream = { next: () => new Promise((resolve) => (tell = resolve)), close: () => undefined };
   const link = { engine: { session: () => stream, submit: () => undefined } };
   const pool = { current: link, listen: () => undefined, onLeader: () => undefined, link: () => Promise.resolve(link) };
   const session = new RemoteSession(pool as never, { clock: { now: () => 0 } } as never, () =>
     Promise.reject(new Error()),
   );
-  return { session, tell: (news) => tell(news) };
+  return { session, tell: (events) => tell(events) };
 }
 
-it('asks for its first session without waiting for the news of it', async () => {
+it('asks for its first session without waiting for its events', async () => {
   const sent: unknown[] = [];
   const stream = { next: () => new Promise(() => undefined), close: () => undefined };
   const engine = {

@@ -83,15 +83,15 @@ describe('a member', () => {
     const { engine } = await openPeerEngine({ name: 'a', cluster: { id: 'alone', solo: true } });
     await engine.ready(null, {});
     const desk = new ClientHandler(engine);
-    const news = desk.session({});
-    await news.next();
+    const events = desk.session({});
+    await events.next();
     const foreign = await engine.write({ kind: 'put', key: 'k', value: new Uint8Array(1), prev: false }, {});
     const { session } = engine.replica!.proposer;
     const last = engine.replica!.machine.sessions.lastSequence(session);
     desk.submit({
       commands: [encodeWrite(session, last + 1, 1, { kind: 'delete', range: { start: '' }, prev: false })],
     });
-    await expect(news.next().then(() => news.next())).rejects.toMatchObject({ code: 'ERR_PERMISSION' });
+    await expect(events.next().then(() => events.next())).rejects.toMatchObject({ code: 'ERR_PERMISSION' });
     expect(engine.replica!.machine.revision).toBe(foreign.revision);
 
     const own = desk.session({});
@@ -107,14 +107,14 @@ describe('a member', () => {
     await engine.close();
   });
 
-  it('opens a session that was asked for along with its news', async () => {
+  it('opens a session that was asked for along with its events', async () => {
     const { engine } = await openPeerEngine({ name: 'a', cluster: { id: 'along', solo: true } });
     await engine.ready(null, {});
     const desk = new ClientHandler(engine);
-    const news = desk.session({});
+    const events = desk.session({});
     desk.submit({ commands: [encodeOpenSession('sixteen letters!')] });
-    expect(await news.next()).toMatchObject([{ kind: 'state' }]);
-    expect(await news.next()).toMatchObject([{ kind: 'opened', nonce: 'sixteen letters!' }]);
+    expect(await events.next()).toMatchObject([{ kind: 'state' }]);
+    expect(await events.next()).toMatchObject([{ kind: 'opened', nonce: 'sixteen letters!' }]);
     await engine.close();
   });
 });

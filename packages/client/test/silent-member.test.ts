@@ -1,5 +1,5 @@
 import { ProcessTime, VirtualTime } from '@coterie/raft/testing';
-import { Deadlines, type MemberNews } from '@coterie/session';
+import { Deadlines, type MemberReport } from '@coterie/session';
 import { describe, expect, it } from 'vitest';
 import { MemberPool } from '../src/member-pool.js';
 import type { MemberLink } from '../src/ports.js';
@@ -20,7 +20,7 @@ class Members {
   /** Left out: each says that it leads. */
   leader: string | undefined;
   readonly pool: MemberPool;
-  readonly #known: MemberNews['members'];
+  readonly #known: MemberReport['members'];
 
   constructor(names: readonly string[]) {
     this.#known = names.map((name) => ({ name, url: name }));
@@ -57,7 +57,7 @@ class Members {
 
   #dial(url: string): Promise<MemberLink> {
     this.dials.push(url);
-    const news: MemberNews = {
+    const news: MemberReport = {
       name: url,
       state: 'ready',
       members: this.#known,
@@ -65,7 +65,7 @@ class Members {
       leader: this.leader ?? url,
     };
     let asked = false;
-    const next = (): Promise<readonly MemberNews[]> => {
+    const next = (): Promise<readonly MemberReport[]> => {
       if (asked) return new Promise(() => undefined);
       asked = true;
       return this.#answer(url, [news]);

@@ -1,6 +1,6 @@
 import { decodeCommand } from '@coterie/kv/commands';
 import { ProcessTime, VirtualTime } from '@coterie/raft/testing';
-import type { SessionNews } from '@coterie/session';
+import type { SessionEvent } from '@coterie/session';
 import { expect, it } from 'vitest';
 import type { MemberLink } from '../src/ports.js';
 import { RemoteEngine } from '../src/remote-engine.js';
@@ -30,7 +30,7 @@ function world(options: { requestTimeoutMs?: number; patient?: boolean } = {}) {
   const { clock, turns } = new ProcessTime(time, () => false);
   const member = { losing: true, refusing: false, backlogBytes: 0, last: 0, received: [] as number[], messages: 0 };
   const news = feed({ name: 'a', state: 'ready', leader: 'a', members: [], featureLevel: 6 });
-  const session = feed<SessionNews>({ kind: 'state', last: 0, outcomes: [] });
+  const session = feed<SessionEvent>({ kind: 'state', last: 0, outcomes: [] });
   const submit = ({ commands }: { commands: Uint8Array[] }) => {
     member.messages++;
     for (const command of commands.map(decodeCommand)) {

@@ -9,9 +9,9 @@ it('queues at most resultBytes of entries for a client that does not read', asyn
   const prev = { key: 'k', value: new Uint8Array(1 << 20), createRevision: 1, modRevision: 1, version: 1, lease: 0 };
   const kept = { kind: 'put', ok: true, revision: 2 } as const;
   for (let sequence = 1; sequence <= 20; sequence++) clients.settled(1, sequence, { ...kept, prev });
-  const news = (await subscriber.next())!;
-  expect(news.filter(({ kind }) => kind === 'settled')).toHaveLength(15);
-  expect(news.at(-1)).toEqual({ kind: 'state', session: 1, last: 20, outcomes: [kept] });
+  const events = (await subscriber.next())!;
+  expect(events.filter(({ kind }) => kind === 'settled')).toHaveLength(15);
+  expect(events.at(-1)).toEqual({ kind: 'state', session: 1, last: 20, outcomes: [kept] });
   clients.settled(1, 21, { ...kept, prev });
   expect((await subscriber.next())?.[0]?.kind).toBe('settled');
 });

@@ -22,8 +22,12 @@ export {
   type IteratePage,
   type KnownMember,
   type MemberEngine,
-  type MemberNews,
-  type SessionNews,
+  type MemberReport,
+  /** @deprecated Use `MemberReport`. */
+  type MemberReport as MemberNews,
+  type SessionEvent,
+  /** @deprecated Use `SessionEvent`. */
+  type SessionEvent as SessionNews,
 } from './member-surface.js';
 export { memberCalls, transferRequest, type ManagementEngine } from './member-calls.js';
 export type { MemberChange, MemberInfo, Members } from './members.js';

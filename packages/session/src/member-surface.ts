@@ -34,7 +34,7 @@ export interface HistoryInfo {
 }
 
 /** The status of the connected member, and its view of the cluster. */
-export interface MemberNews {
+export interface MemberReport {
   /** The member's name. */
   readonly name: string;
   /** The peer's state, which explains why it does not serve calls. */
@@ -57,7 +57,7 @@ export interface MemberNews {
 export const memberCapabilities = { history: '0.4.0', metrics: '0.4.0' } as const;
 
 /** The events of a session, in log order. */
-export type SessionNews =
+export type SessionEvent =
   /** The session's full state. It is sent first, and after each snapshot install. */
   | {
       readonly kind: 'state';
@@ -103,9 +103,9 @@ export interface IteratePage {
  */
 export interface MemberEngine extends Omit<KvEngine, 'write' | 'iterate'>, Partial<ManagementEngine> {
   /** Streams the current status, then the latest one after each change. */
-  news(request: null): EngineStream<MemberNews>;
+  news(request: null): EngineStream<MemberReport>;
   /** Follows the session with this nonce, and those that are opened through this connection. */
-  session(request: { readonly nonce?: string }): EngineStream<SessionNews>;
+  session(request: { readonly nonce?: string }): EngineStream<SessionEvent>;
   /**
    * Sends this client's commands to the leader. Their outcomes arrive on the `session` stream. `traces` has a
    * `WriteTrace` or null for each command; releases up to 0.2.0 ignore it.

@@ -33,8 +33,8 @@ import {
   withOutcome,
   type IteratePage,
   type MemberEngine,
-  type MemberNews,
-  type SessionNews,
+  type MemberReport,
+  type SessionEvent,
 } from '@coterie/session';
 import { behind } from '@coterie/store';
 import type { PeerEngine } from '../calls/peer-engine.js';
@@ -193,7 +193,7 @@ export class ClientHandler extends ClientManagement implements MemberEngine {
 
   // ------------------------------------------------------------------------------------------------------------ writes
 
-  session({ nonce }: { readonly nonce?: string }): EngineStream<SessionNews> {
+  session({ nonce }: { readonly nonce?: string }): EngineStream<SessionEvent> {
     checkRead('session', { nonce });
     const follow = async (signal: AbortSignal): Promise<SessionSubscriber> => {
       // The replica must have applied everything that the client has learned about its session.
@@ -203,12 +203,12 @@ export class ClientHandler extends ClientManagement implements MemberEngine {
       this.#subscriber = replica.clients.follow(nonce);
       return this.#subscriber;
     };
-    const news = deferredStream((signal) => {
+    const events = deferredStream((signal) => {
       const subscribing = follow(signal);
       this.#subscribing ??= subscribing.catch(() => undefined);
       return subscribing;
     });
-    return this.#engine.calls?.countOutcomes(news) ?? news;
+    return this.#engine.calls?.countOutcomes(events) ?? events;
   }
 
   submit(request: Parameters<MemberEngine['submit']>[0]): void {
@@ -284,7 +284,7 @@ export class ClientHandler extends ClientManagement implements MemberEngine {
 
   // ------------------------------------------------------------------------------------------------- the member itself
 
-  news(_: null): EngineStream<MemberNews> {
+  news(_: null): EngineStream<MemberReport> {
     const stream = this.#engine.statuses(null);
     let sent = '';
     let sentUid: number | undefined;
@@ -293,13 +293,13 @@ export class ClientHandler extends ClientManagement implements MemberEngine {
         for (;;) {
           const latest = (await stream.next())?.at(-1);
           if (latest === undefined) return undefined;
-          const { news, text } = newsOf(latest);
+          const { report, text } = reportOf(latest);
           const { history } = this.#engine;
           // The status changes with every heartbeat, but the fields that a client uses rarely do.
           if (text === sent && history?.uid === sentUid) continue;
           sent = text;
           sentUid = history?.uid;
-          return [{ ...news, history }];
+          return [{ ...report, history }];
         }
       },
       close: () => stream.close(),
@@ -417,22 +417,22 @@ function keysIn(machine: Replica['machine'], id: number, generation = 0): readon
 }
 
 /** Caches the result per status, because every client receives the same one. */
-const newsOfStatus = new WeakMap<PeerStatus, { readonly news: MemberNews; readonly text: string }>();
+const reportOfStatus = new WeakMap<PeerStatus, { readonly report: MemberReport; readonly text: string }>();
 
-function newsOf(status: PeerStatus): { readonly news: MemberNews; readonly text: string } {
-  const known = newsOfStatus.get(status);
+function reportOf(status: PeerStatus): { readonly report: MemberReport; readonly text: string } {
+  const known = reportOfStatus.get(status);
   if (known !== undefined) return known;
   const { name, state, leader, members, featureLevel, doubt } = status;
   const outsiders = otherClusterPeers(status);
-  const news: MemberNews = {
+  const report: MemberReport = {
     ...{ name, state, featureLevel, capabilities: Object.keys(memberCapabilities) },
     ...(leader === undefined ? {} : { leader }),
     ...(doubt === undefined ? {} : { refusal: doubt }),
     ...(outsiders.length === 0 ? {} : { outsiders }),
     members: members.map((member) => ({ name: member.name, url: member.url, voter: member.voter })),
   };
-  const made = { news, text: JSON.stringify(news) };
-  newsOfStatus.set(status, made);
+  const made = { report, text: JSON.stringify(report) };
+  reportOfStatus.set(status, made);
   return made;
 }
 

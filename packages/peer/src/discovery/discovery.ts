@@ -6,12 +6,12 @@ import type { Identity } from '../data-dir/identity.js';
 import { linkIdOf } from '../network/link-id.js';
 import { decodeAnnouncement, encodeAnnouncement, type Announcement } from './announcement.js';
 import { Contacts } from './contacts.js';
-import { Lookout } from './lookout.js';
+import { AddressMonitor } from './address-monitor.js';
 import { Prober, type Ask } from './prober.js';
 import { Search } from './search.js';
 import { SourcePoller } from './source-poller.js';
 import type { DiscoverySource } from './source.js';
-import type { Surroundings } from './surroundings.js';
+import type { DiscoveryContext } from './context.js';
 import { TimedCalls } from './timed-calls.js';
 
 /** How a peer discovers the others. */
@@ -56,16 +56,16 @@ const logAfterMs = 5000;
 
 /**
  * Finds the other peers through DNS or a discovery service, for as long as the peer runs. It polls the source and
- * probes the addresses. A {@link Search} acts on the results while the peer is empty, and a {@link Lookout} afterwards.
+ * probes the addresses. A {@link Search} acts on the results while the peer is empty, and an {@link AddressMonitor} afterwards.
  */
 export class Discovery {
   readonly #host: DiscoveryHost;
   readonly #calls: TimedCalls;
-  readonly #surroundings: Surroundings;
+  readonly #context: DiscoveryContext;
   readonly #prober: Prober;
   /** When each current problem began, by its text. Infinity once it has been logged. */
   #problemsSinceMs = new Map<string, number>();
-  #role: Search | Lookout | undefined;
+  #role: Search | AddressMonitor | undefined;
   #identity: Identity | undefined;
   #timer: unknown;
   #stopped = false;
@@ -81,7 +81,7 @@ export class Discovery {
     });
     this.#host = host;
     this.#calls = calls;
-    this.#surroundings = { source, poller, contacts, url: () => host.url(), now: () => clock.now() };
+    this.#context = { source, poller, contacts, url: () => host.url(), now: () => clock.now() };
     this.#prober = new Prober({
       ...{ clock, random, calls, contacts, ask },
       announcement: () => this.#role!.announcement(),
@@ -96,8 +96,8 @@ export class Discovery {
     const former = this.#identity;
     this.#identity = identity;
     if (memberId !== undefined) {
-      this.#role = new Lookout({
-        ...{ ...this.#surroundings, name, incarnation, uid: uid! },
+      this.#role = new AddressMonitor({
+        ...{ ...this.#context, name, incarnation, uid: uid! },
         isNew: former !== undefined && former.memberId === undefined,
         hasLeader: () => this.#host.hasLeader(),
         memberUrls: () => this.#host.memberUrls(),
@@ -118,7 +118,7 @@ export class Discovery {
 
   /** On a member, the listed addresses that are not known to belong to its cluster. */
   strangerUrls(): readonly string[] {
-    return this.#role instanceof Lookout ? this.#role.strangerUrls() : [];
+    return this.#role instanceof AddressMonitor ? this.#role.strangerUrls() : [];
   }
 
   /**
@@ -151,23 +151,23 @@ export class Discovery {
     };
     return new Search(
       {
-        ...{ ...this.#surroundings, name, incarnation, random, expect, mayFound, found },
+        ...{ ...this.#context, name, incarnation, random, expect, mayFound, found },
         persist: (record) => this.#host.persist({ ...identity, bootstrap: record }),
       },
       bootstrap,
     );
   }
 
-  #heard(role: Search | Lookout, announcement: Announcement | undefined): void {
+  #heard(role: Search | AddressMonitor, announcement: Announcement | undefined): void {
     if (announcement !== undefined) {
-      this.#surroundings.contacts.refresh(announcement);
+      this.#context.contacts.refresh(announcement);
       role.heard(announcement);
     }
     role.step();
   }
 
-  #tick(role: Search | Lookout): void {
-    const { poller } = this.#surroundings;
+  #tick(role: Search | AddressMonitor): void {
+    const { poller } = this.#context;
     const pollMs = role instanceof Search ? searchPollMs : this.#host.hasLeader() ? memberPollMs : leaderlessPollMs;
     this.#calls.tick();
     // Each step may end the search or stop the peer.
@@ -176,7 +176,7 @@ export class Discovery {
     poller.poll({ name: this.#identity!.name, url: this.#host.url() }, pollMs);
     this.#prober.tick(role.pace());
     this.#report();
-    if (role instanceof Lookout) this.#logOutage();
+    if (role instanceof AddressMonitor) this.#logOutage();
   }
 
   #report(): void {
@@ -201,7 +201,7 @@ export class Discovery {
 
   /** Members work without the source, so its outage is logged once and is not listed as a problem. */
   #logOutage(): void {
-    const { source, poller } = this.#surroundings;
+    const { source, poller } = this.#context;
     const down = poller.failure !== undefined && !poller.isCurrent;
     if (down && !this.#sourceWasDown) {
       const fields = { option: source.option, source: source.name, error: poller.failure };
@@ -211,7 +211,7 @@ export class Discovery {
   }
 
   /** No timer or answer may throw into the application. */
-  #guard(work: (role: Search | Lookout) => void): void {
+  #guard(work: (role: Search | AddressMonitor) => void): void {
     try {
       if (this.#role !== undefined) work(this.#role);
     } catch (error) {

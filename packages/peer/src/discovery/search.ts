@@ -4,10 +4,10 @@ import type { Announcement } from './announcement.js';
 import { Bootstrap, type BootstrapHost } from './bootstrap.js';
 import { candidatesOf, chooseFounders, type FounderChoice } from './founder-choice.js';
 import type { ProbePace } from './prober.js';
-import { sourceProblem, viewProblems, type Surroundings } from './surroundings.js';
+import { sourceProblem, viewProblems, type DiscoveryContext } from './context.js';
 
 /** The dependencies of a {@link Search}. */
-export interface SearchHost extends BootstrapHost, Surroundings {
+export interface SearchHost extends BootstrapHost, DiscoveryContext {
   readonly name: string;
   readonly expect: number | undefined;
   /** False for a peer that must stay a learner. */
@@ -88,7 +88,7 @@ export class Search {
     host.found(committed);
   }
 
-  /** The proposer needs news from everyone, and the others from it. */
+  /** The proposer needs every announcement, and the others need its own. */
   pace(): ProbePace {
     if (this.joinUrls().length > 0) return { intervalMs: () => joiningGapMs, gapMs: joiningGapMs };
     const { promise, existing } = this.#bootstrap.record;

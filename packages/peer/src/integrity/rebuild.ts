@@ -164,7 +164,7 @@ export class Rebuild {
   }
 
   onControl(link: NodeId, message: ControlMessage): void {
-    if (message.type === 'who') this.#host.send(link, this.#iam());
+    if (message.type === 'who') this.#host.send(link, this.#describeSelf());
     else if (message.type === 'iam') this.#compare(message);
   }
 
@@ -208,7 +208,7 @@ export class Rebuild {
   }
 
   /** Reports that the disk is intact, so that it is not counted as lost. The configuration is unknown at this stage. */
-  #iam(): ControlMessage {
+  #describeSelf(): ControlMessage {
     const { identity, url } = this.#host;
     const known = { memberId: identity.memberId!, founders: identity.founders ?? [], appliedIndex: 0 };
     return { ...this.#me(), type: 'iam', url, ...known };

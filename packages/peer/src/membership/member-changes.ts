@@ -125,9 +125,9 @@ export class MemberChanges {
     const { directory } = this.#host;
     if (status.role !== 'leader' || directory.version === 0) return;
     const { states } = this.leader.report(status);
-    const news = `${status.term} ${directory.version} ${states.map(([, healthy]) => healthy).join('')}`;
-    if (news === this.#reported && !always) return;
-    this.#reported = news;
+    const summary = `${status.term} ${directory.version} ${states.map(([, healthy]) => healthy).join('')}`;
+    if (summary === this.#reported && !always) return;
+    this.#reported = summary;
     const links = directory.others.map(({ id }) => id);
     this.#sendReport(links, status);
   }

@@ -97,7 +97,7 @@ export class MembershipManager {
     this.#otherClusters.observe(link, message);
     if (message.state !== 'member') this.#reportWiped(message);
     if (message.type === 'who') {
-      this.#host.send(link, this.#iam(message));
+      this.#host.send(link, this.#describeSelf(message));
       this.#noteLevel(message);
     } else if (message.type === 'join') {
       const answer = this.#onJoin(message, { link });
@@ -111,16 +111,16 @@ export class MembershipManager {
 
   /** Answers a request. @param trusted whether the sender may be believed, and not only answered */
   onRequest(message: ControlMessage, { credential }: TransportCaller, trusted: boolean): ControlMessage {
-    if (this.#host.changes?.stopIfFromBeforeGrowth() === true) return this.#iam(message);
+    if (this.#host.changes?.stopIfFromBeforeGrowth() === true) return this.#describeSelf(message);
     if (message.type === 'who' && trusted) {
       this.#otherClusters.observe(0, message);
       this.#noteLevel(message);
     }
     const answer = message.type === 'join' ? this.#onJoin(message, { credential }) : undefined;
     if (answer !== undefined) return answer;
-    const iam = this.#iam(message);
-    const leaderUrl = this.#host.directory.linkNamed(iam.leader ?? '')?.address;
-    return leaderUrl === undefined ? iam : { ...iam, leaderUrl };
+    const description = this.#describeSelf(message);
+    const leaderUrl = this.#host.directory.linkNamed(description.leader ?? '')?.address;
+    return leaderUrl === undefined ? description : { ...description, leaderUrl };
   }
 
   /**
@@ -165,7 +165,7 @@ export class MembershipManager {
     return { ...senderOf(identity, directory.names), supports: supportedLevel, ...version };
   }
 
-  #iam(asker: ControlMessage): Answer {
+  #describeSelf(asker: ControlMessage): Answer {
     const { directory, identity } = this.#host;
     const status = this.#host.status();
     const voters = new Set([...status.conf.voters, ...status.conf.votersOutgoing]);

@@ -28,7 +28,7 @@ export interface RollbackHost {
   diverged(error: CoterieError): void;
 }
 
-type Standing = ControlMessageOf<'standing'>;
+type LogReport = ControlMessageOf<'standing'>;
 
 /** The first feature level with `standing` messages. */
 const detectionLevel: number = featureLevels.endings;
@@ -96,7 +96,7 @@ export class RollbackDetector {
     if (supportedLevel < detectionLevel || message.type === 'hashes' || message.type === 'rebuild') return;
     const capable = message.state === 'member' && message.uid === identity.uid;
     if (message.type === 'standing') {
-      if (capable) this.#onStanding(link, message);
+      if (capable) this.#onLogReport(link, message);
       return;
     }
     if (capable && (message.supports ?? 1) >= detectionLevel) this.#capable.add(link);
@@ -129,22 +129,22 @@ export class RollbackDetector {
   /** The leader's disk counts toward quorums too, but it sends no acknowledgements, so it announces its position. */
   #announce(status: CoreStatus, again: boolean): void {
     const { term, index } = this.#host.node.durable;
-    const news = `${term} ${index} ${status.commit}`;
-    if (news === this.#announced && !again) return;
-    this.#announced = news;
+    const position = `${term} ${index} ${status.commit}`;
+    if (position === this.#announced && !again) return;
+    this.#announced = position;
     const { directory } = this.#host;
     for (const links of [this.#capable, this.#answered])
       for (const link of links) if (directory.nameOfLink(link) === undefined) links.delete(link);
     for (const link of this.#capable) this.#send(link, status, { about: directory.memberOfLink(link) });
   }
 
-  #send(link: NodeId, status: CoreStatus, fields: StandingFields): void {
+  #send(link: NodeId, status: CoreStatus, fields: LogReportFields): void {
     const { asks = 0, answers = 0, about, committed = this.#host.samples.inMemory(status.commit) } = fields;
     const { transport, directory, identity, node } = this.#host;
 
     const { term = 0, index = 0, vote = 0 } = about === undefined ? {} : (transport.acks.of(about) ?? {});
     const { durable } = node;
-    const message: Standing = {
+    const message: LogReport = {
       ...{ ...senderOf(identity, directory.names), type: 'standing', asks, answers },
       ...{ memberId: status.id, term: status.term, lastIndex: status.lastIndex, leads: status.role === 'leader' },
       durable: [durable.term, durable.index],
@@ -155,7 +155,7 @@ export class RollbackDetector {
     transport.sendControl(link, message);
   }
 
-  #onStanding(link: NodeId, message: Standing): void {
+  #onLogReport(link: NodeId, message: LogReport): void {
     const { transport, node, identity, samples } = this.#host;
     const status = node.status();
     const { recalls } = message;
@@ -179,7 +179,7 @@ export class RollbackDetector {
   }
 
   /** @param own the last entry that both know as committed */
-  #compare(link: NodeId, message: Standing, own: LogSample | undefined): void {
+  #compare(link: NodeId, message: LogReport, own: LogSample | undefined): void {
     const status = this.#host.node.status();
     const why = this.#difference(message, status, own);
     if (why === undefined) this.#learn(message);
@@ -189,7 +189,7 @@ export class RollbackDetector {
     else if (message.answers === this.#nonce) this.#hasAnswered(link);
   }
 
-  #learn({ name, memberId, term, leads, durable, commit }: Standing): void {
+  #learn({ name, memberId, term, leads, durable, commit }: LogReport): void {
     const { acks, floor, held } = this.#host.transport;
     // A follower's log can be truncated within a term. A leader's cannot.
     acks.note(memberId, durable[0], leads ? durable[1] : 0);
@@ -198,7 +198,7 @@ export class RollbackDetector {
   }
 
   /** Committed entries are identical on all members, and are in every later leader's log (Raft §5.4). */
-  #difference(message: Standing, status: CoreStatus, own: LogSample | undefined): string | undefined {
+  #difference(message: LogReport, status: CoreStatus, own: LogSample | undefined): string | undefined {
     const { name, term, leads, lastIndex, committed, answers } = message;
     // Only for an answer received while Raft traffic is held: nothing was committed here since it was sent.
     const fresh = answers === this.#nonce && this.#host.transport.held;
@@ -208,7 +208,7 @@ export class RollbackDetector {
     return `entry ${own[0]} is committed both here and at '${name}', but differs`;
   }
 
-  #onDifference({ name, leads }: Standing, why: string): void {
+  #onDifference({ name, leads }: LogReport, why: string): void {
     const message =
       `${why}: a member's disk was rolled back, and a majority continued without entries that it had acknowledged. ` +
       'Nothing was discarded; an operator must choose which history to keep (docs/recovery.md)';
@@ -236,7 +236,7 @@ export class RollbackDetector {
   }
 }
 
-interface StandingFields {
+interface LogReportFields {
   /** The nonce of the request that this message makes or answers. 0: none. */
   readonly asks?: number;
   readonly answers?: number;

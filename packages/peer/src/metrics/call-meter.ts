@@ -1,7 +1,7 @@
 import { CoterieError } from '@coterie/errors';
 import type { Consistency, EngineStream } from '@coterie/kv';
 import { replicatedLimits } from '@coterie/kv/commands';
-import type { SessionNews } from '@coterie/session';
+import type { SessionEvent } from '@coterie/session';
 import { sample, type Readings } from './catalog.js';
 
 /** These series exist from the start, because `increase()` cannot see the first event of a new series. */
@@ -30,26 +30,26 @@ export class CallMeter {
   }
 
   /** Counts the writes of a remote client as their outcomes are sent to it. */
-  countOutcomes(stream: EngineStream<SessionNews>): EngineStream<SessionNews> {
+  countOutcomes(stream: EngineStream<SessionEvent>): EngineStream<SessionEvent> {
     let session = 0;
     // A resent write is answered again, and a forbidden one is also settled as a no-op. Each counts once.
     let settled = 0;
     const forbidden = new Set<number>();
-    const count = (news: SessionNews): void => {
-      if (news.kind !== 'settled' && news.kind !== 'forbidden') return;
-      if (news.session !== session) {
-        [session, settled] = [news.session, 0];
+    const count = (event: SessionEvent): void => {
+      if (event.kind !== 'settled' && event.kind !== 'forbidden') return;
+      if (event.session !== session) {
+        [session, settled] = [event.session, 0];
         forbidden.clear();
       }
-      if (news.sequence <= settled) return;
-      if (news.kind === 'forbidden') {
-        if (!forbidden.has(news.sequence)) this.#fail(news.error.code);
-        if (forbidden.size < replicatedLimits.openOperations) forbidden.add(news.sequence);
+      if (event.sequence <= settled) return;
+      if (event.kind === 'forbidden') {
+        if (!forbidden.has(event.sequence)) this.#fail(event.error.code);
+        if (forbidden.size < replicatedLimits.openOperations) forbidden.add(event.sequence);
         return;
       }
-      settled = news.sequence;
-      if (forbidden.delete(settled) || typeof news.outcome === 'string') return;
-      if ('code' in news.outcome) this.#fail(news.outcome.code);
+      settled = event.sequence;
+      if (forbidden.delete(settled) || typeof event.outcome === 'string') return;
+      if ('code' in event.outcome) this.#fail(event.outcome.code);
       else this.#applied++;
     };
     return {

@@ -189,7 +189,7 @@ export function decodeControl(bytes: Uint8Array): ControlMessage | undefined {
     (m['type'] !== 'joined' || (isNumber(m['memberId']) && isFounders(m['founders']))) &&
     (m['type'] !== 'rebuild' || (isNumber(m['memberId']) && isNumber(m['minIndex']))) &&
     (m['type'] !== 'hashes' || (isNumber(m['memberId']) && isNumber(m['format']) && isHashes(m['hashes']))) &&
-    (m['type'] !== 'standing' || isStanding(m)) &&
+    (m['type'] !== 'standing' || isLogReport(m)) &&
     isMembership(m) &&
     (m['founders'] === undefined || isFounders(m['founders'])) &&
     (m['members'] === undefined || isMembers(m['members']));
@@ -213,7 +213,7 @@ function isHashes(value: unknown): boolean {
   return Array.isArray(value) && value.length <= hashesMax && value.every(isTriple);
 }
 
-function isStanding(m: Readonly<Record<string, unknown>>): boolean {
+function isLogReport(m: Readonly<Record<string, unknown>>): boolean {
   const areNumbers = (value: unknown, count: number): boolean =>
     Array.isArray(value) && value.length === count && value.every(isNumber);
   return (

@@ -1,17 +1,17 @@
 import { CoterieError } from '@coterie/errors';
 import { keptForm, type RawEntry, replicatedLimits } from '@coterie/kv/commands';
 import type { EngineStream } from '@coterie/kv';
-import type { KeptOutcome, SessionListener, SessionLookup, SessionNews } from '@coterie/session';
+import type { KeptOutcome, SessionListener, SessionLookup, SessionEvent } from '@coterie/session';
 
 /** The most undelivered events per client. Beyond it the stream ends, and the client resubscribes. */
-const newsMax = 3 * replicatedLimits.openOperations;
+const eventsMax = 3 * replicatedLimits.openOperations;
 
 /** The stream of session events for one client connection. */
-export class SessionSubscriber implements EngineStream<SessionNews> {
+export class SessionSubscriber implements EngineStream<SessionEvent> {
   readonly #host: ClientSessions;
   readonly #sessions = new Set<number>();
   #nonce: string | undefined;
-  #news: SessionNews[] = [];
+  #events: SessionEvent[] = [];
   #resultBytes = 0;
   #wake: (() => void) | undefined;
   #ended: { readonly error: CoterieError | undefined } | undefined;
@@ -40,12 +40,12 @@ export class SessionSubscriber implements EngineStream<SessionNews> {
     else this.#sessions.delete(session);
   }
 
-  tell(news: SessionNews): void {
+  tell(event: SessionEvent): void {
     if (this.#ended !== undefined) return;
-    this.#news.push(this.#withinBudget(news));
-    if (this.#news.length > newsMax) {
-      this.#news = [];
-      const message = `more than ${newsMax} responses are waiting for a client that is not reading them`;
+    this.#events.push(this.#withinBudget(event));
+    if (this.#events.length > eventsMax) {
+      this.#events = [];
+      const message = `more than ${eventsMax} responses are waiting for a client that is not reading them`;
       this.end(new CoterieError('ERR_OVERLOADED', { message }));
       return;
     }
@@ -53,13 +53,13 @@ export class SessionSubscriber implements EngineStream<SessionNews> {
     this.#wake = undefined;
   }
 
-  async next(): Promise<readonly SessionNews[] | undefined> {
-    if (this.#news.length === 0) {
+  async next(): Promise<readonly SessionEvent[] | undefined> {
+    if (this.#events.length === 0) {
       if (this.#ended?.error !== undefined) throw this.#ended.error;
       // An entry is applied synchronously, so the outcomes of all its commands go into one response.
       if (this.#ended === undefined) await new Promise<void>((resolve) => (this.#wake = resolve));
     }
-    return this.#news.length > 0 ? this.#take() : undefined;
+    return this.#events.length > 0 ? this.#take() : undefined;
   }
 
   close(): void {
@@ -74,20 +74,21 @@ export class SessionSubscriber implements EngineStream<SessionNews> {
   }
 
   /** Beyond `resultBytes` of undelivered entries, the client reads them from history, as after a reconnect. */
-  #withinBudget(news: SessionNews): SessionNews {
-    if (news.kind !== 'settled' || typeof news.outcome === 'string') return news;
-    const bytes = returnedBytes(news.outcome);
+  #withinBudget(event: SessionEvent): SessionEvent {
+    if (event.kind !== 'settled' || typeof event.outcome === 'string') return event;
+    const bytes = returnedBytes(event.outcome);
     const full = bytes > 0 && this.#resultBytes > 0 && this.#resultBytes + bytes > replicatedLimits.resultBytes;
-    if (full) return { kind: 'state', session: news.session, last: news.sequence, outcomes: [keptForm(news.outcome)] };
+    if (full)
+      return { kind: 'state', session: event.session, last: event.sequence, outcomes: [keptForm(event.outcome)] };
     this.#resultBytes += bytes;
-    return news;
+    return event;
   }
 
-  #take(): readonly SessionNews[] {
+  #take(): readonly SessionEvent[] {
     this.#resultBytes = 0;
-    const news = this.#news;
-    this.#news = [];
-    return news;
+    const events = this.#events;
+    this.#events = [];
+    return events;
   }
 }
 
@@ -162,8 +163,8 @@ export class ClientSessions implements SessionListener {
   }
 
   settled(session: number, sequence: number, outcome: KeptOutcome): void {
-    const news = { kind: 'settled', session, sequence, outcome } as const;
-    this.#bySession.get(session)?.tell(isRefusal(outcome) ? { ...news, revision: this.#replica.revision } : news);
+    const event = { kind: 'settled', session, sequence, outcome } as const;
+    this.#bySession.get(session)?.tell(isRefusal(outcome) ? { ...event, revision: this.#replica.revision } : event);
   }
 
   gap(session: number, expected: number, refused: number): void {
@@ -190,7 +191,7 @@ export class ClientSessions implements SessionListener {
     subscriber.has(session, true);
   }
 
-  #stateOf(nonce: string | undefined): SessionNews {
+  #stateOf(nonce: string | undefined): SessionEvent {
     const session = nonce === undefined ? undefined : this.#sessions.find(nonce);
     if (session === undefined) return { kind: 'state', last: 0, outcomes: [] };
     const last = this.#sessions.lastSequence(session);

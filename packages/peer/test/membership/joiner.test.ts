@@ -127,7 +127,7 @@ describe('joining', () => {
     const world = new World();
     const peer = world.open('a', incarnation);
     const say = (link: number, name: Name, of: string, more: object): void => {
-      const iam = {
+      const description = {
         type: 'iam',
         name,
         incarnation: of,
@@ -138,7 +138,7 @@ describe('joining', () => {
         founders: [],
         ...more,
       };
-      peer.hear(link, Buffer.from(JSON.stringify(iam)));
+      peer.hear(link, Buffer.from(JSON.stringify(description)));
     };
     say(2, 'b', 'b1', b);
     say(3, 'c', 'c0', c);

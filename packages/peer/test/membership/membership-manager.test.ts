@@ -14,7 +14,9 @@ function directoryOf(name: string, members: readonly Member[]): LinkDirectory {
 const nobody = { voters: [], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false };
 
 /** What a member named a says of itself. */
-function iam(says: Pick<ControlMessage & { readonly type: 'iam' }, 'members' | 'appliedIndex'>): ControlMessage {
+function description(
+  says: Pick<ControlMessage & { readonly type: 'iam' }, 'members' | 'appliedIndex'>,
+): ControlMessage {
   const sender = { name: 'a', incarnation: 'a1', state: 'member', uid: 7, names: ['a', 'b', 'c'] } as const;
   return { ...sender, type: 'iam', url: 'm://a', memberId: 1, founders: [], ...says };
 }
@@ -73,21 +75,21 @@ test('a member that has applied its own removal goes on until another one has ap
   const { manager, removals } = managerOf({ applied: 60, conf });
   manager.tick();
   expect(removals()).toBe(0);
-  manager.onControl(1, iam({ members: [voter(1, 'a')], appliedIndex: 59 }));
+  manager.onControl(1, description({ members: [voter(1, 'a')], appliedIndex: 59 }));
   expect(removals()).toBe(0);
-  manager.onControl(1, iam({ members: [voter(1, 'a')], appliedIndex: 60 }));
+  manager.onControl(1, description({ members: [voter(1, 'a')], appliedIndex: 60 }));
   expect(removals()).toBe(1);
 });
 
 test('a removed member keeps voting while only a learner knows of its removal', () => {
   const { manager, removals } = managerOf({ applied: 60, conf: { ...nobody, voters: [2], learners: [1] } });
-  manager.onControl(1, iam({ members: [{ ...voter(1, 'a'), voter: false }, voter(2, 'b')], appliedIndex: 60 }));
+  manager.onControl(1, description({ members: [{ ...voter(1, 'a'), voter: false }, voter(2, 'b')], appliedIndex: 60 }));
   expect(removals()).toBe(0);
 });
 
 test("a learner takes another learner's word that it was dropped", () => {
   const { manager, removals } = managerOf({ applied: 58, conf: { ...nobody, voters: [2], learners: [1, 57] } });
-  manager.onControl(1, iam({ members: [{ ...voter(1, 'a'), voter: false }, voter(2, 'b')], appliedIndex: 60 }));
+  manager.onControl(1, description({ members: [{ ...voter(1, 'a'), voter: false }, voter(2, 'b')], appliedIndex: 60 }));
   expect(removals()).toBe(1);
 });
 
@@ -96,7 +98,7 @@ test('a disk from before its name had another id begins anew; a member that was 
     const { manager, removals, replaced } = managerOf({ leader }, [], level);
     manager.tick();
     const members = [voter(1, 'a'), voter(2, 'b'), ...listed.map(([id, name]) => voter(id, name))];
-    manager.onControl(1, iam({ members, appliedIndex: 90 }));
+    manager.onControl(1, description({ members, appliedIndex: 90 }));
     return [replaced.length, removals()];
   };
   expect(told([[80, 'c']])).toEqual([1, 0]);
@@ -113,7 +115,7 @@ test('a disk from before its name had another id begins anew; a member that was 
 test('a member that has just joined is not told it was removed by one that has not applied its joining yet', () => {
   const { manager, removals } = managerOf({});
   manager.tick();
-  manager.onControl(1, iam({ members: [voter(1, 'a'), voter(2, 'b'), voter(3, 'c')], appliedIndex: 50 }));
+  manager.onControl(1, description({ members: [voter(1, 'a'), voter(2, 'b'), voter(3, 'c')], appliedIndex: 50 }));
   expect(removals()).toBe(0);
 });
 

@@ -27,8 +27,8 @@ test.each([
   const learner = memberOf('c', 'unreachable').directory;
   learner.hint('b', 'b', 'ws://b-moved');
   const sender = { name: 'c', incarnation: 'c', state: 'member', uid: 7, names: ['c'], url: 'ws://c' } as const;
-  const iam: ControlMessage = { ...sender, type: 'iam', moved: learner.movedVoters(() => true) };
+  const description: ControlMessage = { ...sender, type: 'iam', moved: learner.movedVoters(() => true) };
   const { directory, reconnector } = memberOf('a', fault);
-  reconnector.observe(decodeControl(encodeControl(iam))!);
+  reconnector.observe(decodeControl(encodeControl(description))!);
   expect(directory.linkNamed('b')?.address).toBe(dialed);
 });

@@ -66,7 +66,7 @@ export class Application {
   get #history(): History {
     const { histories } = this.#world;
     // A member that has just joined may answer before it reports its history.
-    const uid = this.host.engine.pool.news?.history?.uid;
+    const uid = this.host.engine.pool.report?.history?.uid;
     return uid === undefined ? histories.current : histories.of(uid);
   }
 

@@ -1,16 +1,16 @@
 import { onceAborted } from '@coterie/kv';
-import type { MemberEngine, MemberNews } from '@coterie/session';
+import type { MemberEngine, MemberReport } from '@coterie/session';
 import type { MemberLink } from './ports.js';
 
 /** Reads a member's current status. If the member hangs, the connection's keep-alive ends the wait. */
-export async function firstNews(link: MemberLink, signal: AbortSignal): Promise<MemberNews> {
+export async function readReport(link: MemberLink, signal: AbortSignal): Promise<MemberReport> {
   signal.throwIfAborted();
   const stream = link.engine.news(null);
   const unlisten = onceAborted(signal, () => stream.close());
   try {
-    const news = (await stream.next())?.at(-1);
-    if (news === undefined) throw new Error('it has stopped');
-    return news;
+    const report = (await stream.next())?.at(-1);
+    if (report === undefined) throw new Error('it has stopped');
+    return report;
   } finally {
     unlisten();
     stream.close();
@@ -25,6 +25,6 @@ export async function currentRevision(engine: MemberEngine): Promise<number> {
 }
 
 /** Whether the member has stopped serving for good. */
-export function hasStopped({ state }: MemberNews): boolean {
+export function hasStopped({ state }: MemberReport): boolean {
   return ['closed', 'failed', 'removed'].includes(state);
 }

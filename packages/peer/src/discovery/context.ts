@@ -5,7 +5,7 @@ import type { SourcePoller } from './source-poller.js';
 import type { DiscoverySource } from './source.js';
 
 /** What a peer has discovered so far. */
-export interface Surroundings {
+export interface DiscoveryContext {
   readonly source: DiscoverySource;
   readonly poller: SourcePoller;
   readonly contacts: Contacts;
@@ -15,15 +15,15 @@ export interface Surroundings {
 }
 
 /** A problem that concerns the source, or discovery as a whole. */
-export function sourceProblem({ source }: Surroundings, message: string): PeerProblem {
+export function sourceProblem({ source }: DiscoveryContext, message: string): PeerProblem {
   return { name: source.name, url: '', reason: 'discovery', message };
 }
 
 /** The reasons why the view may be missing a peer or a member. A bootstrap needs this list to be empty. */
-export function viewProblems(surroundings: Surroundings): readonly PeerProblem[] {
-  const { source, poller, contacts } = surroundings;
+export function viewProblems(context: DiscoveryContext): readonly PeerProblem[] {
+  const { source, poller, contacts } = context;
   const ofSource = (text: string): readonly PeerProblem[] => [
-    sourceProblem(surroundings, `${source.option} '${source.name}' ${text}`),
+    sourceProblem(context, `${source.option} '${source.name}' ${text}`),
   ];
   if (!poller.isCurrent)
     return ofSource(
@@ -31,8 +31,8 @@ export function viewProblems(surroundings: Surroundings): readonly PeerProblem[]
     );
   if (!contacts.all.some((contact) => contacts.isListed(contact)))
     return ofSource(`lists no addresses yet: ${source.adviceIfUnlisted}`);
-  if (contacts.overflows(surroundings.now())) return ofSource(`leads to more than ${contactsMax} addresses`);
-  const silent = contacts.all.filter(({ answer }) => answer === undefined).map((c) => silence(c, surroundings));
+  if (contacts.overflows(context.now())) return ofSource(`leads to more than ${contactsMax} addresses`);
+  const silent = contacts.all.filter(({ answer }) => answer === undefined).map((c) => silence(c, context));
   // A founder's URL is stored in the cluster's configuration, so it must lead to that founder.
   const misdirected = contacts.peers().flatMap(({ name, url, incarnation }): PeerProblem[] => {
     const found = contacts.get(url)?.answer;
@@ -53,7 +53,7 @@ const remedies: Partial<Record<LinkFaultReason, string>> = {
   'other-cluster': 'All peers need the same cluster.id',
 };
 
-function silence({ url, fault }: Contact, { source }: Surroundings): PeerProblem {
+function silence({ url, fault }: Contact, { source }: DiscoveryContext): PeerProblem {
   if (fault === undefined) return { name: url, url, reason: 'discovery', message: 'waiting for its first answer' };
   const remedy = remedies[fault.reason];
   const message = `${fault.detail}: a bootstrap waits until this address answers or leaves '${source.name}'`;

@@ -2,10 +2,10 @@ import type { PeerProblem } from '../api/engine.js';
 import { memberAnnouncement, type Announcement } from './announcement.js';
 import { keyOf } from './contacts.js';
 import type { ProbePace } from './prober.js';
-import { sourceProblem, type Surroundings } from './surroundings.js';
+import { sourceProblem, type DiscoveryContext } from './context.js';
 
-/** The dependencies of a {@link Lookout}. */
-export interface LookoutHost extends Surroundings {
+/** The dependencies of an {@link AddressMonitor}. */
+export interface AddressMonitorHost extends DiscoveryContext {
   readonly name: string;
   readonly incarnation: string;
   readonly uid: number;
@@ -34,13 +34,13 @@ const rivalsMax = 64;
  * Discovery on a member. It keeps track of the other members' addresses, which may all change at once, and reports a
  * second cluster behind the same DNS name or token.
  */
-export class Lookout {
-  readonly #host: LookoutHost;
+export class AddressMonitor {
+  readonly #host: AddressMonitorHost;
   readonly #rivals = new Map<string, { readonly member: Announcement; readonly atMs: number }>();
   /** When a member without a leader starts to search. */
   #searchFromMs: number;
 
-  constructor(host: LookoutHost) {
+  constructor(host: AddressMonitorHost) {
     this.#host = host;
     this.#searchFromMs = host.now() + (host.isNew ? firstLeaderWaitMs : leaderWaitMs);
   }
