@@ -1,7 +1,7 @@
 import { CoterieError } from '@coterie/errors';
 import type { MemberReport } from '@coterie/session';
+import { backoffDelay } from '@coterie/system';
 import { AddressBook } from './address-book.js';
-import { Breaker } from './breaker.js';
 import type { ClusterHistory } from './cluster-history.js';
 import { readReport } from './member-reports.js';
 import type { ClientPorts, FoundMember, MemberLink } from './ports.js';
@@ -12,6 +12,8 @@ import { maySucceed } from './replacement-rule.js';
 const staggerMs = 250;
 /** How many addresses beyond the preferred ones a client tries while it still has a connection, or needs none. */
 const sampleSize = 4;
+/** An address that has failed is avoided for a random time, up to a bound that doubles within this range. */
+const backoffMs = { first: 50, max: 2_000 };
 /** The most addresses whose failures an error message lists. */
 const faultsNamed = 9;
 
@@ -37,7 +39,8 @@ export class MemberFinder {
   readonly #replacement: ReplacementCheck;
   readonly #history: ClusterHistory;
   readonly #scope: FinderScope;
-  readonly #breakers = new Map<string, Breaker>();
+  /** The circuit breakers of the addresses whose latest attempts have failed. */
+  readonly #breakers = new Map<string, { readonly failures: number; readonly untilMs: number }>();
   readonly #faults = new Map<string, string>();
   /** Failures of the latest dials that a retry cannot fix, such as a wrong secret. */
   readonly #refusals = new Map<string, CoterieError>();
@@ -102,7 +105,7 @@ export class MemberFinder {
     const usable = (urls: readonly string[]): readonly string[] =>
       urls.filter((url) => this.isWorthTrying(url)).sort((a, b) => Number(a === last) - Number(b === last));
     // Addresses that have failed go last, so that successive samples cover all of them.
-    const byAge = [...others].sort((a, b) => this.#breakerOf(a).untilMs - this.#breakerOf(b).untilMs);
+    const byAge = [...others].sort((a, b) => this.#nextTryMs(a) - this.#nextTryMs(b));
     return [...usable(preferred), ...usable(byAge).slice(0, sampleSize)];
   }
 
@@ -160,7 +163,7 @@ export class MemberFinder {
   }
 
   isWorthTrying(url: string): boolean {
-    return this.#breakerOf(url).state(this.#ports.clock.now()) !== 'open';
+    return this.#ports.clock.now() >= (this.#breakers.get(url)?.untilMs ?? -Infinity);
   }
 
   /** Where the client would rather be connected: at home if it has one, otherwise to the leader. */
@@ -174,7 +177,9 @@ export class MemberFinder {
 
   /** Backs off from this address. */
   failed(url: string): void {
-    this.#breakerOf(url).failed(this.#ports.clock.now());
+    const failures = this.#breakers.get(url)?.failures ?? 0;
+    const waitMs = this.#ports.random() * backoffDelay(backoffMs.first, backoffMs.max, failures);
+    this.#breakers.set(url, { failures: failures + 1, untilMs: this.#ports.clock.now() + waitMs });
   }
 
   /** The member that answers first. The next address is dialled when a dial is slow, and at once when one fails. */
@@ -229,9 +234,7 @@ export class MemberFinder {
           return own;
         }
       }
-      this.#breakerOf(url).succeeded();
-      this.#refusals.delete(url);
-      this.#faults.delete(url);
+      for (const byUrl of [this.#breakers, this.#faults, this.#refusals]) byUrl.delete(url);
       this.#addresses.answered(url, link.member);
       return { link, report };
     } catch (error) {
@@ -248,12 +251,10 @@ export class MemberFinder {
 
   #msUntilNextTry(urls: readonly string[]): number {
     if (urls.length === 0) return staggerMs;
-    return Math.max(5, Math.min(...urls.map((url) => this.#breakerOf(url).untilMs)) - this.#ports.clock.now());
+    return Math.max(5, Math.min(...urls.map((url) => this.#nextTryMs(url))) - this.#ports.clock.now());
   }
 
-  #breakerOf(url: string): Breaker {
-    let breaker = this.#breakers.get(url);
-    if (breaker === undefined) this.#breakers.set(url, (breaker = new Breaker(this.#ports.random)));
-    return breaker;
+  #nextTryMs(url: string): number {
+    return this.#breakers.get(url)?.untilMs ?? 0;
   }
 }

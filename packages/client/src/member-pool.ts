@@ -442,10 +442,7 @@ export class MemberPool {
     for (const check of waiting) check();
   }
 
-  async #pause(ms: number): Promise<void> {
-    const { signal } = this.#ending;
-    await this.#deadlines
-      .run<undefined>('a pause', { timeoutMs: ms, signal }, ms, () => undefined)
-      .catch(() => undefined);
+  #pause(ms: number): Promise<void> {
+    return this.#deadlines.pause(ms, this.#ending.signal);
   }
 }

@@ -31,6 +31,7 @@ import {
   type MemberEngine,
   type WriteQueueOptions,
 } from '@coterie/session';
+import { backoffDelay, RetryBudget } from '@coterie/system';
 import { isGone, isTimeout, outdatedError, timeoutError } from './call-errors.js';
 import { requireCapability } from './capabilities.js';
 import { closedError } from './closed-error.js';
@@ -44,7 +45,6 @@ import { RemoteManagement } from './remote-management.js';
 import { RemoteSession, sentBytesMax } from './remote-session.js';
 import { ReopenQueue } from './reopen-queue.js';
 import { ResumingIterate, type StreamHost } from './resuming-streams.js';
-import { RetryBudget } from './retry-budget.js';
 import { WatchFeeds } from './watch-feeds.js';
 
 /** The wait before a call is sent again: at random up to a bound that doubles from the first to the longest. */
@@ -65,7 +65,8 @@ export class RemoteEngine implements KvEngine {
   readonly #ports: ClientPorts;
   readonly #requestTimeoutMs: number;
   readonly #deadlines: Deadlines;
-  readonly #budget = new RetryBudget();
+  /** A fifth of all calls may be repeated after a member had no capacity for them. */
+  readonly #budget = new RetryBudget(0.2, 1_000, 10_000);
   readonly #feeds = new WatchFeeds();
   readonly #session: RemoteSession;
   readonly #proposer: Proposer;
@@ -330,11 +331,9 @@ export class RemoteEngine implements KvEngine {
     return error.retryable && error.code === 'ERR_OVERLOADED' && this.#budget.retry();
   }
 
-  async #pause(attempt: number, signal: AbortSignal | undefined): Promise<void> {
-    const ms = this.#ports.random() * Math.min(longestPauseMs, firstPauseMs * 2 ** attempt);
-    await this.#deadlines
-      .run<undefined>('a pause', { timeoutMs: Math.max(1, ms), signal }, 1, () => undefined)
-      .catch(() => {});
+  #pause(attempt: number, signal: AbortSignal | undefined): Promise<void> {
+    const ms = this.#ports.random() * backoffDelay(firstPauseMs, longestPauseMs, attempt);
+    return this.#deadlines.pause(Math.max(1, ms), signal);
   }
 
   /** A member that is behind waits until it has applied what this client has seen. */

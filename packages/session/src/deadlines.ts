@@ -115,6 +115,11 @@ export class Deadlines {
     return this.race('the wait', {}, ms, () => work.catch((error: unknown) => error)).catch(() => undefined);
   }
 
+  /** Waits for `ms`, which is positive, or until the signal fires. Never rejects. */
+  async pause(ms: number, signal: AbortSignal | undefined): Promise<void> {
+    await this.run<undefined>('a pause', { timeoutMs: ms, signal }, ms, () => undefined).catch(() => undefined);
+  }
+
   /** Rejects every waiting call that has a timeout. */
   close(error: CoterieError): void {
     for (const waiting of this.#all()) waiting.end(error);
@@ -164,6 +169,12 @@ export class Deadlines {
       else this.#earliestMs = Math.min(this.#earliestMs, waiting.deadlineMs);
     }
   }
+}
+
+/** The options for the next step of a call that has already taken `spentMs`. It never gets 0, which means no limit. */
+export function remaining(control: CallControl, defaultTimeoutMs: number, spentMs: number): CallControl {
+  const timeoutMs = control.timeoutMs ?? defaultTimeoutMs;
+  return { ...control, timeoutMs: timeoutMs === 0 ? 0 : Math.max(1, Math.round(timeoutMs - spentMs)) };
 }
 
 function timedOut(what: string, timeoutMs: number): CoterieError {

@@ -33,7 +33,7 @@ export { memberCalls, transferRequest, type ManagementEngine } from './member-ca
 export type { MemberChange, MemberInfo, Members } from './members.js';
 export { Proposer } from './proposer.js';
 export type { ProposerOptions } from './proposer-options.js';
-export { Deadlines } from './deadlines.js';
+export { Deadlines, remaining } from './deadlines.js';
 export { refuseLater } from './refuse-later.js';
 export type { KeptOutcome, SessionListener, SessionLookup, SessionReplica } from './replica.js';
 export { ownerOf } from './session-opening.js';

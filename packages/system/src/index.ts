@@ -14,6 +14,8 @@
  * clock.clearInterval(timer);
  * ```
  */
+export { Backoff, backoffDelay, RetryBudget } from './backoff.js';
+export { encodingOf } from './byte-order-mark.js';
 export { startInterval, timerMsMax } from './long-timers.js';
 export { paceRequests } from './paced-requests.js';
 export { Pacer } from './pacer.js';

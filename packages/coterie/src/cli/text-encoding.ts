@@ -1,4 +1,5 @@
 import { invalid } from '@coterie/errors';
+import { encodingOf } from '@coterie/system';
 
 /**
  * Node replaces invalid UTF-8 in arguments with U+FFFD, which would turn two different keys into one.
@@ -11,12 +12,6 @@ export function checkArgumentText(argument: string, text: string): void {
       argument,
       'has an argument that is not valid UTF-8; to store binary data, pass - and use standard input',
     );
-}
-
-/** The encoding of a file: UTF-16 if it starts with that byte order mark, otherwise UTF-8. */
-export function encodingOf([first, second]: Uint8Array): 'utf-8' | 'utf-16le' | 'utf-16be' {
-  if (first === 0xff && second === 0xfe) return 'utf-16le';
-  return first === 0xfe && second === 0xff ? 'utf-16be' : 'utf-8';
 }
 
 /** Decodes a text file and drops its byte order mark. @throws CoterieError ERR_INVALID_ARGUMENT */

@@ -1,7 +1,7 @@
 import { CoterieError } from '@coterie/errors';
 import type { CallControl } from '@coterie/kv';
 import { featureLevels } from '@coterie/kv/commands';
-import type { Deadlines } from '@coterie/session';
+import { remaining, type Deadlines } from '@coterie/session';
 import type { MemberChange, MemberInfo } from '../api/members.js';
 import type { PeerLifecycle } from '../lifecycle/peer-lifecycle.js';
 import type { PeerParts } from '../lifecycle/peer-parts.js';
@@ -59,7 +59,9 @@ export class MembershipCalls {
       const message = 'a solo peer does not listen: reopen it with listen and cluster.peers (docs/membership.md)';
       throw new CoterieError('ERR_INVALID_ARGUMENT', { message, argument: 'cluster.solo', outcome: 'not-applied' });
     }
-    const rest = this.#remaining(control);
+    const { ports, requestTimeoutMs } = this.#parts;
+    const begunMs = ports.clock.now();
+    const rest = (): CallControl => remaining(control, requestTimeoutMs, ports.clock.now() - begunMs);
     const what = `members.${change.kind}`;
     try {
       const replica = await this.#fresh(what, rest());
@@ -147,14 +149,6 @@ export class MembershipCalls {
       pending?.close();
     }
     if (result instanceof CoterieError) throw result;
-  }
-
-  /** Shares one timeout among the steps of a call. */
-  #remaining(control: CallControl): () => CallControl {
-    const { clock } = this.#parts.ports;
-    const timeoutMs = control.timeoutMs ?? this.#parts.requestTimeoutMs;
-    const endMs = clock.now() + timeoutMs;
-    return () => ({ ...control, timeoutMs: timeoutMs === 0 ? 0 : Math.max(1, Math.round(endMs - clock.now())) });
   }
 }
 

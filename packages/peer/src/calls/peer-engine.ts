@@ -17,7 +17,7 @@ import type {
 import { levelOf, type RawEntry, type RawRange, type WriteRequest, type WriteResult } from '@coterie/kv/commands';
 import { awaitPhysicalCompaction, failIfCutShort, type BackupChunk, type BackupRequest } from '@coterie/mvcc';
 import type { Random } from '@coterie/raft';
-import { Deadlines, type HistoryInfo } from '@coterie/session';
+import { Deadlines, remaining, type HistoryInfo } from '@coterie/session';
 import type { Engine, MemberInfo, PeerDiagnostics, PeerStatus, QuotaInfo, StopReason } from '../api/engine.js';
 import type { MemberChange } from '../api/members.js';
 import type { PeerMetrics } from '../api/metrics.js';
@@ -35,7 +35,7 @@ import { awaitFeatureLevel } from './feature-level-gate.js';
 import { withLeaseId } from './lease-ids.js';
 import { MembershipCalls } from './membership-calls.js';
 import { ReadGate, type Freshness } from './read-gate.js';
-import { remaining, resumingWatch } from './rejoin.js';
+import { resumingWatch } from './rejoin.js';
 import { handoverAnswer } from './trace-calls.js';
 
 /** Runs a read of the store, which must not throw, in its turn. Returns a function that withdraws it. */
@@ -276,12 +276,9 @@ export class PeerEngine implements Engine {
 
   async ready(_: null, control: CallControl): Promise<PeerStatus> {
     const lifecycle = this.#lifecycle;
-    const { clock } = this.#parts.ports;
-    const begun = clock.now();
-    const timeoutMs = control.timeoutMs ?? 0;
-    const whole = { ...control, timeoutMs };
-    const rest = (): CallControl =>
-      timeoutMs === 0 ? whole : { ...control, timeoutMs: Math.max(1, timeoutMs - (clock.now() - begun)) };
+    const begunMs = this.#parts.ports.clock.now();
+    const whole = { ...control, timeoutMs: control.timeoutMs ?? 0 };
+    const rest = (): CallControl => this.#remaining(whole, begunMs);
     // A peer that is resetting is ready only once it has rejoined.
     await this.#explainNoLeader(lifecycle.untilReset(whole), whole);
     const replica = await this.#awaitReplica('ready', rest());

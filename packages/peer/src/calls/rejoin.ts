@@ -1,5 +1,5 @@
 import { CoterieError } from '@coterie/errors';
-import type { CallControl, EngineStream, RawBatch } from '@coterie/kv';
+import type { EngineStream, RawBatch } from '@coterie/kv';
 import type { ProgressWatch } from '@coterie/mvcc';
 
 /*
@@ -8,12 +8,6 @@ import type { ProgressWatch } from '@coterie/mvcc';
  */
 
 type Batches = readonly RawBatch[] | undefined;
-
-/** The options for repeating a call that has already waited for `spentMs`. */
-export function remaining(control: CallControl, defaultTimeoutMs: number, spentMs: number): CallControl {
-  const timeoutMs = control.timeoutMs ?? defaultTimeoutMs;
-  return timeoutMs === 0 ? control : { ...control, timeoutMs: Math.max(1, Math.round(timeoutMs - spentMs)) };
-}
 
 /**
  * A watch that can outlive its replica.

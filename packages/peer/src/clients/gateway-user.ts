@@ -1,7 +1,7 @@
 import type { CoterieError } from '@coterie/errors';
 import type { CallControl } from '@coterie/kv';
 import { featureLevels, onlyKey, replicatedLimits, type WriteRequest, type WriteResult } from '@coterie/kv/commands';
-import { Deadlines, withOutcome } from '@coterie/session';
+import { Deadlines, remaining, withOutcome } from '@coterie/session';
 import { ByteQueue } from '@coterie/store';
 import { SystemClock, systemRandom } from '@coterie/system';
 import type { GatewayEngine, Positioned } from '../api/gateway-engine.js';
@@ -67,8 +67,7 @@ export class GatewayUser {
           join(() => start(undefined)),
         )
         .catch((error: unknown) => Promise.reject(withOutcome(error as CoterieError, 'not-applied')));
-      const leftMs = Math.max(1, Math.round(begunMs + timeoutMs - clock.now()));
-      if (timeoutMs > 0) control = { ...control, timeoutMs: leftMs };
+      if (timeoutMs > 0) control = remaining(control, timeoutMs, clock.now() - begunMs);
     });
   }
 

@@ -9,6 +9,7 @@ import {
   type SnapshotSink,
 } from '@coterie/raft';
 import type { Store } from '@coterie/store';
+import { backoffDelay } from '@coterie/system';
 import type { Identity } from '../data-dir/identity.js';
 import { append, termAt } from '../data-dir/member-log.js';
 import type { MemberLog, PeerStorage } from '../data-dir/storage.js';
@@ -191,7 +192,7 @@ export class Rebuild {
       this.#settle?.reject(noSnapshotError(this.#attempts, this.#minIndex));
       return;
     }
-    this.#nextAskMs = now + Math.min(electionTimeoutMs * 2 ** Math.min(this.#attempts, 20), backoffMsMax);
+    this.#nextAskMs = now + backoffDelay(electionTimeoutMs, backoffMsMax, this.#attempts);
     this.#attempts++;
     this.#host.asked(this.#attempts);
     const { memberId } = this.#host.identity;

@@ -1,3 +1,4 @@
+import { backoffDelay } from '@coterie/system';
 import { crc32c } from '@coterie/wal';
 
 /** The first retries are immediate. Later ones wait this long, and then twice as long each time, up to the maximum. */
@@ -26,7 +27,7 @@ export class RetryPace {
   /** An attempt did not reach its goal. The wait is at least as long as the attempt took, so a slow peer gets more. */
   failed(begunMs: number, nowMs: number): void {
     const step = this.#retries++ - freeRetries;
-    const ceilingMs = step < 0 ? 0 : Math.min(waitMsMax, firstWaitMs * 2 ** step);
+    const ceilingMs = step < 0 ? 0 : backoffDelay(firstWaitMs, waitMsMax, step);
     const jitter = crc32c(Buffer.from(`${this.#name} ${this.#retries}`, 'utf8')) / 2 ** 32;
     this.#notBeforeMs = nowMs + Math.max(nowMs - begunMs, (ceilingMs * (1 + jitter)) / 2);
   }

@@ -1,6 +1,6 @@
 import type { Kv } from '@coterie/kv';
+import { Backoff } from '@coterie/system';
 import { startIdleTimer } from '../kernel/background.js';
-import { Backoff } from '../kernel/backoff.js';
 import { isForbidden, storeIsClosed, storeIsFull } from '../kernel/errors.js';
 import { warn } from '../kernel/report.js';
 import { sleep } from '../kernel/waiting.js';

@@ -1,8 +1,7 @@
 import { CoterieError } from '@coterie/errors';
 import { jsonText, type AnyKv, type CallOptions } from '@coterie/kv';
-import { inRootContext } from '@coterie/system';
+import { backoffDelay, inRootContext } from '@coterie/system';
 import { callOptions } from '../kernel/arguments.js';
-import { backoffDelay } from '../kernel/backoff.js';
 import { Call } from '../kernel/call.js';
 import { closedError } from '../kernel/errors.js';
 import { report } from '../kernel/report.js';

@@ -1,6 +1,6 @@
 import { CoterieError } from '@coterie/errors';
 import type { Entry, Kv } from '@coterie/kv';
-import { Backoff } from '../kernel/backoff.js';
+import { Backoff } from '@coterie/system';
 import { storeIsClosed } from '../kernel/errors.js';
 import { pauseOf } from '../kernel/pacing.js';
 import type { QueueEntry, Ticket } from '../kernel/queue.js';

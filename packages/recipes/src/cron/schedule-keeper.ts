@@ -1,7 +1,6 @@
 import { CoterieError } from '@coterie/errors';
 import { onceAborted, type Kv } from '@coterie/kv';
-import { inRootContext } from '@coterie/system';
-import { Backoff } from '../kernel/backoff.js';
+import { Backoff, inRootContext } from '@coterie/system';
 import { Call } from '../kernel/call.js';
 import { storeIsClosed } from '../kernel/errors.js';
 import type { Sessions } from '../kernel/sessions.js';

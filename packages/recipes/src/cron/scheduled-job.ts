@@ -1,6 +1,6 @@
 import { CoterieError } from '@coterie/errors';
 import type { AnyKv, CallOptions, Closable, EndlessOptions, Kv } from '@coterie/kv';
-import { inRootContext } from '@coterie/system';
+import { Backoff, inRootContext } from '@coterie/system';
 import { tryAcquire, type Wanted } from '../kernel/acquire.js';
 import { callOptions } from '../kernel/arguments.js';
 import { Call } from '../kernel/call.js';
@@ -8,7 +8,6 @@ import { fencedKv, type FencedKv } from '../kernel/fenced-kv.js';
 import type { Holding } from '../kernel/holding.js';
 import { meterOf } from '../kernel/meters.js';
 import { endless } from '../kernel/observing.js';
-import { Backoff } from '../kernel/backoff.js';
 import { ticketsOf, type QueueEntry, type Ticket } from '../kernel/queue.js';
 import type { Sessions } from '../kernel/sessions.js';
 import { startTimer } from '../kernel/system-clock.js';

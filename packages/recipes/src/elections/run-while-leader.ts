@@ -1,7 +1,7 @@
 import { CoterieError, invalidWrite } from '@coterie/errors';
 import type { AnyKv, EndlessOptions } from '@coterie/kv';
+import { Backoff } from '@coterie/system';
 import { checkDuration, checkFunction, endlessOptions } from '../kernel/arguments.js';
-import { Backoff } from '../kernel/backoff.js';
 import { storeIsClosed } from '../kernel/errors.js';
 import { forCalls, type RecipeClock } from '../kernel/system-clock.js';
 import { sleep } from '../kernel/waiting.js';

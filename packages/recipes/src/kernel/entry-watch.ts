@@ -1,6 +1,5 @@
 import type { Kv, Range, WatchBatch } from '@coterie/kv';
-import { inRootContext } from '@coterie/system';
-import { Backoff } from './backoff.js';
+import { Backoff, inRootContext } from '@coterie/system';
 import { isForbidden } from './errors.js';
 import type { RecipeClock } from './system-clock.js';
 import { sleep } from './waiting.js';

@@ -1,7 +1,7 @@
 import { CoterieError } from '@coterie/errors';
 import { onceAborted, type EndlessOptions, type Kv } from '@coterie/kv';
+import { Backoff } from '@coterie/system';
 import { endlessOptions } from './arguments.js';
-import { Backoff } from './backoff.js';
 import { revisionIsGone, storeIsClosed } from './errors.js';
 import { statesOf, type State } from './states.js';
 import type { RecipeClock } from './system-clock.js';

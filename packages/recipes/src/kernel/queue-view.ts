@@ -1,7 +1,6 @@
 import { CoterieError } from '@coterie/errors';
 import { onceAborted, type Kv } from '@coterie/kv';
-import { inRootContext } from '@coterie/system';
-import { Backoff } from './backoff.js';
+import { Backoff, inRootContext } from '@coterie/system';
 import { isForbidden } from './errors.js';
 import { QueueOrder } from './queue-order.js';
 import { limitKey, type Queue, type Ticket } from './queue.js';

@@ -1,6 +1,5 @@
 import type { AnyKv, AnyOp, Kv, Lease } from '@coterie/kv';
-import { inRootContext } from '@coterie/system';
-import { Backoff } from './backoff.js';
+import { Backoff, inRootContext } from '@coterie/system';
 import { EntryGuard } from './entry-guard.js';
 import type { Guarded } from './entry-watch.js';
 import { keyOf } from './names.js';

@@ -1,6 +1,6 @@
 import { CoterieError } from '@coterie/errors';
 import type { Kv, Range } from '@coterie/kv';
-import { Backoff } from './backoff.js';
+import { Backoff } from '@coterie/system';
 import type { Call } from './call.js';
 import { isForbidden, storeIsClosed } from './errors.js';
 import { statesOf, type Entries, type Since } from './states.js';

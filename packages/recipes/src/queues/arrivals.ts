@@ -1,6 +1,5 @@
 import type { Range } from '@coterie/kv';
-import { inRootContext } from '@coterie/system';
-import { Backoff } from '../kernel/backoff.js';
+import { Backoff, inRootContext } from '@coterie/system';
 import { sleep } from '../kernel/waiting.js';
 import { pausedKey, type QueuePlace } from './job-record.js';
 

@@ -1,7 +1,7 @@
 import { CoterieError } from '@coterie/errors';
 import { callChannel, placeOf, traceCall, type AnyOp, type TxnResult, type TxnSpec } from '@coterie/kv';
+import { backoffDelay } from '@coterie/system';
 import { startIdleTimer } from '../kernel/background.js';
-import { backoffDelay } from '../kernel/backoff.js';
 import { warn } from '../kernel/report.js';
 import type { Claim, Failure } from './claim.js';
 import type { QueuePlace } from './job-record.js';

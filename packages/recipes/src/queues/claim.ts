@@ -1,9 +1,22 @@
 import { invalidWrite } from '@coterie/errors';
-import { enqueueOp, isPlainObject, kindOf, onceAborted, op } from '@coterie/kv';
-import type { AnyKv, AnyOp, Compare, Entry, Lease, PutOp, TxnResult, TxnSpec } from '@coterie/kv';
+import {
+  enqueueOp,
+  isPlainObject,
+  kindOf,
+  onceAborted,
+  op,
+  type AnyKv,
+  type AnyOp,
+  type Compare,
+  type Entry,
+  type Lease,
+  type PutOp,
+  type TxnResult,
+  type TxnSpec,
+} from '@coterie/kv';
 import { jobKey, jobOrder, jobPriority, parseJobKey, type JobKey } from '@coterie/kv/commands';
+import { Backoff } from '@coterie/system';
 import type { Settlements } from '../claims/settlements.js';
-import { Backoff } from '../kernel/backoff.js';
 import { batchIsRefused, lockLost, storeIsClosed } from '../kernel/errors.js';
 import { LazySignal } from '../kernel/lazy-signal.js';
 import { escaped, unescaped } from '../kernel/names.js';
@@ -11,8 +24,16 @@ import { ttlMsMin } from '../kernel/numbers.js';
 import { warn } from '../kernel/report.js';
 import { wallTime } from '../kernel/system-clock.js';
 import { sleep } from '../kernel/waiting.js';
-import { decodeJob, encodeJob, failedKey, idKey, paddedLike, putId } from './job-record.js';
-import type { JobHead, QueuePlace } from './job-record.js';
+import {
+  decodeJob,
+  encodeJob,
+  failedKey,
+  idKey,
+  paddedLike,
+  putId,
+  type JobHead,
+  type QueuePlace,
+} from './job-record.js';
 import { asSuccessor } from './producer.js';
 
 /** What the claims of one worker share. */

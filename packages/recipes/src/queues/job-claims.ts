@@ -1,7 +1,7 @@
 import { claimOp, placeOf, type Lease } from '@coterie/kv';
+import { Backoff } from '@coterie/system';
 import { ClaimLoop, type ClaimLayout } from '../claims/claim-loop.js';
 import { startIdleTimer } from '../kernel/background.js';
-import { Backoff } from '../kernel/backoff.js';
 import { hasCode, isForbidden, leaseIsGone, mayBeApplied, storeIsClosed } from '../kernel/errors.js';
 import { warn } from '../kernel/report.js';
 import { sleep } from '../kernel/waiting.js';

@@ -1,4 +1,4 @@
-import { backoffDelay } from '../kernel/backoff.js';
+import { backoffDelay } from '@coterie/system';
 
 /** This process's recent results for one instance. */
 interface Record {

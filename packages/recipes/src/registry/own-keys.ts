@@ -1,5 +1,5 @@
 import { op, type AnyOp, type Entry, type Kv } from '@coterie/kv';
-import { Backoff } from '../kernel/backoff.js';
+import { Backoff } from '@coterie/system';
 import { storeIsClosed } from '../kernel/errors.js';
 import type { RecipeClock } from '../kernel/system-clock.js';
 import { sleep } from '../kernel/waiting.js';

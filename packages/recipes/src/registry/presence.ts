@@ -1,7 +1,6 @@
 import type { CoterieError } from '@coterie/errors';
 import { onceAborted, type Kv } from '@coterie/kv';
-import { inRootContext } from '@coterie/system';
-import { Backoff } from '../kernel/backoff.js';
+import { Backoff, inRootContext } from '@coterie/system';
 import { isForbidden, storeIsClosed } from '../kernel/errors.js';
 import { keyOf } from '../kernel/names.js';
 import type { Session, SessionDependent } from '../kernel/session.js';

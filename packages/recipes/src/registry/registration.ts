@@ -9,9 +9,8 @@ import {
   type Kv,
   type Logger,
 } from '@coterie/kv';
-import { inRootContext } from '@coterie/system';
+import { Backoff, inRootContext } from '@coterie/system';
 import { callOptions, checkDuration, checkFlag } from '../kernel/arguments.js';
-import { Backoff } from '../kernel/backoff.js';
 import { Call } from '../kernel/call.js';
 import { hasCode, leaseIsGone, storeIsFull } from '../kernel/errors.js';
 import { report } from '../kernel/report.js';

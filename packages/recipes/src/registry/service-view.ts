@@ -1,6 +1,5 @@
 import type { Entry, Kv, WatchBatch } from '@coterie/kv';
-import { inRootContext } from '@coterie/system';
-import { Backoff } from '../kernel/backoff.js';
+import { Backoff, inRootContext } from '@coterie/system';
 import { isForbidden, storeIsClosed } from '../kernel/errors.js';
 import { escaped } from '../kernel/names.js';
 import { forCalls, type RecipeClock } from '../kernel/system-clock.js';

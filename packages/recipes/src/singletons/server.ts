@@ -9,8 +9,8 @@ import {
   type TraceContext,
   type WatchBatch,
 } from '@coterie/kv';
+import { Backoff } from '@coterie/system';
 import type { Lead } from '../elections/lead.js';
-import { Backoff } from '../kernel/backoff.js';
 import { storeIsClosed } from '../kernel/errors.js';
 import { sleep } from '../kernel/waiting.js';
 import { answerOf, argsBytes, type Answer } from './answer.js';

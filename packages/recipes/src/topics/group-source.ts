@@ -1,7 +1,7 @@
 import { CoterieError, type ErrorCode } from '@coterie/errors';
 import { onceAborted, placeOf, type CallOptions } from '@coterie/kv';
+import { Backoff } from '@coterie/system';
 import { callOptions } from '../kernel/arguments.js';
-import { Backoff } from '../kernel/backoff.js';
 import { integerIn } from '../kernel/numbers.js';
 import { sleep, within } from '../kernel/waiting.js';
 import { startingPoint } from './broadcast-source.js';

@@ -1,7 +1,6 @@
 import { CoterieError, invalidWrite, type ErrorCode } from '@coterie/errors';
 import { onceAborted } from '@coterie/kv';
-import { inRootContext } from '@coterie/system';
-import { Backoff } from '../kernel/backoff.js';
+import { Backoff, inRootContext } from '@coterie/system';
 import { revisionIsGone, storeIsClosed } from '../kernel/errors.js';
 import { warn } from '../kernel/report.js';
 import { sleep } from '../kernel/waiting.js';

@@ -1,6 +1,7 @@
 import { readFileSync, statSync } from 'node:fs';
 import type { SecureContext, SecureContextOptions } from 'node:tls';
 import { CoterieError } from '@coterie/errors';
+import { encodingOf } from '@coterie/system';
 import { checkCertificates, type CheckedCertificates } from './certificate-check.js';
 import type { Logger } from '../logger.js';
 
@@ -141,8 +142,9 @@ function pemOf(path: string, field: 'cert' | 'key' | 'ca'): string {
 
 /** Windows tools save PEM with a byte order mark, or as UTF-16. */
 function decode(bytes: Buffer): string {
-  if (bytes[0] === 0xff && bytes[1] === 0xfe) return bytes.toString('utf16le', 2);
-  if (bytes[0] === 0xfe && bytes[1] === 0xff && bytes.length % 2 === 0) return bytes.swap16().toString('utf16le', 2);
+  const encoding = encodingOf(bytes);
+  if (encoding === 'utf-16le') return bytes.toString('utf16le', 2);
+  if (encoding === 'utf-16be' && bytes.length % 2 === 0) return bytes.swap16().toString('utf16le', 2);
   // Concatenated files have one mark each.
   return bytes.toString('utf8').replaceAll('\ufeff', '');
 }

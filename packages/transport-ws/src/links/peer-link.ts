@@ -1,5 +1,5 @@
 import type { Message, Random, TransportPeer, UnreachableReason } from '@coterie/raft';
-import { Backoff } from '../connection/backoff.js';
+import { Backoff, clearTimeout, setTimeout } from '@coterie/system';
 import { Connection, type OpenSocket } from '../connection/connection.js';
 import { DialError } from '../connection/dial.js';
 import type { Keepalive } from '../connection/keepalive.js';
@@ -8,7 +8,6 @@ import type { LinkFaults } from './link-faults.js';
 import type { Logger } from '../logger.js';
 import type { WsTransportLimits } from '../options.js';
 import { Outbox } from './outbox.js';
-import { clearTimeout, setTimeout } from '@coterie/system';
 
 /** What a link needs from its transport. */
 export interface LinkHost {
@@ -63,7 +62,7 @@ export class PeerLink {
     this.peer = peer;
     this.#host = host;
     this.#outbox = new Outbox(host.limits.maxFrameBytes);
-    this.#backoff = new Backoff(host.limits.backoffBaseMs, host.limits.backoffCapMs, host.random);
+    this.#backoff = new Backoff(host.limits.backoffBaseMs, host.limits.backoffCapMs);
   }
 
   get state(): LinkState {
@@ -241,8 +240,10 @@ export class PeerLink {
    */
   #wait(): void {
     this.#state = 'waiting';
-    const slowMs = 2 * this.#host.limits.backoffCapMs;
-    const waitMs = this.#unlisted ? slowMs + this.#host.random.nextInt(slowMs) : this.#backoff.next();
+    const { limits, random } = this.#host;
+    const slowMs = 2 * limits.backoffCapMs;
+    // The jitter keeps peers that lost the same member from redialling in lockstep.
+    const waitMs = this.#unlisted ? slowMs + random.nextInt(slowMs) : random.nextInt(this.#backoff.next() + 1);
     this.#timer = setTimeout(() => this.open(), waitMs);
     this.#timer.unref();
   }

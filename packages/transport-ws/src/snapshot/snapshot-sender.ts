@@ -1,13 +1,18 @@
 import type { SnapshotMeta, SnapshotSource, TransportPeer } from '@coterie/raft';
-import { Backoff } from '../connection/backoff.js';
+import { Backoff, clearTimeout, setTimeout } from '@coterie/system';
 import { Connection, type OpenSocket } from '../connection/connection.js';
 import type { Keepalive } from '../connection/keepalive.js';
 import { closeCodes } from '../wire/hello.js';
 import { Mailbox, MailboxClosed } from './mailbox.js';
 import type { CompleteOptions } from '../options.js';
-import { decodeReceiverMessage, encodeBegin, encodeChunk, encodeEnd, maxChunksInFlight } from './snapshot-wire.js';
-import type { ReceiverMessage } from './snapshot-wire.js';
-import { clearTimeout, setTimeout } from '@coterie/system';
+import {
+  decodeReceiverMessage,
+  encodeBegin,
+  encodeChunk,
+  encodeEnd,
+  maxChunksInFlight,
+  type ReceiverMessage,
+} from './snapshot-wire.js';
 
 export interface SnapshotSenderHost {
   readonly options: CompleteOptions;
@@ -38,7 +43,7 @@ const maxQueuedMessages = 2 * maxChunksInFlight;
  */
 export async function sendSnapshot(host: SnapshotSenderHost, transfer: Transfer): Promise<boolean> {
   const { limits, logger, random } = host.options;
-  const backoff = new Backoff(limits.backoffBaseMs, limits.backoffCapMs, random);
+  const backoff = new Backoff(limits.backoffBaseMs, limits.backoffCapMs);
   let furthest = 0;
   for (let attempt = 1; ; attempt++) {
     const current = new TransferAttempt(host, transfer);
@@ -56,7 +61,7 @@ export async function sendSnapshot(host: SnapshotSenderHost, transfer: Transfer)
       if (error instanceof PermanentError || transfer.signal.aborted || !further || attempt >= limits.snapshotAttempts)
         return false;
     }
-    await pause(backoff.next(), transfer.signal);
+    await pause(random.nextInt(backoff.next() + 1), transfer.signal);
   }
 }
 

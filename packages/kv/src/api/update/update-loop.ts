@@ -1,4 +1,5 @@
 import { CoterieError, invalid } from '@coterie/errors';
+import { backoffDelay } from '@coterie/system';
 import { kindOf, optionalInteger, options } from '../options/arguments.js';
 import type { Entry } from '../entry.js';
 import type { Updated, UpdateOptions } from '../kv.js';
@@ -74,7 +75,7 @@ export async function updateLoop(steps: UpdateSteps, fn: UpdateFn, attempts: num
  * contention. Only the first retry uses it, without a pause.
  */
 async function later(steps: UpdateSteps, attempt: number): Promise<Seen> {
-  await steps.pause(Math.min(longestPauseMs, firstPauseMs * 2 ** (attempt - 2)) * steps.random());
+  await steps.pause(backoffDelay(firstPauseMs, longestPauseMs, attempt - 2) * steps.random());
   return steps.read();
 }
 

@@ -1,7 +1,6 @@
 import { CoterieError } from '@coterie/errors';
 import type { WatchEvent } from '@coterie/kv';
-import { inRootContext } from '@coterie/system';
-import { Backoff } from '../../kernel/backoff.js';
+import { Backoff, inRootContext } from '@coterie/system';
 import { Deadline } from '../../kernel/call.js';
 import { storeIsClosed } from '../../kernel/errors.js';
 import { unref } from '../../kernel/system-clock.js';

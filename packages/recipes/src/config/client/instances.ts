@@ -1,6 +1,5 @@
 import type { CallOptions, Kv } from '@coterie/kv';
-import { inRootContext } from '@coterie/system';
-import { Backoff } from '../../kernel/backoff.js';
+import { Backoff, inRootContext } from '@coterie/system';
 import { Call } from '../../kernel/call.js';
 import { isForbidden, storeIsClosed } from '../../kernel/errors.js';
 import { paced } from '../../kernel/pacing.js';

@@ -1,5 +1,6 @@
 import { invalidWrite } from '@coterie/errors';
 import { kindOf } from '@coterie/kv';
+import { encodingOf } from '@coterie/system';
 import { overLimit } from '../../kernel/errors.js';
 import { badLine, configFileLimits as limits, lineAt, type Warn } from './document.js';
 
@@ -26,7 +27,7 @@ export function decodeFile(source: string | Uint8Array, latin1: boolean, warn: W
 }
 
 function decodeBytes(bytes: Uint8Array, latin1: boolean, warn: Warn): string {
-  const encoding = encodingOf(bytes);
+  const encoding = detectEncoding(bytes);
   try {
     return new TextDecoder(encoding, { fatal: true }).decode(bytes);
   } catch {
@@ -41,9 +42,10 @@ function decodeBytes(bytes: Uint8Array, latin1: boolean, warn: Warn): string {
 }
 
 /** Without a byte order mark, UTF-16 is recognized by the zero byte of its first character (YAML 1.2 §5.2). */
-function encodingOf([first, second, third, fourth]: Uint8Array): 'utf-8' | 'utf-16le' | 'utf-16be' {
+function detectEncoding(bytes: Uint8Array): ReturnType<typeof encodingOf> {
+  const [first, second, third, fourth] = bytes;
   if ((first === 0 && second === 0) || (third === 0 && fourth === 0))
     throw badLine(1, 'the file is binary or UTF-32: save it as UTF-8');
-  if ((first === 0xff && second === 0xfe) || second === 0) return 'utf-16le';
-  return (first === 0xfe && second === 0xff) || first === 0 ? 'utf-16be' : 'utf-8';
+  if (second === 0) return 'utf-16le';
+  return first === 0 ? 'utf-16be' : encodingOf(bytes);
 }

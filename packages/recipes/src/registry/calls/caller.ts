@@ -1,6 +1,7 @@
 import { AsyncResource } from 'node:async_hooks';
 import { CoterieError } from '@coterie/errors';
 import { onceAborted, type CallOptions, type NamedMeters } from '@coterie/kv';
+import { RetryBudget } from '@coterie/system';
 import { Call } from '../../kernel/call.js';
 import { hasCode } from '../../kernel/errors.js';
 import { forCalls, type RecipeClock } from '../../kernel/system-clock.js';
@@ -79,8 +80,7 @@ let library: Promise<Library> | undefined;
 export class Caller<M> {
   readonly #service: Callable<M>;
   readonly #settings: Resilience;
-  /** Retries left. Each call earns a share of one, or every retrying layer would multiply a failing service's load. */
-  #budget: number;
+  readonly #budget: RetryBudget;
   readonly breakers: Breakers;
   readonly #meters: NamedMeters | undefined;
   #policies: Policies | undefined;
@@ -89,7 +89,7 @@ export class Caller<M> {
     this.#meters = meters;
     this.#service = service;
     this.#settings = settings;
-    this.#budget = settings.retryShare > 0 ? budgetMax : 0;
+    this.#budget = new RetryBudget(settings.retryShare, settings.retryShare > 0 ? budgetMax : 0);
     this.breakers = new Breakers(settings.breaker, {
       now: () => service.clock.now(),
       incarnationOf: (id) => service.incarnationOf(id),
@@ -105,7 +105,7 @@ export class Caller<M> {
     try {
       await call.wait(this.#service.known());
       const { bulkhead, backoff } = await this.#load();
-      this.#budget = Math.min(budgetMax, this.#budget + this.#settings.retryShare);
+      this.#budget.called();
       const attempts = { backoff, idempotent, hashKey, signal: opts.signal, over: gone.signal };
       // The bulkhead starts a queued call from the call that just ended, in that call's AsyncLocalStorage context.
       const context = new AsyncResource('coterie.call');
@@ -141,8 +141,7 @@ export class Caller<M> {
       } catch (error) {
         if (attempt >= this.#settings.attempts || over.aborted) throw error;
         const notSent = instance !== undefined && (await wasNotSent(error, instance, clock));
-        if (!notSent && (!mayTryAgain(error, idempotent) || this.#budget < 1)) throw error;
-        if (!notSent) this.#budget--;
+        if (!notSent && (!mayTryAgain(error, idempotent) || !this.#budget.retry())) throw error;
       }
       // The jitter multiplies the first pause, which gives NaN for 0 * Infinity.
       await sleep(Number.isNaN(pause.duration) ? Infinity : pause.duration, forCalls(clock), over);
